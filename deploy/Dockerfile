@@ -1,19 +1,13 @@
-# The image of `kruntimes scheduler`. Build it from the root of the checkout, on a base that you name by tag and digest:
+# The image of `kruntimes scheduler`. Build it from the root of the checkout:
 #
-#   docker build --file deploy/Dockerfile --tag <repository>:0.6.0 \
-#     --build-arg BASE_IMAGE=docker.io/library/python:3.11-slim-trixie@sha256:<digest> .
+#   docker build --file deploy/Dockerfile --tag <repository>:0.6.0 .
 #
 # Third-party packages are pinned by hash in the two lock files. Our own packages come only from this checkout.
 
-ARG BASE_IMAGE
+# A tag may be another image tomorrow, so for production add its digest: --build-arg BASE_IMAGE=<name>:<tag>@sha256:<digest>
+ARG BASE_IMAGE=docker.io/library/python:3.14-slim-trixie
 
 FROM ${BASE_IMAGE} AS build
-ARG BASE_IMAGE
-# A tag alone may be another image tomorrow.
-RUN case "${BASE_IMAGE}" in \
-      *:*@sha256:*) ;; \
-      *) echo "BASE_IMAGE=${BASE_IMAGE}: name it by tag and digest, as python:3.11-slim-trixie@sha256:..." >&2; exit 2 ;; \
-    esac
 WORKDIR /src
 COPY deploy/requirements.lock deploy/build.lock ./deploy/
 # Only wheels: pip then executes no third-party code here, and needs no compiler.
@@ -32,13 +26,26 @@ RUN pip --python /opt/kruntimes install --no-index --no-deps --no-cache-dir --no
     # only bundled plugins.
     && echo /plugins > "$(/opt/kruntimes/bin/python -c 'import site; print(site.getsitepackages()[0])')/plugins.pth" \
     && python -m compileall -q --invalidation-mode unchecked-hash /opt/kruntimes/lib
+# In an image that is built from this one, pip must keep the scheduler's packages at their versions. kruntimes-core is on no index,
+# where a stranger could publish the same name and version, so its constraint is the wheel itself.
+COPY deploy/pip.sh ./deploy/
+RUN cp /wheels/*.whl /opt/kruntimes \
+    && cd /opt/kruntimes \
+    && echo "kruntimes-core @ file://$PWD/$(echo *.whl)" > core-constraint.txt \
+    && bin/python -m pip list --format=freeze --exclude kruntimes-core > constraints.txt \
+    && cat core-constraint.txt >> constraints.txt \
+    && printf '%s\n' '[global]' "constraint = $PWD/constraints.txt" 'no-cache-dir = true' 'disable-pip-version-check = true' > pip.conf \
+    && for name in bin/pip*; do install --mode=755 /src/deploy/pip.sh "$name" || exit; done
 
 FROM ${BASE_IMAGE}
 LABEL org.opencontainers.image.title="kruntimes-scheduler" \
       org.opencontainers.image.description="Places Runs on warm Runtime Pods; every rule of placement is a plugin" \
       org.opencontainers.image.version="0.6.0" \
       org.opencontainers.image.licenses="Apache-2.0"
-COPY --from=build /opt/kruntimes /opt/kruntimes
+COPY --from=build --chown=0:65532 /opt/kruntimes /opt/kruntimes
+# The image's user may add packages, so a Dockerfile needs no `USER root` that it could forget to undo. The sticky bit keeps that
+# user from changing or removing what is already there.
+RUN cd /opt/kruntimes && chmod 1775 . bin include lib/*/site-packages lib/*/site-packages/__pycache__
 ENV PATH=/opt/kruntimes/bin:$PATH \
     PYTHONDONTWRITEBYTECODE=1 \
     PYTHONSAFEPATH=1 \

@@ -19,9 +19,6 @@ from tests.deploy.scratch import Builder
 
 __all__ = ["cluster", "image", "kubectl", "namespace", "place", "rendered", "site"]
 
-BASE = f"python:3.11-slim-trixie@sha256:{'0' * 64}"
-"""Stands for a base image, and is none."""
-
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "values" in metafunc.fixturenames:
@@ -38,7 +35,7 @@ def rendered(values: dict[str, object]) -> Rendered:
 @pytest.fixture(scope="session")
 def image(tmp_path_factory: pytest.TempPathFactory) -> Image:
     """The image of the scheduler, without the folders of its build; nobody may change it."""
-    builder = Builder(DEPLOY.parent, tmp_path_factory.mktemp("image") / "root", {"BASE_IMAGE": BASE}, {})
+    builder = Builder(DEPLOY.parent, tmp_path_factory.mktemp("image") / "root", {}, {})
     return builder.build(DEPLOY / "Dockerfile")
 
 

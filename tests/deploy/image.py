@@ -18,6 +18,8 @@ from tests.deploy.dockerfile import expand
 
 # Folders of the image that our Dockerfiles and the chart name; all others are those of this machine.
 _FOLDERS = re.compile(r"(?<![\w./*)-])/(?=(?:build|etc/kruntimes|mnt|opt|plugins|src|tmp|wheels)\b)")
+_WITH_OWN_PATH = ("opt/*/bin/*", "opt/*/lib/*/site-packages/*.pth", "opt/*/pip.conf", "opt/*/*.txt")
+"""The files that say where the image is, and that a copy must therefore rewrite."""
 _SHIMS = {"python": 'exec {python} "$@"', "pip": 'exec {python} -m pip "$@"'}
 """What the base image brings."""
 _FOR_PIP = re.compile(r"(PIP|SSL)_.*|(REQUESTS|CURL)_CA_BUNDLE|(?i:(https?|all|no)_proxy)")
@@ -49,7 +51,7 @@ class Image:
     def copied_to(self, root: Path) -> Image:
         """The same image in another folder, so that a test may add and replace files. They are hard links."""
         shutil.copytree(self.root, root, symlinks=True, copy_function=os.link)
-        for path in (*root.glob("opt/*/bin/*"), *root.glob("opt/*/lib/*/site-packages/*.pth")):
+        for path in (path for pattern in _WITH_OWN_PATH for path in root.glob(pattern)):
             text = b"" if path.is_symlink() else path.read_bytes()
             if bytes(self.root) in text:
                 path.unlink()

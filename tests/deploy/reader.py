@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import os
 import shlex
 import shutil
-import sys
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -42,17 +40,13 @@ def follow(blocks: Iterable[Block], environment: dict[str, str], folder: Path) -
             _type(block, checkout, environment)
 
 
-def make_wheels(checkout: Path) -> Path:
-    """Type the first commands of "Add plugins" for the example ZoneSpread; gives their folder."""
-    shutil.copytree(ROOT / "docs/examples/zone-spread", checkout / "my-plugin")
-    pip = checkout / "bin" / "pip"
-    pip.parent.mkdir()
-    pip.write_text(f'#!/bin/sh\nexec {sys.executable} -m pip "$@"\n')
-    pip.chmod(0o755)
-    # pip reads the second variable as the value of `--build-isolation`.
-    offline = {"PIP_NO_INDEX": "1", "PIP_NO_BUILD_ISOLATION": "0"}
-    environment = {**os.environ, **offline, "PATH": f"{pip.parent}:{os.environ['PATH']}"}
-    _type(blocks_of(INSTALL.section("Add plugins"))[0], checkout, environment)
+def make_wheels(checkout: Path, image: Image, plugin: Path = ROOT / "docs/examples/zone-spread") -> Path:
+    """Run the script of "Pin plugins by hash" in the image, and return the folder that it fills."""
+    shutil.copytree(plugin, checkout / "my-plugin")
+    *_, shell, _, flags, script = shlex.split(
+        blocks_of(INSTALL.section("Pin plugins by hash"))[0].text.replace("\\\n", "")
+    )
+    image.shell(shlex.join([shell, flags, script]), {}, checkout)
     return checkout / "extra"
 
 

@@ -9,7 +9,7 @@ import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from tests.deploy.dockerfile import Instruction, expand, stages
+from tests.deploy.dockerfile import Instruction, expand, instructions, stages
 from tests.deploy.image import BuildError, Image
 
 
@@ -67,6 +67,10 @@ class Builder:
 
     def build(self, dockerfile: Path) -> Image:
         """Carry out every stage; gives the image of the last one. Raises `BuildError`."""
+        defaults = {
+            name: value for one in instructions(dockerfile) if one.name == "ARG" for name, value in one.pairs
+        }
+        self._arguments = {**defaults, **self._arguments}
         image = Image(self._root)
         for number, stage in enumerate(stages(dockerfile)):
             if number:

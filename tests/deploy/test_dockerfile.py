@@ -1,16 +1,17 @@
 """What the Dockerfiles say, without a build: pinned, without root, and only of what is meant."""
 
 import re
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
+from uv import find_uv_bin
 
 from deployment.chart import DEPLOY, render
 from deployment.locks import NAMES, ROOT, lock
 from kruntimes_core import __version__
 from tests.deploy.dockerfile import Instruction, instructions, stages
-from tests.deploy.image import BuildError
-from tests.deploy.scratch import Builder
 
 HOST = DEPLOY / "Dockerfile"
 DERIVED = DEPLOY / "examples" / "with-plugins.Dockerfile"
@@ -24,17 +25,24 @@ def commands(path: Path) -> list[Instruction]:
 
 
 @pytest.mark.parametrize("path", [HOST, *EXAMPLES], ids=lambda path: path.name)
-def test_every_stage_starts_from_an_image_that_the_builder_must_name(path: Path) -> None:
-    declared = [one.value for one in instructions(path) if one.name == "ARG"]
-    assert not any("=" in value for value in declared)
+def test_every_stage_starts_from_an_image_that_the_builder_can_name(path: Path) -> None:
+    declared = [one.value.partition("=")[0] for one in instructions(path) if one.name == "ARG"]
     bases = [stage[0].value.partition(" AS ")[0] for stage in stages(path)]
     assert set(bases) <= {*(f"${{{value}}}" for value in declared), "scratch"}
 
 
-@pytest.mark.parametrize("base", ["python:3.11-slim-trixie", "", f"python@sha256:{'0' * 64}"])
-def test_a_base_without_tag_and_digest_is_refused(base: str, tmp_path: Path) -> None:
-    with pytest.raises(BuildError, match="name it by tag and digest"):
-        Builder(ROOT, tmp_path / "root", {"BASE_IMAGE": base}, {}).build(HOST)
+@pytest.mark.parametrize("machine", ["x86_64", "aarch64"])
+def test_the_python_of_the_default_base_has_a_wheel_of_each_locked_package(
+    machine: str, tmp_path: Path
+) -> None:
+    base = dict(instructions(HOST)[0].pairs)["BASE_IMAGE"]
+    (version,) = re.findall(r"/python:(3\.\d+)-", base)
+    command = [find_uv_bin(), "pip", "install", "--dry-run", "--no-deps", "--only-binary=:all:"]
+    command += [f"--python={sys.executable}", f"--python-version={version}", f"--target={tmp_path}"]
+    command += [f"--python-platform={machine}-manylinux_2_28"]
+    command += [f"--requirement={DEPLOY / name}" for name in NAMES]
+    resolved = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert resolved.returncode == 0, resolved.stderr
 
 
 @pytest.mark.parametrize("path", [HOST, *EXAMPLES], ids=lambda path: path.name)
@@ -45,7 +53,7 @@ def test_nothing_is_installed_without_a_hash_or_from_source(path: Path) -> None:
             assert "--no-cache-dir" in install
             ours = "/wheels/*.whl" in install and "--no-index" in install
             assert ours or ("--require-hashes" in install and "--only-binary :all:" in install)
-        assert not re.search(r"\b(apt-get|apk|curl|wget|gcc|make|sudo|chmod)\b", one.value)
+        assert not re.search(r"\b(apt-get|apk|curl|wget|gcc|make|sudo)\b", one.value)
 
 
 @pytest.mark.parametrize("path", [HOST, DERIVED], ids=lambda path: path.name)

@@ -40,14 +40,16 @@ def test_it_has_the_environment_of_the_scheduler_and_no_trace_of_its_build(image
     assert [path.name for path in image.root.iterdir()] == ["opt"]
     assert [path.name for path in image.path("/opt").iterdir()] == ["kruntimes"]
     programs = {path.name for path in image.path("/opt/kruntimes/bin").iterdir()}
-    assert {"kruntimes", "kubectl-kruntimes", "python"} <= programs
-    assert not programs & {"pip", "hatchling", "uv", "pytest"}
+    assert {"kruntimes", "kubectl-kruntimes", "python", "pip"} <= programs
+    assert not programs & {"hatchling", "uv", "pytest"}
 
 
-def test_everybody_may_read_it_and_nobody_may_change_it(image: Image) -> None:
+def test_everybody_may_read_it_and_nobody_may_change_what_is_in_it(image: Image) -> None:
     for path, mode in files(image):
         assert mode & stat.S_IROTH, path
-        assert not mode & (stat.S_IWOTH | stat.S_IWGRP | stat.S_ISUID | stat.S_ISGID), path
+        assert not mode & (stat.S_IWOTH | stat.S_ISUID | stat.S_ISGID), path
+        # In a folder with the sticky bit, the group can only add files.
+        assert not mode & stat.S_IWGRP or (stat.S_ISDIR(mode) and mode & stat.S_ISVTX), path
 
 
 def test_it_has_what_is_locked_and_our_wheel(image: Image) -> None:

@@ -1,10 +1,11 @@
-"""Three ways in which plugins come into a Pod, carried out in a folder: each shows them to the scheduler.
+"""The three ways with hashes in which plugins come into a Pod, carried out in a folder.
 
 `test_switch_over.py` builds and starts an image of one's own.
 """
 
 from __future__ import annotations
 
+import hashlib
 import os
 import shutil
 import subprocess
@@ -16,6 +17,7 @@ import pytest
 from deployment.chart import DEPLOY, Rendered, render
 from kruntimes_core import __version__
 from tests.deploy.image import BuildError, Image
+from tests.deploy.packages import write_plugin, write_wheel
 from tests.deploy.reader import make_wheels
 from tests.deploy.scratch import Builder
 
@@ -36,8 +38,17 @@ class Wheels:
 
 
 @pytest.fixture(scope="session")
-def wheels(tmp_path_factory: pytest.TempPathFactory) -> Wheels:
-    return Wheels(make_wheels(tmp_path_factory.mktemp("plugins")))
+def wheels(tmp_path_factory: pytest.TempPathFactory, image: Image) -> Wheels:
+    return Wheels(make_wheels(tmp_path_factory.mktemp("plugins"), image))
+
+
+@pytest.fixture
+def with_other_versions(wheels: Wheels, tmp_path: Path) -> Wheels:
+    """The same list, and another version of a package that the image has."""
+    folder = shutil.copytree(wheels.folder, tmp_path / "context")
+    digest = hashlib.sha256(write_wheel(folder / "wheels", "tzdata", "1.0").read_bytes()).hexdigest()
+    (folder / "requirements.txt").write_text(f"{wheels.requirements}tzdata==1.0 --hash=sha256:{digest}\n")
+    return Wheels(folder)
 
 
 @pytest.fixture
@@ -93,6 +104,36 @@ def test_plugins_are_installed_when_a_pod_starts(pod: Image, wheels: Wheels) -> 
     installed = start(at_start(wheels.requirements), pod, wheels)
     assert installed.returncode == 0, installed.stderr
     assert names(pod) == [*supplied, PLUGIN]
+
+
+def test_the_recipe_lists_the_dependencies_that_the_image_lacks(
+    pod: Image, image: Image, tmp_path: Path
+) -> None:
+    plugin = write_plugin(tmp_path / "plugin", "httpx", "kruntimes-core", imports="httpx, httpcore")
+    made = Wheels(make_wheels(tmp_path / "checkout", image, plugin))
+    listed = {line.partition("==")[0] for line in made.requirements.splitlines()}
+    assert {"one_at_a_time", "httpx", "httpcore"} <= listed
+    assert not listed & {"kruntimes_core", "idna", "pydantic_core", "pyyaml", "typing_extensions"}
+    installed = start(at_start(made.requirements), pod, made)
+    assert installed.returncode == 0, installed.stderr
+    assert "OneAtATime" in names(pod)
+
+
+def test_a_pod_starts_with_a_list_that_has_another_version_of_a_package_of_the_image(
+    pod: Image, with_other_versions: Wheels
+) -> None:
+    installed = start(at_start(with_other_versions.requirements), pod, with_other_versions)
+    assert installed.returncode == 0, installed.stderr
+    assert PLUGIN in names(pod)
+
+
+@pytest.mark.parametrize("example", ["with-plugins", "plugins-volume"])
+def test_an_example_builds_with_such_a_list_too(
+    example: str, image: Image, with_other_versions: Wheels, tmp_path: Path
+) -> None:
+    builder = Builder(with_other_versions.folder, tmp_path / "root", {"HOST_IMAGE": HOST}, {HOST: image})
+    built = builder.build(DEPLOY / "examples" / f"{example}.Dockerfile")
+    assert any(built.root.rglob("tzdata-1.0.dist-info"))
 
 
 def test_an_init_container_that_is_run_again_does_the_same(pod: Image, wheels: Wheels) -> None:

@@ -248,7 +248,7 @@ def test_switch_monitor_add_a_plugin_upgrade_and_go_back(walk: Walk, image: Imag
         ):
             walk.change_the_values(title)
 
-        make_wheels(walk.checkout)
+        make_wheels(walk.checkout, image)
         tag, derived = build_with_plugins(walk.checkout, image, tmp_path / "root")
         assert (derived.user, derived.entry_point) == (image.user, image.entry_point)
         assert not any(derived.path("/mnt").iterdir())
@@ -256,7 +256,7 @@ def test_switch_monitor_add_a_plugin_upgrade_and_go_back(walk: Walk, image: Imag
         values["config"]["plugins"]["enabled"].append({"name": "ZoneSpread"})
         values.setdefault("rbac", {})["pluginWatches"] = [{"apiGroup": "", "resource": "nodes"}]
         (walk.checkout / "values.yaml").write_text(yaml.safe_dump(values | {"plugins": {}}))
-        walk.change_the_values("An image of your own")
+        walk.change_the_values("Add plugins")
         walk.follow("Roll out, and roll back", UPGRADE)
 
         # There is still one scheduler, and no step has lost the values of an earlier one.

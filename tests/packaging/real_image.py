@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import ssl
 import subprocess
 from collections.abc import Callable, Iterator
@@ -11,11 +12,23 @@ from shutil import rmtree, which
 
 import pytest
 
+from kruntimes_core import __version__
 from kruntimes_core.framework.configuration import SUPPLIED
+from realcluster.fixtures import cluster, namespace, service_account
+from realcluster.servers import Cluster
+from realcluster.workload import Workload, placed, saying
+from tests.deploy.packages import write_plugin
+from tests.docs.pages import page
+from tests.e2e.schedulers import Start, start, work
+
+__all__ = ["cluster", "namespace", "service_account", "start", "work"]
 
 pytestmark = pytest.mark.timeout(1800)
 ROOT = Path(__file__).parents[2]
-BASE, IMAGE = "localhost/python:3.11", "localhost/kruntimes-scheduler"
+BASE = re.findall(r"^ARG BASE_IMAGE=(.+)$", (ROOT / "deploy/Dockerfile").read_text(), re.MULTILINE)[0]
+"""Debian with its own Python gets this name, so that the build needs no argument and pulls nothing."""
+IMAGE, DERIVED = f"registry.example.com/kruntimes-scheduler:{__version__}", "localhost/with-plugin"
+(DOCKERFILE,) = (block.text for block in page("README.md").blocks if block.language == "dockerfile")
 PYTHON = "python3,python3-venv,python3-pip,python-is-python3,ca-certificates"
 Command = Callable[..., str]
 
@@ -26,14 +39,13 @@ def run(*command: str | Path) -> str:
     return done.stdout.strip()
 
 
-def make_base(buildah: Command, folder: Path) -> str:
-    """Debian with Python, as an image; gives its name with tag and digest."""
+def make_base(buildah: Command, folder: Path) -> None:
+    """Store Debian with Python as the image `BASE`."""
     run("debootstrap", "--variant=minbase", f"--include={PYTHON}", "bookworm", folder)
     (folder / "usr/lib/python3.11/EXTERNALLY-MANAGED").unlink()
     container = buildah("from", "scratch")
     buildah("add", container, folder, "/")
     buildah("commit", "--rm", container, BASE)
-    return f"{BASE}@{buildah('images', '--format={{.Digest}}', BASE)}"
 
 
 def pip_settings() -> list[str]:
@@ -45,19 +57,35 @@ def pip_settings() -> list[str]:
     return [f"--volume={here}:{there}:ro" for here, there in files.items() if here and Path(here).exists()]
 
 
+def build(buildah: Command, tag: str, dockerfile: Path, context: Path) -> None:
+    how = ("--isolation=chroot", "--pull-never", "--network=host", *pip_settings())
+    buildah("bud", *how, f"--tag={tag}", f"--file={dockerfile}", context)
+
+
+def derive(buildah: Command, context: Path, dockerfile: str) -> str:
+    """Build a Dockerfile that starts from our image, and return a container of the result."""
+    (context / "Dockerfile").write_text(dockerfile)
+    build(buildah, DERIVED, context / "Dockerfile", context)
+    return buildah("from", "--pull-never", DERIVED)
+
+
 @pytest.fixture(scope="module")
-def buildah(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Command]:
-    """With a store of its own, which has the image."""
+def command(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, ...]]:
+    """The command line of buildah with a store of its own."""
     assert os.geteuid() == 0, "debootstrap needs root"
     assert all(map(which, ("buildah", "debootstrap"))), "install buildah and debootstrap"
     folder = tmp_path_factory.mktemp("buildah")
-    store = ("--storage-driver=vfs", f"--root={folder / 'store'}", f"--runroot={folder / 'run'}")
-    buildah = partial(run, "buildah", *store)
-    base = make_base(buildah, folder / "base")
-    how = ("--isolation=chroot", "--pull-never", "--network=host", *pip_settings())
-    buildah("bud", *how, f"--build-arg=BASE_IMAGE={base}", f"--tag={IMAGE}", "--file=deploy/Dockerfile", ROOT)
-    yield buildah
+    yield "buildah", "--storage-driver=vfs", f"--root={folder / 'store'}", f"--runroot={folder / 'run'}"
     rmtree(folder / "store")
+
+
+@pytest.fixture(scope="module")
+def buildah(command: tuple[str, ...], tmp_path_factory: pytest.TempPathFactory) -> Command:
+    """Runs buildah on that store, which then has the image."""
+    buildah = partial(run, *command)
+    make_base(buildah, tmp_path_factory.mktemp("debian") / "base")
+    build(buildah, IMAGE, ROOT / "deploy/Dockerfile", ROOT)
+    return buildah
 
 
 @pytest.fixture(scope="module")
@@ -81,3 +109,52 @@ def test_it_runs_the_demo(inside: Command) -> None:
     # The image's user has no home.
     printed = inside("kruntimes", "dev", *demo, "--kubeconfig-out=/tmp/kubeconfig", "-o", "json")
     assert json.loads(printed)["runs"]["succeeded"] == 9
+
+
+@pytest.mark.parametrize("path", ["bin/kruntimes", "pip.conf", "lib/*/site-packages/kruntimes_core"])
+def test_its_user_cannot_replace_what_is_installed(inside: Command, path: str) -> None:
+    with pytest.raises(AssertionError, match="Operation not permitted"):
+        inside("sh", "-c", f"cd /opt/kruntimes && mv {path} moved")
+
+
+def test_the_scheduler_from_the_dockerfile_of_the_readme_places_runs_by_its_plugin(
+    buildah: Command, command: tuple[str, ...], cluster: Cluster, start: Start, work: Workload, tmp_path: Path
+) -> None:
+    context = write_plugin(tmp_path / "context/my-plugin", "httpx", imports="httpx, httpcore").parent
+    container = derive(buildah, context, DOCKERFILE)
+    config = json.loads(buildah("inspect", "--type=image", DERIVED))["OCIv1"]["config"]
+    assert config["User"] == "65532:65532"
+    # The scheduler needs its kubeconfig, its configuration and the certificate under the same paths.
+    tmp_path.chmod(0o755)
+    mounts = [f"--volume={path}:{path}:ro" for path in (tmp_path, cluster.ca_file)]
+    how = ("--isolation=chroot", "--network=host", *mounts)
+    scheduler = start(program=(*command, "run", *how, container, "--", *config["Entrypoint"]))
+
+    work.pod("py-0", runs=4)
+    work.run("first")
+    work.wait_for("first", placed)
+    work.run("second")
+    work.wait_for("second", saying("an idle runtime pod"))
+    work.pod("py-1", runs=4)
+    work.wait_for("second", placed)
+    assert work.get("second")["status"]["assignedPod"] == "py-1"
+    assert scheduler.stop() == 0
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        "USER root\nCOPY my-plugin my-plugin\nRUN pip3 install ./my-plugin\nUSER 65532:65532",
+        "COPY --chown=65532 my-plugin my-plugin\nRUN python -m pip install ./my-plugin",
+    ],
+    ids=["as root", "as the image's user"],
+)
+def test_a_plugin_may_use_setuptools_and_depend_on_the_scheduler(
+    buildah: Command, lines: str, tmp_path: Path
+) -> None:
+    write_plugin(tmp_path / "my-plugin", "kruntimes-core", backend="setuptools")
+    container = derive(buildah, tmp_path, f"FROM {IMAGE}\n{lines}\n")
+    listed = buildah(
+        "run", "--isolation=chroot", container, "--", "kruntimes", "plugins", "list", "-o", "name"
+    )
+    assert "OneAtATime" in listed.split()

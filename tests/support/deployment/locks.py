@@ -15,13 +15,15 @@ NAMES = ("requirements.lock", "build.lock")
 """What the scheduler needs to run, and what builds its wheels."""
 
 _OLDEST_PYTHON = "3.11"
+_PIP = "pip>=26.2"
+"""Installs plugins in the image. An older pip would apply the constraints to build backends too."""
 
 
 def wanted(name: str) -> list[str]:
     """The requirements that a lock file satisfies, as our projects state them."""
     host = tomllib.loads((ROOT / "pyproject.toml").read_text())
     if name == "requirements.lock":
-        return list(host["project"]["dependencies"])
+        return [*host["project"]["dependencies"], _PIP]
     projects = [host, *(tomllib.loads(path.read_text()) for path in ROOT.glob("plugins/*/pyproject.toml"))]
     return sorted({line for project in projects for line in project["build-system"]["requires"]})
 
