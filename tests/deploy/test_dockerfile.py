@@ -48,7 +48,7 @@ def test_the_python_of_the_default_base_has_a_wheel_of_each_locked_package(
 @pytest.mark.parametrize("path", [HOST, *EXAMPLES], ids=lambda path: path.name)
 def test_nothing_is_installed_without_a_hash_or_from_source(path: Path) -> None:
     for one in commands(path):
-        for install in re.findall(r"pip[^&]* install [^&]*", one.value):
+        for install in re.findall(r"pip[^&;]* install [^&]*", one.value):
             assert "--no-deps" in install
             assert "--no-cache-dir" in install
             ours = "/wheels/*.whl" in install and "--no-index" in install

@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from packaging.markers import Marker
 from packaging.utils import canonicalize_name
 
 from deployment.chart import DEPLOY, render
@@ -31,9 +32,13 @@ def state(image: Image) -> dict[Path, int]:
 
 
 def pins(text: str) -> dict[str, str]:
-    # A line with a condition after its version is for another system.
-    found = re.findall(r"^([\w.-]+)==(\S+)(?: \\)?$", text, re.MULTILINE)
-    return {canonicalize_name(name): version for name, version in found}
+    """Return the version of each package that the text lists for this Python and machine."""
+    found = re.findall(r"^([\w.-]+)==(\S+)(?: ; (.+?))?(?: \\)?$", text, re.MULTILINE)
+    return {
+        canonicalize_name(name): version
+        for name, version, marker in found
+        if not marker or Marker(marker).evaluate()
+    }
 
 
 def test_it_has_the_environment_of_the_scheduler_and_no_trace_of_its_build(image: Image) -> None:

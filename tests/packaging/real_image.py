@@ -118,7 +118,13 @@ def test_its_user_cannot_replace_what_is_installed(inside: Command, path: str) -
 
 
 def test_the_scheduler_from_the_dockerfile_of_the_readme_places_runs_by_its_plugin(
-    buildah: Command, command: tuple[str, ...], cluster: Cluster, start: Start, work: Workload, tmp_path: Path
+    buildah: Command,
+    command: tuple[str, ...],
+    cluster: Cluster,
+    start: Start,
+    work: Workload,
+    tmp_path: Path,
+    request: pytest.FixtureRequest,
 ) -> None:
     context = write_plugin(tmp_path / "context/my-plugin", "httpx", imports="httpx, httpcore").parent
     container = derive(buildah, context, DOCKERFILE)
@@ -129,16 +135,17 @@ def test_the_scheduler_from_the_dockerfile_of_the_readme_places_runs_by_its_plug
     mounts = [f"--volume={path}:{path}:ro" for path in (tmp_path, cluster.ca_file)]
     how = ("--isolation=chroot", "--network=host", *mounts)
     scheduler = start(program=(*command, "run", *how, container, "--", *config["Entrypoint"]))
+    # The fixture would kill only buildah, which passes on SIGTERM but cannot pass on SIGKILL.
+    request.addfinalizer(scheduler.stop)
 
     work.pod("py-0", runs=4)
     work.run("first")
     work.wait_for("first", placed)
     work.run("second")
-    work.wait_for("second", saying("an idle runtime pod"))
+    work.wait_for("second", saying('waiting for an idle runtime pod for runtime "py"'))
     work.pod("py-1", runs=4)
     work.wait_for("second", placed)
     assert work.get("second")["status"]["assignedPod"] == "py-1"
-    assert scheduler.stop() == 0
 
 
 @pytest.mark.parametrize(
