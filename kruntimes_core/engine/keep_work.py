@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any
@@ -17,8 +16,8 @@ from kruntimes_core.framework.runtime import (
     plugin_calls,
 )
 from kruntimes_core.model.fields import Object
-from kruntimes_core.model.kept_values import KeepFailure, frozen_value
-from kruntimes_core.model.watch import PackedObject
+from kruntimes_core.model.kept_values import KeepFailure, checked_for_index, frozen_value
+from kruntimes_core.model.watch import PackedObject, Watch
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -50,9 +49,9 @@ class KeepWork:
             plugin = next(one for one in runners.plugins(self.profile) if one.name == self.plugin)
             self.begun = True
             with as_plugin_error(plugin, "keep"):
-                keep = plugin.watches[self.watch].keep
+                watch = plugin.watches[self.watch]
                 for _, obj in self.objects:
-                    self.values.append(None if obj is None else kept_value(keep, self._own(obj)))
+                    self.values.append(None if obj is None else kept_value(watch, self._own(obj)))
 
         return or_failure(keep_all)
 
@@ -62,21 +61,21 @@ class KeepWork:
         return deepcopy(obj) if self.shared else obj
 
 
-def kept_value(keep: Callable[[Object], Any], obj: Object) -> Any:
+def kept_value(watch: Watch, obj: Object) -> Any:
     """Call `keep` for one object, and return its result as an immutable value.
 
-    Return a `KeepFailure` if `keep` raises an exception or returns something other than a small JSON value.
-    Only an interruption of the call is raised.
+    Return a `KeepFailure` if `keep` raises an exception or returns something other than a small JSON value,
+    or a value that the watch's index cannot store. Only an interruption of the call is raised.
     """
     try:
-        value = keep(obj)
+        value = watch.keep(obj)
         try:
-            return frozen_value(value)
+            return checked_for_index(frozen_value(value), watch.index)
         except (TypeError, ValueError) as error:
             problem = f"returned {plugin_calls.safe_repr(value)[:60]}, but {error}; return a small JSON value"
             return KeepFailure(plugin_calls.one_line(problem))
     except (KeyboardInterrupt, InterruptedCallError):
         raise
     except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
-        place = plugin_calls.place_in_code(error, keep)
+        place = plugin_calls.place_in_code(error, watch.keep)
         return KeepFailure(plugin_calls.describe(error), place, type(error).__name__)

@@ -27,7 +27,7 @@ from kruntimes_core.engine.watched_values import WatchedValues
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.model.fields import Object
-from kruntimes_core.model.kept_values import KeepFailure, KeptValues, MissingObjects, Watched
+from kruntimes_core.model.kept_values import KeepFailure, KeptValues, MissingObjects, Overview, Watched
 from kruntimes_core.model.status_patches import WAITING_PREFIX
 from kruntimes_core.model.watch import RBAC_COMMAND, Source, Watch, object_key, selects, source_of
 
@@ -65,7 +65,7 @@ class WatchStore:
     plugin: ActivePlugin
     name: str
     watch: Watch
-    values: KeptValues = field(default_factory=KeptValues)
+    values: KeptValues
     missing: str | None = NOT_LISTED
     """The reason why the values are not complete, or None if they are."""
     listed: bool = False
@@ -150,7 +150,7 @@ class Watches:
                 for name, watch in plugin.watches.items():
                     store = former.get((profile.name, plugin.name, name))
                     if store is None or store.watch is not watch:
-                        store = WatchStore(profile, plugin, name, watch)
+                        store = WatchStore(profile, plugin, name, watch, KeptValues(watch.index))
                     store.profile, store.plugin = profile, plugin
                     self.stores.append(store)
         self._values.for_queue_key = self._values_of(self._of_the_queue())
@@ -265,7 +265,7 @@ class Watches:
     def _listed(self, store: WatchStore, objects: Mapping[str, Object]) -> None:
         gone = [key for key in store.values.by_key if key not in objects]
         store.listed, store.at_work, store.timed_out = True, None, {}
-        store.pending = {**dict.fromkeys(sorted(gone)), **objects}
+        store.pending = {**dict.fromkeys(gone), **objects}
         self._apply(store, {})
 
     def _lost(self, store: WatchStore, event: events.ObjectsUnavailable) -> None:
@@ -273,23 +273,21 @@ class Watches:
         store.for_user = event.for_user
         store.listed, store.pending, store.at_work, store.timed_out = False, {}, None, {}
         if (store.missing, store.detail) != (reason, event.detail):
-            store.missing, store.detail, store.values = reason, event.detail, KeptValues()
+            store.missing, store.detail, store.values = reason, event.detail, KeptValues(store.watch.index)
             self._publish(store, [])
 
     def _apply(self, store: WatchStore, values: Mapping[str, object]) -> None:
-        changed = []
+        former = store.values
         for key, value in values.items():
-            if (replaced := store.values.replacing(key, value)) is not store.values:
-                store.values = replaced
-                changed.append(key)
+            store.values = store.values.replacing(key, value)
         if store.missing is None:
-            if changed:
-                self._publish(store, changed)
+            if store.values is not former:
+                self._publish(store, store.values.changed_since(former))
         elif not store.pending:
             store.missing = None
             self._publish(store, [])
 
-    def _publish(self, store: WatchStore, changed: list[str]) -> None:
+    def _publish(self, store: WatchStore, changed: list[str | Overview]) -> None:
         """Make the store's values visible to plans, and wake the Runs that depend on the `changed` keys.
 
         If the reason why objects are missing has changed, wake all Runs of the profile. The keys of the

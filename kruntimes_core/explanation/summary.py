@@ -65,11 +65,14 @@ def watched_cause(plugin: ActivePlugin, reads: WatchReads) -> str | None:
     """Return a sentence about the objects that a plugin read for its rejection, or None if it read none."""
     named = []
     for name, watch in plugin.watches.items():
-        keys = sorted(key for by, of, key in reads if (by, of) == (plugin.name, name) and key is not None)
+        keys = sorted(
+            key for by, of, key in reads if (by, of) == (plugin.name, name) and isinstance(key, str)
+        )
         if (plugin.name, name, None) in reads:
             named.append(f"all {source_of(watch).title}")
         elif keys:
-            named.append(f"{watch.resource} ({some_names(keys)})")
+            having = "" if watch.index is None else f"with {watch.index} "
+            named.append(f"{watch.resource} ({having}{some_names(keys)})")
     if not named:
         return None
     objects = " and ".join(dict.fromkeys(named))

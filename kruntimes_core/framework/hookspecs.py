@@ -223,8 +223,9 @@ class SchedulerHooks:
         run: the whole Run. A `prefilter` that takes it is called for each Run.
         snapshot: the Runtime's Pods, the namespace's targets and workspaces, and the time. A `prefilter` that
         takes it is called in every cycle.
-        watched: for each name in the plugin's `watches`, the kept values by `name` or `namespace/name`. It
-        can be read only during the call, and counts as changed only if a key that was read has changed.
+        watched: for each name in the plugin's `watches`, the kept values by `name` or `namespace/name`, or
+        by the `index` of the `Watch`. It can be read only during the call, and counts as changed only if a
+        key that was read has changed.
         namespace, runtime: those of the Run. Unlike `run`, they let equal Runs share one call.
 
         Returns: None, or the state that the plugin's later hooks get. If states are hashable and equal by
@@ -378,7 +379,7 @@ FLOW_ARGUMENTS = frozenset({"last_in_order", "overtaken"})
 """The arguments of `queue_key` for which the scheduler has to track flows."""
 SINGLE_HOOKS = {("queue_key",): "order the queue", GROUP_HOOKS: "order groups", ("postfilter",): "hold Pods"}
 """The hooks that only one plugin may implement, each with the words that errors use for its job."""
-HOST_APIS = ("1.0", "1.1", "1.2", "1.3", "1.4")
+HOST_APIS = ("1.0", "1.1", "1.2", "1.3", "1.4", "1.5")
 """The versions of the host API. Each only adds to the one before."""
 NEWER_HOOKS = {"group_key": "1.1", "admit": "1.1", "postfilter": "1.1", "group_cost": "1.2"}
 """The version that added each hook. An older plugin may use these names for functions of its own."""

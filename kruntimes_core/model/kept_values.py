@@ -5,12 +5,13 @@ from __future__ import annotations
 import json
 from collections.abc import Container, Mapping
 from dataclasses import dataclass, field
+from enum import Enum, auto
 from typing import Any, NamedTuple
 
 from kruntimes_core.model.bounded import KIB
 from kruntimes_core.model.change_log import ChangeMark
 from kruntimes_core.model.frozen import FrozenMap, interned
-from kruntimes_core.model.persistent_map import PersistentMap
+from kruntimes_core.model.sorted_map import SortedMap
 
 LARGEST_VALUE = 64 * KIB
 """The largest size of a kept value, in characters of JSON."""
@@ -83,30 +84,79 @@ def _freeze(value: Any) -> Any:
     return interned(value) if isinstance(value, str) else value
 
 
+def checked_for_index(value: Any, index: str | None) -> Any:
+    """Return a frozen value as it is, or a `KeepFailure` if a watch with this index cannot store it."""
+    if index is None or value is None or type(value) is KeepFailure:
+        return value
+    if type(value) is KeptDict and isinstance(value.get(index), str):
+        return value
+    shown = repr(plain_value(value))[:60]
+    return KeepFailure(f"returned {shown}; return None, or a dict with a string under the index {index!r}")
+
+
+class Overview(Enum):
+    """What a hook can depend on in a watch, other than the value of one key."""
+
+    FAILURES = auto()
+    """The objects for which `keep` failed. They may be of any row, so each read of an index needs this."""
+
+
 @dataclass(frozen=True, slots=True, eq=False)
 class KeptValues:
-    """The values of one watch of one plugin by key, and a log of the keys that changed lately."""
+    """The values of one watch of one plugin, and a log of the keys that changed lately.
 
-    by_key: PersistentMap[str, Any] = field(default_factory=PersistentMap)
+    Without an index, hooks look a value up by its object's key. With one, they look up a row, which has all
+    values with the same string under the index. The log has the keys by which hooks look up.
+    """
+
+    index: str | None = None
+    """See `Watch.index`."""
+    by_key: SortedMap[Any] = field(default_factory=SortedMap)
+    """The frozen value or the `KeepFailure` of each object, by the object's key."""
+    failures: SortedMap[KeepFailure] = field(default_factory=SortedMap)
+    """The `KeepFailure`s among those."""
+    rows: SortedMap[SortedMap[Any]] = field(default_factory=SortedMap)
+    """With an index, the other values, by their string under the index and then by their object's key."""
     mark: ChangeMark = field(default_factory=lambda: ChangeMark([], 0))
 
+    @property
+    def for_hooks(self) -> SortedMap[Any]:
+        """Return the map in which hooks look up their keys."""
+        return self.by_key if self.index is None else self.rows
+
+    def read(self, key: str | Overview) -> Any:
+        """Return the value, `KeepFailure` or row of `key`, or else None; or return all failures."""
+        return self.failures if key is Overview.FAILURES else self.for_hooks.get(key)
+
     def replacing(self, key: str, value: Any) -> KeptValues:
-        """Return a copy in which `key` has this frozen value or `KeepFailure`, or is absent if it is None.
+        """Return a copy in which an object has this frozen value or `KeepFailure`, or none if it is None.
 
         If that changes nothing, the result is this object itself.
         """
-        if same_value(self.by_key.get(key), value):
+        index, former = self.index, self.by_key.get(key)
+        # A state dump may have values that an earlier version of the plugin kept, without an index.
+        value = checked_for_index(value, index)
+        if same_value(former, value):
             return self
-        by_key = self.by_key.delete(key) if value is None else self.by_key.set(key, value)
-        return KeptValues(by_key, self.mark.after(key, len(by_key)))
+        by_key, failures, rows, mark = self.by_key.replacing(key, value), self.failures, self.rows, self.mark
+        if KeepFailure in (type(former), type(value)):
+            failures = failures.replacing(key, value if type(value) is KeepFailure else None)
+        if index is None:
+            return KeptValues(index, by_key, failures, rows, mark.after(key, len(by_key)))
+        # If the object stays in its row, the second entry replaces the first.
+        changes = {one[index]: new for one, new in ((former, None), (value, value)) if type(one) is KeptDict}
+        for row, new in changes.items():
+            rows = rows.replacing(row, rows.get(row, SortedMap()).replacing(key, new) or None)
+            mark = mark.after(row, len(by_key))
+        return KeptValues(index, by_key, failures, rows, mark)
 
-    def changed_since(self, former: KeptValues) -> list[str]:
-        """Return the keys whose values may differ from those of `former`."""
-        logged = self.mark.since(former.mark)
-        if logged is not None:
-            return logged
-        keys = {*self.by_key, *former.by_key}
-        return sorted(key for key in keys if not same_value(self.by_key.get(key), former.by_key.get(key)))
+    def changed_since(self, former: KeptValues) -> list[str | Overview]:
+        """Return the keys for which `read` may return something else than it does for `former`."""
+        changed = self.mark.since(former.mark)
+        if changed is None:
+            now, before = self.for_hooks, former.for_hooks
+            changed = sorted(key for key in {*now, *before} if not same_value(now.get(key), before.get(key)))
+        return [*changed, *([] if self.failures is former.failures else [Overview.FAILURES])]
 
 
 NO_VALUES = KeptValues()

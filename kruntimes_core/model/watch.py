@@ -100,12 +100,18 @@ class Watch:
     kind: str | None = None
     """The objects' `kind`, by which files and the testing kit find them. Set it if the plural is irregular.
     """
+    index: str | None = None
+    """The name under which hooks look objects up, in place of their keys. It needs host API 1.5.
+
+    `keep` must then return None, or a dict with a string under this name. `watched[name][string]` is a tuple
+    of all those dicts with that string, in the order of their objects' keys.
+    """
 
     def __post_init__(self) -> None:
         """Check the fields. Raises: `TypeError`, `ValueError`; the latter also for Secrets."""
         for name in ("resource", "version", "selector"):
             check_text(f"Watch.{name}", getattr(self, name))
-        for name in ("namespace", "kind"):
+        for name in ("namespace", "kind", "index"):
             check_optional_text(f"Watch.{name}", getattr(self, name))
         if not callable(self.keep):
             refuse("Watch.keep", self.keep, "a function of one object")

@@ -4,17 +4,17 @@ invalidates the hook's result.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import ItemsView, Iterator, KeysView, Mapping, ValuesView
 from contextlib import contextmanager
 from types import MappingProxyType
 from typing import Any
 
 from kruntimes_core.framework.profile import ActivePlugin
-from kruntimes_core.model.kept_values import NO_VALUES, KeepFailure, KeptValues, Watched, same_value
+from kruntimes_core.model.kept_values import NO_VALUES, KeepFailure, KeptValues, Overview, Watched, same_value
 from kruntimes_core.model.messages import did_you_mean
 
-ReadKey = tuple[str, str, str | None]
-"""(plugin name, watch name, object key). The key is None if the hook iterated over or counted all objects."""
+ReadKey = tuple[str, str, str | Overview | None]
+"""(plugin name, watch name, key). The key is None if the hook iterated over or counted all objects."""
 
 
 class _ByName(dict[str, Mapping[str, Any]]):
@@ -33,14 +33,14 @@ NO_WATCHES: Mapping[str, Mapping[str, Any]] = MappingProxyType(_ByName())
 class WatchReads(dict[ReadKey, Any]):
     """The value that hooks saw for each key that they read.
 
-    It is None for an absent object, and the whole `KeptValues` if a hook read all objects of a watch.
+    It is what `KeptValues.read` returned, and the whole `KeptValues` if a hook read all objects of a watch.
     """
 
     def is_valid_for(self, watched: Watched) -> bool:
         """Return whether every recorded read would give the same value in `watched`."""
         for (plugin, watch, key), known in self.items():
             kept = watched.values.get((plugin, watch), NO_VALUES)
-            if not (kept is known if key is None else same_value(kept.by_key.get(key), known)):
+            if not (kept is known if key is None else same_value(kept.read(key), known)):
                 return False
         return True
 
@@ -81,9 +81,10 @@ def reading(
 
 
 class _Values(Mapping[str, Any]):
-    """The values of one watch by object key. Each read is recorded.
+    """The values of one watch by object key, or its rows if it has an index. Each read is recorded.
 
-    Reading an object for which the plugin's `keep` failed raises `PluginError`.
+    Reading an object for which the plugin's `keep` failed raises `PluginError`. With an index, any read does,
+    because that object may belong to any row.
     """
 
     __slots__ = ("_argument", "_kept", "_name")
@@ -91,32 +92,87 @@ class _Values(Mapping[str, Any]):
     def __init__(self, argument: WatchedArgument, name: str, kept: KeptValues) -> None:
         self._argument, self._name, self._kept = argument, name, kept
 
-    def __getitem__(self, key: str) -> Any:
+    def get(self, key: str, default: Any = None) -> Any:
         if not isinstance(key, str):  # for example None, from a Pod that has no `node`
-            raise KeyError(key)
+            return default
         key = str.__str__(key)
-        value = self._kept.by_key.get(key)
+        value = self._kept.read(key)
         self._note(key, value)
         if value is None:
-            raise KeyError(key)
+            return default
         if type(value) is KeepFailure:
-            problem = f"for {key} of the watch {self._name}: {value.problem}"
-            raise self._argument.plugin.error("keep", problem, place=value.place)
+            raise self._error(key, value)
+        return value if self._kept.index is None else tuple(value.each_value())
+
+    def __getitem__(self, key: str) -> Any:
+        if (value := self.get(key)) is None:
+            raise KeyError(key)
         return value
 
     def __iter__(self) -> Iterator[str]:
         self._note(None, self._kept)
-        return iter(sorted(self._kept.by_key))  # the map's own order differs between processes
+        return iter(self._kept.for_hooks)
 
     def __len__(self) -> int:
         self._note(None, self._kept)
-        return len(self._kept.by_key)
+        return len(self._kept.for_hooks)
+
+    def keys(self) -> KeysView[str]:
+        return _AllKeys(self)
+
+    def values(self) -> ValuesView[Any]:
+        return _AllValues(self)
+
+    def items(self) -> ItemsView[str, Any]:
+        return _AllItems(self)
+
+    def _each_value(self) -> Iterator[Any]:
+        """Return an iterator over the values. Where it can, it saves the lookup and the record of each."""
+        keys, kept = iter(self), self._kept
+        return map(self.get, keys) if kept.failures or kept.index is not None else kept.by_key.each_value()
 
     def _note(self, key: str | None, value: Any) -> None:
         argument = self._argument
         if not argument.open:
             raise RuntimeError("`watched` was read after its call: take it as an argument of this hook")
         argument.reads[argument.plugin.name, self._name, key] = value
+        if self._kept.index is not None:
+            failures = argument.reads[argument.plugin.name, self._name, Overview.FAILURES] = (
+                self._kept.failures
+            )
+            if failures:
+                raise self._error(*next(failures.each_item()))
+
+    def _error(self, key: str, failure: KeepFailure) -> Exception:
+        problem = f"for {key} of the watch {self._name}: {failure.problem}"
+        return self._argument.plugin.error("keep", problem, place=failure.place)
+
+
+# The views of `Mapping` would run a Python generator, and look up each key.
+
+
+class _AllKeys(KeysView[str]):
+    __slots__ = ()
+    _mapping: _Values
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._mapping)
+
+
+class _AllValues(ValuesView[Any]):
+    __slots__ = ()
+    _mapping: _Values
+
+    def __iter__(self) -> Iterator[Any]:
+        return self._mapping._each_value()
+
+
+class _AllItems(ItemsView[str, Any]):
+    __slots__ = ()
+    _mapping: _Values
+
+    def __iter__(self) -> Iterator[tuple[str, Any]]:
+        return zip(self._mapping, self._mapping._each_value(), strict=False)
 
 
 class PodReads(dict[ReadKey, int]):

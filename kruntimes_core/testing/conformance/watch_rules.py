@@ -8,8 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from kruntimes_core.framework.profile import Hook
-from kruntimes_core.model.kept_values import KeptValues, Watched, plain_value, same_value
-from kruntimes_core.model.persistent_map import PersistentMap
+from kruntimes_core.model.kept_values import KeptValues, Watched, frozen_value, plain_value, same_value
 from kruntimes_core.model.watch import Watch, misspelt_resource, object_key, wrong_version
 from kruntimes_core.testing.conformance.cases import Case, Vocabulary
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
@@ -59,7 +58,7 @@ def check_keys(trial: Trial) -> None:
     """Objects with a namespace are looked up with it."""
     for name, watch in trial.plugin.watches.items():
         keys = _keys_read(trial, name)
-        if keys and is_namespaced(watch) and not any("/" in key for key in keys):
+        if keys and watch.index is None and is_namespaced(watch) and not any("/" in key for key in keys):
             problem = f"a hook looks up {brief(keys[0])} in the watch {name}, where no key is a bare name"
             advice = f"write the key as namespace/name, such as {watch.namespace or 'ops'}/{keys[0]}"
             place = trial.own.place_of(watch.keep)
@@ -92,12 +91,17 @@ def _watched(trial: Trial, chosen: Mapping[str, tuple[Sample, Any]]) -> Watched:
     values = {}
     for name, (sample, value) in chosen.items():
         keys = [object_key(sample.decoded()), *_keys_read(trial, name)]
-        values[trial.plugin.name, name] = KeptValues(PersistentMap(dict.fromkeys(keys, value)))
+        kept = KeptValues(index := trial.plugin.watches[name].index)
+        for key in keys:
+            # With an index, hooks look up strings that the values have, and not the keys of objects.
+            has_row = index is not None and key != keys[0] and isinstance(value, Mapping)
+            kept = kept.replacing(key, frozen_value({**value, index: key}) if has_row else value)
+        values[trial.plugin.name, name] = kept
     return Watched(values)
 
 
 def _keys_read(trial: Trial, watch: str) -> list[str]:
-    return [key for _, name, key in trial.reads if name == watch and key is not None]
+    return [key for _, name, key in trial.reads if name == watch and isinstance(key, str)]
 
 
 def _check_keep(trial: Trial, watch: Watch, vocabulary: Vocabulary) -> _Kept:
