@@ -20,6 +20,7 @@ from kruntimes_core.framework.configuration import SUPPLIED, Profiles
 from kruntimes_core.framework.hookspecs import SINGLE_HOOKS
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import Runner
+from kruntimes_core.lab.apiserver.errors import ApiError
 from kruntimes_core.lab.offline_plan.as_stored import DEFINITION, has_namespaces
 from kruntimes_core.lab.runtimes import pod_life, run_life
 from kruntimes_core.lab.watch_feed import WatchFeed
@@ -34,7 +35,7 @@ from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.validation import check_instance, check_text, check_texts, mapping, whole
 from kruntimes_core.model.watch import object_key
 from kruntimes_core.testing.builders import NAMESPACE, RUNTIME, checked_timeout
-from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES, VirtualScheduler, apply
+from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES, ObjectTracker, VirtualScheduler, apply
 from kruntimes_core.testing.objects import affinity_object, pod_object, run_object, term_object, time_text
 from kruntimes_core.testing.platform_objects import after_steps, bind_to, node_status, run_spec
 from kruntimes_core.testing.platform_steps import PlatformSteps
@@ -42,7 +43,7 @@ from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_
 
 
 class RunFields(TypedDict, total=False):
-    """What a test may say about a new Run; the names and defaults are those of `make_run`."""
+    """What a test may say about a new Run; except for `source`, the fields are those of `make_run`."""
 
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
@@ -54,6 +55,8 @@ class RunFields(TypedDict, total=False):
     max_attempts: int
     attempt: int
     function: bool
+    source: Mapping[str, str] | None
+    """`spec.source`, as in a manifest. Only watches see it."""
     runtime: str
     namespace: str
 
@@ -130,8 +133,9 @@ class Cluster:
     across namespaces: an unknown name raises `LookupError`, and a name that is taken raises `ValueError`.
 
     The `fields` of a Run are `labels`, `annotations`, `request`, `affinity` (from `make_affinity`),
-    `workspace`, `timeout` (seconds), `max_attempts`, `attempt`, `function`, `runtime` and `namespace`. A
-    bound Run starts as soon as time passes. Its timeout does not end it.
+    `workspace`, `timeout` (seconds), `max_attempts`, `attempt`, `function`, `source`, `runtime` and
+    `namespace`. `source` is the `spec.source` that watches see, such as `{"repoURL": url}`; one that the API
+    would refuse raises `ValueError`. A bound Run starts as soon as time passes. Its timeout does not end it.
     """
 
     def __init__(self, *, reuse: bool = True) -> None:
@@ -285,6 +289,9 @@ class Cluster:
     def delete(self, kind: str, key: str) -> None:
         """Delete what `apply`, `node` or `config_map` added, as in `delete("ConfigMap", "ops/switches")`."""
         found = [one for one in self._objects if one[1:] == (kind, key)]
+        if not found and kind in self._namespaces:
+            call = f"delete_{kind.lower()}({key.rpartition('/')[2]!r})"
+            raise LookupError(f"`apply` has added no {kind} {key!r}: for other {kind}s, call {call}")
         if not found:
             known = [one[2] for one in self._objects if one[1] == kind]
             raise LookupError(f"the cluster has no {kind} {key!r}{did_you_mean(key, known)}")
@@ -328,6 +335,13 @@ class Cluster:
         self.settle()
         for name in names:
             self._scheduler.platform.end(self._namespace(RUNS, name), name, phase)
+        self.settle()
+
+    def delete_run(self, name: str) -> None:
+        """Delete a Run at once, in any phase, and so free its capacity and its name. It stays in `placed`."""
+        self._scheduler.delete(name, self._namespace(RUNS, name))
+        del self._namespaces[RUNS][name]
+        self._decisions.pop(name, None)
         self.settle()
 
     def refuse_bind(self, name: str) -> None:
@@ -439,6 +453,8 @@ class Cluster:
             max_attempts=whole("max_attempts", fields.get("max_attempts", 1), 1),
             function=function,
         )
+        if (source := fields.get("source")) is not None:
+            spec["source"] = _stored_source(source, spec)
         namespace, annotations = fields.get("namespace", NAMESPACE), dict(fields.get("annotations", {}))
         created = {"creationTimestamp": time_text(self.now), "generation": 1}
         run = run_object(
@@ -478,6 +494,21 @@ def _texts(name: str, given: Mapping[str, str] | None) -> ObjectDict:
     """The field of an object; an API server leaves an empty one out."""
     check_texts(name, mapping(name, given))
     return {name: dict(given)} if given else {}
+
+
+def _stored_source(source: Mapping[str, str], spec: ObjectDict) -> ObjectDict:
+    """Return `source` as an API server stores it in a Run with this `spec`, or raise `ValueError`."""
+    run = run_object(spec=spec | {"source": json.loads(json.dumps(dict(mapping("source", source))))})
+    del run["metadata"]["resourceVersion"]
+    # The cluster's own server stores what a test creates without judging it.
+    api = ObjectTracker().api
+    try:
+        stored: ObjectDict = api.create(api.resources.named("runs"), NAMESPACE, run).object["spec"]["source"]
+    except ApiError as error:
+        # After a wrong type or length, the server adds that it has skipped the other rules.
+        causes = str(error).split(" is invalid: ", 1)[-1].partition(", <nil>: ")[0].strip("[]")
+        raise ValueError(f"the API refuses this source: {causes}") from None
+    return stored
 
 
 def _is_bind(write: Write) -> bool:

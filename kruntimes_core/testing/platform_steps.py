@@ -69,8 +69,11 @@ class PlatformSteps:
             self._scheduler.later(run_life.backoff_seconds(run), partial(self._retry, run, phase))
 
     def _retry(self, failed: ObjectDict, phase: str) -> None:
+        if not self._server.exists(RUNS, *_key(failed)):
+            return
         run = self._get(_key(failed))
-        if run["status"] == failed["status"] and self._has_pod(run):
+        same_run = run["metadata"]["uid"] == failed["metadata"]["uid"]
+        if same_run and run["status"] == failed["status"] and self._has_pod(run):
             run = self._take(run, run_life.begin_retry)
             if phase == "Timeout":  # all attempts on one Pod share the deadline
                 self._end_attempt(run, phase)
@@ -78,6 +81,8 @@ class PlatformSteps:
     def _observe(self, write: AcceptedWrite) -> None:
         if write.plural == "runs" and write.after and write.after["status"]["phase"] == "Scheduled":
             self._scheduled[_key(write.after)] = None
+        elif write.plural == "runs" and write.before and write.after is None:
+            self._scheduled.pop(_key(write.before), None)
         elif write.plural == "pods" and write.before and write.after is None:
             self._scheduler.later(_REAPER_SECONDS, partial(self._reap, write.before["metadata"]["uid"]))
 
