@@ -392,6 +392,9 @@ NEWER_USES = dict.fromkeys(
     "1.2",
 ) | {("admit", "now"): "1.3", ("reserve", "now"): "1.3"}
 """For a (hook, argument), the version that added it to that hook, if `NEWER_ARGUMENTS` does not tell."""
+WATCH_INDEX = "the index of a watch"
+NEWER_FEATURES = {WATCH_INDEX: "1.5"}
+"""The version that added each feature that is neither a hook nor an argument, by its name in messages."""
 
 
 def hook_names() -> tuple[str, ...]:

@@ -952,7 +952,8 @@ def test_a_thread_that_would_delay_the_end_is_named(checked: Checked) -> None:
 
 
 @pytest.mark.parametrize("stateful", [False, True])
-def test_a_thread_that_refreshes_data_needs_stateful(checked: Checked, stateful: bool) -> None:
+def test_a_thread_that_refreshes_data_needs_stateful(checked: Checked, stateful: bool, monkeypatch) -> None:
+    monkeypatch.setattr(f"{CONFORMANCE}.own_threads._GRACE_SECONDS", 0)
     body = f"""
         stateful, stop, began = {stateful}, threading.Event(), threading.Event()
         def __init__(self):
@@ -964,7 +965,7 @@ def test_a_thread_that_refreshes_data_needs_stateful(checked: Checked, stateful:
             while not self.stop.wait(600): self.drained = set(os.listdir())
         hook filter(self, pod): return NO if pod.name in self.drained else None
         """
-    found = [(one.check, one.place) for one in checked(body).findings()]
+    found = [(one.check, one.place) for one in checked(body).findings(Check.DETERMINISM)]
     sys.modules["plugin_Rule"].Rule.stop.set()
     line = source(body).partition(HERE)[0].count("\n") + 1
     assert found == ([] if stateful else [(Check.DETERMINISM, f"rule.py:{line}")])

@@ -23,7 +23,9 @@ def rule(keep=GPU, hook=READS, watch='"nodes"', more=""):
 
 
 SWITCH = '"configmaps", namespace="ops"'
-RUNS, ANY = '"runs.kruntimes.io"', 'return NO if any(watched["it"].values()) else None'
+RUNS, ANY = '"runs.kruntimes.io"', 'return NO if watched["it"].get("team-a/x") else None'
+BY_POD = f'{RUNS}, index="pod"'
+ROW = 'watched["it"].get(pod.uid, ())'
 STATUS = '(status := obj.get("status", {}))'
 REPLICA_SET = '[one["name"] for one in obj["metadata"]["ownerReferences"] if one["kind"] == "ReplicaSet"][0]'
 RUNTIME_PODS = '"pods", selector="runtime"'
@@ -33,7 +35,34 @@ def of_runs(when, value):
     return rule(f"return {value} if {STATUS} and {when} else None  # here", ANY, RUNS)
 
 
+def indexed(hook=f"return NO if {ROW} else None", more=""):
+    value = '{"pod": status["assignedPodUID"], "phase": status["phase"]}'
+    return rule(f'return {value} if {STATUS}.get("assignedPodUID") else None', hook, BY_POD, more)
+
+
 BAD = {
+    "a list for an index": (
+        "failed (answers): keep returned ['x']\n  with: a Run that is Running\n"
+        "  help: return None, or a dict with a string under the index 'pod'",
+        rule('return [obj["metadata"]["name"]]  # here', f"{ROW} and None", BY_POD),
+    ),
+    "None under the index": (
+        "failed (answers): keep returned {'pod': None}\n  with: a Run that is Pending",
+        rule(f'return {{"pod": {STATUS}.get("assignedPod")}}  # here', f"{ROW} and None", BY_POD),
+    ),
+    "a typo in the row of a string that no sample has": (
+        "failed (objects): filter raises KeyError: 'phaze'",
+        indexed('[one["phaze"] for one in watched["it"].get(f"on {pod.name}", ())]  # here'),
+    ),
+    "a mistake that shows only in a row of several": (
+        "failed (objects): filter raises TypeError",
+        indexed(f"max({ROW}, default=None)  # here"),
+    ),
+    "a range with hosts that lack the index": (
+        "warning (load): host_api includes 1.4, but the index of a watch needs 1.5\n"
+        '  help: declare host_api = ">=1.5,<2"',
+        indexed(more='host_api = ">=1.4,<2"'),
+    ),
     "a typo for failed Runs": (
         "failed (objects): keep raises KeyError: 'completedTime'\n  with: a Run that has failed",
         of_runs('status["phase"] == "Failed"', 'status["completedTime"]'),
@@ -165,6 +194,7 @@ BAD = {
     ),
 }
 HONEST = {
+    "an index": indexed(more='host_api = ">=1.5,<2"'),
     "the images of Pods": rule('return [one["image"] for one in obj["spec"]["containers"]]', ANY, '"pods"'),
     "the limits of Runtime Pods": rule(
         'return obj["spec"]["containers"][1]["resources"]["limits"]', ANY, '"pods", selector="runtime"'

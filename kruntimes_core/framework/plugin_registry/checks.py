@@ -26,9 +26,11 @@ from kruntimes_core.framework.hookspecs import (
     GROUP_HOOKS,
     HOST_APIS,
     NEWER_ARGUMENTS,
+    NEWER_FEATURES,
     NEWER_HOOKS,
     NEWER_USES,
     PROJECT,
+    WATCH_INDEX,
     SchedulerHooks,
     argument_names,
     hook_names,
@@ -154,10 +156,11 @@ def unmarked(plugin: object, hooks: Mapping[str, Hook]) -> Iterator[tuple[str, C
             yield name, attribute
 
 
-def used_names(hooks: Mapping[str, Hook]) -> list[str]:
-    """Return the names of a plugin's hooks and parameters, and each pair as in `watched in queue_key`."""
+def used_names(hooks: Mapping[str, Hook], watches: Iterable[Watch] = ()) -> list[str]:
+    """Return the names of a plugin's hooks, parameters and features, and pairs as in `watched in admit`."""
     uses = [(hook, name) for hook, implementation in hooks.items() for name in implementation.names]
-    return sorted({*hooks, *(name for _, name in uses)}) + sorted(f"{name} in {hook}" for hook, name in uses)
+    names = sorted({*hooks, *(name for _, name in uses)}) + sorted(f"{name} in {hook}" for hook, name in uses)
+    return [*names, WATCH_INDEX] if any(watch.index is not None for watch in watches) else names
 
 
 def lowest_host_api(names: Iterable[str]) -> str:
@@ -165,6 +168,7 @@ def lowest_host_api(names: Iterable[str]) -> str:
     added = (
         NEWER_HOOKS
         | NEWER_ARGUMENTS
+        | NEWER_FEATURES
         | {f"{name} in {hook}": since for (hook, name), since in NEWER_USES.items()}
     )
     return max([added[name] for name in names if name in added], key=HOST_APIS.index, default=HOST_APIS[0])

@@ -33,7 +33,8 @@ class Check(StrEnum):
     ANSWERS = "answers"
     """Fails if a result breaks the contract of its hook, as an undeclared reason or a score above 100 does.
     This includes a `permanent` rejection that ends when usage falls, and a filter that provides `capacity`
-    but accepts a full Pod. Warns if a result changes with time but has no `retry_at` or a wrong one, if
+    but accepts a full Pod. It also fails if a result of `keep` does not fit the watch's `index`.
+    Warns if a result changes with time but has no `retry_at` or a wrong one, if
     `admit` always rejects without `permanent`, if a group's key falls as it uses more, or if `postfilter`
     gives up a new hold at once. Also warns if `prefilter` returns a rejection, but the Run is placed all the
     same.
@@ -67,12 +68,13 @@ class Check(StrEnum):
     """
     THREADS = "threads"
     """Fails if a second instance cannot be built, or if two instances on two threads disturb each other.
-    Warns if the plugin starts a thread that is not a daemon, or if two profiles that share a module disturb
-    each other.
+    Warns if the plugin starts a thread that is not a daemon, if a thread of its constructor still runs 2 s
+    after the instance was dropped, or if two profiles that share a module disturb each other.
     """
     SPEED = "speed"
     """Warns if one decision on 1,000 Pods takes 0.2 s of CPU time, and fails at 2.5 s. Also fails if the
-    hooks compute or wait for 20 s over all test objects.
+    hooks compute or wait for 20 s over all test objects. Warns if a hook loops over or counts a whole watch
+    of Runs, of Events or of all Pods, and reports the time of that call with up to 10,000 objects.
     """
     REUSE = "reuse"
     """Warns if a hook takes `run` or `snapshot` without using it, if Runs cannot share the state of

@@ -7,7 +7,7 @@ import re
 import sys
 import threading
 import time
-from collections.abc import Hashable, Iterable, Mapping, Sequence
+from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Any
@@ -38,8 +38,10 @@ from kruntimes_core.testing.conformance.declarations import check_attributes
 from kruntimes_core.testing.conformance.determinism import check_determinism, check_threads
 from kruntimes_core.testing.conformance.observer import WATCH_IT, CallObserver
 from kruntimes_core.testing.conformance.own_code import OwnCode, texts_in
+from kruntimes_core.testing.conformance.own_threads import check_daemons, check_thread_ends
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
 from kruntimes_core.testing.conformance.trial import NO_RESULT, CaseResults, Trial, TrialAbortedError, brief
+from kruntimes_core.testing.conformance.watch_loops import check_loops
 from kruntimes_core.testing.plugins import build_alone
 
 _TEMPLATE_MARK = "TODO(template)"
@@ -66,10 +68,7 @@ def check_conformance(
         report.fail(Check.LOAD, error.origin if name in registry.file_names else "", error.cause)
         return report
     started = set(threading.enumerate()) - threads
-    for thread in started:
-        if not thread.daemon:
-            advice = "make it a daemon: otherwise it delays the end of each command"
-            report.warn(Check.THREADS, "", f"it starts the thread {thread.name!r}", advice)
+    check_daemons(started, report)
     _check_omissions(registry, name, report)
     with suppress(TrialAbortedError):
         _Suite(registry.load(name), arguments, plugin, registry.current, report).run(started)
@@ -115,7 +114,7 @@ class _Suite:
         self._watched = Trial(plugin, self._own, report, current, self._observer)
         self._unwatched = Trial(plugin, self._own, report, current)
 
-    def run(self, started: Iterable[threading.Thread]) -> None:
+    def run(self, started: Collection[threading.Thread]) -> None:
         """started: the threads that the import and the constructor left running."""
         self._check_source()
         before = self._own.shared()
@@ -127,12 +126,17 @@ class _Suite:
             self._check_reached(played)
             self._check_background(started)
             self._check_other_instances(played)
+            check_loops(self._watched, played)
             check_cost(self._unwatched, played)
             # This comes last, because such a `reserve` may change what the plugin returns from then on.
             if self._watched.takes_now("reserve"):
                 before = self._own.shared()
                 time_rules.check_timed_reservations(self._watched, played)
                 self._check_globals(before, played)
+            if started:
+                check_thread_ends(
+                    self._watched, self._loaded.value, lambda: self._new_trial(self._watched.current)
+                )
 
     def _check_source(self) -> None:
         report = self._report
@@ -162,7 +166,7 @@ class _Suite:
 
     def _check_host_api(self) -> None:
         hooks, plugin = self._plugin.hooks, self._loaded.value
-        used = used_names(hooks)
+        used = used_names(hooks, self._plugin.watches.values())
         advice = (
             f'declare host_api = "{host_api_range(used)}", so that a scheduler with other hooks refuses it'
         )

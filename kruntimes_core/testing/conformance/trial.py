@@ -10,7 +10,7 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from functools import partial
 from types import MappingProxyType
-from typing import Any
+from typing import Any, NamedTuple
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import check_key
 from kruntimes_core.framework.hookspecs import GROUP_HOOKS, InvalidRun, Nomination, Reject
@@ -71,6 +71,15 @@ class CaseResults:
     """The results of `group_key`, `group_cost`, `admit` and `postfilter`: by hook, then by situation."""
 
 
+class HookCall(NamedTuple):
+    """The arguments of `Trial.call`, with which a call can be repeated."""
+
+    hook: str
+    case: Case
+    pod: RuntimePod | None
+    more: dict[str, Any]
+
+
 @dataclass(slots=True)
 class Trial:
     """One instance under test. current: records calls, for a time limit. observer: watches each call."""
@@ -86,6 +95,8 @@ class Trial:
     """Whether a missing field is only a warning, because the check does not know the fields of the object."""
     reads: WatchReads = field(default_factory=WatchReads)
     """What all calls read of `watched`."""
+    reads_of_all: dict[tuple[str, str], HookCall] = field(default_factory=dict)
+    """The first call that looped over a watch or counted its objects, by the names of watch and hook."""
     unknown_watches: UnknownWatches = field(default_factory=dict)
     _calls: int = 0
     _elapsed_seconds: float = 0.0
@@ -145,14 +156,19 @@ class Trial:
         """
         if hook not in self.plugin.hooks:
             return None
-        watched = WatchedArgument(self.plugin, case.snapshot.watched, self.reads)
+        watched = WatchedArgument(self.plugin, case.snapshot.watched)
         noting = MappingProxyType(NotingWatched(watched.value, self.unknown_watches))
         given = case.arguments | {"pod": pod, "watched": noting} | more
         arguments = [given[name] for name in self.plugin.hooks[hook].names]
         example = f"the scores {brief(list(more['scores']))}" if "scores" in more else case.example(pod)
         example += f"; {more['situation']}" if more.get("situation") else ""
         with closing(watched):
-            return self.call_with(hook, arguments, more, example)
+            result = self.call_with(hook, arguments, more, example)
+        self.reads.update(watched.reads)
+        for _, watch, key in watched.reads:
+            if key is None:
+                self.reads_of_all.setdefault((watch, hook), HookCall(hook, case, pod, more))
+        return result
 
     def call_with(self, hook: str, arguments: Sequence[object], more: dict[str, Any], example: str) -> Any:
         """As `call`, with all arguments given. example: they, in words."""

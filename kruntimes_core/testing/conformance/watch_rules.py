@@ -8,7 +8,15 @@ from dataclasses import replace
 from typing import Any
 
 from kruntimes_core.framework.profile import Hook
-from kruntimes_core.model.kept_values import KeptValues, Watched, frozen_value, plain_value, same_value
+from kruntimes_core.model.kept_values import (
+    KeepFailure,
+    KeptValues,
+    Watched,
+    checked_for_index,
+    frozen_value,
+    plain_value,
+    same_value,
+)
 from kruntimes_core.model.watch import Watch, misspelt_resource, object_key, wrong_version
 from kruntimes_core.testing.conformance.cases import Case, Vocabulary
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
@@ -24,6 +32,7 @@ _Kept = list[tuple[Sample, Any]]
 """The samples of which `keep` kept something, each with its value."""
 _MOST_TURNS = 64
 """Runs have hundreds of samples. Each goes to `keep`, but the hooks need not see them all."""
+_LONGEST_ROW = 3
 _LITTLE = "return only the fields that the hooks need: each change of the value wakes the Runs that read it"
 
 
@@ -76,26 +85,38 @@ def with_objects(trial: Trial, cases: Sequence[Case], vocabulary: Vocabulary) ->
     plain = [(cases[1], turn, None) for turn in range(turns)]
     others = [(case, case.number, next(iter(case.run.labels.values()), None)) for case in cases]
     for number, (case, turn, text) in enumerate([*plain, *others], len(cases)):
-        chosen = {name: _choose(values, turn, text) for name, values in kept.items()}
-        about = " and ".join(sample.about for sample, _ in chosen.values())
+        chosen = {
+            name: _choose(values, turn, text, trial.plugin.watches[name]) for name, values in kept.items()
+        }
+        about = " and ".join(sample.about for values in chosen.values() for sample, _ in values)
         snapshot = replace(case.snapshot, watched=_watched(trial, chosen))
         yield replace(case, number=number, snapshot=snapshot, about_objects=about)
 
 
-def _choose(values: _Kept, turn: int, text: str | None) -> tuple[Sample, Any]:
+def _choose(values: _Kept, turn: int, text: str | None, watch: Watch) -> _Kept:
+    """Return what a lookup is to find: one value, or with an index a row of one or more."""
     equal = (one for one in values if text is not None and one[0].text == text)
-    return next(equal, values[turn % len(values)])
+    others = 0 if watch.index is None else turn % _LONGEST_ROW
+    first, *rest = (values[(turn + step) % len(values)] for step in range(1 + others))
+    return [next(equal, first), *rest]
 
 
-def _watched(trial: Trial, chosen: Mapping[str, tuple[Sample, Any]]) -> Watched:
+def _watched(trial: Trial, chosen: Mapping[str, _Kept]) -> Watched:
     values = {}
-    for name, (sample, value) in chosen.items():
-        keys = [object_key(sample.decoded()), *_keys_read(trial, name)]
-        kept = KeptValues(index := trial.plugin.watches[name].index)
-        for key in keys:
-            # With an index, hooks look up strings that the values have, and not the keys of objects.
-            has_row = index is not None and key != keys[0] and isinstance(value, Mapping)
-            kept = kept.replacing(key, frozen_value({**value, index: key}) if has_row else value)
+    for name, found in chosen.items():
+        index, (sample, value) = trial.plugin.watches[name].index, found[0]
+        if index is None:
+            by_key = dict.fromkeys([object_key(sample.decoded()), *_keys_read(trial, name)], value)
+        else:
+            # Hooks look up strings that the values have, so each such string gets objects of its own.
+            by_key = {
+                f"{row}/{number}": frozen_value({**member, index: row})
+                for row in (value[index], *_keys_read(trial, name))
+                for number, (_, member) in enumerate(found)
+            }
+        kept = KeptValues(index)
+        for key, member in by_key.items():
+            kept = kept.replacing(key, member)
         values[trial.plugin.name, name] = kept
     return Watched(values)
 
@@ -111,7 +132,10 @@ def _check_keep(trial: Trial, watch: Watch, vocabulary: Vocabulary) -> _Kept:
     for sample in samples(watch, vocabulary.fields, vocabulary.values):
         obj = sample.decoded()
         value = keeping.call_with("keep", [obj], {}, sample.about)
-        if value is not NO_RESULT and value is not None:
+        if value is not NO_RESULT and type(unfit := checked_for_index(value, watch.index)) is KeepFailure:
+            problem, _, advice = unfit.problem.rpartition("; ")
+            trial.report.fail(Check.ANSWERS, keeping.place("keep"), f"keep {problem}", advice, sample.about)
+        elif value is not NO_RESULT and value is not None:
             kept.append((sample, value))
         if obj != sample.decoded():
             advice = "build a new value from the fields that the hooks need"
