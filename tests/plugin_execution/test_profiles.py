@@ -108,6 +108,8 @@ def test_a_hook_that_hangs_blocks_its_profile_and_no_other(hook: str) -> None:
         assert scheduler.engine.counters.plugin_errors["Hanger", hook] == 1
         called = len(hanger.instances[0])
         hanger.hook = "none"
+        # No call hangs from here on, and a busy machine must not make one look as if it did.
+        worker._limit = 30
         scheduler.run("r2")
         scheduler.run("g1", runtime="go")
         await settle(worker, scheduler)
