@@ -1,4 +1,6 @@
 # Only who may `use` a tenant or a priority, by RBAC, may write it into the labels of a Run.
+# The steps of a WorkflowRun and the Runs of `krt run` have no label `tenant`, so this policy refuses them.
+# First apply the RoleBinding `no-tenant` from docs/operate/competing-runs.md, which lets them through.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

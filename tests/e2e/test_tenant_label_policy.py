@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from realcluster.access import RULES, make_namespace, make_service_account
-from realcluster.client import NAMESPACES, RUNS, Resource
+from realcluster.client import NAMESPACES, RUNS, SERVICE_ACCOUNTS, Resource
 
 POLICY = Path(__file__).parents[2] / "docs/examples/tenant-label-policy.yaml"
 PAGE = Path(__file__).parents[2] / "docs/operate/competing-runs.md"
@@ -32,6 +32,11 @@ def refused_label(answer):
     return answer.message.partition("denied request: the label ")[2].split()[0]
 
 
+def on_the_page(name):
+    (block,) = (part for part in PAGE.read_text().split("```") if f"  name: {name}\n" in part)
+    return list(yaml.safe_load_all(block.removeprefix("yaml")))
+
+
 def account(cluster, namespace, rules):
     return cluster.client(make_service_account(cluster, namespace, rules).token)
 
@@ -47,8 +52,8 @@ def guarded(cluster):
     for resource, obj in objects:
         made = admin.create(resource, obj)
         assert made.status == 201, made.message
-    (role,) = (part for part in PAGE.read_text().split("```") if "kind: Role\n" in part)
-    user = account(cluster, namespace, [WRITE, *yaml.safe_load(role.removeprefix("yaml"))["rules"]])
+    (role,) = on_the_page("tenant-ci")
+    user = account(cluster, namespace, [WRITE, *role["rules"]])
     cluster.server.wait_until(lambda: create(user, namespace, {}).status == 403, 20, "the policy in force")
     yield namespace, user
     for resource, obj in reversed(objects):
@@ -109,6 +114,42 @@ def test_who_may_use_no_tenant_still_writes_the_status_and_cancels(guarded, clus
 def test_who_may_use_every_tenant_may_leave_the_label_out(guarded, cluster):
     namespace, _ = guarded
     assert create(account(cluster, namespace, [WRITE, ANY_TENANT]), namespace, None).status == 201
+
+
+def rbac(kind):
+    return Resource("rbac.authorization.k8s.io", "v1", f"{kind.lower()}s")
+
+
+def platform_controller(cluster, namespace):
+    """Return a client of the ServiceAccount in the platform's chart, which may write Runs in `namespace`."""
+    admin, name, home = cluster.client(), "kruntimes-controller", "kruntimes-system"
+    admin.create(NAMESPACES, {"metadata": {"name": home}})
+    admin.create(SERVICE_ACCOUNTS, {"metadata": {"name": name}}, home)
+    admin.create(rbac("Role"), {"metadata": {"name": name}, "rules": [WRITE]}, namespace)
+    binding = {
+        "metadata": {"name": name},
+        "roleRef": {"kind": "Role", "name": name},
+        "subjects": [{"kind": "ServiceAccount", "name": name, "namespace": home}],
+    }
+    admin.create(rbac("RoleBinding"), binding, namespace)
+    token = admin.create(SERVICE_ACCOUNTS, {"metadata": {"name": name}, "spec": {}}, home, "token")
+    return cluster.client(token.body["status"]["token"])
+
+
+def test_the_pages_role_binding_lets_the_platforms_runs_through_and_allows_no_other_tenant(guarded, cluster):
+    namespace, user = guarded
+    controller, admin = platform_controller(cluster, namespace), cluster.client()
+    step = {"kruntimes.io/workflow-job": "build"}
+    cluster.server.wait_until(
+        lambda: "the label tenant" in create(controller, namespace, step).message, 20, "refused by the policy"
+    )
+    for obj in on_the_page("no-tenant"):
+        made = admin.create(rbac(obj["kind"]), obj, namespace)
+        assert made.status == 201, made.message
+    cluster.server.wait_until(lambda: create(controller, namespace, step).status == 201, 20, "a step created")
+    assert refused_label(create(controller, namespace, None)) is None  # as `krt run` creates it
+    assert refused_label(create(controller, namespace, {"tenant": "ci"})) == "tenant"
+    assert refused_label(create(user, namespace, None)) == "tenant"
 
 
 @pytest.mark.usefixtures("guarded")
