@@ -25,6 +25,7 @@ from kruntimes_core.engine.scheduling_queue import (
     BucketMember,
     EquivalenceClass,
     Pace,
+    Passing,
     PendingIndex,
     PendingState,
 )
@@ -57,6 +58,8 @@ class QueuePlace(NamedTuple):
     placements: int
     ticks: int
     """How long those placements took, including the time since the last one."""
+    passed: bool
+    """Whether later Runs keep passing the Run, so that the pace says nothing about its start."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -92,7 +95,10 @@ class PendingGroup:
     next_try: datetime | None
     """When a timer will retry the oldest Run; None if there is no such timer."""
     last_places: tuple[QueuePlace | None, ...] = ()
-    """For each class of the row, the place of its last Run; see `PendingRuns.first_place`."""
+    """For each class of the row, the place of its last Run; see `PendingRuns.first_place`.
+
+    It counts as `passed` if the oldest Run of the class is passed, because a row must not visit each Run.
+    """
 
     def age_seconds(self, now: datetime) -> float:
         """Return how many seconds the oldest Run has been Pending; never negative."""
@@ -131,6 +137,7 @@ class QueueListing:
         members: list[BucketMember],
         now: Now,
         tenant_of: Callable[[Run], str | None],
+        is_passed: Callable[[BucketMember, Now], bool],
     ) -> None:
         self.groups = [group for group, _ in groups]
         self.runs: list[ListedRun] = []
@@ -144,6 +151,7 @@ class QueueListing:
         self._members = members
         self._now = now
         self._tenant_of = tenant_of
+        self._is_passed = is_passed
 
     def find_first(self, most: int) -> Pausing[None]:
         """Fill `runs` with the first `most` Runs, in the order in which they will be tried.
@@ -168,8 +176,8 @@ class QueueListing:
             if heap:
                 heapq.heappush(turns, (heap[0][0], turn + 1, heap[0], heap))
             run, next_try = member.entry.run, _next_try(member, self._now)
-            last = self._last_places[member.bucket]
-            place = last._replace(ahead=listed[member.bucket.pace]) if last else None
+            last, ahead = self._last_places[member.bucket], listed[member.bucket.pace]
+            place = last._replace(ahead=ahead, passed=self._is_passed(member, self._now)) if last else None
             listed[member.bucket.pace] += 1
             self.runs.append(
                 ListedRun(run.name, self._indexes[member.bucket], next_try, self._tenant_of(run), place)
@@ -187,9 +195,12 @@ class _RuntimePods:
 class PendingRuns:
     """Builds the rows of Pending Runs. Call it between the engine's calls; any thread may read the rows."""
 
-    def __init__(self, index: PendingIndex, cache: Cache, profiles: CurrentProfiles) -> None:
+    def __init__(
+        self, index: PendingIndex, passing: Passing, cache: Cache, profiles: CurrentProfiles
+    ) -> None:
         self._profiles = profiles
         self._index = index
+        self._passing = passing
         self._cache = cache
         self._recent: list[PendingGroup] = []
         self._recent_until = 0
@@ -216,7 +227,8 @@ class PendingRuns:
     def listing_in_steps(self, now: Now, namespace: str | None = None) -> Pausing[QueueListing]:
         """Compute the result of `listing` in a generator that yields often, as `groups_in_steps` does."""
         members = self._index.members()
-        return QueueListing((yield from self._groups(now, namespace)), members, now, self._tenant_of)
+        groups = yield from self._groups(now, namespace)
+        return QueueListing(groups, members, now, self._tenant_of, self._is_passed)
 
     def recent_groups(self, now: Now, namespace: str | None = None) -> list[PendingGroup]:
         """Return the rows as `groups` does, but from a cache if there are at least `MANY_CLASSES` classes.
@@ -272,12 +284,25 @@ class PendingRuns:
         Return None if the Run does not wait in an equivalence class, if no Run was placed from that queue, or
         if the end of other Runs would not help, for example because no usable Pod is large enough.
         """
-        bucket = self._index.bucket_of(entry)
-        return _place(bucket, 0, self._usable_capacities, now) if bucket is not None else None
+        member = self._index.member(entry)
+        return self._place(member, 0, self._usable_capacities, now) if member is not None else None
+
+    def passed_because_of(self, entry: RunEntry, now: Now) -> str | None:
+        """Return the name of the plugin that keeps putting later Runs before this one, or None."""
+        member, plugin = self._index.member(entry), self._profiles.current.queue_plugin
+        return plugin.name if plugin and member and self._is_passed(member, now) else None
 
     def members(self) -> list[BucketMember]:
         """Return a record of each Pending Run, in no particular order. The records are not copied."""
         return self._index.members()
+
+    def _is_passed(self, member: BucketMember, now: Now) -> bool:
+        waiting = member.bucket.key.blocked_by
+        if isinstance(waiting, Cause) or self._profiles.current.queue_plugin is None:
+            return False
+        return _waits_for_other_runs(waiting) and self._passing.is_passed(
+            member.entry, waiting.group, waiting.pace, now.ticks
+        )
 
     def _tenant_of(self, run: Run) -> str | None:
         if not self._profiles.groups:
@@ -303,8 +328,8 @@ class PendingRuns:
         for (_, cause), places in alike.items():
             oldest, count = min([firsts[one] for one in places]), sum([sizes[one] for one in places])
             own, last_places = [firsts[one].bucket for one in places], []
-            for bucket in own:
-                last_places.append(_place(bucket, queue_sizes[bucket.pace] - 1, usable, now))
+            for first in (firsts[one] for one in places):
+                last_places.append(self._place(first, queue_sizes[first.bucket.pace] - 1, usable, now))
                 if len(last_places) % _CLASSES_A_STEP == 0:
                     yield
             pods = pods_of(oldest.bucket.key.namespace, oldest.bucket.key.runtime)
@@ -329,26 +354,26 @@ class PendingRuns:
         pods = self._cache.pods_of(namespace, runtime).values()
         return frozenset([pod.capacity for pod in pods if offers_capacity(pod)])
 
+    def _place(
+        self, member: BucketMember, ahead: int, usable: Callable[[str, str], frozenset[Capacity]], now: Now
+    ) -> QueuePlace | None:
+        """Return the place of a Run with `ahead` Runs before it, and the pace of its queue.
 
-def _place(
-    bucket: Bucket, ahead: int, usable: Callable[[str, str], frozenset[Capacity]], now: Now
-) -> QueuePlace | None:
-    """Return the place of a Run of this bucket with `ahead` Runs before it, and the pace of its queue.
+        Return None in the cases that `first_place` lists.
 
-    Return None in the cases that `PendingRuns.first_place` lists.
-
-    usable: returns the capacities of a Runtime's Pods that accept new Runs.
-    """
-    waiting = bucket.key.blocked_by
-    if isinstance(waiting, Cause) or not waiting.pace.gaps or not _waits_for_other_runs(waiting):
-        return None
-    capacities = usable(bucket.key.namespace, bucket.key.runtime)
-    if not capacities or never_fits(capacities, waiting.key.request):
-        return None
-    pace = waiting.pace
-    ticks = sum(pace.gaps) + pace.since_last_placement(now.ticks)
-    # A Run with a hold was the first of its class, and stays the first of the queue.
-    return QueuePlace(ahead if waiting.key.holder is None else 0, len(pace.gaps), ticks)
+        usable: returns the capacities of a Runtime's Pods that accept new Runs.
+        """
+        waiting = member.bucket.key.blocked_by
+        if isinstance(waiting, Cause) or not waiting.pace.gaps or not _waits_for_other_runs(waiting):
+            return None
+        capacities = usable(*waiting.key.runtime_key)
+        if not capacities or never_fits(capacities, waiting.key.request):
+            return None
+        pace = waiting.pace
+        ticks = sum(pace.gaps) + pace.since_last_placement(now.ticks)
+        # A Run with a hold was the first of its class, and stays the first of the queue.
+        ahead = ahead if waiting.key.holder is None else 0
+        return QueuePlace(ahead, len(pace.gaps), ticks, self._is_passed(member, now))
 
 
 def _waits_for_other_runs(waiting: EquivalenceClass) -> bool:

@@ -269,7 +269,8 @@ def _for_obstacles(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     """Yield the actions for a Run that later Runs keep passing, or that waits behind Runs that stay."""
     obstacles = facts.obstacles
     staying = obstacles.functions or obstacles.long_runs
-    if not staying and not obstacles.holds_enabled:
+    # A hold does not keep out the Runs that the order of the queue puts first.
+    if not staying and not obstacles.holds_enabled and not obstacles.passed_because_of:
         # A plan does not know the scheduler's plugins.
         unless = " if it is off" if answer["basis"]["source"] == BasisSource.LIVE else ""
         yield _Action(_ENABLE_HOLDS.format(unless=unless))

@@ -225,6 +225,8 @@ class Answer(Sliced[AnswerDocument]):
         waits = (one for one in found.suggestions if all(change.job is Job.WAIT for change in one.changes))
         search = ObstacleSearch(self._question, surveyor, found.situation, found.survey, found.backlog)
         found.obstacles = yield from search.obstacles(found.first, next((one.first for one in waits), ()))
+        if not self._assumed:  # a what-if may change the order
+            found.obstacles.passed_because_of = self._question.passed_because_of
 
     def _count_pods(self, replays: Replays, found: _Findings) -> Pausing[None]:
         """Store in `found` how many more Pods would place the Runtime's waiting Runs."""

@@ -2,7 +2,8 @@
 
 For example, the last 32 Runs of a class were placed within 20 seconds, and 79 Runs of the class are ahead.
 The Run then needs 80 placements, which take 50 seconds. The rule needs no model of the plugins, because their
-effect is already in the pace. docs/performance.md says how accurate it is.
+effect is already in the pace. The exception is a plugin that keeps putting later Runs first: the pace is then
+that of those Runs, so there is no estimate. docs/performance.md says how accurate the rule is.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ FEWEST_PLACEMENTS = 5
 def expected_start(place: QueuePlace | None) -> float | None:
     """Return in how many seconds a Run will probably start, or None if too little is known."""
     # In a plan no time passes, so its placements say nothing about a pace.
-    if place is None or place.placements < FEWEST_PLACEMENTS or not place.ticks:
+    if place is None or place.passed or place.placements < FEWEST_PLACEMENTS or not place.ticks:
         return None
     return round((place.ahead + 1) * place.ticks / place.placements / SECOND, 1)
 

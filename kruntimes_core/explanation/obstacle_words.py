@@ -48,7 +48,9 @@ def obstacle_sentences(answer: AnswerDocument, obstacles: Obstacles) -> Iterator
         they = "is" if len(runs) == 1 else "are"
         named = f"the long-running {plural(len(runs), 'Run')} {_names(runs)}"
         yield f"It waits behind {named}, which {they} not expected to end soon"
-    if obstacles.passing:
+    if plugin := obstacles.passed_because_of:
+        yield f"Later Runs keep passing it, because the plugin {plugin} orders the queue and puts them first"
+    elif obstacles.passing:
         what = "its limit leaves enough" if answer["limit"] else "capacity becomes free"
         # A plan does not know the scheduler's plugins, and a hold would keep these Runs out.
         unseen = answer["basis"]["source"] == BasisSource.LIVE and not obstacles.holds_enabled

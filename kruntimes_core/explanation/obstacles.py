@@ -76,6 +76,8 @@ class Obstacles:
     """The others of those Runs."""
     passing: int = 0
     """If later, smaller Runs keep passing it: how many of them are running or would start before it."""
+    passed_because_of: str | None = None
+    """The plugin that orders the queue, if it keeps putting later Runs of any size before this one."""
     missing_hold: MissingHold | None = None
     holds_enabled: bool = False
     long_queue: bool = False
@@ -90,7 +92,7 @@ class Obstacles:
     @property
     def blocked(self) -> bool:
         """Whether the Run would probably not start soon even if no Run were ahead of it."""
-        return bool(self.functions or self.long_runs or self.passing)
+        return bool(self.functions or self.long_runs or self.passing or self.passed_because_of)
 
     @property
     def long_wait(self) -> bool:

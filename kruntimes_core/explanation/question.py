@@ -75,6 +75,8 @@ class Question:
     """How many Runs with the same needs and tenant are tried before a waiting Run."""
     expected_start_seconds: float | None = None
     """An estimate of when a waiting Run starts, in seconds from `now`; None if there is no estimate."""
+    passed_because_of: str | None = None
+    """The plugin that orders the queue, if it keeps putting later Runs before this one."""
     allocations: tuple[Allocation, ...]
     """The capacity that each other Run uses or has reserved; empty for a recorded placement."""
     age_orders: Mapping[str, tuple[datetime, int]] = field(default_factory=dict)
@@ -171,6 +173,7 @@ class Questions:
             return question
         members, pace, order = self._pending.members(), self._pending.pace_of(entry), entry.order
         first = self._pending.first_place(entry, now) if source is BasisSource.HOST else None
+        question = replace(question, passed_because_of=self._pending.passed_because_of(entry, now))
         waiters = yield from waiters_of(members, (namespace, entry.run.runtime), now, self._profiles.holds)
         question = replace(question, age_orders=(yield from self._age_orders(question)))
         if pace is None:

@@ -131,7 +131,9 @@ class GroupDocument(InRuntime):
     nextTry: str | None
     """When a timer will retry that Run, or null if only [a change](../design/scheduling.md#wakeups) will."""
     lastExpectedStartSeconds: float | None
-    """The `expectedStartSeconds` of the group's last Run; null if one of its Runs has no estimate."""
+    """The `expectedStartSeconds` of the group's last Run; null if too little is known about one of its Runs,
+    if waiting does not help, or if later Runs keep passing its oldest Run.
+    """
     request: dict[str, int]
     """The requested amount of each resource."""
     needs: str
@@ -150,9 +152,9 @@ class QueuedRunDocument(TypedDict):
     tenant: str | None
     """Null if no plugin orders tenants."""
     expectedStartSeconds: float | None
-    """The estimated seconds until the Run starts, from the recent pace alone; null if waiting does not help
-    or too little is known. Unlike in [an explanation](#answer), it is also given if other Runs are likely to
-    keep the Run waiting.
+    """The estimated seconds until the Run starts, from the recent pace alone; null if waiting does not help,
+    if too little is known, or if the plugin that orders the queue keeps putting later Runs first. Unlike in
+    [an explanation](#answer), it is also given if smaller or long-running Runs may keep the Run waiting.
     """
 
 

@@ -4,6 +4,7 @@ from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
 from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
 from kruntimes_core.engine.scheduling_queue.groups import DueGroups, GroupResult, Groups
 from kruntimes_core.engine.scheduling_queue.pace import Pace
+from kruntimes_core.engine.scheduling_queue.passing import Passing
 from kruntimes_core.engine.scheduling_queue.pending_index import (
     Bucket,
     BucketMember,
@@ -32,6 +33,7 @@ __all__ = [
     "GroupResult",
     "Groups",
     "Pace",
+    "Passing",
     "PendingIndex",
     "PendingState",
     "QueueKey",
