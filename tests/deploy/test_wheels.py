@@ -12,12 +12,8 @@ from deployment.chart import DEPLOY
 from tests.docs.pages import page
 
 PAGES = ["README.md", "docs/getting-started.md", "docs/operate/install.md"]
-PLATFORMS = [
-    "x86_64-manylinux_2_28",
-    "aarch64-manylinux_2_28",
-    "x86_64-apple-darwin",
-    "aarch64-apple-darwin",
-]
+PLATFORMS = ["x86_64-manylinux_2_28", "aarch64-manylinux_2_28"]
+"""The lock file is for the image. tests/packaging/test_no_compiler.py checks a plain `pip install`."""
 
 
 def promised_versions(name: str) -> list[str]:
@@ -39,14 +35,3 @@ def test_each_promised_python_has_all_wheels(platform: str, tmp_path: Path) -> N
     for version in versions:
         result = install_wheels(version, platform, tmp_path)
         assert result.returncode == 0, f"Python {version}: {result.stderr}"
-
-
-def test_the_next_python_lacks_the_wheel_that_the_manual_says(tmp_path: Path) -> None:
-    tutorial = "docs/getting-started.md"
-    ((version, package),) = re.findall(
-        r"On Python (3\.\d+) and newer, the dependency `(\S+)` has no wheel", page(tutorial).text
-    )
-    assert version == f"3.{int(promised_versions(tutorial)[-1].removeprefix('3.')) + 1}"
-    result = install_wheels(version, PLATFORMS[0], tmp_path)
-    assert result.returncode != 0, f"Python {version} needs no compiler any more: correct {PAGES}"
-    assert package in result.stderr

@@ -24,12 +24,13 @@ from tests.docs.pages import ROOT
 
 EXAMPLE = str(ROOT / "docs/examples/watches/recycle.py")
 Recycle = run_path(EXAMPLE)["Recycle"]
+WITHOUT_INDEX = run_path(str(ROOT / "tests/releases/examples_of_0_6_0/recycle.py"))["Recycle"]
 
 
 class WithoutWatch(Recycle):
     """The example with a watch that never catches up."""
 
-    watches: ClassVar = {"runs": Watch("runs.kruntimes.io", keep=lambda _run: None)}
+    watches: ClassVar = {"runs": Watch("runs.kruntimes.io", keep=lambda _run: None, index="pod")}
 
 
 def used(plugin: type, *phases: str) -> Cluster:
@@ -43,7 +44,7 @@ def used(plugin: type, *phases: str) -> Cluster:
     return cluster
 
 
-@pytest.mark.parametrize("plugin", [Recycle, WithoutWatch])
+@pytest.mark.parametrize("plugin", [Recycle, WithoutWatch, WITHOUT_INDEX])
 def test_the_fourth_run_waits_until_the_pod_is_replaced(plugin: type) -> None:
     cluster = used(plugin, "Succeeded", "Failed")
     cluster.submit("third", "fourth")
@@ -62,10 +63,11 @@ def test_a_refused_bind_does_not_count() -> None:
     assert cluster.run("third").pod == "py-0"
 
 
-def test_a_new_instance_knows_the_ended_runs_from_its_watch() -> None:
-    cluster = used(Recycle, "Succeeded", "Failed", "Succeeded")
+@pytest.mark.parametrize("plugin", [Recycle, WITHOUT_INDEX])
+def test_a_new_instance_knows_the_ended_runs_from_its_watch(plugin: type) -> None:
+    cluster = used(plugin, "Succeeded", "Failed", "Succeeded")
     cluster.disable("Recycle")
-    cluster.enable(Recycle)
+    cluster.enable(plugin)
     assert cluster.place("fourth").reason == "PodUsedUp"
 
 

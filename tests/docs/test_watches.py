@@ -24,7 +24,7 @@ def test_the_largest_value_is_that_of_the_code() -> None:
     assert f"at most {LARGEST_VALUE // KIB} KiB" in PAGE.text
 
 
-@pytest.mark.parametrize("name", ["same_repo", "measured_cpu", "over_budget", "recycle"])
+@pytest.mark.parametrize("name", ["same_repo", "measured_cpu", "over_budget", "recycle", "avoid_failing"])
 def test_an_example_passes_the_strict_checks(name: str) -> None:
     assert main(["plugins", "check", "--strict", str(ROOT / f"docs/examples/watches/{name}.py")]) == 0
 
@@ -34,8 +34,11 @@ def example(name: str) -> dict:
 
 
 @pytest.mark.parametrize(("weight", "pod"), [(1, "py-0"), (2, "py-1")])
-def test_same_repo_needs_the_stated_weight_to_win_against_least_loaded(weight: int, pod: str) -> None:
-    plugin = example("same_repo")["SameRepo"]
+@pytest.mark.parametrize("folder", ["docs/examples/watches", "tests/releases/examples_of_0_6_0"])
+def test_same_repo_needs_the_stated_weight_to_win_against_least_loaded(
+    folder: str, weight: int, pod: str
+) -> None:
+    plugin = runpy.run_path(str(ROOT / folder / "same_repo.py"))["SameRepo"]
     assert "`weight: 2`" in plugin.__doc__
     cluster = Cluster()
     cluster.enable(plugin, weight=weight)

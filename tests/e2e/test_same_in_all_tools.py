@@ -162,7 +162,7 @@ async def replay(cluster):
         return api.get(runs, namespace, name).get("status", {})
 
     def has_seen(name):
-        return status(name)["startTime"] in kept("SameRepo").get(f"{namespace}/{name}", ())
+        return status(name)["startTime"] == kept("SameRepo").get(f"{namespace}/{name}", {}).get("time")
 
     await until(lambda: sum(pod.available for pod in pods().values()) == len(kept("NotFirst")) == len(PODS))
     names, found = sorted(pods()), []

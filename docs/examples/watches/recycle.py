@@ -5,21 +5,21 @@ from kruntimes_core import Reject, Run, RuntimePod, Watch, hookimpl
 
 def placement(run: Any) -> Any:
     pod_uid = run.get("status", {}).get("assignedPodUID")
-    return [pod_uid, run["metadata"]["uid"]] if pod_uid else None
+    return {"pod": pod_uid, "run": run["metadata"]["uid"]} if pod_uid else None
 
 
 class Recycle:
-    host_api = ">=1.2,<2"
+    host_api = ">=1.5,<2"
     stateful = True
     reasons = {"PodUsedUp": "a runtime pod that has had fewer than three runs"}
-    watches = {"runs": Watch("runs.kruntimes.io", keep=placement)}
+    watches = {"runs": Watch("runs.kruntimes.io", keep=placement, index="pod")}
 
     def __init__(self) -> None:
         self.placed: dict[str, set[str]] = {}
 
     @hookimpl
     def filter(self, pod: RuntimePod, watched: Any) -> Reject | None:
-        seen = {run_uid for pod_uid, run_uid in watched["runs"].values() if pod_uid == pod.uid}
+        seen = {one["run"] for one in watched["runs"].get(pod.uid, ())}
         return Reject("PodUsedUp") if len(seen.union(self.placed.get(pod.uid, ()))) >= 3 else None
 
     @hookimpl

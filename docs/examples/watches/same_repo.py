@@ -5,21 +5,21 @@ from kruntimes_core import LabelSet, RuntimePod, Watch, hookimpl
 
 def last_use(run: Any) -> Any:
     metadata, status = run["metadata"], run.get("status", {})
-    where = [metadata["namespace"], run["spec"]["runtime"], metadata["labels"]["repo"]]
+    repo = f"{metadata['namespace']}/{run['spec']['runtime']}/{metadata['labels']['repo']}"
     time = status.get("startTime") or metadata.get("creationTimestamp", "")
-    return [where, time, status["assignedPod"]] if status.get("assignedPod") else None
+    return {"repo": repo, "time": time, "pod": status["assignedPod"]} if status.get("assignedPod") else None
 
 
 class SameRepo:
     """Enable it with `weight: 2`, because LeastLoaded may give another Pod 100 points too."""
 
-    watches = {"runs": Watch("runs.kruntimes.io", selector="repo", keep=last_use)}
+    host_api = ">=1.5,<2"
+    watches = {"runs": Watch("runs.kruntimes.io", selector="repo", keep=last_use, index="repo")}
 
     @hookimpl
     def prefilter(self, namespace: str, runtime: str, labels: LabelSet, watched: Any) -> str | None:
-        wanted = [namespace, runtime, labels.get("repo")]
-        uses = [(time, key, pod) for key, (where, time, pod) in watched["runs"].items() if where == wanted]
-        return max(uses)[-1] if uses else None
+        uses = watched["runs"].get(f"{namespace}/{runtime}/{labels['repo']}") if "repo" in labels else None
+        return sorted(uses, key=lambda use: use["time"])[-1]["pod"] if uses else None
 
     @hookimpl
     def score(self, pod: RuntimePod, state: str | None) -> int:

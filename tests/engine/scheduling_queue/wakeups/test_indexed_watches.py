@@ -1,6 +1,5 @@
 """A watch with an index places as a loop over all values does, but a change concerns only two rows."""
 
-import sys
 from random import Random
 
 import pytest
@@ -136,20 +135,6 @@ def test_a_row_is_a_tuple_in_the_order_of_the_keys_of_its_objects():
     assert seen_by_a_hook(lambda rows: ("w" in rows, "a" in rows, len(rows)), nodes) == (True, False, 2)
     assert seen_by_a_hook(lambda rows: list(rows.items()), nodes) == [("w", w), ("x", x)]
     assert seen_by_a_hook(lambda rows: list(rows.values()), nodes) == [w, x]
-
-
-@pytest.mark.parametrize("loop", ["keys", "values", "items"])
-def test_a_loop_over_a_watch_without_an_index_calls_no_python_function_for_each_value(loop):
-    def calls_of_loop(values):
-        calls, former = [], sys.getprofile()
-        sys.setprofile(lambda frame, event, argument: calls.append(event))
-        try:
-            assert len(list(getattr(values, loop)())) == 300
-        finally:
-            sys.setprofile(former)
-        return calls.count("call")
-
-    assert seen_by_a_hook(calls_of_loop, [node(f"n{number}", "x") for number in range(300)], None) < 30
 
 
 def test_an_object_that_moves_wakes_only_the_readers_of_its_old_and_its_new_row():

@@ -1,0 +1,31 @@
+from datetime import timedelta
+from typing import Any
+
+from kruntimes_core import RuntimePod, Snapshot, Watch, hookimpl
+
+
+def outcome(run: Any) -> Any:
+    status = run.get("status", {})
+    pod_uid, phase = status.get("assignedPodUID"), status.get("phase")
+    if not pod_uid or phase not in ("Succeeded", "Failed"):
+        return None
+    return {"pod": pod_uid, "ended": status.get("completionTime", ""), "failed": phase == "Failed"}
+
+
+class AvoidFailing:
+    """Enable it with `weight: 2`, because LeastLoaded gives a Pod that fails every Run 100 points."""
+
+    host_api = ">=1.5,<2"
+    watches = {"runs": Watch("runs.kruntimes.io", keep=outcome, index="pod")}
+
+    @hookimpl
+    def prefilter(self, snapshot: Snapshot) -> str:
+        # Older failures do not count, or a Pod that has recovered would never get the Run that shows it.
+        # The time has no seconds, so that the Runs of one minute share their scores.
+        return f"{snapshot.now - timedelta(minutes=5):%Y-%m-%dT%H:%M}"
+
+    @hookimpl
+    def score(self, pod: RuntimePod, state: str, watched: Any) -> int:
+        recent = [run for run in watched["runs"].get(pod.uid, ()) if run["ended"] >= state]
+        latest = sorted(recent, key=lambda run: run["ended"])[-3:]
+        return 100 - 33 * len([run for run in latest if run["failed"]])
