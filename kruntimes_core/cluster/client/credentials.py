@@ -180,7 +180,7 @@ async def _configuration(context: Context) -> Any:
     """Return the context as the official client reads it. Its import takes most of a second and 54 MB."""
     try:
         from kubernetes.aio.client import Configuration
-        from kubernetes.aio.config import ConfigException, kube_config
+        from kubernetes.aio.config import ConfigException, load_kube_config_from_dict
     except RuntimeError as error:  # it looks for the home folder of the user
         raise InputError("this user has no home folder: set HOME") from error
 
@@ -195,9 +195,9 @@ async def _configuration(context: Context) -> Any:
         "contexts": entry("context", {"cluster": "cluster", "user": "user"}),
     }
     configuration = Configuration()
-    loader: Any = kube_config.KubeConfigLoader
+    load: Any = load_kube_config_from_dict
     try:
-        await loader(content, "context").load_and_set(configuration)
+        await load(content, context="context", client_configuration=configuration)
     except (ConfigException, ValueError) as error:
         raise InputError(str(error)) from error
     return configuration
