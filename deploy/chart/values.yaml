@@ -165,9 +165,9 @@ networkPolicy:
   metricsFrom: []
   # The ports of the API server, also those behind its Service.
   apiServerPorts: [443, 6443]
-  # The addresses of the API server, as CIDR. Empty: any address.
+  # The addresses of the API server and its Service, as CIDR. Empty: any address. With Cilium, read docs/operate/install.md first.
   apiServerCIDRs: []
-  # Other connections that the policy allows out of the Pods, as NetworkPolicyEgressRule: for example to a package index, or a proxy.
+  # Other connections that the scheduler and the guard may open, as NetworkPolicyEgressRule: for example to a package index, or a proxy.
   extraEgress: []
 
 podDisruptionBudget:

@@ -5,6 +5,8 @@ metadata:
   name: runtime-py
 spec:
   maxUnavailable: 1
+  # Otherwise Pods that keep crashing use up the budget, and block a node drain. The guard still waits for the Runs of an unready Pod.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       runtime: py

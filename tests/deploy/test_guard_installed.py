@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 import sys
 from base64 import b64decode
@@ -12,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from deployment.chart import NAMESPACE, Object, Release, notes, render, value_sets
+from deployment.chart import CHART, NAMESPACE, ChartError, Object, Release, helm, notes, render, value_sets
 from kruntimes_core.model.metadata import RETIRED, RETIRED_AT
 from programs import OLDEST_SERVER
 from realcluster.assets import KUBE_APISERVER
@@ -153,6 +154,52 @@ SKIPPED: dict[str, Callable[[Site], Answer]] = {
 
 def test_the_api_server_asks_the_guard_only_where_it_can_save_a_run(guarded: Site) -> None:
     assert [name for name, send in (ASKED | SKIPPED).items() if asked(send(guarded))] == list(ASKED)
+
+
+def test_rbac_and_an_admission_policy_refuse_before_the_guard_is_asked(guarded: Site, kubectl: str) -> None:
+    common = {"apiVersion": "admissionregistration.k8s.io/v1", "metadata": {"name": "keep"}}
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["DELETE", "CREATE"]}
+    policy = {
+        "matchConstraints": {"resourceRules": [{**rule, "resources": ["pods", "pods/eviction"]}]},
+        "matchConditions": [
+            {
+                "name": "no-new-pod",
+                "expression": "request.operation == 'DELETE' || request.kind.kind == 'Eviction'",
+            }
+        ],
+        "validations": [{"expression": "!request.name.startsWith('runtime-kept')", "message": "it is kept"}],
+    }
+    binding = {"policyName": "keep", "validationActions": ["Deny"]}
+    AdminKubectl(guarded.cluster, kubectl).apply(
+        [
+            {**common, "kind": "ValidatingAdmissionPolicy", "spec": policy},
+            {**common, "kind": "ValidatingAdmissionPolicyBinding", "spec": binding},
+        ]
+    )
+    # The first refusal ends a request, so a call of the absent guard would have given another message.
+    pod = guarded.pod("runtime-kept")
+    guarded.cluster.server.wait_until(lambda: "it is kept" in guarded.delete(pod).message, 30, "policy")
+    assert "it is kept" in guarded.evict(pod).message
+    stranger = guarded.cluster.client()
+    stranger.headers |= {"Impersonate-User": "stranger"}
+    assert 'User "stranger" cannot delete' in stranger.request("DELETE", guarded.pod()).message
+
+
+def test_turning_cert_manager_off_needs_force_conflicts(guarded: Site) -> None:
+    name = f"{GUARD}.{HOME}"
+    configuration = guarded.client.get(WEBHOOKS, name).body
+    ours = configuration["webhooks"][0]["clientConfig"]["caBundle"]
+    # cert-manager's injector writes the field under its own name.
+    for webhook in configuration["webhooks"]:
+        webhook["clientConfig"]["caBundle"] = "b3RoZXI="
+    path = f"{WEBHOOKS.path(None, name)}?fieldManager=cert-manager-cainjector"
+    assert guarded.client.request("PUT", path, configuration).status == 200
+    with pytest.raises(ChartError, match="caBundle"):
+        guarded.release.upgrade(VALUES)
+    where = (f"--kubeconfig={guarded.cluster.kubeconfig}", f"--namespace={HOME}")
+    helm("upgrade", RELEASE, CHART, *where, "--force-conflicts", "--values=-", values=json.dumps(VALUES))
+    assert guarded.client.get(WEBHOOKS, name).body["webhooks"][0]["clientConfig"]["caBundle"] == ours
+    assert guarded.client.delete(SERVICES, GUARD, HOME).status == 200
 
 
 def test_the_error_of_a_failed_call_shows_the_path_as_the_security_page_warns(guarded: Site) -> None:

@@ -179,3 +179,18 @@ def test_the_command_understands_the_arguments_and_finds_its_files() -> None:
         f"{asked['cert_dir']}/tls.key",
         str(asked["path_secret_file"]),
     }
+
+
+def test_every_alert_can_be_disabled() -> None:
+    def alerts(disabled: list[str]) -> list[str]:
+        rule = render({"guard": FIXED, "prometheusRule": {"enabled": True, "disabled": disabled}})
+        return sorted({one["alert"] for one in rule.one("PrometheusRule")["spec"]["groups"][0]["rules"]})
+
+    first, *others = alerts([])
+    assert (alerts(others), alerts([first])) == ([first], others)
+
+
+def test_extra_egress_reaches_the_guard_and_the_scheduler() -> None:
+    proxy = {"ports": [{"port": 3128}]}
+    rendered = render({"guard": FIXED, "networkPolicy": {"enabled": True, "extraEgress": [proxy]}})
+    assert [one["spec"]["egress"].count(proxy) for one in rendered.of("NetworkPolicy")] == [1, 1]

@@ -42,7 +42,7 @@ readinessProbe:
   {{- end }}
 {{- end -}}
 
-{{- /* The rules of a NetworkPolicy that let a Pod reach the API server and DNS. */ -}}
+{{- /* The rules of a NetworkPolicy that let a Pod reach the API server, DNS and what extraEgress adds. */ -}}
 {{- define "kruntimes-scheduler.egress" -}}
 - ports:
     {{- range .Values.networkPolicy.apiServerPorts }}
@@ -58,6 +58,9 @@ readinessProbe:
 - ports:
     - {port: 53, protocol: UDP}
     - {port: 53, protocol: TCP}
+{{- with .Values.networkPolicy.extraEgress }}
+{{ toYaml . }}
+{{- end }}
 {{- end -}}
 
 {{- define "kruntimes-scheduler.volumes" -}}

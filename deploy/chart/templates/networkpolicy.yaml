@@ -25,7 +25,4 @@ spec:
       {{- end }}
   egress:
     {{- include "kruntimes-scheduler.egress" . | nindent 4 }}
-    {{- with .Values.networkPolicy.extraEgress }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
 {{- end }}

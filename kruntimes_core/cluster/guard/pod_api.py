@@ -92,6 +92,9 @@ class PodApi:
         }
         response = await self._send("POST", PODS, pod.key, body, "eviction")
         status = status_of(response, self._clock.now().wall)
+        # The API server has its own 403 for a namespace that is being deleted, and for an overdrawn budget.
+        if not (status.namespace_gone or status.about[0].startswith("poddisruptionbudget")):
+            self._check_refusal("evict", pod, status)
         if status.code == 401 or status.by_rbac:  # about the guard, and not about the eviction
             raise refused(status, "create", "pods/eviction")
         if status.code != 409:
@@ -139,11 +142,15 @@ class PodApi:
         if response.status < 300 or response.status in (404, 409):
             return response.status < 300
         status = status_of(response, self._clock.now().wall)
+        self._check_refusal(_VERBS[method], pod, status)
+        raise refused(status, _VERBS[method], PODS.title)
+
+    def _check_refusal(self, verb: str, pod: GuardedPod, status: Status) -> None:
+        """Count a refusal that will last, and raise `PolicyRefusal` unless a permission is missing."""
         if status.code in _LASTING_REFUSALS:
             self.refused_writes += 1
             if not status.by_rbac:
-                raise PolicyRefusal(_VERBS[method], pod, status)
-        raise refused(status, _VERBS[method], PODS.title)
+                raise PolicyRefusal(verb, pod, status)
 
     async def _send(
         self,

@@ -43,7 +43,7 @@ async def test_a_deletion_is_not_charged(site, guard):
     [
         (status(429, "TooManyRequests", "it would violate the budget"), 429),
         (conflict("poddisruptionbudgets"), 429),
-        (status(403, "Forbidden", "a policy allows no evictions"), 403),
+        (status(403, "Forbidden", "no new content because it is being terminated"), 403),
     ],
 )
 @with_guard
@@ -51,6 +51,16 @@ async def test_a_pod_that_could_not_be_charged_is_left_alone(site, guard, respon
     guard.eviction = response
     refusal = await guard.evict("py-0")
     assert (refusal.code, "grant" in refusal.message, guard.writes) == (code, False, [])
+    assert guard.metric("refused_writes_total") == 0
+
+
+@with_guard
+async def test_a_policy_that_refuses_the_guards_eviction_is_explained_and_counted(site, guard):
+    guard.eviction = status(403, "Forbidden", "only operators evict")
+    refusal = await guard.evict("py-0")
+    assert refusal.message.startswith("the kruntimes guard cannot evict the Pod default/py-0")
+    assert "(only operators evict). Exempt the guard's ServiceAccount" in refusal.message
+    assert (refusal.code, guard.metric("refused_writes_total"), guard.writes) == (429, 1, [])
 
 
 @with_guard

@@ -28,6 +28,20 @@ async def drain_beside_a_broken_pod(site: GuardedSite, phase: str) -> None:
     assert await _drain(site, pods) == pods[1:]
 
 
+async def drain_of_unready_pods(site: GuardedSite) -> None:
+    """They have used up the budget, but the idle ones go, and the busy one waits for its Run."""
+    pods = await _fill_the_only_node(site, long_runs=1)
+    busy = site.platform.running["long-0"]
+    for pod in pods:
+        await site.platform.set_ready(pod, ready=False)
+    await site.until_budget_allows(0)
+    draining = site.spawn(site.drain_node(busy))
+    await site.until(lambda: {*pods} & {*site.pods()} == {busy}, "the eviction of the idle Pods")
+    assert (site.retired(), draining.done()) == ([busy], False)
+    site.platform.most_started = 100
+    await site.end_long_runs_and_settle()
+
+
 async def _fill_the_only_node(site: GuardedSite, long_runs: int) -> list[str]:
     """Return the three Pods. No further Pod gets a node."""
     site.platform.pods_per_node = 3
@@ -84,6 +98,7 @@ async def _end_runs(site: GuardedSite, pods: list[str]) -> None:
 
 
 SEQUENCES: dict[str, Steps] = {
+    "a budget lets unready Pods go": drain_of_unready_pods,
     "a budget holds in a drain of busy Pods": partial(drain_of_ready_pods, long_runs=3),
     "a budget holds in a drain of idle Pods": partial(drain_of_ready_pods, long_runs=0),
     "a budget holds in a drain with a Pending Pod": partial(drain_beside_a_broken_pod, phase="Pending"),
