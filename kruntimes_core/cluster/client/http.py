@@ -30,8 +30,11 @@ from kruntimes_core.cluster.client.transport import (
     StreamRefusedError,
     TransportError,
 )
+from kruntimes_core.cluster.clock import loop_time
 
-_CONNECT_SECONDS = 10.0
+_TIMEOUT = aiohttp.ClientTimeout(total=None, sock_connect=10.0)
+"""`asyncio.timeout` limits each call. aiohttp's `total` turns a cancellation that arrives in the same step of
+the loop into a `TimeoutError`, and the cancelled task would then try again."""
 _READ_BUFFER = 2**20
 _HEADERS = {
     "accept": "application/json",
@@ -115,6 +118,7 @@ class HttpTransport:
             cookie_jar=aiohttp.DummyCookieJar(),
             read_bufsize=_READ_BUFFER,
             raise_for_status=False,
+            timeout=_TIMEOUT,
         )
 
     async def __aenter__(self) -> Self:
@@ -130,29 +134,30 @@ class HttpTransport:
         headers = dict(call.headers)
         body = self._body(call, headers)
         try:
-            response = await self._open(call, headers, body)
-            try:
-                read = (
-                    response.read() if call.most_bytes is None else _read_at_most(response, call.most_bytes)
-                )
-                return Response(response.status, await read, response.headers)
-            finally:
-                response.release()
+            await self._authorize(headers)
+            async with asyncio.timeout(call.timeout_seconds):
+                response = await _read(await self._open(call, headers, body), call.most_bytes)
+            await self._renew_if_refused(response)
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
             sent = body is None or body.handed_over
             raise _transport_error(_without_frames(error), call, sent=sent) from error
+        return response
 
     async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
         """Yield the chunks of a response as they arrive. `Transport.stream` describes the errors."""
+        headers = dict(call.headers)
         try:
-            response = await self._open(call, dict(call.headers))
+            await self._authorize(headers)
+            deadline = loop_time() + call.timeout_seconds
+            async with asyncio.timeout_at(deadline):
+                response = await self._open(call, headers)
+                refusal = await _read(response) if response.status != 200 else None
+            if refusal is not None:
+                await self._renew_if_refused(refusal)
+                raise StreamRefusedError(refusal)
             try:
-                if response.status != 200:
-                    raise StreamRefusedError(
-                        Response(response.status, await response.read(), response.headers)
-                    )
                 yield b""
-                while chunk := await response.content.readany():
+                while chunk := await _next_chunk(response, deadline):
                     yield chunk
             finally:
                 response.close()
@@ -163,13 +168,8 @@ class HttpTransport:
         """Close all connections, without waiting for the server."""
         await self._session.close()
 
-    async def _open(
-        self, call: Call, headers: dict[str, str], body: _Body | None = None
-    ) -> aiohttp.ClientResponse:
-        """Send a call, and return the response before its body is read.
-
-        headers: those of the call. The credentials are added to them.
-        """
+    async def _authorize(self, headers: dict[str, str]) -> None:
+        """Add the credentials to the headers. A login may wait for a person, so no call's limit covers it."""
         authorization = await self._connection.credentials.authorization()
         if authorization is not None:
             if not authorization.isprintable():
@@ -177,24 +177,25 @@ class HttpTransport:
                     "the token contains a line break: write it again without one", lasting=True
                 )
             headers["authorization"] = authorization
+
+    async def _renew_if_refused(self, response: Response) -> None:
+        if response.status == 401:
+            await self._connection.credentials.renew()
+
+    async def _open(
+        self, call: Call, headers: dict[str, str], body: _Body | None = None
+    ) -> aiohttp.ClientResponse:
+        """Send a call with these headers, and return the response before its body is read."""
         send = partial(
             self._session.request,
             call.method,
             f"{self._connection.server}{quote(call.path)}{_query_text(call.query)}",
             headers=headers,
             data=body,
-            timeout=_limit(call.timeout_seconds),
             **self._common,
         )
         tls = self._connection.rotating_tls
-        response = await (_send_trusting(tls, send) if tls else send(ssl=self._connection.tls or True))
-        if response.status == 401:
-            try:
-                await self._connection.credentials.renew()
-            except BaseException:
-                response.close()
-                raise
-        return response
+        return await (_send_trusting(tls, send) if tls else send(ssl=self._connection.tls or True))
 
     def _body(self, call: Call, headers: dict[str, str]) -> _Body | None:
         if call.body is None:
@@ -222,6 +223,21 @@ async def _send_trusting(
         raise
 
 
+async def _read(response: aiohttp.ClientResponse, most_bytes: int | None = None) -> Response:
+    """Read the whole body, and release the connection."""
+    try:
+        body = await (response.read() if most_bytes is None else _read_at_most(response, most_bytes))
+        return Response(response.status, body, response.headers)
+    finally:
+        response.release()
+
+
+async def _next_chunk(response: aiohttp.ClientResponse, deadline: float) -> bytes:
+    """Return the next bytes, or none at the end. Raises `TimeoutError` at `deadline`, in the loop's time."""
+    async with asyncio.timeout_at(deadline):
+        return await response.content.readany()
+
+
 async def _read_at_most(response: aiohttp.ClientResponse, most_bytes: int) -> bytes:
     chunks, length = [], 0
     while chunk := await response.content.readany():
@@ -235,11 +251,6 @@ async def _read_at_most(response: aiohttp.ClientResponse, most_bytes: int) -> by
 @lru_cache(maxsize=32)
 def _query_text(query: Query) -> str:
     return f"?{urlencode(query)}" if query else ""
-
-
-@lru_cache(maxsize=32)
-def _limit(seconds: float) -> aiohttp.ClientTimeout:
-    return aiohttp.ClientTimeout(total=seconds, sock_connect=_CONNECT_SECONDS)
 
 
 def _without_frames(error: Exception) -> Exception:

@@ -299,6 +299,48 @@ def test_a_stream_that_goes_silent_ends_with_its_limit() -> None:
         streamed(handler, 0.2)
 
 
+@pytest.mark.parametrize("streaming", [False, True], ids=["request", "stream"])
+def test_a_call_that_is_cancelled_as_its_time_ends_stays_cancelled(
+    streaming: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def main() -> None:
+        loop, arrived = asyncio.get_running_loop(), asyncio.Event()
+
+        async def handler(request: web.Request) -> web.Response:
+            arrived.set()
+            return await _says_nothing(request)
+
+        async def read(transport: HttpTransport) -> object:
+            if streaming:
+                return [chunk async for chunk in transport.stream(call(seconds=100))]
+            return await transport.request(call(seconds=100))
+
+        async with served(handler, cancelled=True) as server, connected(server) as transport:
+            reading = asyncio.create_task(read(transport))
+            await arrived.wait()
+            # After this jump of the clock, the limit and the cancellation are due in the same step.
+            loop.call_later(150, reading.cancel)
+            time = loop.time
+            monkeypatch.setattr(loop, "time", lambda: time() + 200)
+            with pytest.raises(asyncio.CancelledError):
+                await reading
+
+    asyncio.run(main())
+
+
+def test_refused_credentials_are_renewed_for_the_next_stream() -> None:
+    async def handler(request: web.Request) -> web.Response:
+        return web.Response(status=401 if request.headers["Authorization"] == "Bearer 0" else 200)
+
+    async def main() -> list[bytes]:
+        async with served(handler) as server, connected(server) as transport:
+            with pytest.raises(StreamRefusedError):
+                await anext(transport.stream(call()))
+            return [chunk async for chunk in transport.stream(call())]
+
+    assert asyncio.run(main()) == [b""]
+
+
 def test_a_stream_that_breaks_is_no_clean_end() -> None:
     with pytest.raises(TransportError):
         streamed(_breaks)
