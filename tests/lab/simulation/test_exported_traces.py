@@ -203,3 +203,24 @@ def test_memory_for_each_of_an_unknown_number_of_nodes_is_noted(read):
     trace = read("arrival|ReqMem\n0|4Gn\n", **{"request.memory": "ReqMem"})
     assert trace.arrivals(lambda: 1)[0].template.request["memory"] == 4 * GI
     assert "add the column NNodes" in trace.notes[0]
+
+
+@pytest.mark.parametrize(
+    ("content", "columns"),
+    [
+        ("arrival,runtime\n0,1.5\n1,2\n", {}),
+        ("timestamp,duration\n1767225600000,1500\n1767225601000,2000\n", {"arrival (ms)": "timestamp"}),
+    ],
+    ids=["Celery", "Jenkins"],
+)
+def test_a_column_that_may_be_misread_gets_a_remedy_that_works(read, content, columns):
+    (note,) = (one for one in read(content, **columns).notes if "--column" in one)
+    name, title = shlex.split(note.partition("--column")[2])[0].split("=")
+    trace = read(content, **columns, **{name: title})
+    assert (times(trace), trace.pools) == ([(0, 1.5, None), (1, 2, None)], [("default", "py")])
+    assert not any("--column" in one for one in trace.notes)
+
+
+def test_versions_as_runtimes_and_cells_with_units_get_no_warning(read):
+    notes = read("arrival (ms),duration,runtime\n0,1s,3.11\n1,2s,3.12\n").notes
+    assert not any("--column" in one for one in notes)

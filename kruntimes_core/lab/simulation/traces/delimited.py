@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from functools import cache
@@ -55,6 +56,8 @@ _ROWS_IN_A_STEP = 256
 _TOTALS = frozenset({"total", "totals", "grand total", "subtotal", "sum", "summe", "gesamt"})
 _NO_TIME = frozenset({"UNLIMITED", "INFINITE", "Partition_Limit", "INVALID", "NOT_SET"})
 """What Slurm writes in the place of a time span."""
+_BARE_NUMBER = re.compile(r"[0-9][0-9.,]*(?:[eE][-+]?[0-9]+)?")
+_FEW_RUNTIMES = 5
 _SERIAL_DATES = (36_526, 55_000)
 """The numbers by which spreadsheets store the dates from 2000 to 2050."""
 
@@ -92,6 +95,7 @@ class _Table:
         self._measured = self._measure() if START in header.places else {}
         """The durations and real waits that follow from the start and the end."""
         self._note_what_is_ignored()
+        self._note_what_may_be_misread()
 
     def trace(self, pool: Pool) -> Trace:
         """The rows as Runs."""
@@ -138,6 +142,22 @@ class _Table:
             self._file.note(
                 f"ignored the {plural(len(ignored), 'column')} {listed(ignored)}{header.hint(ignored)}"
             )
+
+    def _note_what_may_be_misread(self) -> None:
+        header = self._header
+        for column in (DURATION, TIMEOUT, REAL_WAIT):
+            advice = header.note_on_missing_unit(column) if column in self._cells else None
+            if advice and any(map(_BARE_NUMBER.fullmatch, self._cells[column])):
+                self._file.note(advice)
+        if header.recorded or RUNTIME in header.spellings:
+            return
+        runtimes = set(self._cells.get(RUNTIME, ())) - {"", "None", "null"}
+        # A few numbers beside real durations are names, such as 3.11 and 3.12.
+        has_durations = DURATION in self._cells or DURATION in self._measured
+        if len(runtimes) > (_FEW_RUNTIMES if has_durations else 0) and all(
+            map(_BARE_NUMBER.fullmatch, runtimes)
+        ):
+            self._file.note(header.note_on_numbers_as_runtimes())
 
     def _measure(self) -> dict[str, Sequence[float | None]]:
         """Return the spans between arrival, start and end. Leave out the rows that did not run then."""

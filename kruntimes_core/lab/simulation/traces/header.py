@@ -120,6 +120,25 @@ class Header:
         """The end of a note on ignored titles: how to read those that look like one of our columns."""
         return _hint(ignored, self.places)
 
+    def note_on_missing_unit(self, column: str) -> str | None:
+        """Return advice if a column has no unit, although another one counts in fractions of a second."""
+        finer = [one for one in (*TIMES, *MOMENTS) if one in self.places and self.unit(one) < 1]
+        if not finer or self.unit(column) != 1 or self._unit_name(column, _WITH_TIME_UNIT):
+            return None
+        unit, title = self._unit_name(finer[0], _WITH_TIME_UNIT), self.title(column)
+        return (
+            f"the column {quoted(title)} is read as seconds, although {quoted(self.title(finer[0]))} is in"
+            f" {unit}: give its unit, as in {_options({f'{column} ({unit})': title})}"
+        )
+
+    def note_on_numbers_as_runtimes(self) -> str:
+        """Return advice for a column `runtime` that seems to have durations."""
+        title = self.title(RUNTIME)
+        return (
+            f"the column {quoted(title)} has only numbers, but is read as the names of Runtimes:"
+            f" if these are durations, give {_options({DURATION: title})}"
+        )
+
     def note_on_early_arrivals(self) -> str | None:
         """Return advice if the arrival is a job's creation, although the file says when the job could run."""
         if letters_of(self.title(ARRIVAL)) not in _CREATED:
