@@ -28,7 +28,7 @@ from kruntimes_core.cluster.leader_election.leader_lookup import (
     LeaderPod,
     SchedulerUnreachableError,
 )
-from kruntimes_core.cluster.observability.endpoints import NO_SUCH_PAGE, PageError
+from kruntimes_core.cluster.observability.endpoints import ERROR_CODE_HEADER, NO_SUCH_PAGE, PageError
 from kruntimes_core.engine.events import ObjectsListed, ObjectsUnavailable
 from kruntimes_core.framework.profile import Profiles
 from kruntimes_core.lab.offline_plan.live_events import RunEvent, read_events
@@ -212,7 +212,8 @@ def _document(address: str, path: str, query: Mapping[str, str]) -> Any:
     if text in (NO_SUCH_PAGE, _NOT_FOUND_IN_GO):
         raise HTTPException("there is no such page: name the debug port, or upgrade the scheduler")
     if response.status != 200 and response.headers.get_content_type() == "text/plain":
-        raise PageError(response.status, " ".join(text.split())[:_LONGEST_PROBLEM])
+        problem = " ".join(text.split())[:_LONGEST_PROBLEM]
+        raise PageError(response.status, problem, response.headers.get(ERROR_CODE_HEADER, ""))
     if response.status != 200 or response.headers.get_content_type() != "application/json":
         raise HTTPException(f"the response ({response.status}) is not a scheduler's: name the debug port")
     try:

@@ -7,8 +7,8 @@ from http import HTTPStatus
 from typing import Any, cast
 
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError, both_failed
+from kruntimes_core.cli.idle_namespaces import idle_namespace
 from kruntimes_core.cli.live_planner import LivePlanner
-from kruntimes_core.cluster.informers.informers import is_about_pause
 from kruntimes_core.explanation import ANSWER_API_VERSION, AnswerDocument, BasisSource, NoSuchRunError
 from kruntimes_core.framework.configuration import (
     describe_plugins,
@@ -16,7 +16,7 @@ from kruntimes_core.framework.configuration import (
     plugins_document,
 )
 from kruntimes_core.framework.plugin_registry import PluginFile
-from kruntimes_core.lab.offline_plan.last_word_documents import with_last_word, with_pause
+from kruntimes_core.lab.offline_plan.last_word_documents import with_idle_namespace, with_last_word
 from kruntimes_core.model.messages import InputError, counted, wrong_format
 from kruntimes_core.model.run import Phase
 from kruntimes_core.server.answer_query import QuestionOptions
@@ -56,9 +56,9 @@ class ClusterAnswers:
             if error.status == HTTPStatus.BAD_REQUEST:
                 raise
             problem = str(error)
-            if error.status == HTTPStatus.NOT_FOUND:
+            if error.status == HTTPStatus.NOT_FOUND and not error.code:
                 problem = f"the scheduler knows no Run {namespace}/{name}: it may not watch this namespace"
-            return self._instead(namespace, name, problem)
+            return self._instead(namespace, name, problem, error)
         if problem := wrong_format(answer, ANSWER_API_VERSION):
             return self._instead(namespace, name, problem)
         return self._compared(cast("AnswerDocument", answer), self._theirs())
@@ -66,24 +66,35 @@ class ClusterAnswers:
     def by_plan(self, namespace: str, name: str) -> AnswerDocument:
         """The answer of a plan on live objects, with the plugins and the configuration that are here."""
         self._access.ask_about(namespace)
-        theirs = self._theirs()
-        return self._compared(self._planned(namespace, name), theirs)
+        try:
+            theirs = self._their_setup()
+        except (SchedulerUnreachableError, PageError) as error:
+            if idle_namespace(error, namespace):
+                return self._instead(namespace, name, str(error), error)
+            theirs = None
+        return self._compared(self._planned(namespace, name)[0], theirs)
 
     def _instead(
         self, namespace: str, name: str, problem: str, asking: Exception | None = None
     ) -> AnswerDocument:
         try:
-            answer = self._planned(namespace, name)
+            answer, silent = self._planned(namespace, name)
         except NoSuchRunError:
             raise
         except InputError as error:
             raise both_failed(error, problem, asking) from error
-        if is_about_pause(problem, namespace) and answer["phase"] == Phase.PENDING and not answer["whatIf"]:
-            return with_pause(answer, problem, self._options)
+        idle = idle_namespace(asking, namespace)
+        as_it_is = answer["phase"] == Phase.PENDING and not answer["whatIf"] and not self._here.is_trial
+        # A waiting message suggests that a scheduler serves the namespace, even if it was not found.
+        if idle and as_it_is and (idle.certain or silent):
+            return with_idle_namespace(
+                answer, self._options, reason=idle.reason, cause=idle.cause, action=idle.action
+            )
         answer["basis"]["notes"].append(problem)
         return self._compared(answer, None)
 
-    def _planned(self, namespace: str, name: str) -> AnswerDocument:
+    def _planned(self, namespace: str, name: str) -> tuple[AnswerDocument, bool]:
+        """Return the answer of a plan, and whether the Run is Pending without a word from a scheduler."""
         # Plugins may change the working directory and more, so read the cluster before loading them.
         world = self._access.read(namespace).world
         run = world.find(namespace, name)
@@ -97,14 +108,17 @@ class ClusterAnswers:
             answer["basis"]["notes"].append(f"this plan does not count {blocked}")
         if reported:
             trial = self._here.is_trial or bool(self._options.what_if.changes)
-            return with_last_word(answer, reported, self._options, trial=trial)
-        return answer
+            return with_last_word(answer, reported, self._options, trial=trial), False
+        return answer, run.uid in plan.silent
 
     def _theirs(self) -> _Setup | None:
         try:
-            return self._access.get("/plugins"), self._access.get("/configuration")
+            return self._their_setup()
         except (SchedulerUnreachableError, PageError):
             return None
+
+    def _their_setup(self) -> _Setup:
+        return self._access.get("/plugins"), self._access.get("/configuration")
 
     def _ours(self) -> _Setup:
         here = self._here.configuration, self._here.registry

@@ -7,6 +7,7 @@ from contextlib import aclosing
 from typing import NamedTuple
 
 from kruntimes_core.cluster.client.errors import forbidden, in_namespace, status_of
+from kruntimes_core.cluster.client.lasting_refusal import RefusalTimer
 from kruntimes_core.cluster.client.resources import EVENTS, LEASES, PODS, RUNS, WORKSPACES
 from kruntimes_core.cluster.client.resources import LEASE_VERBS as ELECTION
 from kruntimes_core.cluster.client.transport import (
@@ -59,7 +60,11 @@ _UNSEEN = (READ_RUN, WRITE_STATUS)
 _NO_VERDICT = (401, 408, 429)
 """Status codes that, like 5xx, say nothing about permissions."""
 _REFUSED_TICKS = 300 * SECOND
-"""For how long a refusal counts after the last such request. The longest usual backoff is 60 s."""
+"""For how long a refusal that has lasted counts after the last such request."""
+_BRIEFLY_REFUSED_TICKS = 120 * SECOND
+"""The same for one that has not lasted. It exceeds the longest usual backoff, which is 60 s, and is too short
+for the alert on missing permissions, which a restart of the API server must not raise.
+"""
 
 
 def required_permission(call: Call) -> tuple[Permission, str]:
@@ -80,13 +85,18 @@ def required_permission(call: Call) -> tuple[Permission, str]:
     return Permission(_VERBS.get(call.method, reading), resource, group), namespace
 
 
+class _Refusal(NamedTuple):
+    timer: RefusalTimer
+    counts_until: int
+
+
 class MissingPermissions:
     """The permissions that are refused now, learned from every response that one scheduler gets."""
 
     def __init__(self, clock: Clock, log: Log) -> None:
         self._clock = clock
         self._log = log
-        self._refused_at: dict[tuple[Permission, str], int] = {}
+        self._refusals: dict[tuple[Permission, str], _Refusal] = {}
         self._required = REQUIRED
 
     def require_watches(self, sources: Iterable[Source]) -> None:
@@ -98,7 +108,7 @@ class MissingPermissions:
         """Update the missing permissions from a response. This costs one comparison while none is missing."""
         if response.status == 403:
             self._refused(call, response)
-        elif self._refused_at and response.status < 500 and response.status not in _NO_VERDICT:
+        elif self._refusals and response.status < 500 and response.status not in _NO_VERDICT:
             self._granted(call)
 
     def check(self, namespaces: Set[str] = frozenset()) -> HealthCheck:
@@ -108,9 +118,9 @@ class MissingPermissions:
         lacks nothing. After a namespace is deleted, writes are refused for a while before its watches end.
         """
         self._forget()
-        refused = [one for one in self._refused_at if one[0] in _UNSEEN]
-        kinds = {_text(permission, "") for permission, _ in refused}
-        names = {_text(permission, namespace) for permission, namespace in refused}
+        refused = {key: one.timer.lasts for key, one in self._refusals.items() if key[0] in _UNSEEN}
+        kinds = {_text(permission, "", lasts) for (permission, _), lasts in refused.items()}
+        names = {_text(*key, lasts) for key, lasts in refused.items()}
         text, without_names = "; ".join(sorted(names)), "; ".join(sorted(kinds))
         if namespaces - {namespace for _, namespace in refused}:
             return HealthCheck("permissions", note=text, without_names=without_names)
@@ -122,7 +132,7 @@ class MissingPermissions:
         counts: dict[tuple[str, ...], float] = {
             (permission.verb, permission.title): 0.0 for permission in self._required
         }
-        for permission, _ in self._refused_at:
+        for permission, _ in self._refusals:
             if permission in self._required:
                 counts[permission.verb, permission.title] += 1
         return counts
@@ -133,22 +143,29 @@ class MissingPermissions:
         if not status.by_rbac:
             return
         key = required_permission(call)
-        if key not in self._refused_at and key[0] in _UNSEEN:
-            self._log.warning(_text(*key))
-        self._refused_at[key] = now.ticks
+        before = self._refusals.get(key)
+        is_new = before is None or before.counts_until <= now.ticks
+        timer = RefusalTimer(self._clock) if before is None or is_new else before.timer
+        lasted = timer.lasts
+        timer.note_forbidden()
+        if key[0] in _UNSEEN and (is_new or timer.lasts != lasted):
+            self._log.warning(_text(*key, timer.lasts))
+        counts_for = _REFUSED_TICKS if timer.lasts else _BRIEFLY_REFUSED_TICKS
+        self._refusals[key] = _Refusal(timer, now.ticks + counts_for)
 
     def _granted(self, call: Call) -> None:
         permission, namespace = required_permission(call)
-        if self._refused_at.pop((permission, namespace), None) is not None and permission in _UNSEEN:
+        if self._refusals.pop((permission, namespace), None) is not None and permission in _UNSEEN:
             self._log.info(f"can {permission.verb} {in_namespace(permission.title, namespace)} again")
 
     def _forget(self) -> None:
-        oldest = self._clock.now().ticks - _REFUSED_TICKS
-        self._refused_at = {key: at for key, at in self._refused_at.items() if at > oldest}
+        now = self._clock.now().ticks
+        self._refusals = {key: one for key, one in self._refusals.items() if one.counts_until > now}
 
 
-def _text(permission: Permission, namespace: str) -> str:
-    return str(forbidden(permission.verb, in_namespace(permission.title, namespace)))
+def _text(permission: Permission, namespace: str, lasts: bool) -> str:
+    failure = forbidden(permission.verb, in_namespace(permission.title, namespace))
+    return str(failure if lasts else failure.without_advice())
 
 
 class PermissionTransport:

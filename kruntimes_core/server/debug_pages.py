@@ -15,7 +15,6 @@ from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.clock import Clock, in_short_slices
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer
 from kruntimes_core.cluster.dry_run.report import report_document
-from kruntimes_core.cluster.informers.informers import why_paused
 from kruntimes_core.cluster.observability.endpoints import Endpoints, Page, PageError
 from kruntimes_core.cluster.observability.http_server import RequestProblems
 from kruntimes_core.cluster.observability.log import Log
@@ -37,6 +36,7 @@ from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable
 from kruntimes_core.server.answer_query import QuestionOptions
 from kruntimes_core.server.cache_dumper import dump_chunks
+from kruntimes_core.server.error_codes import NAMESPACE_JUST_PAUSED, NAMESPACE_NOT_SERVED, NAMESPACE_PAUSED
 from kruntimes_core.server.web.live_page import LivePage
 
 REPORT_PATH = "/dry-run"
@@ -84,20 +84,27 @@ def queue_page(scheduler: Scheduler, clock: Clock) -> Page:
         namespace, runs = query.get("namespace") or None, query.get("runs", "0")
         if not re.fullmatch(r"[0-9]{1,9}", runs):
             raise PageError(400, f"runs={quoted(runs)} is not a number of Runs: write one such as 100")
-        if namespace and scheduler.namespaces and namespace not in scheduler.namespaces:
-            raise PageError(404, f"this scheduler does not watch the namespace {quoted(namespace)}")
-        if namespace in scheduler.paused:
-            raise PageError(503, why_paused(namespace))
+        if namespace:
+            _check_namespace(scheduler, namespace)
         await scheduler.missing_pods.refresh(await _groups(scheduler, namespace))
         groups, listed = await _queue(scheduler, clock, namespace, int(runs))
         missing, now = scheduler.missing_pods.latest(groups), clock.now().wall
         standings = await scheduler.read_standings(namespace)
         document = await asyncio.to_thread(queue_document, groups, now, listed, "host", missing, standings)
         if namespace is None:
-            document["basis"]["notes"] += map(why_paused, sorted(scheduler.paused))
+            document["basis"]["notes"] += map(str, scheduler.pauses.values())
         return await asyncio.to_thread(json_page, document)
 
     return page
+
+
+def _check_namespace(scheduler: Scheduler, namespace: str) -> None:
+    """Raise `PageError` with a code if the scheduler does not serve a namespace, or has paused it."""
+    if scheduler.namespaces and namespace not in scheduler.namespaces:
+        problem = f"this scheduler does not watch the namespace {quoted(namespace)}"
+        raise PageError(404, problem, NAMESPACE_NOT_SERVED)
+    if pause := scheduler.pauses.get(namespace):
+        raise PageError(503, str(pause), NAMESPACE_PAUSED if pause.lasts else NAMESPACE_JUST_PAUSED)
 
 
 async def _groups(scheduler: Scheduler, namespace: str | None) -> list[PendingGroup]:
@@ -126,8 +133,7 @@ def answer_page(scheduler: Scheduler) -> Page:
         namespace, name = query.get("namespace"), query.get("run")
         if not namespace or not name:
             raise PageError(400, "name a Run: /answer?namespace=NAME&run=NAME")
-        if namespace in scheduler.paused:
-            raise PageError(503, why_paused(namespace))
+        _check_namespace(scheduler, namespace)
         if not scheduler.deciding:
             raise PageError(503, "this scheduler is not deciding: it is starting, or it is a standby")
         options = QuestionOptions.of_query(query).parsed()

@@ -185,9 +185,22 @@ def test_a_command_asks_the_shard_of_its_namespace(
 
 
 def test_a_second_namespace_is_asked_of_its_own_shard(shards: Workstation) -> None:
-    shards.scheduler("team-a", args=["--namespaces=runs"])
-    main(["why", "runs/r"])  # first the Run r of the namespace runs, then that of the context's namespace
-    assert [shards.calls()[index][-3] for index in (0, -1)] == ["--namespace=team-a", "--namespace=other"]
+    with ClusterAccess(ClusterOptions()) as access:
+        for namespace in ("team-b", "team-a"):
+            access.ask_about(namespace)
+            access.get("/plugins")  # a failure would end the port-forward anyway
+    assert [call[-3] for call in shards.calls()] == [f"--namespace={SYSTEM}", "--namespace=other"]
+
+
+@pytest.mark.parametrize("command", ["why r", "why r --live"])
+def test_why_says_first_that_no_shard_serves_the_namespace(here, capsys, command):
+    here.scheduler(args=["--namespaces=team-b"])
+    here.runtime_pod()
+    here.create("runs", "team-a", run_body("r"))
+    assert main(command.split()) == 1
+    assert capsys.readouterr().out.startswith(
+        "team-a/r is Pending: no scheduler serves the namespace team-a."
+    )
 
 
 @pytest.mark.usefixtures("shards")

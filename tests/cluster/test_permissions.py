@@ -33,6 +33,7 @@ READ = Call(method="GET", path=RUNS.path("team-b", "r1"), timeout_seconds=4)
 LIST = Call(method="GET", path=PODS.path(), query=(("limit", "100"),), timeout_seconds=60)
 WATCH = Call(method="GET", path=WORKSPACES.path("team-a"), query=(("watch", "1"),), timeout_seconds=50)
 LEASE = "/apis/coordination.k8s.io/v1/namespaces/team-a/leases"
+FOR_NOW = "forbidden, which is normal for a moment after the API server has started"
 NAMED = "cannot patch runs/status.kruntimes.io in team-a: forbidden: grant the verb"
 
 
@@ -113,9 +114,9 @@ def test_a_request_needs_a_right(call: Call, right: Permission, namespace: str) 
 
 
 def test_a_status_that_may_not_be_written_is_named_once_and_until_it_may(
-    rights: MissingPermissions, lines: io.StringIO
+    rights: MissingPermissions, clock: HandClock, lines: io.StringIO
 ) -> None:
-    for _ in range(3):
+    for clock.seconds in (0, 10, 20):
         rights.note_response(STATUS, denied(required_permission(STATUS)[0]))
     assert rights.check().why == NAMED
     assert missing(rights) == {("patch", "runs/status.kruntimes.io"): 1}
@@ -136,9 +137,9 @@ def test_each_namespace_is_named(rights: MissingPermissions) -> None:
         rights.note_response(call, denied(required_permission(call)[0]))
     rights.note_response(READ, denied(required_permission(READ)[0]))
     assert rights.check().why.split("; ") == [
-        "cannot get runs.kruntimes.io in team-b: forbidden: grant the verb",
-        NAMED,
-        NAMED.replace("team-a", "team-b"),
+        f"cannot get runs.kruntimes.io in team-b: {FOR_NOW}",
+        f"cannot patch runs/status.kruntimes.io in team-a: {FOR_NOW}",
+        f"cannot patch runs/status.kruntimes.io in team-b: {FOR_NOW}",
     ]
     assert missing(rights)["patch", "runs/status.kruntimes.io"] == 2
 
@@ -173,10 +174,14 @@ def test_a_namespace_that_is_being_deleted_is_no_missing_right(
 def test_a_right_that_is_not_asked_for_any_more_is_not_known_to_be_missing(
     rights: MissingPermissions, clock: HandClock
 ) -> None:
-    rights.note_response(STATUS, denied(required_permission(STATUS)[0]))
-    clock.seconds = 299
+    rights.note_response(READ, denied(required_permission(READ)[0]))
+    clock.seconds = 121
+    assert missing(rights) == {}
+    for clock.seconds in (190, 200):
+        rights.note_response(STATUS, denied(required_permission(STATUS)[0]))
+    clock.seconds = 499
     assert not rights.check().passes
-    clock.seconds = 301
+    clock.seconds = 501
     assert rights.check().passes
 
 
@@ -212,12 +217,12 @@ async def test_a_scheduler_that_may_not_write_or_read_a_run_is_not_ready_and_men
     site.run("r1")
     site.api.faults.append(refuses)
     site.start()
-    await site.passes(3)
+    await site.passes(40)
     right = "get runs.kruntimes.io" if verb == "get" else "patch runs/status.kruntimes.io"
     assert site.why_not_ready() == [f"cannot {right} in team-a: forbidden: grant the verb"]
     assert 'missing_permissions{resource="' in site.scheduler.metrics.exposition().decode()
     site.api.faults.clear()
-    await site.passes(20)
+    await site.passes(70)
     assert site.pod_of("r1") == "py-0"
     assert site.why_not_ready() == []
 
@@ -252,5 +257,5 @@ def test_a_refused_write_is_told_without_its_namespace(rights: MissingPermission
         call = Call(method="PATCH", path=RUNS.path(namespace, "secret-run", "status"), timeout_seconds=4)
         rights.note_response(call, denied(WRITE))
     told = probe_text([rights.check()], verbose=False)
-    why = "cannot patch runs/status.kruntimes.io: forbidden: grant the verb"
+    why = f"cannot patch runs/status.kruntimes.io: {FOR_NOW}"
     assert told == f"[-]permissions failed: {why}\nnot ok\n"

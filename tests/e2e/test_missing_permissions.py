@@ -159,11 +159,11 @@ def test_a_right_that_is_taken_is_named_until_it_is_given_again(
     said = len(site.scheduler.lines)
     site.grant(right)
     use(site, right)
-    named = f"cannot {right.verb} {right.title} in {site.work.namespace}: forbidden: grant the verb"
+    named = f"cannot {right.verb} {right.title} in {site.work.namespace}: forbidden"
     site.scheduler.wait_until(lambda: named in site.checks())
     status, why = site.scheduler.get("probes", "/readyz")
     needed = right.resource not in ("events", "persistentworkspaces")
-    told = f"cannot {right.verb} {right.title}: forbidden: grant the verb"
+    told = f"cannot {right.verb} {right.title}: forbidden"
     assert (status, told in why) == ((503, True) if needed else (200, False))
     assert site.work.namespace not in why
     assert site.scheduler.get("probes", "/livez")[0] == 200

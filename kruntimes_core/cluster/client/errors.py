@@ -140,6 +140,7 @@ class FailureKind(Enum):
 
 _IN = " in "
 _GRANT = "forbidden: grant the verb"
+_FOR_NOW = "forbidden, which is normal for a moment after the API server has started"
 _KINDS = {
     401: FailureKind.UNAUTHORIZED,
     403: FailureKind.FORBIDDEN,
@@ -181,6 +182,17 @@ class ApiFailure(Exception):  # noqa: N818 - often a legitimate refusal, not an 
         self.explanation = _EXPLANATIONS.get(kind, "the API server does not respond as it should")
         """The cause, without the names of namespaces and objects."""
         self._what = f"{verb} {resource.partition(_IN)[0]}"
+        self._why = why
+
+    def without_advice(self) -> ApiFailure:
+        """Return this failure without the advice to grant a verb, for a 403 that may end by itself."""
+        if not self.by_rbac:
+            return self
+        verb, _, resource = self.request.partition(" ")
+        why = _FOR_NOW + self._why.removeprefix(_GRANT)
+        failure = ApiFailure(self.kind, verb, resource, why, self.retry_after)
+        failure.code, failure.explanation = self.code, _FOR_NOW
+        return failure
 
     @property
     def without_names(self) -> str:

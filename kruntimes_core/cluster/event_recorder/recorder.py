@@ -21,6 +21,7 @@ from kruntimes_core.cluster.client.errors import (
     status_of,
     unavailable,
 )
+from kruntimes_core.cluster.client.lasting_refusal import RefusalTimer
 from kruntimes_core.cluster.client.resources import EVENTS
 from kruntimes_core.cluster.client.transport import Call, Gate, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock, RetryBackoff, TimeSlices
@@ -342,7 +343,8 @@ class EventRecorder:
         self._pauses = RetryBackoff(random, _FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS)
         self._woken = asyncio.Event()
         self._paused_until = 0
-        self._quiet_until: dict[FailureKind, int] = {}
+        self._quiet_until: dict[tuple[FailureKind, bool], int] = {}
+        self._refusals = RefusalTimer(clock)
         self._problem: ApiFailure | None = None
         self._slices = TimeSlices(clock)
         self._sender = EventSender(
@@ -437,19 +439,22 @@ class EventRecorder:
 
     def _pause_after(self, result: SendResult) -> None:
         """Pause after a failure, longer each time."""
-        failure, before = result.failure, self._problem
+        failure = self._refusals.note_failure(result.failure) if result.failure is not None else None
+        before = self._problem
         self._problem = failure
         if failure is None:
             self._pauses.reset()
+            self._refusals.reset()
             if before is not None:
                 self._log.debug("events can be written again")
             return
         now = self._clock.now().ticks
         self._paused_until = now + ticks(self._pauses.next(failure.retry_after))
         # Each kind once a minute at most, because some may be refused while others are not.
-        is_new = before is None or before.kind is not failure.kind
-        if is_new and now >= self._quiet_until.get(failure.kind, 0):
-            self._quiet_until[failure.kind] = now + _QUIET
+        kind = failure.kind, failure.by_rbac
+        is_new = before is None or (before.kind, before.by_rbac) != kind
+        if is_new and now >= self._quiet_until.get(kind, 0):
+            self._quiet_until[kind] = now + _QUIET
             needed = "create,patch" if failure.by_rbac else None
             self._log.warning(str(failure), verbs_needed=needed, meanwhile="runs are placed without events")
 

@@ -13,7 +13,6 @@ from kruntimes_core.cluster.clock import loop_time
 from kruntimes_core.cluster.drains import Key, the_runs
 from kruntimes_core.cluster.guard.cache import GuardCache, GuardedPod, decode_pod
 from kruntimes_core.cluster.guard.pod_api import UID_OF_NO_POD, PodApi, how_to_force
-from kruntimes_core.cluster.informers.informers import why_paused
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.model.fields import (
     Object,
@@ -130,7 +129,7 @@ class DeletionReviewer:
         if self._namespaces and namespace not in self._namespaces:
             return f"the kruntimes guard does not watch {namespace}: add it to its --namespaces"
         if namespace in self._cache.paused:
-            return f"the kruntimes guard deletes no Pod while {why_paused(namespace)}"
+            return f"the kruntimes guard deletes no Pod while {self._cache.paused[namespace]}"
         return ""
 
     async def _becomes_empty(self, pod: GuardedPod, deadline: float) -> bool:

@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import NamedTuple
 
 from kruntimes_core.cluster.drains import Key, selects_replicas
+from kruntimes_core.cluster.informers.pause import Pause
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.fields import Object, condition, marked_for_deletion, members, text, texts
@@ -112,7 +113,7 @@ class GuardCache:
         self._log = log
         self.pods: dict[Key, GuardedPod] = {}
         self.retirements: dict[Key, Retirement] = {}
-        self.paused: frozenset[str] = frozenset()
+        self.paused: Mapping[str, Pause] = {}
         """The namespaces whose Pods and Runs may be outdated here, because they may not be read."""
         self._runs: dict[Key, PlacedRun] = {}
         self._runs_by_pod: dict[Key, dict[Key, PlacedRun]] = {}

@@ -90,7 +90,7 @@ class Guard(Collector):
         """
         was_paused = namespace in self._informers.paused
         self._informers.update_pauses()
-        self._cache.paused = self._informers.paused
+        self._cache.paused = self._informers.pauses
         only_there = was_paused or namespace in self._informers.paused
         for (where, _), retirement in self._cache.retirements.items():
             if where == namespace or not only_there:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from kruntimes_core.cluster.informers.event_handler import WITHOUT_OPTIONAL
-from kruntimes_core.cluster.informers.informers import ADVICE_FOR_PAUSE, Informers
+from kruntimes_core.cluster.informers.informers import Informers
 from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.model.messages import counted
@@ -33,11 +33,16 @@ def followed_checks(informers: Informers) -> Iterator[HealthCheck]:
 
     While namespaces are paused, a further check reports them. It passes, because the others go on.
     """
-    if paused := sorted(informers.paused):
+    if pauses := informers.pauses.values():
+        by_advice: dict[str, list[str]] = {}
+        for pause in pauses:
+            by_advice.setdefault(pause.advice, []).append(pause.namespace)
         yield HealthCheck(
             "namespaces",
-            note=f"{', '.join(paused)} paused: {ADVICE_FOR_PAUSE}",
-            without_names=f"{counted(len(paused), 'namespace')} paused: {ADVICE_FOR_PAUSE}",
+            note="; ".join(f"{', '.join(names)} paused: {advice}" for advice, names in by_advice.items()),
+            without_names="; ".join(
+                f"{counted(len(names), 'namespace')} paused: {advice}" for advice, names in by_advice.items()
+            ),
         )
     by_resource: dict[str, list[Reflector]] = {}
     for reflector in informers.needed:

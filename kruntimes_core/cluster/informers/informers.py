@@ -3,30 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 
 from kruntimes_core.cluster.client.errors import FailureKind
+from kruntimes_core.cluster.informers.pause import Pause
 from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.observability.log import Log
 
 Spawn = Callable[[Coroutine[None, None, None]], asyncio.Task[None]]
-
-_PAUSED = "the namespace {} is paused"
-ADVICE_FOR_PAUSE = (
-    "run helm upgrade, which restores the Role. If the namespace was deleted, first create it again, or"
-    " remove it from the chart's value `namespaces`. Never empty that list, because it then means all"
-    " namespaces: uninstall instead"
-)
-
-
-def why_paused(namespace: str) -> str:
-    """Return one line that says why a namespace is paused, and what to do."""
-    return f"{_PAUSED.format(namespace)}, because reading its Runs or Pods is forbidden: {ADVICE_FOR_PAUSE}"
-
-
-def is_about_pause(problem: str, namespace: str) -> bool:
-    """Return whether a scheduler's error is its `why_paused` for this namespace."""
-    return problem.startswith(_PAUSED.format(namespace))
 
 
 class Informers:
@@ -41,6 +25,8 @@ class Informers:
         self.reflectors = reflectors
         self.paused: frozenset[str] = frozenset()
         """The paused namespaces, as of the last call of `update_pauses`."""
+        self.pauses: Mapping[str, Pause] = {}
+        """The pause of each of them, in the order of their names."""
         self._log = log
         self._spawn: Spawn = asyncio.create_task
         self._tasks: list[asyncio.Task[None]] = []
@@ -65,18 +51,22 @@ class Informers:
 
     def update_pauses(self) -> None:
         """Begin and end pauses, and log each change. Call this whenever a reflector reports a change."""
-        paused = set()
+        paused, lasting = set(), {name for name, pause in self.pauses.items() if pause.lasts}
         for one in self.reflectors:
             namespace, failure = one.handler.namespace, one.status.failure
             if namespace is None or one.handler.resource.optional or one.status.synced:
                 continue
             if namespace in self.paused or (failure is not None and failure.kind is FailureKind.FORBIDDEN):
                 paused.add(namespace)
-        for namespace in sorted(paused - self.paused):
-            self._log.warning(why_paused(namespace))
+            if one.status.lacks_permission:
+                lasting.add(namespace)
+        pauses = {namespace: Pause(namespace, lasts=namespace in lasting) for namespace in sorted(paused)}
+        for namespace, pause in pauses.items():
+            if pause != self.pauses.get(namespace):
+                self._log.warning(str(pause))
         for namespace in sorted(self.paused - paused):
             self._log.info("the namespace is no longer paused", namespace=namespace)
-        self.paused = frozenset(paused)
+        self.paused, self.pauses = frozenset(paused), pauses
 
     def start(self, spawn: Spawn) -> None:
         """Begin to list and watch. spawn: starts a task, and ends the scheduler if the task has a defect."""

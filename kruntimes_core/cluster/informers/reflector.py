@@ -134,7 +134,7 @@ class Reflector:
 
     async def _after_failed_list(self, failure: ApiFailure) -> ReflectorState:
         """Do without an optional resource that is refused, or else back off. Return the next state."""
-        if failure.kind is FailureKind.FORBIDDEN and self.handler.resource.optional:
+        if self._does_without(failure):
             return self._enter_forbidden(failure)
         if failure.kind is FailureKind.MISSING and self.handler.resource.optional:
             return self._enter_not_served(failure)
@@ -174,7 +174,7 @@ class Reflector:
 
         opened: the server had accepted the watch. advanced: the watch had reached a newer version.
         """
-        if failure.kind is FailureKind.FORBIDDEN and self.handler.resource.optional:
+        if self._does_without(failure):
             return self._enter_forbidden(failure)
         await self._back_off(failure)
         if failure.kind in _NEED_A_LIST:
@@ -221,7 +221,7 @@ class Reflector:
             reached = await self._lister_watcher.version()
         except ApiFailure as failure:
             # The watch may work all the same, and the next renewal asks again.
-            self._log.debug(str(failure))
+            self._log.debug(str(failure.without_advice()))
             return
         if self._is_outdated(reached):
             raise outdated("list", self.handler.title)
@@ -262,6 +262,16 @@ class Reflector:
         return not self.handler.may_be_aggregated and older(version, self._version)
 
     # Failures
+
+    def _does_without(self, failure: ApiFailure) -> bool:
+        """Return whether a failure shows that an optional resource is forbidden.
+
+        A 403 right after an outage counts as a part of that outage until it lasts. Otherwise a restart of the
+        API server would drop the known objects, and write the advice to grant a permission into Runs.
+        """
+        if failure.kind is not FailureKind.FORBIDDEN or not self.handler.resource.optional:
+            return False
+        return self.status.forbidden is not None or not self.status.in_outage
 
     def _enter_forbidden(self, failure: ApiFailure) -> ReflectorState:
         """Go on without an optional resource that is forbidden (docs/reference/scheduler.md)."""

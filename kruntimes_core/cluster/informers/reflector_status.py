@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind
+from kruntimes_core.cluster.client.lasting_refusal import RefusalTimer
 from kruntimes_core.cluster.clock import Clock, loop_time
 from kruntimes_core.cluster.informers.event_handler import ResourceEventHandler
 from kruntimes_core.cluster.observability.log import Log
@@ -99,6 +100,7 @@ class ReflectorStatus:
         self.heard_at: int | None = None
         """When a watch last received something, in ticks."""
         self.liveness = Liveness()
+        self._refusals = RefusalTimer(clock)
         self._handler = handler
         self._clock = clock
         self._log = log
@@ -121,6 +123,16 @@ class ReflectorStatus:
     def refusal(self) -> ApiFailure | None:
         """Return the 403 or 404 because of which the scheduler does without the resource, or None."""
         return self.forbidden or self.not_served
+
+    @property
+    def in_outage(self) -> bool:
+        """Return whether the last request failed, for a cause that is not a missing permission."""
+        return self.failure is not None and not self.lacks_permission
+
+    @property
+    def lacks_permission(self) -> bool:
+        """Return whether the resource has been forbidden for longer than a restart of the server explains."""
+        return self._refusals.lasts
 
     @property
     def receives_changes(self) -> bool:
@@ -147,6 +159,8 @@ class ReflectorStatus:
         """Record that the resource is followed at this moment, and clear the problem."""
         self.liveness.responded()
         self.heard_at = self._clock.now().ticks
+        if self.forbidden is None:
+            self._refusals.reset()
         if self.problem is not None and self.forbidden is None and self.not_served is None:
             self._log.info("following", resource=self._handler.title)
         if self.problem is not None or not self.relisted:
@@ -163,14 +177,17 @@ class ReflectorStatus:
 
     def note_forbidden(self, failure: ApiFailure) -> None:
         """Record that the scheduler goes on without an optional resource that it may not read."""
-        handler = self._handler
-        if self.forbidden is None:
+        handler, lasted = self._handler, self.forbidden is not None and self.lacks_permission
+        failure = self._refusals.note_failure(failure)
+        if self.lacks_permission and not lasted:
             self._log.warning(
                 str(failure),
                 verbs_needed="list" if handler.resource.list_only else "list,watch",
                 rules_from=RBAC_COMMAND if handler.for_plugins else None,
                 meanwhile=handler.meanwhile,
             )
+        elif self.forbidden is None:
+            self._log.warning(str(failure), meanwhile=handler.meanwhile)
         self.forbidden, self.not_served = failure, None
         self.note_following()
 
@@ -194,6 +211,7 @@ class ReflectorStatus:
     def note_failure(self, failure: ApiFailure) -> None:
         """Record that the resource is not followed, because a list or a watch failed."""
         self.liveness.failed(outdated=failure.kind is FailureKind.OUTDATED)
+        failure = self._refusals.note_failure(failure)
         problem = str(failure)
         if problem != self.problem:
             self._log.warning(problem)

@@ -26,6 +26,7 @@ from dataclasses import dataclass
 from math import ceil
 
 from kruntimes_core.cluster.client.errors import ApiFailure
+from kruntimes_core.cluster.client.lasting_refusal import RefusalTimer
 from kruntimes_core.cluster.client.resources import LEASE_VERBS
 from kruntimes_core.cluster.client.transport import Gate, Transport
 from kruntimes_core.cluster.clock import Clock
@@ -168,7 +169,7 @@ class LeaderElector:
         """How often it began to lead."""
         self._clock = clock
         self._log = log
-        self._lines = ElectionLog(log, namespace, identity)
+        self._lines = ElectionLog(log, clock, namespace, identity)
         self.term = term
         self._observed = ObservedLease(ticks(durations.lease), durations.absent_ticks)
         self._lease: Lease | None = None
@@ -376,7 +377,8 @@ class LeaderElector:
 class ElectionLog:
     """Logs each change of an election once, because a standby reads the Lease twice a second."""
 
-    def __init__(self, log: Log, namespace: str, identity: str) -> None:
+    def __init__(self, log: Log, clock: Clock, namespace: str, identity: str) -> None:
+        self._refusals = RefusalTimer(clock)
         self.failure: ApiFailure | None = None
         """Why the Lease could not be reached the last time; None if it could."""
         self._log = log
@@ -420,6 +422,7 @@ class ElectionLog:
 
     def unreachable(self, failure: ApiFailure) -> None:
         """Record a failed request for the Lease, and log it if it differs from the last failure."""
+        failure = self._refusals.note_failure(failure)
         if str(failure) != str(self.failure):
             self._log.warning(str(failure))
         self.failure = failure
@@ -429,6 +432,7 @@ class ElectionLog:
         if self.failure is not None:
             self._log.info("the lease can be reached again")
         self.failure = None
+        self._refusals.reset()
 
 
 def register_election_metrics(metrics: Metrics, elector: LeaderElector) -> None:

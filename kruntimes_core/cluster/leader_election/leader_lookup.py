@@ -33,6 +33,18 @@ class SchedulerUnreachableError(InputError):
     """The debug pages of the leader cannot be reached. `str()` says why and what to do, in one line."""
 
 
+class NamespaceNotServedError(SchedulerUnreachableError):
+    """Leaders were found, but none of them has the namespace in its `--namespaces`."""
+
+    def __init__(self, namespace: str, *, saw_all: bool) -> None:
+        """saw_all: whether the Leases of all namespaces were searched."""
+        super().__init__(
+            f"found no leader that has {namespace} in its --namespaces:"
+            " check that a scheduler runs for it, or give --lease-namespace"
+        )
+        self.saw_all = saw_all
+
+
 @dataclass(frozen=True, slots=True)
 class LeaderPod:
     """The Pod of a scheduler that holds a Lease."""
@@ -58,6 +70,7 @@ class LeaderLookup:
     def __init__(self, transport: Transport, clock: Clock) -> None:
         self._transport = transport
         self._clock = clock
+        self._saw_all_leases = True
 
     async def find(
         self, lease_namespace: str | None, own_namespace: str, run_namespace: str | None = None
@@ -86,6 +99,7 @@ class LeaderLookup:
         except ApiFailure as failure:
             if failure.kind is not FailureKind.FORBIDDEN:
                 raise
+            self._saw_all_leases = False
             leases = await self._leases_in(USUAL_NAMESPACE, own_namespace)
             return leases if run_namespace else leases[:1]
         return [Lease(item) for item in listed.get("items") or ()]
@@ -119,11 +133,8 @@ class LeaderLookup:
         serving = [pod for pod in pods if not run_namespace or pod.serves(run_namespace)]
         if failures and not serving:
             raise failures[0]
-        if pods and not serving:
-            raise SchedulerUnreachableError(
-                f"found no leader that has {run_namespace} in its --namespaces:"
-                " check that a scheduler runs for it, or give --lease-namespace"
-            )
+        if run_namespace and pods and not serving:
+            raise NamespaceNotServedError(run_namespace, saw_all=self._saw_all_leases)
         return serving
 
     async def _holder(self, lease: Lease) -> LeaderPod | None:

@@ -66,6 +66,7 @@ Exposition = Callable[[str], tuple[bytes, str] | Awaitable[tuple[bytes, str]]]
 """From an `Accept` header to metrics and their type."""
 _Pages = Mapping[str, RequestFunction]
 NO_SUCH_PAGE = "404: Not Found\n"
+ERROR_CODE_HEADER = "Kruntimes-Error-Code"
 _METHODS = ("GET", "HEAD")
 _DEBUG_HEADERS = {
     "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self';"
@@ -80,9 +81,11 @@ _DEBUG_HEADERS = {
 class PageError(InputError):
     """A debug page cannot be served. `status` is the HTTP status, and `str()` says why in one line."""
 
-    def __init__(self, status: int, problem: str) -> None:
+    def __init__(self, status: int, problem: str, code: str = "") -> None:
+        """code: tells programs the cause, if the status does not. It is sent as `ERROR_CODE_HEADER`."""
         super().__init__(problem)
         self.status = status
+        self.code = code
 
 
 class Endpoints:
@@ -227,8 +230,9 @@ def _shown(page: Page) -> RequestFunction:
             content = page(request.query)
             text, content_type = content if isinstance(content, tuple) else await content
         except InputError as error:
-            status = error.status if isinstance(error, PageError) else 400
-            return web.Response(text=f"{error}\n", status=status, headers=_DEBUG_HEADERS)
+            status, code = (error.status, error.code) if isinstance(error, PageError) else (400, "")
+            headers = {**_DEBUG_HEADERS, ERROR_CODE_HEADER: code} if code else _DEBUG_HEADERS
+            return web.Response(text=f"{error}\n", status=status, headers=headers)
         if isinstance(text, str):
             return web.Response(text=text, content_type=content_type, headers=_DEBUG_HEADERS)
         return await _streamed(request, text, content_type)

@@ -124,7 +124,7 @@ def plugin_watch_checks(reflectors: Collection[Reflector]) -> list[HealthCheck]:
             notes.append(str(failure))
             kinds.append(failure.without_names)
     advice = [WITHOUT_WATCHED] if any(one.status.refusal for one in reflectors) else []
-    if any(one.status.forbidden for one in reflectors):
+    if any(one.status.lacks_permission for one in reflectors):
         advice.append(f"`{RBAC_COMMAND}` prints the rules to grant")
     note, without_names = ("; ".join([*sorted(set(texts)), *advice]) for texts in (notes, kinds))
     return [HealthCheck("plugin-watches", note=note, without_names=without_names)] if reflectors else []

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from random import Random
@@ -15,6 +15,7 @@ from kruntimes_core.cluster.dry_run.comparer import DryRunComparer, DryRunSettin
 from kruntimes_core.cluster.event_recorder.recorder import EventRecorder, EventSink, register_event_metrics
 from kruntimes_core.cluster.informers.event_handler import resource_event_handlers, watched_object_handler
 from kruntimes_core.cluster.informers.informers import Informers
+from kruntimes_core.cluster.informers.pause import Pause
 from kruntimes_core.cluster.informers.plugin_informers import PluginInformers
 from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.leader_election.protocol import AlwaysLeading, Leadership
@@ -282,6 +283,11 @@ class Scheduler:
     def paused(self) -> frozenset[str]:
         """Return the namespaces in which no Run is placed, because their Runs or Pods may not be read."""
         return self._informers.paused
+
+    @property
+    def pauses(self) -> Mapping[str, Pause]:
+        """Return the pause of each namespace in `paused`, in the order of their names."""
+        return self._informers.pauses
 
     def pending_groups(self, namespace: str | None = None) -> list[PendingGroup] | None:
         """Return the rows of `PendingRuns.groups`, or None while this scheduler does not decide.

@@ -17,7 +17,6 @@ from kruntimes_core.model.messages import counted
 from kruntimes_core.model.times import format_duration, format_time
 
 _IN_BACKOFF = (PLUGIN_ERROR, WRITE_FAILED.reason)
-_PAUSED = "NamespacePaused"
 
 
 def with_last_word(
@@ -49,17 +48,18 @@ def with_last_word(
     return answer
 
 
-def with_pause(planned: AnswerDocument, problem: str, options: AnswerOptions) -> AnswerDocument:
-    """Return the answer for a Pending Run whose namespace the scheduler has paused.
+def with_idle_namespace(
+    planned: AnswerDocument, options: AnswerOptions, *, reason: str, cause: str, action: str
+) -> AnswerDocument:
+    """Return the answer for a Pending Run in a namespace where no scheduler places Runs.
 
-    Whatever the plan advises would not help. problem: the scheduler's words, as `CAUSE: ADVICE`.
+    Whatever the plan advises would not help. cause: a clause. action: the sentence that says what helps.
     """
-    cause, _, advice = problem.partition(": ")
-    word = LastWord(message=cause, reason=_PAUSED, plugin=HOST, tier=Tier.ERROR)
+    word = LastWord(message=cause, reason=reason, plugin=HOST, tier=Tier.ERROR)
     answer = _with_word(planned, word, options)
     answer["explanation"] = {
         "sentences": [f"{planned['namespace']}/{planned['run']} is Pending: {cause}."],
-        "actions": [{"text": f"Ask an operator to {advice}.", "command": None}],
+        "actions": [{"text": action, "command": None}],
     }
     answer["summary"] = summary(answer["explanation"])
     return answer

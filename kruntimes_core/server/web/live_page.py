@@ -12,7 +12,6 @@ from functools import partial
 
 from kruntimes_core import __version__
 from kruntimes_core.cluster.clock import Clock
-from kruntimes_core.cluster.informers.informers import why_paused
 from kruntimes_core.cluster.observability.endpoints import Page, PageContent
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.server.web.rendering import ASSETS, asset, render
@@ -71,7 +70,7 @@ class LivePage:
             "now": now.wall,
             "version": __version__,
             "deciding": scheduler.deciding,
-            "pauses": [why_paused(namespace) for namespace in sorted(scheduler.paused)],
+            "pauses": list(map(str, scheduler.pauses.values())),
             "dry_run": scheduler.comparer is not None,
             "failed_checks": [
                 check for check in (*scheduler.alive(), *scheduler.ready()) if not check.passes

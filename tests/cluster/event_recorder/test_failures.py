@@ -241,7 +241,7 @@ async def test_a_missing_permission_is_logged_right_after_an_outage(
     assert site.log.count("cannot create events.events.k8s.io") == 1
     way.faults[:] = [answering(403, FORBIDDEN)]
     await site.passes(10)
-    assert site.log.count("cannot create events.events.k8s.io in team-a: forbidden: grant") == 1
+    assert site.log.count("cannot create events.events.k8s.io in team-a: forbidden, which") == 1
 
 
 @event_scene()

@@ -121,8 +121,9 @@ def test_a_source_that_cannot_be_read_stops_only_its_profile_until_it_can(verbs,
         assert said in note(site)
         assert "team-a" not in note(site)
         assert "in team-a" in note(site, names=True)
-        assert site.log.count("cannot list leases.coordination.k8s.io in team-a") == 1
-        (warning,) = (line for line in site.log.splitlines() if "cannot list leases" in line)
+        lines = site.log.count("cannot list leases.coordination.k8s.io in team-a")
+        assert lines == (2 if reason == "WatchForbidden" else 1)
+        *_, warning = (line for line in site.log.splitlines() if "cannot list leases" in line)
         for text in (note(site), warning):
             assert ("kruntimes config rbac" in text) is (reason == "WatchForbidden")
         assert metric(site, f'waiting_runs{{plugin="Gate",reason="{reason}",tier="error"}}') == 1

@@ -139,7 +139,7 @@ async def test_without_the_right_to_workspaces_only_runs_that_name_one_wait(
     assert "grant it list and watch on persistentworkspaces" in site.status("tied")["message"]
     assert all(check.passes for check in site.scheduler.alive())
     assert any(f"cannot {verb} persistentworkspaces" in check.note for check in site.scheduler.ready())
-    assert (site.log.count("forbidden"), site.api.count("patch", "runs")) == (1, 3)
+    assert (site.log.count("forbidden"), site.api.count("patch", "runs")) == (2, 3)
     assert site.api.count("list", "persistentworkspaces") < 30
     site.api.faults.clear()
     await site.passes(62)

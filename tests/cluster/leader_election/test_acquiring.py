@@ -223,12 +223,12 @@ async def test_a_missing_right_is_named_and_mended_without_a_restart(
         return status(403, "Forbidden", said) if target(call).verb == verb else None
 
     ours.lease_wire.after.append(forbidden)
-    await site.passes(10)
+    await site.passes(15)
     assert not ours.leading
     (problem,) = ours.why_not_ready()
     leases = f"leases.coordination.k8s.io in {LEASE_NAMESPACE}"
     assert problem.startswith(f"{why} {leases}: forbidden: grant the verb")
-    assert ours.log.count(why) == 1
+    assert (ours.log.count(why), ours.log.count("grant the verb")) == (2, 1)
     ours.lease_wire.after.clear()
     await site.until(lambda: ours.leading, 5)
     assert ours.why_not_ready() == []

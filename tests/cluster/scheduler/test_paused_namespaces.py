@@ -1,5 +1,7 @@
 """A namespace in which the scheduler loses its permissions stops only itself."""
 
+import asyncio
+
 import pytest
 from virtual.calls import always, cut, status, target, without_role
 from virtual.scheduler_cluster import play
@@ -11,7 +13,7 @@ from tests.cluster.played import election_scene, scheduler_scene
 from tests.cluster.why_and_queue.terminal import Terminal
 
 BOTH = ["a", "c"]
-WATCHES_END_SECONDS = 45
+WATCHES_END_SECONDS = 60
 REFUSED = pytest.mark.parametrize("plurals", [(), ("runs",), ("pods",)], ids=["all", "runs", "pods"])
 
 
@@ -55,9 +57,22 @@ async def test_the_others_go_on_and_the_paused_runs_are_placed_afterwards(site, 
     assert (site.pod_of("r", "a"), site.pod_of("r", "c")) == ("py-0", None)
     assert (site.why_not_ready(), site.scheduler.leadership.why_not_go_on()) == ([], "")
     assert calls_about_runs(site, calls) == []
-    assert site.log.count("the namespace c is paused") == 1
+    assert site.log.count("the namespace c is paused") == 2
+    assert site.log.count("run helm upgrade") == 1
     await resume(site)
     assert site.pod_of("r", "c") == "py-0"
+
+
+@scheduler_scene(namespaces=BOTH)
+async def test_a_brief_refusal_after_a_restart_pauses_without_advice(site):
+    await started(site)
+    site.api.faults.append(without_role("c"))
+    for stream in site.api.streams:
+        stream.cut()
+    await site.passes(5)
+    said = probe_text(site.scheduler.ready(), True) + str(site.scheduler.pauses["c"])
+    await resume(site)
+    assert not any(advice in said + site.log for advice in ("helm", "grant", "verbs_needed"))
 
 
 @scheduler_scene(namespaces=BOTH)
@@ -197,3 +212,39 @@ def test_the_operator_is_told_what_to_do(profiles, capsys):
         assert "[+]namespaces ok: 1 namespace paused: run helm" in probe_text(site.scheduler.ready(), True)
 
     play(profiles, scene, namespaces=BOTH)
+
+
+@scheduler_scene(namespaces=BOTH)
+async def test_a_pause_gives_up_the_binds_that_were_not_sent(site):
+    await started(site, slots=100)
+    engine, names, sent = site.scheduler.engine, {f"r{number}" for number in range(100)}, set()
+
+    async def binds_hang(call):
+        if call.method == "PATCH":
+            sent.add(target(call).name)
+            await asyncio.Event().wait()
+
+    def assumed():
+        return {name for name in names if engine.find("c", name).assumption}
+
+    site.api.faults.append(binds_hang)
+    for name in sorted(names):
+        site.run(name, namespace="c")
+    await site.passes(0.5)
+    assert assumed() > sent
+    engine.pause("c", site.clock.now())
+    assert assumed() == sent
+
+
+@scheduler_scene(namespaces=BOTH)
+async def test_a_waiting_class_that_a_new_pod_wakes_is_not_tried_during_a_pause(site):
+    await started(site, slots=1)
+    site.run("first", namespace="c")
+    site.run("waiting", namespace="c")
+    await site.passes(1)
+    await pause(site, "runs")
+    site.pod("py-1", namespace="c")
+    await site.passes(5)
+    assert site.scheduler.engine.find("c", "waiting").assumption is None
+    await resume(site)
+    assert site.pod_of("waiting", "c") == "py-1"

@@ -18,7 +18,6 @@ from kruntimes_core.cluster.event_recorder.event import (
     reference_to_run,
     shared_note,
 )
-from kruntimes_core.cluster.informers.informers import why_paused
 from kruntimes_core.model.status_patches import condition
 from tests.cli.plugin_folder import PluginFolder
 from tests.cli.workstation import here
@@ -301,9 +300,17 @@ def test_any_message_overrules_a_plan_that_may_not_list_what_a_plugin_watches(
     assert developer.json("why told")["tier"] == "now"
 
 
-def test_a_paused_namespace_is_the_cause_and_the_only_advice(developer, monkeypatch):
+@pytest.mark.parametrize(
+    "error",
+    [
+        PageError(503, "other words", "NamespacePaused"),
+        PageError(503, "the namespace team-a is paused, x: y"),
+    ],
+    ids=["a code", "0.6.0"],
+)
+def test_a_paused_namespace_is_the_cause_and_the_only_advice(developer, monkeypatch, error):
     def refuse(*_):
-        raise PageError(503, why_paused("team-a"))
+        raise error
 
     monkeypatch.setattr(ClusterAccess, "get", refuse)
     developer.run("r")
