@@ -82,6 +82,10 @@ _ABOUT_PATCH = (
     " If the guard is installed, you need only the part of the command after `--`."
     " If the Runtime has a manifest, change that too, because its next apply undoes the patch"
 )
+_ABOUT_SCALE = (
+    "If a manifest sets `replicas`, raise it there too, or its next apply removes the added Pods."
+    " Without the guard, that ends their Runs"
+)
 # `kubectl describe` shows the reason of the Deployment's condition, but not its message.
 _ABOUT_DEPLOYMENT = "The reason FailedCreate means that a quota or a policy refuses its Pods"
 
@@ -406,8 +410,11 @@ def _more_pods(answer: AnswerDocument, facts: Facts, needed: int, effect: str) -
         text = f"if no new Pod appears soon, find out why Runtime {answer['runtime']} gets none"
         return _Action(text, _describe_deployment(answer), _ABOUT_DEPLOYMENT)
     if waiting_helps(answer) and needed > facts.replicas:
-        return _Action("double the number of Pods, to shorten the wait", _scale(answer, facts.replicas))
-    return _Action(f"add {counted(needed, 'Pod')}, {effect}", _scale(answer, needed))
+        text, added = "double the number of Pods, to shorten the wait", facts.replicas
+    else:
+        text, added = f"add {counted(needed, 'Pod')}, {effect}", needed
+    command = _scale(answer, added)
+    return _Action(text, command, _ABOUT_SCALE if command else None)
 
 
 def _mild(answer: AnswerDocument) -> list[SuggestionDocument]:

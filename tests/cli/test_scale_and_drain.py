@@ -95,6 +95,22 @@ def test_exit_codes_and_lines(words: str, code: int, line: str, capsys: pytest.C
 
 @pytest.mark.usefixtures("api")
 @pytest.mark.parametrize(
+    ("words", "warns"),
+    [
+        ("--add 1", True),
+        ("--add 1 --dry-run", True),
+        ("--replicas 3", True),
+        ("--replicas 2", False),
+        ("--replicas 1 --dry-run", False),
+    ],
+)
+def test_only_scaling_up_warns_that_the_next_apply_removes_the_added_pods(words, warns, capsys):
+    assert main(["scale", "py", *words.split()]) == 0
+    assert ("its next apply removes the added Pods" in capsys.readouterr().out) is warns
+
+
+@pytest.mark.usefixtures("api")
+@pytest.mark.parametrize(
     ("words", "code", "line"),
     [
         ("py --dry-run", 0, "would drain py-0 and wait for the Run long on py-0\nwould drain py-1\n"),

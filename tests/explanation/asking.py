@@ -23,3 +23,9 @@ def ask(
 
 def helps(answer: AnswerDocument) -> list[str]:
     return [f"{', '.join(one['jobs'])}: {one['text']}" for one in answer["help"]["suggestions"]]
+
+
+SCALE_CAUTIONS = (
+    "If a manifest sets `replicas`, raise it there too, or its next apply removes the added Pods."
+    " Without the guard, that ends their Runs:"
+)

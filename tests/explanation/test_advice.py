@@ -19,7 +19,7 @@ from kruntimes_core.output.screen import Screen
 from kruntimes_core.server.answer_query import QuestionOptions
 from kruntimes_core.testing import affinity_object, term_object
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
-from tests.explanation.asking import ask
+from tests.explanation.asking import SCALE_CAUTIONS, ask
 from tests.explanation.crowds import sharing_profiles
 
 
@@ -156,8 +156,8 @@ def test_a_long_wait_gets_one_number_which_at_most_doubles_the_pods(profiles: Pr
         scheduler.run(f"z{number}", requests={"cpu": 1})
     assert "scale" not in shown(asked(scheduler))
     for size, wanted, text in (
-        (2, 4, "Or double the number of Pods, to shorten the wait:"),
-        (4, 7, "Or add 3 Pods, so that it need not wait:"),
+        (2, 4, f"Or double the number of Pods, to shorten the wait. {SCALE_CAUTIONS}"),
+        (4, 7, f"Or add 3 Pods, so that it need not wait. {SCALE_CAUTIONS}"),
     ):
         answer = asked(scheduler, after=90)
         command = f"kruntimes scale py --add {wanted - size} -n team-a"

@@ -16,7 +16,7 @@ from kruntimes_core.engine.decisions import candidates_document
 from kruntimes_core.explanation import Questions, replay
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
-from tests.explanation.asking import ask, helps
+from tests.explanation.asking import SCALE_CAUTIONS, ask, helps
 from tests.explanation.crowds import check_missing_pods, check_suggestions, check_what_if, sharing_profiles
 
 EQUAL_SHARES = 71
@@ -228,7 +228,7 @@ def test_a_queue_too_long_to_follow_gives_no_false_advice(
     assert (helps(answer), answer["help"]["queueTooLong"]) == ([], True)
     assert "About 150 Runs are ahead of it" in answer["summary"]
     assert answer["explanation"]["actions"][1] == {
-        "text": "Or double the number of Pods, to shorten the wait:",
+        "text": f"Or double the number of Pods, to shorten the wait. {SCALE_CAUTIONS}",
         "command": "kruntimes scale py --add 1 -n team-a",
     }
     assert (answer["missingPods"]["pods"], answer["missingPods"]["complete"]) == (25, False)

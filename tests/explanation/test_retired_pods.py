@@ -6,7 +6,7 @@ import pytest
 
 from kruntimes_core.model.metadata import DRAIN_MARK, RETIRED, UNSCHEDULABLE
 from tests.engine.retired_pods import BY_THE_GUARD, IN_WORKSPACE, SANDBOX, SENTENCE, near
-from tests.explanation.asking import ask, helps
+from tests.explanation.asking import SCALE_CAUTIONS, ask, helps
 
 NEW_POD = "the fleet: one more Pod like py-0 starts"
 
@@ -83,6 +83,6 @@ def test_a_pod_is_added_if_the_successor_of_a_retired_pod_is_full(scheduler):
     asked(scheduler)
     scheduler.advance(90)
     assert ask(scheduler)["explanation"]["actions"][1] == {
-        "text": "Or add 1 Pod, so that it need not wait:",
+        "text": f"Or add 1 Pod, so that it need not wait. {SCALE_CAUTIONS}",
         "command": "kruntimes scale py --add 1 -n team-a",
     }

@@ -83,6 +83,8 @@ class Scaler:
         """The size that it reaches."""
         self._drained: dict[str, Pod] = {}
         """The Pods that this command may have drained and has not reopened, by UID."""
+        self.grows = False
+        """Whether the goal is above the size that the command found."""
 
     async def describe(self) -> None:
         """Say what `scale` would do, and write nothing. Raises as `scale` does."""
@@ -146,6 +148,7 @@ class Scaler:
         self._check(state)
         if self._goal.replicas <= state.runtime.replicas:
             return
+        self.grows = True
         if missing := shortage(state):
             if self._goal.add:
                 raise StoppedError(f"added nothing, since more replicas would not help: {missing}")
