@@ -15,6 +15,7 @@ from kruntimes_core.explanation.answer_format import (
     FilterDocument,
     PodGroupDocument,
 )
+from kruntimes_core.explanation.answer_reading import action_sentences
 from kruntimes_core.explanation.competition import competition_sentences
 from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.model.messages import counted
@@ -92,11 +93,21 @@ def _pods_tell_the_cause(answer: AnswerDocument) -> bool:
 def _actions(actions: Sequence[ActionDocument], screen: Screen) -> Iterator[str]:
     if actions:
         yield "What to do:"
-    inner = replace(screen, columns=screen.columns and screen.columns - len(_INDENT))
     for action in actions:
-        yield from (_INDENT + line for line in _prose(action["text"], inner))
+        instruction, *cautions = action_sentences(action["text"])
+        yield from _indented(instruction, _INDENT, screen)
+        for caution in cautions:
+            # A colon would suggest that the command carries out the last caution.
+            yield from _indented(f"{caution.rstrip('.:')}.", f"{_INDENT}- ", screen)
         if action["command"]:  # on one line however long it is, so that it can be copied
             yield 3 * _INDENT + printable(action["command"])
+
+
+def _indented(text: str, start: str, screen: Screen) -> Iterator[str]:
+    """Yields the lines of a text, the first after `start` and the others aligned with it."""
+    first, *others = _prose(text, replace(screen, columns=screen.columns and screen.columns - len(start)))
+    yield start + first
+    yield from (" " * len(start) + line for line in others)
 
 
 def candidate_table(

@@ -1,7 +1,8 @@
-"""Functions that read an answer document, shared by `summary.py` and `advice.py`."""
+"""Functions that read an answer document, shared by the modules that write and print its sentences."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from datetime import datetime
 
@@ -50,6 +51,14 @@ def raised_capacity(suggestion: SuggestionDocument) -> Mapping[str, int]:
         if change["kind"] == "AddPod" or change["kind"] == "ReplacePod":
             return change["capacity"]
     return {}
+
+
+def action_sentences(text: str) -> list[str]:
+    """Split the `text` of an action into its first sentence, which is the instruction, and its cautions.
+
+    The document has no key for the cautions, so this also works for the answers of earlier releases.
+    """
+    return re.split(r"(?<=\.) (?=[A-Z])", text)
 
 
 def amounts_text(amounts: Mapping[str, int]) -> str:

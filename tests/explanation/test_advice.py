@@ -194,6 +194,15 @@ def test_a_patch_keeps_its_drain_and_tells_of_the_guard_and_of_manifests(profile
     assert without_command["text"].endswith("under a drain.")
 
 
+def test_each_caution_has_its_own_line_between_the_action_and_the_command(profiles):
+    assert shown(asked(full(profiles), after=90)).splitlines()[-4:] == [
+        "  Or double the number of Pods, to shorten the wait.",
+        "  - If a manifest sets `replicas`, raise it there too, or its next apply removes the added Pods.",
+        "  - Without the guard, that ends their Runs.",
+        "      kruntimes scale py --add 2 -n team-a",
+    ]
+
+
 def test_a_run_at_its_limit_is_told_to_wait_or_to_have_the_limit_raised(profiles: Profiles) -> None:
     assert [one["text"] for one in asked(at_limit(profiles), after=90)["explanation"]["actions"]] == [
         "Wait until other Runs of the tenant y end; more Pods do not lift the limit.",

@@ -10,6 +10,7 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from kruntimes_core.engine.decisions import HOST
 from kruntimes_core.explanation.advice import job_labels
+from kruntimes_core.explanation.answer_reading import action_sentences
 from kruntimes_core.explanation.competition import competition_sentences
 from kruntimes_core.explanation.queue_document import TIER_LABELS
 from kruntimes_core.explanation.waiting_words import HAS_HAD, about, counted_ago
@@ -63,6 +64,7 @@ def _environment() -> Environment:
         finalize=lambda value: printable(value) if type(value) is str else value,
     )
     environment.globals.update(
+        action_sentences=action_sentences,
         asset=asset,
         competition_sentences=competition_sentences,
         job_labels=job_labels,
