@@ -28,8 +28,7 @@ async def exempt_the_guard(site: GuardedSite) -> None:
     busy = site.platform.running["long-0"]
     for refusal in await _block_a_rollout(site):
         assert "Exempt the guard's ServiceAccount" in refusal
-    blocks = _RUNBOOKS.read_text().partition("## GuardWritesRefused")[2].split("```yaml")
-    await _apply_policy(site, *yaml.safe_load(blocks[1].partition("```")[0]))
+    await _apply_policy(site, *_exemption())
     await site.until(lambda: len(site.serving("second")) == 2 and site.retired() == [busy], "the rollout")
     await site.end_long_runs_and_settle()
 
@@ -42,6 +41,50 @@ async def force_the_deletions(site: GuardedSite) -> None:
         code, output = await site.kubectl_despite_outages(*words)
         assert code == 0, output
     await site.settle()
+
+
+async def exempt_the_guards_eviction(site: GuardedSite) -> None:
+    """Here the policy allows the user's eviction, but not the one with which the guard charges the budget."""
+    await site.create_runtime(1, long_runs=1, stream=False)
+    (pod,), namespace = site.pods(), site.api.namespace
+    rule = {
+        "apiGroups": [""],
+        "apiVersions": ["v1"],
+        "operations": ["CREATE"],
+        "resources": ["pods/eviction"],
+    }
+    by_people = '!request.userInfo.username.startsWith("system:serviceaccount:") && request.name != "probe"'
+    validation = {"expression": by_people, "message": "only people evict"}
+    policy = {"matchConstraints": {"resourceRules": [rule]}, "validations": [validation]}
+    await _apply(site, "ValidatingAdmissionPolicy", "validatingadmissionpolicies", policy)
+    await _bind_policy(site)
+    probe = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "probe"}}
+    while (
+        "only people" not in (await site.api.post_once(PODS.path(namespace, "probe", "eviction"), probe))[1]
+    ):
+        await asyncio.sleep(0.2)
+    async with site.guard.steady():
+        before = await site.guard.metric(_REFUSED_WRITES)
+        refusal = await site.evict_once(pod)
+        assert await site.guard.metric(_REFUSED_WRITES) > before
+    assert all(words in refusal for words in ("guard cannot evict", "only people", "Exempt the guard's"))
+    assert site.retired() == []
+    policy["matchConditions"] = _exemption()
+    await _apply(site, "ValidatingAdmissionPolicy", "validatingadmissionpolicies", policy)
+    while "is retired" not in await site.evict_once(pod):
+        await asyncio.sleep(0.5)
+
+
+def _exemption() -> list[Object]:
+    blocks = _RUNBOOKS.read_text().partition("## GuardWritesRefused")[2].split("```yaml")
+    return list(yaml.safe_load(blocks[1].partition("```")[0]))
+
+
+async def _bind_policy(site: GuardedSite) -> None:
+    namespace = site.api.namespace
+    here = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}}}
+    binding = {"policyName": namespace, "validationActions": ["Deny"], "matchResources": here}
+    await _apply(site, "ValidatingAdmissionPolicyBinding", "validatingadmissionpolicybindings", binding)
 
 
 async def _block_a_rollout(site: GuardedSite) -> list[str]:
@@ -69,9 +112,7 @@ async def _block_a_rollout(site: GuardedSite) -> list[str]:
 async def _forbid_the_first_image(site: GuardedSite) -> None:
     namespace = site.api.namespace
     await _apply_policy(site)
-    here = {"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}}}
-    binding = {"policyName": namespace, "validationActions": ["Deny"], "matchResources": here}
-    await _apply(site, "ValidatingAdmissionPolicyBinding", "validatingadmissionpolicybindings", binding)
+    await _bind_policy(site)
     probe = {"metadata": {"name": "probe"}, "spec": {"containers": [{"name": "runtime", "image": "first"}]}}
     while _VIOLATION not in (await site.api.post_once(f"{PODS.path(namespace)}?dryRun=All", probe))[1]:
         await asyncio.sleep(0.2)
@@ -102,6 +143,7 @@ async def _apply(site: GuardedSite, kind: str, plural: str, spec: Object) -> Non
 
 
 SEQUENCES: dict[str, Steps] = {
+    "a drain that a policy blocks goes on when the guard is exempted": exempt_the_guards_eviction,
     "a rollout that a policy blocks ends when the guard is exempted": exempt_the_guard,
     "a rollout that a policy blocks ends with forced deletions": force_the_deletions,
 }
