@@ -122,7 +122,9 @@ class Header:
 
     def note_on_missing_unit(self, column: str) -> str | None:
         """Return advice if a column has no unit, although another one counts in fractions of a second."""
-        finer = [one for one in (*TIMES, *MOMENTS) if one in self.places and self.unit(one) < 1]
+        # A timeout is a setting, whose unit says nothing about the measured times.
+        measured = (ARRIVAL, DURATION, REAL_WAIT, *MOMENTS)
+        finer = [one for one in measured if one in self.places and self.unit(one) < 1]
         if not finer or self.unit(column) != 1 or self._unit_name(column, _WITH_TIME_UNIT):
             return None
         unit, title = self._unit_name(finer[0], _WITH_TIME_UNIT), self.title(column)
