@@ -23,6 +23,7 @@ from kruntimes_core.cluster.guard.pod_api import PodApi
 from kruntimes_core.cluster.informers.event_handler import ResourceEventHandler
 from kruntimes_core.cluster.informers.health_checks import followed_checks, watch_checks
 from kruntimes_core.cluster.informers.informers import Informers
+from kruntimes_core.cluster.informers.pacing import PacedTransport
 from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.cluster.observability.log import Log
@@ -64,9 +65,10 @@ class Guard(Collector):
                 (RUNS, api.decode_run, cache.put_run, cache.drop_run, cache.replace_runs),
             )
         ]
+        paced = PacedTransport(transport)
         reflectors = [
             Reflector(
-                transport=transport,
+                transport=paced,
                 handler=one,
                 clock=clock,
                 random=random,

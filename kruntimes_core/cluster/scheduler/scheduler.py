@@ -15,6 +15,7 @@ from kruntimes_core.cluster.dry_run.comparer import DryRunComparer, DryRunSettin
 from kruntimes_core.cluster.event_recorder.recorder import EventRecorder, EventSink, register_event_metrics
 from kruntimes_core.cluster.informers.event_handler import resource_event_handlers, watched_object_handler
 from kruntimes_core.cluster.informers.informers import Informers
+from kruntimes_core.cluster.informers.pacing import PacedTransport
 from kruntimes_core.cluster.informers.pause import Pause
 from kruntimes_core.cluster.informers.plugin_informers import PluginInformers
 from kruntimes_core.cluster.informers.reflector import Reflector
@@ -136,9 +137,10 @@ class Scheduler:
             )
         # A dry run reserves capacity on top of the real Runs, so its Pods may well look overcommitted.
         self._observer = observer = self.comparer or self.oversold_pods
+        paced = PacedTransport(self.transport)
         self._reflectors = [
             Reflector(
-                transport=self.transport,
+                transport=paced,
                 handler=handler,
                 clock=clock,
                 random=random,

@@ -1,0 +1,82 @@
+"""Lets the lists and watches of many namespaces begin a few at a time.
+
+Each watch needs a connection of its own. If hundreds of TLS handshakes or responses are handled together, one
+step of the loop takes seconds on a small share of a CPU. A renewal of the Lease needs several steps, so it
+would miss its deadline.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import aclosing, asynccontextmanager
+
+from kruntimes_core.cluster.client.transport import Call, Response, Transport
+
+TURNS = 16
+"""How many requests may begin at a time."""
+_CHECKS, _CHECK_SECONDS = 20, 0.05
+"""A turn ends after this many checks, which take one second together. They take longer while the loop is
+busy, so a process that lacks CPU time does not mistake its own delay for a request that hangs."""
+
+
+class PacedTransport:
+    """A `Transport` on which each request waits for a turn, in the order of arrival.
+
+    A turn ends when the response has arrived or the stream is open. It also ends after about a second, while
+    the request goes on, so requests that hang do not keep the others out. A call's time limit begins with its
+    turn. Requests that are sent on the wrapped transport itself, such as binds, wait for no turn.
+    """
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._turns = asyncio.Semaphore(TURNS)
+
+    async def request(self, call: Call) -> Response:
+        """Wait for a turn, send the call once, and return the response. Raises `TransportError`."""
+        async with self._turn():
+            return await self._transport.request(call)
+
+    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+        """Wait for a turn, and yield the chunks of the response as `Transport.stream` does."""
+        async with aclosing(self._transport.stream(call)) as chunks:
+            async with self._turn():
+                first = await anext(chunks)
+            yield first
+            async for chunk in chunks:
+                yield chunk
+
+    async def close(self) -> None:
+        """Close the wrapped transport."""
+        await self._transport.close()
+
+    @asynccontextmanager
+    async def _turn(self) -> AsyncIterator[None]:
+        await self._turns.acquire()
+        turn = _Turn(self._turns)
+        try:
+            yield
+        finally:
+            turn.end()
+
+
+class _Turn:
+    """A turn that has begun. It is given back once: by `end`, or after the last check."""
+
+    def __init__(self, turns: asyncio.Semaphore) -> None:
+        self._turns = turns
+        self._timer: asyncio.TimerHandle | None = None
+        self._check(_CHECKS)
+
+    def end(self) -> None:
+        """Give the turn back, unless that has happened already."""
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+            self._turns.release()
+
+    def _check(self, left: int) -> None:
+        if left:
+            self._timer = asyncio.get_running_loop().call_later(_CHECK_SECONDS, self._check, left - 1)
+        else:
+            self.end()

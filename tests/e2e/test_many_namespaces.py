@@ -1,0 +1,80 @@
+"""A leader with many namespaces keeps its Lease and places its Runs, on the CPU that the chart requests."""
+
+import signal
+import threading
+import time
+from contextlib import closing, contextmanager, nullcontext
+from pathlib import Path
+
+import pytest
+
+import needs
+from embedded.bodies import pod_body, run_body
+from realcluster.access import ELECTING_RULES, RULES, make_namespace
+from realcluster.client import PODS, RUNS, KeptClient
+from realcluster.scheduler import running_scheduler
+from realcluster.workload import now_text
+from tests.e2e.electing import LONG
+from timed import TIMED
+
+NAMESPACES = 100 if TIMED else 12
+
+
+def namespace_with_a_run(client):
+    namespace = make_namespace(client)
+    client.create(PODS, pod_body(annotations={"kruntimes.io/capacity.runs": "1"}), namespace)
+    beat = {"type": "kruntimes.io/RuntimedReady", "status": "True", "lastProbeTime": now_text()}
+    status = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}, beat]}
+    client.patch(PODS, "py-0", {"status": status}, namespace, "status")
+    client.create(RUNS, run_body(), namespace)
+    return namespace
+
+
+@contextmanager
+def tenth_of_a_core(scheduler):
+    """Stop the process, again and again, for nine times the CPU time that it has just used."""
+    done = threading.Event()
+
+    def used_seconds():
+        return int(Path(f"/proc/{scheduler.pid}/schedstat").read_text().split()[0]) / 1e9
+
+    def throttle():
+        used = used_seconds()
+        while not done.wait(0.01):
+            scheduler.send(signal.SIGSTOP)
+            before, used = used, used_seconds()
+            done.wait(9 * (used - before))
+            scheduler.send(signal.SIGCONT)
+
+    thread = threading.Thread(target=throttle)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
+
+
+@needs.PROC
+@pytest.mark.benchmark
+def test_a_leader_of_many_namespaces_keeps_its_lease(cluster, namespace, service_account, tmp_path):
+    token = service_account([*RULES, *ELECTING_RULES], cluster_wide=True).token
+    with closing(KeptClient(cluster.client())) as client:
+        names = [namespace_with_a_run(client) for _ in range(NAMESPACES)]
+    flags = [f"--namespaces={','.join(names)}", f"--lease-namespace={namespace}"]
+    flags += ["--leader-elect"] if TIMED else LONG.flags
+    server = cluster.client()
+
+    def is_placed(name):
+        return server.get(RUNS, "r1", name).body.get("status", {}).get("phase") == "Scheduled"
+
+    with running_scheduler(cluster, token, tmp_path, *flags) as scheduler:
+        scheduler.says("listening")
+        began = time.monotonic()
+        with tenth_of_a_core(scheduler) if TIMED else nullcontext():
+            scheduler.says("deciding", 240)
+            for name in names:
+                scheduler.wait_until(lambda name=name: is_placed(name), 60)
+        print(f"{NAMESPACES} namespaces: all placed after {time.monotonic() - began:.0f} s")  # noqa: T201
+        assert scheduler.metric("lease_terms_total") == 1
+        assert not scheduler.said("not leading any more")
