@@ -92,7 +92,7 @@ class _Values(Mapping[str, Any]):
     def __init__(self, argument: WatchedArgument, name: str, kept: KeptValues) -> None:
         self._argument, self._name, self._kept = argument, name, kept
 
-    def get(self, key: str, default: Any = None) -> Any:
+    def get(self, key: object, default: Any = None) -> Any:
         if not isinstance(key, str):  # for example None, from a Pod that has no `node`
             return default
         key = str.__str__(key)
