@@ -36,7 +36,7 @@ FAILED_ONCE = {
     1000547: "engine/scheduling_queue/holds_and_shares/test_share_workloads.py::"
     "test_a_tenant_with_a_cost_goes_first_once_it_is_behind_by_half_a_minute_of_that_cost",
     3801023: "engine/scheduling_queue/holds_and_shares/test_hold_ends.py::"
-    "test_a_run_whose_hold_ends_for_a_resumed_one_keeps_its_turn",
+    "test_a_resumed_hold_ends_the_hold_on_its_pod_and_leaves_an_older_hold_in_place",
 }
 """Each with the scripted test of its fault: any change to a delay gives a seed another history."""
 COINCIDENCES = (

@@ -47,13 +47,15 @@ def test_a_later_run_waits_and_the_holder_gets_the_capacity() -> None:
 
 
 @pytest.mark.parametrize(("timeout", "pod"), [(100, "py-0"), (101, None)])
-def test_a_later_run_may_fill_the_gap_if_it_ends_by_the_start(timeout: int, pod: str | None) -> None:
+def test_a_later_run_is_backfilled_if_it_ends_by_the_holders_expected_start(
+    timeout: int, pod: str | None
+) -> None:
     cluster = busy("py-0")
     cluster.place("large", request={"cpu": 8})
     assert cluster.place("short", request={"cpu": 4}, timeout=timeout).pod == pod
 
 
-def test_later_runs_may_use_what_the_holder_leaves_but_only_once() -> None:
+def test_later_runs_together_may_use_only_the_capacity_that_the_holder_does_not_need() -> None:
     cluster = busy("py-0")
     cluster.place("large", request={"cpu": 6})
     cluster.submit("a", "b", request={"cpu": 2})
@@ -105,14 +107,14 @@ def test_no_more_pods_are_held_than_allowed(most: int) -> None:
     [{"request": {"cpu": 9}}, {"request": {"cpu": 8}, "affinity": make_affinity(required=[matching(a="b")])}],
     ids=["never fits", "waits for a target"],
 )
-def test_a_run_that_capacity_does_not_help_holds_nothing(fields: dict[str, Any]) -> None:
+def test_a_run_that_free_capacity_would_not_help_gets_no_hold(fields: dict[str, Any]) -> None:
     cluster = busy("py-0")
     cluster.place("large", **fields)
     assert held(cluster) == []
 
 
 @pytest.mark.parametrize(("timeout", "pod"), [(8, "py-1"), (12, "py-0")])
-def test_at_a_review_a_hold_moves_for_less_than_half_of_the_wait(timeout: int, pod: str) -> None:
+def test_at_a_review_a_hold_moves_to_a_pod_with_less_than_half_the_wait(timeout: int, pod: str) -> None:
     cluster = idle("py-0")
     with_history(cluster, 3, 30)
     cluster.running("first", on="py-0", request={"cpu": 4})
@@ -144,7 +146,9 @@ def test_a_hold_ends_when_a_run_outlasts_give_up_seconds_and_returns_when_the_ho
 
 
 @pytest.mark.parametrize(("long_runs", "pods"), [(9, []), (10, ["py-0"])])
-def test_ten_long_runs_in_the_history_make_a_hold_more_patient(long_runs: int, pods: list[str]) -> None:
+def test_ten_long_finished_runs_extend_how_long_a_hold_waits_for_an_active_run(
+    long_runs: int, pods: list[str]
+) -> None:
     cluster = idle("py-0", giveUpSeconds=10)
     with_history(cluster, long_runs, 40)
     cluster.running("on", on="py-0", request={"cpu": 1})

@@ -52,12 +52,12 @@ def test_a_hold_moves_only_if_a_review_was_due_since_the_last_call(renewed: int 
 
 
 @pytest.mark.parametrize(("left", "pod"), [(49, "other"), (50, "own")])
-def test_half_of_the_wait_is_not_enough_for_a_move(left: int, pod: str) -> None:
+def test_a_hold_moves_only_if_the_other_wait_is_strictly_less_than_half(left: int, pod: str) -> None:
     own = on("own", active(left=100), since=-10)
     assert nominate(on("other", active(left=left)), own, own=own).pod == pod
 
 
-def test_a_hold_may_move_to_a_pod_on_which_none_would_begin() -> None:
+def test_a_hold_may_move_to_a_pod_on_which_a_new_hold_would_be_needless() -> None:
     own, soon = on("own", active(left=100), since=-10), on("soon", active(8, left=1))
     assert (nominate(soon).pod, nominate(soon, own, own=own).pod) == (None, "soon")
 
@@ -73,7 +73,7 @@ def test_a_hold_stays_at_a_review_without_candidates() -> None:
     assert nominate(own=on("own", active(left=100), since=-10)).pod == "own"
 
 
-def test_a_hold_leaves_a_pod_with_a_staying_run_before_its_review() -> None:
+def test_a_hold_leaves_a_pod_at_once_if_a_run_there_is_not_expected_to_end() -> None:
     own = on("own", active(age=300))
     assert nominate(own, on("other", active(left=5000)), own=own, durations=[300]).pod == "other"
     assert nominate(own, own=own).pod is None
@@ -99,7 +99,7 @@ def test_the_wait_lasts_until_just_enough_runs_have_ended(left: int, pod: str) -
         ({"age": 10, "left": 0}, {"age": 50, "left": -30}, [60], "first"),
     ],
 )
-def test_a_run_probably_ends_near_the_usual_age_and_by_its_timeout(
+def test_a_run_is_expected_to_end_near_the_usual_duration_and_by_its_timeout(
     first: dict[str, Any], second: dict[str, Any], durations: list[float], pod: str
 ) -> None:
     assert (
@@ -117,7 +117,7 @@ def test_a_run_probably_ends_near_the_usual_age_and_by_its_timeout(
         (NOW, [*[900] * 9, 1, 400], 800),
     ],
 )
-def test_the_expected_duration_is_the_longest_of_its_three_terms(
+def test_the_expected_duration_is_the_longest_estimate_from_arguments_wait_and_history(
     created: datetime | None, durations: list[float], seconds: int
 ) -> None:
     run = make_run(request={"cpu": 6}, created=created)
@@ -148,7 +148,7 @@ def test_a_subclass_can_still_omit_the_durations() -> None:
     assert plugin.postfilter(LARGE, None, (), [on("py-0", active(left=100))], NOW).pod == "py-0"
 
 
-def test_without_enough_durations_even_the_shortest_give_up_seconds_count() -> None:
+def test_without_past_durations_give_up_seconds_is_the_expected_duration() -> None:
     plugin = Backfill(Backfill.Arguments.model_validate({"giveUpSeconds": 1}))
     assert plugin.postfilter(LARGE, None, (), (), NOW, ()).expected_duration == timedelta(seconds=1)
 

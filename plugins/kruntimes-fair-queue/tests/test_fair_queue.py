@@ -61,7 +61,7 @@ def test_a_newcomer_waits_for_one_run_of_a_burst_of_ten_thousand() -> None:
         ({"priority": "high"}, {"maxPriority": 0}, False),
     ],
 )
-def test_a_priority_that_is_no_number_is_said(
+def test_a_priority_that_is_not_a_whole_number_logs_a_warning(
     labels: dict[str, str], arguments: dict[str, Any], said: bool, caplog: pytest.LogCaptureFixture
 ) -> None:
     full(**arguments).place("r", labels=labels)
@@ -90,7 +90,9 @@ def test_an_idle_tenant_saves_up_nothing_and_a_busy_one_owes_nothing() -> None:
 
 
 @pytest.mark.parametrize("elsewhere", [{"namespace": "other"}, {"runtime": "node"}])
-def test_what_is_placed_elsewhere_does_not_count(elsewhere: dict[str, Any]) -> None:
+def test_placements_in_another_namespace_or_runtime_do_not_affect_the_order(
+    elsewhere: dict[str, Any],
+) -> None:
     cluster = full()
     burst(cluster, "a", 20)
     cluster.pods("large", runs=20, **elsewhere)
@@ -125,7 +127,7 @@ class BFirst:
         return 0 if group == "b" else 1
 
 
-def test_an_urgent_run_goes_first_in_its_group_however_far_another_group_has_come() -> None:
+def test_an_urgent_run_goes_first_in_its_group_after_many_placements_of_another_group() -> None:
     cluster = full()
     cluster.enable(BFirst)
     burst(cluster, "a", 5)
@@ -136,7 +138,7 @@ def test_an_urgent_run_goes_first_in_its_group_however_far_another_group_has_com
 
 
 @pytest.mark.parametrize(("written", "means"), [("high", "0"), ("", "0"), ("1_0", "0"), ("9" * 63, "3")])
-def test_any_label_value_is_some_priority(written: str, means: str) -> None:
+def test_an_invalid_priority_counts_as_0_and_a_huge_one_as_the_maximum(written: str, means: str) -> None:
     cluster = full()
     burst(cluster, "a", 2, priority=means)
     burst(cluster, "b", 2, priority=written)
@@ -164,7 +166,7 @@ WEIGHTS = {"a0": 1, "b0": 1, "c0": 3, "a1": 2, "c1": 6}
     ),
     st.sets(st.sampled_from([*WEIGHTS])),
 )
-def test_the_bound_is_kept_in_every_stretch_of_any_history(
+def test_no_flow_gets_further_ahead_of_a_waiting_flow_than_the_fairness_bound(
     history: list[tuple[str, int, int]], with_a_run_that_never_fits: set[str]
 ) -> None:
     cluster, waiting = full(shares={"c": 3}, priorityFactor=2), Counter[str]()
@@ -191,7 +193,7 @@ def test_the_bound_is_kept_in_every_stretch_of_any_history(
 @pytest.mark.parametrize(
     "arguments", [{"shares": {"a": 0}}, {"priorityFactor": 1}, {"agingSeconds": 0}, {"tenantLabel": "a b"}]
 )
-def test_bad_arguments_are_named(arguments: dict[str, Any]) -> None:
+def test_the_error_for_a_bad_argument_reports_its_name(arguments: dict[str, Any]) -> None:
     with pytest.raises(InputError, match=next(iter(arguments))):
         full(**arguments)
 

@@ -60,7 +60,7 @@ def test_a_subclass_can_still_pass_last_of_runtime() -> None:
     assert queue.queue_key(make_run(), NOW, last_of_runtime=10**9) > 10**9
 
 
-def test_the_first_warning_that_is_left_out_is_announced(caplog: pytest.LogCaptureFixture) -> None:
+def test_the_log_says_when_further_warnings_are_suppressed(caplog: pytest.LogCaptureFixture) -> None:
     queue = FairQueue(FairQueue.Arguments())
     for _ in range(11):
         key(queue, "a", priority="high")

@@ -55,7 +55,7 @@ def test_an_urgent_run_goes_first_after_a_run_without_a_priority_has_filled_a_ga
     assert turns(cluster, 2, "x") == "ul"
 
 
-def test_an_urgent_run_goes_first_in_its_group_too() -> None:
+def test_with_fair_share_an_urgent_run_goes_first_after_a_later_run_has_filled_a_gap() -> None:
     cluster = with_a_gap("FairShare")
     fill_the_gap(cluster)
     submit(cluster, "urgent", 1, cpu=2, priority=1)
@@ -99,7 +99,7 @@ def test_an_urgent_run_may_use_a_held_pod_after_a_later_run_was_backfilled() -> 
         pytest.param("a", 2, 4, "bbabab", id="one turn for each of its own overtaken Runs"),
     ],
 )
-def test_a_busy_tenant_owes_nothing_for_its_placements_while_runs_are_left_behind(
+def test_a_new_tenant_alternates_with_a_busy_one_although_overtaken_runs_still_wait(
     tenant: str, runs: int, cpu: int, order: str
 ) -> None:
     cluster = Cluster()

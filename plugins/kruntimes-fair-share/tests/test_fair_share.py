@@ -65,7 +65,7 @@ def test_tenants_share_time_and_not_the_number_of_starts() -> None:
     assert Counter(take_turns(cluster, 15, a=1, b=4)) == {"a": 12, "b": 3}
 
 
-def test_a_newcomer_has_saved_up_nothing() -> None:
+def test_a_new_tenant_has_no_credit_for_the_time_before_it_came() -> None:
     cluster = sharing(1)
     burst(cluster, "a", 20)
     take_turns(cluster, 10, a=1)
@@ -73,7 +73,7 @@ def test_a_newcomer_has_saved_up_nothing() -> None:
     assert Counter(take_turns(cluster, 6, a=1, b=1)) == {"a": 3, "b": 3}
 
 
-def test_the_dominant_resource_counts() -> None:
+def test_tenants_get_equal_shares_of_their_dominant_resources() -> None:
     cluster = sharing(100, {"cpu": 9, "memory": 18})
     burst(cluster, "a", 9, request={"cpu": 1, "memory": 4})
     burst(cluster, "b", 9, request={"cpu": 3, "memory": 1})
@@ -81,7 +81,7 @@ def test_the_dominant_resource_counts() -> None:
 
 
 @pytest.mark.parametrize(("resources", "small_runs"), [(None, 0), (["runs", "cpu", "not-offered"], 7)])
-def test_the_only_gpu_starves_its_tenant_unless_it_is_left_out(
+def test_using_the_only_gpu_starves_a_tenant_unless_resources_omits_the_gpu(
     resources: list[str] | None, small_runs: int
 ) -> None:
     cluster = sharing(100, {"cpu": 4, "gpu": 1}, resources=resources)
@@ -134,7 +134,7 @@ def test_a_limit_applies_in_a_burst_and_only_for_its_tenant() -> None:
     assert placed(cluster) == {"a": 2, "-": 1, "b": 5}
 
 
-def test_a_run_that_is_larger_than_its_limit_says_so() -> None:
+def test_a_run_larger_than_its_limit_waits_with_the_reason_larger_than_limit() -> None:
     cluster = sharing(limits={"a": {"runs": 1}})
     run = cluster.place("large", labels={"tenant": "a"}, request={"runs": 2})
     assert (run.phase, run.reason) == ("Pending", "LargerThanLimit")
@@ -150,7 +150,7 @@ def test_bad_arguments_are_refused(arguments: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("name", ["requests.nvidia.com/gpu", "limits.nvidia.com/gpu"])
-def test_a_name_from_a_resource_quota_is_refused_and_not_a_limit_on_nothing(name: str) -> None:
+def test_a_resource_name_in_the_style_of_a_resource_quota_is_refused(name: str) -> None:
     with pytest.raises(InputError, match=r"as Runs request it: nvidia\.com/gpu"):
         Cluster().enable("FairShare", arguments={"limits": {"a": {name: 1}}})
 

@@ -80,7 +80,7 @@ def test_a_subclass_can_still_get_the_cost_from_group_key() -> None:
     assert fair_share().group_key("a", {"runs": 1}, Capacity({"runs": 4})) == 0.25
 
 
-def test_a_tenant_that_no_run_can_have_is_refused() -> None:
+def test_a_tenant_that_is_not_a_valid_label_value_is_refused() -> None:
     with pytest.raises(ValueError, match="is no label value"):
         fair_share(limits={"*": {"runs": 1}})
 

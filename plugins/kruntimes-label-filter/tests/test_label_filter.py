@@ -63,7 +63,9 @@ def test_new_labels_of_a_pod_or_of_the_run_end_the_wait(cluster: Cluster) -> Non
         ({"matchLabelKeys": ["zone=a"]}, "must be a label key"),
     ],
 )
-def test_a_mistake_is_refused_at_the_start(cluster: Cluster, arguments: dict[str, Any], said: str) -> None:
+def test_invalid_arguments_are_refused_when_the_plugin_is_enabled(
+    cluster: Cluster, arguments: dict[str, Any], said: str
+) -> None:
     with pytest.raises(InputError, match=said):
         cluster.enable("LabelFilter", arguments=arguments)
 
@@ -96,7 +98,9 @@ def on_nodes(cluster: Cluster) -> Cluster:
         ({"careful": ""}, {"fast": MISMATCH, "gpu": OTHER_NODE}),
     ],
 )
-def test_rules_for_nodes(on_nodes: Cluster, labels: dict[str, str], rejections: dict[str, str]) -> None:
+def test_node_rules_reject_pods_by_the_labels_of_their_nodes(
+    on_nodes: Cluster, labels: dict[str, str], rejections: dict[str, str]
+) -> None:
     unknown = {"lost": "NodeUnknown", "nowhere": "NodeUnknown"}
     assert on_nodes.place("a", labels=labels).rejections == rejections | unknown
 

@@ -54,15 +54,15 @@ def test_the_sum_decides_between_equal_highest_ratios() -> None:
     assert alone > both
 
 
-def test_what_is_in_use_counts_though_the_run_does_not_ask_for_it() -> None:
+def test_usage_of_a_resource_counts_even_if_the_run_does_not_request_it() -> None:
     assert spare_of(gpu=0) > spare_of(gpu=7)
 
 
-def test_what_is_not_advertised_does_not_count() -> None:
+def test_usage_of_a_resource_that_the_pod_does_not_advertise_is_ignored() -> None:
     assert spare_of(disk=7) == spare_of()
 
 
-def test_ratios_compare_different_capacities() -> None:
+def test_pods_of_different_sizes_with_equal_load_ratios_tie() -> None:
     small = spare(make_pod(capacity={"runs": 2}, usage={"runs": 0}), Request({"runs": 1}))
     large = spare(make_pod(capacity={"runs": 64}, usage={"runs": 31}), Request({"runs": 1}))
     assert small == large
@@ -70,7 +70,9 @@ def test_ratios_compare_different_capacities() -> None:
 
 @pytest.mark.parametrize("runs", [10, 4])
 @pytest.mark.parametrize("order", list(permutations("xyz")))
-def test_thirds_and_tenths_tie_in_any_order(runs: int, order: tuple[str, str, str]) -> None:
+def test_equal_sums_of_ratios_tie_in_any_order_of_the_resources(
+    runs: int, order: tuple[str, str, str]
+) -> None:
     """1/10 + 2/10 + 3/10 in floats depends on the order; the winner must not."""
     request = {"runs": 1, "x": 1, "y": 1, "z": 1}
     capacity: dict[str, int | Fraction] = {**dict.fromkeys(order, 10), "runs": runs}
@@ -88,7 +90,7 @@ def test_the_smallest_difference_still_counts() -> None:
     assert freer.highest != fuller.highest
 
 
-def test_a_pod_that_advertises_nothing_that_is_used_is_empty() -> None:
+def test_a_pod_without_capacity_scores_like_an_idle_pod() -> None:
     assert spare(make_pod(capacity={}), Request()) == spare(make_pod(capacity={"gpu": 1}), Request())
 
 
@@ -104,18 +106,18 @@ def test_a_pod_that_advertises_nothing_that_is_used_is_empty() -> None:
         ([2, 1, 2, 1], [33, 100, 33, 100]),
     ],
 )
-def test_places_are_given_from_the_start_of_a_group_of_equals(
+def test_scores_are_normalized_by_rank_and_ties_share_the_better_rank(
     usages: list[int], normalized: list[int]
 ) -> None:
     assert places(*usages) == normalized
 
 
-def test_the_second_of_a_thousand_is_not_called_best() -> None:
+def test_only_the_best_of_a_thousand_pods_gets_100() -> None:
     assert places(*range(1000), capacity=1000)[:3] == [100, 99, 99]
     assert LeastLoaded.normalize_keeps_best
 
 
-def test_the_record_shows_loads_as_people_read_them() -> None:
+def test_a_raw_score_prints_its_highest_load_and_its_sum() -> None:
     assert str(spare_of(runs=2, gpu=2)) == "highest load 0.7500, sum 1.0000"
 
 
@@ -153,7 +155,7 @@ small_pods = st.builds(
 
 
 @given(st.lists(small_pods, min_size=1, max_size=12))
-def test_places_are_those_of_the_formula(feasible: list[RuntimePod]) -> None:
+def test_normalized_scores_match_the_rank_formula(feasible: list[RuntimePod]) -> None:
     request, last = Request({"runs": 1}), len(feasible) - 1
     loads = [naive(pod, request) for pod in feasible]
     better = [sum(other < load for other in loads) for load in loads]

@@ -23,7 +23,9 @@ def test_a_pod_is_filled_before_the_next(cluster: Cluster) -> None:
     ("weights", "scores"),
     [({}, [75, 100]), ({"runs": 9}, [100, 74]), ({"runs": 0}, [0, 100]), ({"runs": 0, "gpu": 0}, [0, 0])],
 )
-def test_weights_say_what_full_means(cluster: Cluster, weights: dict[str, int], scores: list[int]) -> None:
+def test_resource_weights_decide_which_pod_is_fullest(
+    cluster: Cluster, weights: dict[str, int], scores: list[int]
+) -> None:
     pack(cluster, **weights)
     cluster.pods("py-0", "py-1", runs=4, capacity={"gpu": 2})
     cluster.running("a", "b", on="py-0")
@@ -31,7 +33,7 @@ def test_weights_say_what_full_means(cluster: Cluster, weights: dict[str, int], 
     assert list(cluster.place("new").scores["MostLoaded"].values()) == scores
 
 
-def test_a_difference_that_no_float_represents_decides(cluster: Cluster) -> None:
+def test_a_difference_below_float_precision_still_decides(cluster: Cluster) -> None:
     pack(cluster)
     cluster.pods("py-0", capacity={"memory": 2**62})
     cluster.pods("py-1", capacity={"memory": 2**62 - 1})

@@ -27,7 +27,7 @@ def test_weights_of_met_affinity_terms_add_up() -> None:
     assert raw(affinity, [{"app": "a"}, {"app": "b"}]) == 8
 
 
-def test_anti_affinity_terms_count_where_no_target_is() -> None:
+def test_an_anti_affinity_term_scores_on_pods_without_a_matching_target() -> None:
     affinity = make_affinity(preferred_anti=[(3, A), (5, B)])
     assert raw(affinity, []) == 8
     assert raw(affinity, [{"app": "a"}]) == 5
@@ -38,7 +38,7 @@ def test_a_term_counts_once_however_many_targets_match() -> None:
     assert raw(make_affinity(preferred=[(7, A)]), [{"app": "a"}] * 4) == 7
 
 
-def test_equal_terms_count_each() -> None:
+def test_duplicate_terms_each_add_their_weight() -> None:
     assert raw(make_affinity(preferred=[(7, A), (7, A)]), [{"app": "a"}]) == 14
 
 

@@ -37,7 +37,7 @@ def test_a_higher_priority_goes_first_and_equal_ones_by_arrival(caplog):
 
 
 @pytest.mark.parametrize("digits", [20, 63, 5_000])
-def test_there_is_no_maximum_and_no_rounding(digits, caplog):
+def test_huge_priorities_are_compared_exactly(digits, caplog):
     assert key("9" * digits) < key("9" * (digits - 1) + "8") < key("9" * (digits - 1)) < key("0")
     assert caplog.messages == []
 
@@ -45,13 +45,13 @@ def test_there_is_no_maximum_and_no_rounding(digits, caplog):
 @pytest.mark.parametrize(
     "text", ["high", "", "1.5", "-1", "+1", "1e3", "1_0", "NaN", "inf", " 1", "1\n", "\u0663", "\u00b2"]
 )
-def test_anything_else_counts_as_0_with_a_warning(text, caplog):
+def test_an_invalid_priority_counts_as_0_with_a_warning(text, caplog):
     assert key(text) == key("0")
     (warning,) = caplog.messages
     assert "is not a whole number, and counts as priority 0" in warning
 
 
-def test_one_run_is_reported_in_each_minute_of_real_time(caplog, monkeypatch):
+def test_at_most_one_invalid_priority_is_logged_per_minute_of_real_time(caplog, monkeypatch):
     cluster = full()
     for seconds, name in [(0, "a"), (0, "b"), (59, "c"), (60, "d"), (61, "e")]:
         monkeypatch.setattr(kruntimes_priority_sort, "perf_counter", lambda seconds=seconds: seconds)
@@ -100,7 +100,7 @@ def test_only_a_higher_priority_passes_a_hold(priority, passes):
 
 
 @pytest.mark.parametrize("arguments", [{"priorityLabel": "a b"}, {"maxPriority": 3}])
-def test_bad_arguments_are_named(arguments):
+def test_the_error_for_a_bad_argument_reports_its_name(arguments):
     with pytest.raises(InputError, match=next(iter(arguments))):
         full(**arguments)
 

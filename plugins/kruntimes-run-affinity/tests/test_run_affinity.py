@@ -44,13 +44,13 @@ TRIO: Placement = {"py-0": [{"app": "a"}, {"svc": "b"}], "py-1": [{"app": "a"}]}
 class TestAbsentKeys:
     """NotIn and DoesNotExist match a target without the key; an empty value is a value."""
 
-    def test_anti_affinity_to_not_in_excludes_the_unlabelled(self) -> None:
+    def test_anti_affinity_with_not_in_rejects_a_pod_whose_target_lacks_the_label(self) -> None:
         assert verdicts(GOLD_ON_PY_1, make_affinity(required_anti=[NOT_GOLD])) == {
             "py-0": ANTI,
             "py-1": None,
         }
 
-    def test_affinity_to_does_not_exist_wants_the_unlabelled(self) -> None:
+    def test_affinity_with_does_not_exist_needs_a_target_without_the_label(self) -> None:
         affinity = make_affinity(required=[requiring("tier", Operator.DOES_NOT_EXIST)])
         assert verdicts(GOLD_ON_PY_1, affinity) == {"py-0": None, "py-1": AFFINITY}
 
@@ -61,7 +61,7 @@ class TestAbsentKeys:
             "py-1": AFFINITY,
         }
 
-    def test_an_empty_value_is_not_gold(self) -> None:
+    def test_not_in_matches_a_target_with_an_empty_label_value(self) -> None:
         placement: Placement = {"py-0": [{}], "py-1": [{"tier": ""}], "py-2": [{"tier": "gold"}]}
         assert verdicts(placement, make_affinity(required=[NOT_GOLD])) == {
             "py-0": None,
@@ -74,11 +74,11 @@ class TestSeveralTerms:
     def test_each_term_may_be_met_by_another_run(self) -> None:
         assert verdicts(TRIO, make_affinity(required=[A, B])) == {"py-0": None, "py-1": AFFINITY}
 
-    def test_a_seeded_term_asks_nothing_and_the_others_still_restrict(self) -> None:
+    def test_a_term_that_only_the_run_itself_matches_is_waived_and_the_others_still_apply(self) -> None:
         affinity = make_affinity(required=[NEW, B])
         assert verdicts(TRIO, affinity, labels={"app": "new"}) == {"py-0": None, "py-1": AFFINITY}
 
-    def test_one_term_that_cannot_be_seeded_is_enough(self) -> None:
+    def test_a_term_that_matches_neither_a_target_nor_the_run_rejects_all_pods(self) -> None:
         affinity = make_affinity(required=[NEW, matching(svc="zzz")])
         assert verdicts(TRIO, affinity, labels={"app": "new"}) == {"py-0": AFFINITY, "py-1": AFFINITY}
 
@@ -89,12 +89,12 @@ class TestSeveralTerms:
     def test_a_term_that_is_required_and_excluded_is_an_anti_affinity_conflict(self) -> None:
         assert verdicts(TRIO, make_affinity(required=[A], required_anti=[A])) == {"py-0": ANTI, "py-1": ANTI}
 
-    def test_affinity_is_told_before_anti_affinity(self) -> None:
+    def test_unmet_affinity_is_reported_before_an_anti_affinity_conflict(self) -> None:
         affinity = make_affinity(required=[B], required_anti=[A])
         assert verdicts(TRIO, affinity) == {"py-0": ANTI, "py-1": AFFINITY}
 
 
-def test_the_first_of_a_cohort_goes_anywhere_and_the_second_to_it() -> None:
+def test_with_self_affinity_the_first_run_goes_anywhere_and_the_second_joins_it() -> None:
     cohort = make_affinity(required=[A])
     assert verdicts({"py-0": [], "py-1": []}, cohort, {"app": "a"}) == {"py-0": None, "py-1": None}
     assert verdicts({"py-0": [], "py-1": [{"app": "a"}]}, cohort, {"app": "a"}) == {
@@ -103,8 +103,8 @@ def test_the_first_of_a_cohort_goes_anywhere_and_the_second_to_it() -> None:
     }
 
 
-def test_a_target_on_another_runtimes_pod_forbids_seeding() -> None:
-    """It can be met in the namespace, only on none of these Pods."""
+def test_self_affinity_is_not_waived_if_another_runtime_has_a_matching_target() -> None:
+    """The term has a target in the namespace, although on none of these Pods."""
     answers = verdicts({"py-0": []}, make_affinity(required=[A]), {"app": "a"}, elsewhere=[{"app": "a"}])
     assert answers == {"py-0": AFFINITY}
 
@@ -115,7 +115,7 @@ def test_a_run_whose_labels_do_not_match_waits_for_a_first_target() -> None:
     assert verdicts({"py-0": [], "py-1": [{"app": "a"}]}, affinity) == {"py-0": AFFINITY, "py-1": None}
 
 
-def test_anti_affinity_to_itself_keeps_a_cohort_apart() -> None:
+def test_self_anti_affinity_keeps_matching_runs_on_different_pods() -> None:
     apart = make_affinity(required_anti=[A])
     assert verdicts({"py-0": [{"app": "a"}], "py-1": []}, apart, {"app": "a"}) == {"py-0": ANTI, "py-1": None}
 
@@ -128,7 +128,7 @@ def test_a_run_without_required_terms_has_no_state() -> None:
     assert state_of(make_affinity(preferred=[(1, A)], preferred_anti=[(1, B)]), [{"app": "a"}]) is None
 
 
-def test_equal_constraints_make_one_state_whatever_the_run_is_called() -> None:
+def test_equivalent_terms_give_equal_states_despite_order_and_run_labels() -> None:
     targets = [{"app": "a"}, {"svc": "b"}]
     first = state_of(make_affinity(required=[A, B], required_anti=[NEW]), targets, {"app": "a"})
     second = state_of(make_affinity(required=[B, A, A], required_anti=[NEW]), targets, {"app": "other"})
@@ -143,7 +143,7 @@ def test_the_state_changes_only_when_a_term_gets_its_first_target_or_loses_its_l
     assert one == two
 
 
-def test_reasons_are_bounded_messages_without_names() -> None:
+def test_reasons_are_ordered_and_their_messages_have_no_placeholders() -> None:
     assert list(RunAffinity.reasons) == [ANTI, AFFINITY], "the first declared one makes the headline"
     assert all("{" not in text and "affinity" in text for text in RunAffinity.reasons.values())
 
@@ -171,7 +171,7 @@ def by_the_contract(
     affinities(),
     label_sets(),
 )
-def test_it_agrees_with_the_contract_read_literally(
+def test_the_filter_agrees_with_a_literal_implementation_of_the_readme(
     placement: Placement,
     elsewhere: Sequence[Labels],
     affinity: Affinity,

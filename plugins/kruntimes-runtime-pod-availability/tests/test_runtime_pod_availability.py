@@ -47,7 +47,7 @@ def test_a_drained_pod_is_rejected(
     assert (rejection and rejection.reason) == reason
 
 
-def test_availability_is_told_before_capacity(plugin: RuntimePodAvailability) -> None:
+def test_unavailability_is_reported_before_a_lack_of_capacity(plugin: RuntimePodAvailability) -> None:
     pod = make_pod(usage={"runs": 2}, unavailable=Unavailability.TERMINATING)
     rejection = plugin.filter(pod, Request({"runs": 1}))
     assert rejection is not None
@@ -67,7 +67,7 @@ def test_a_pod_that_is_too_small_says_so_even_if_it_is_full_or_not_available(
     assert (rejection.reason, rejection.detail) == ("PodTooSmall", detail)
 
 
-def test_capacity_for_all_is_a_yes(plugin: RuntimePodAvailability) -> None:
+def test_a_pod_with_enough_of_every_resource_passes(plugin: RuntimePodAvailability) -> None:
     pod = make_pod(capacity={"runs": 2, "gpu": 4}, usage={"runs": 1, "gpu": 3})
     assert plugin.filter(pod, Request({"runs": 1, "gpu": 1})) is None
 
@@ -105,7 +105,9 @@ def test_a_rejection_names_the_resource_and_its_figures(
         (10**18, 5 * 10**17, 5 * 10**17, True),
     ],
 )
-def test_limits_are_exact(capacity: int | Fraction, used: int, asked: int, fits: bool) -> None:
+def test_capacity_is_compared_without_rounding_or_overflow(
+    capacity: int | Fraction, used: int, asked: int, fits: bool
+) -> None:
     pod = make_pod(capacity={"runs": 1, "slots": capacity}, usage={"slots": used})
     assert (fit(pod, Request({"slots": asked})) is None) is fits
 
@@ -120,7 +122,7 @@ names = st.sampled_from(["runs", "cpu", "gpu"])
     st.dictionaries(names, amounts),
     st.dictionaries(names, amounts, min_size=1),
 )
-def test_it_agrees_with_exact_rationals(
+def test_the_capacity_check_agrees_with_exact_fractions(
     capacity: dict[str, int | Fraction], usage: dict[str, int], request: dict[str, int]
 ) -> None:
     room = all(
@@ -139,7 +141,7 @@ def test_runs_with_equal_requests_share_one_state(plugin: RuntimePodAvailability
     assert hash(first) == hash(second)
 
 
-def test_it_says_that_it_knows_capacity_and_declares_all_reasons(plugin: RuntimePodAvailability) -> None:
+def test_the_plugin_provides_capacity_and_declares_all_its_reasons(plugin: RuntimePodAvailability) -> None:
     assert plugin.provides == {"capacity"}
     stale, *not_ready = reversed(Unavailability)
     assert list(plugin.reasons) == ["InsufficientCapacity", stale, "PodDrained", *not_ready, "PodTooSmall"]

@@ -28,7 +28,7 @@ def test_a_bound_workspace_admits_its_own_pod_alone() -> None:
     assert reason(bound, "py-0") == "WorkspaceOnOtherPod"
 
 
-def test_only_the_other_pods_are_elsewhere() -> None:
+def test_pinned_elsewhere_is_set_for_a_workspace_on_another_pod_but_not_a_lost_one() -> None:
     other = answer(make_workspace(bound_pod="py-1"), "py-0")
     lost = answer(make_workspace(phase=WorkspacePhase.LOST), "py-0")
     assert other is not None
@@ -58,18 +58,18 @@ def test_a_workspace_that_does_not_exist_is_waited_for() -> None:
     assert reason(missing) == "WorkspaceMissing"
 
 
-def test_bound_to_no_pod_is_as_good_as_pending() -> None:
+def test_a_bound_workspace_without_a_pod_counts_as_pending() -> None:
     assert reason(make_workspace(bound_pod=None)) == "WorkspacePending"
 
 
 @pytest.mark.parametrize(
     "phase", [phase for phase in WorkspacePhase if phase not in ("Missing", "Forbidden")]
 )
-def test_a_workspace_of_another_runtime_is_never_right_whatever_its_phase(phase: WorkspacePhase) -> None:
+def test_a_workspace_of_another_runtime_is_a_mismatch_in_every_phase(phase: WorkspacePhase) -> None:
     assert reason(make_workspace(runtime="js", phase=phase)) == "WorkspaceRuntimeMismatch"
 
 
-def test_a_change_of_the_workspace_is_a_change_of_the_state_and_its_name_is_not() -> None:
+def test_the_state_depends_on_the_binding_of_the_workspace_but_not_on_its_name() -> None:
     prefilter = WorkspacePlacement().prefilter
     pending = prefilter(make_workspace(phase=WorkspacePhase.PENDING, bound_pod=None))
     assert prefilter(make_workspace(bound_pod="py-0")) != pending
@@ -129,7 +129,7 @@ def test_only_auto_depends_on_whether_the_platform_binds(
         assert (rejection.reason if rejection else None) == expected
 
 
-def test_the_other_rules_stay_where_the_platform_reports_that_it_does_not_bind() -> None:
+def test_pod_and_runtime_are_still_checked_if_the_platform_does_not_bind_workspaces() -> None:
     assert reason(make_workspace(bound_pod="py-1", binding_implemented=False)) == "WorkspaceOnOtherPod"
     other = make_workspace(
         runtime="js", phase=WorkspacePhase.PENDING, bound_pod=None, binding_implemented=False

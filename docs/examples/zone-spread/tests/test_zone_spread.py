@@ -29,7 +29,7 @@ SNAPSHOT = make_snapshot(
 )
 
 
-def test_the_emptier_the_zone_the_better() -> None:
+def test_a_zone_with_fewer_runs_of_the_application_scores_higher() -> None:
     assert normalized(SNAPSHOT, {"app": "a"}) == {"py-0": 0, "py-1": 0, "py-2": 50, "py-3": 100}
 
 
@@ -76,7 +76,7 @@ def test_arguments_are_checked() -> None:
         ZoneSpread.Arguments.model_validate({"labels": "app"})
 
 
-def test_it_waits_to_be_named_in_a_configuration() -> None:
+def test_the_plugin_is_off_by_default() -> None:
     assert ZoneSpread.on_by_default is False
 
 

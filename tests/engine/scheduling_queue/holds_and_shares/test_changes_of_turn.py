@@ -1,4 +1,4 @@
-"""Changes of ranks and holds reach the Runs that sleep, also in the middle of a capacity offer."""
+"""Changes of ranks and holds wake waiting Runs, also while free capacity is being offered to them."""
 
 import gc
 
@@ -65,7 +65,7 @@ def test_an_offer_that_is_over_does_not_keep_a_deleted_run_in_memory():
     assert [one for one in gc.get_referrers(entry) if isinstance(one, set)] == []
 
 
-def test_a_run_that_joins_a_class_does_not_make_the_first_run_take_its_turn_again():
+def test_a_run_that_joins_a_class_does_not_cause_another_plan_of_its_first_run():
     scheduler = scheduler_with(holds_for())
     submit(scheduler, "on", 8, timeout=100, pod="py-0")
     submit(scheduler, "first", 4)
@@ -76,7 +76,7 @@ def test_a_run_that_joins_a_class_does_not_make_the_first_run_take_its_turn_agai
     assert scheduler.cycles - before == 1
 
 
-def test_the_second_run_of_a_class_may_hold_as_soon_as_the_first_is_deleted():
+def test_the_second_run_of_a_class_gets_a_hold_as_soon_as_the_first_is_deleted():
     scheduler = scheduler_with(holds_for("second"))
     submit(scheduler, "on", 8, timeout=100, pod="py-0")
     for name in ("first", "second"):
@@ -86,7 +86,7 @@ def test_the_second_run_of_a_class_may_hold_as_soon_as_the_first_is_deleted():
     assert holds(scheduler) == {"second": "py-0"}
 
 
-def test_a_group_whose_new_key_puts_it_first_may_hold_at_once():
+def test_a_group_whose_new_key_puts_it_first_gets_a_hold_at_once():
     maps = Watch("configmaps", keep=len)
     keys = fake_plugin(
         group_label="tenant",
@@ -151,7 +151,7 @@ def test_the_backoff_of_a_holder_doubles_at_its_second_refusal():
     assert third - second == 2 * (second - first)
 
 
-def test_a_run_that_loses_its_hold_to_a_refused_bind_is_planned_again_although_it_has_no_turn():
+def test_a_run_is_planned_again_when_it_loses_its_hold_to_a_holder_whose_bind_was_refused():
     scheduler = scheduler_with(holds_for("a", "c"), fake_plugin(queue_key=lambda run: run.name))
     scheduler.pod("py-1", runs=100, capacity={"cpu": "16"})
     submit(scheduler, "on-py-0", 4, timeout=50, pod="py-0")

@@ -1,4 +1,4 @@
-"""The arithmetic of shares: charges, the level, and what is kept of them."""
+"""The arithmetic of fair sharing: the charges of groups, and the reference charge (the level)."""
 
 import pytest
 
@@ -84,7 +84,7 @@ def test_a_group_is_raised_to_the_level_only_when_it_begins_to_wait():
     assert charges(shares) == {"a": 40, "b": 0, "c": 20}
 
 
-def test_a_group_waits_since_its_earliest_run_until_it_stops_waiting():
+def test_a_group_keeps_the_arrival_of_its_earliest_run_until_none_of_its_runs_waits():
     shares = shares_of("b", a=1)
     group, seen = shares.group("a"), []
     for arrival in (5, 7, 3):
@@ -155,7 +155,7 @@ def test_a_restored_record_raises_only_the_groups_that_did_not_wait_then():
 @pytest.mark.parametrize(
     ("charge", "standing"), [(44, "behind"), (45, "even"), (135, "even"), (136, "ahead")]
 )
-def test_a_group_is_even_within_half_of_the_mean_cost_in_advance(charge, standing):
+def test_a_group_is_even_while_its_charge_is_within_15_seconds_of_mean_cost_of_the_level(charge, standing):
     shares = shares_of("ab", a=3, b=3)
     shares.level, shares.group("a").charge = 90, charge
     assert shares.standings([shares.group("a")], ticks(10)) == [standing]
@@ -168,7 +168,7 @@ def test_a_group_is_ahead_by_a_small_lead_if_the_costs_are_small():
 
 
 @pytest.mark.parametrize(("waiting", "costs"), [("", {"a": 1, "b": 2}), ("a", {"a": 1})])
-def test_no_group_has_a_standing_without_competition(waiting, costs):
+def test_no_group_is_ahead_or_behind_without_competition(waiting, costs):
     shares = shares_of(waiting, **costs)
     assert shares.standings(list(shares.groups.values()), 0) == [None] * len(costs)
 
@@ -182,7 +182,7 @@ def test_the_rank_is_the_key_then_the_charge_with_half_a_minute_of_cost_then_the
     assert Group("a", "team-a", "py", key=1, charge=5, cost=2, since=7).rank == (1, 65, 7)
 
 
-def test_groups_stay_in_order_while_they_begin_and_stop_to_have_a_cost():
+def test_groups_stay_sorted_when_their_costs_and_charges_change():
     def names(largest=9):
         found = "".join(group.name for group in order.matching(lambda need: need.request["cpu"] <= largest))
         assert largest < 9 or found[:1] == getattr(order.first(), "name", "")

@@ -61,7 +61,7 @@ def test_holds_do_not_give_a_tenant_with_large_runs_more_than_its_share(small):
     assert (used["a"], 2 * used["b"]) == pytest.approx((4, 4), abs=1)
 
 
-def test_a_tenant_that_waits_for_something_else_keeps_nobody_from_a_hold():
+def test_a_tenant_whose_run_fits_no_pod_does_not_prevent_other_holds():
     arrivals = runs("stuck", [0], 1, gpu=1) + runs("a", range(90), 4, cpu=1) + runs("b", [0], 500, cpu=1)
     arrivals += [one._replace(name="large") for one in runs("b", [20], 5, cpu=7)]
     competition = Competition([fair_share(), backfill()], arrivals, cpu=8)

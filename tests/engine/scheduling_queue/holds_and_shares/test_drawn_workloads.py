@@ -82,7 +82,7 @@ def test_the_checks_find_urgent_runs_that_wait_behind_a_burst():
 
 
 @slow
-def test_the_checks_find_a_hold_that_follows_each_new_long_run(monkeypatch):
+def test_the_checks_find_a_hold_whose_start_each_new_long_run_postpones(monkeypatch):
     monkeypatch.setattr(hold.Hold, "expected_start", lambda self, expected, now: now)
     assert "was to start by" in str(judge(LONG_RUNS).faults)
 
@@ -95,7 +95,7 @@ def test_two_checks_find_earlier_runs_of_the_holders_flow_that_pass_it(monkeypat
 
 
 @pytest.mark.parametrize("order", ["FairQueue", "PrioritySort"])
-def test_the_checks_find_a_hold_that_binds_an_urgent_run(order, monkeypatch):
+def test_the_checks_find_a_hold_that_blocks_an_urgent_run(order, monkeypatch):
     def faults():
         streams = [
             Stream("medium", {"runs": 1, "cpu": 2}, 50, timeout=60),

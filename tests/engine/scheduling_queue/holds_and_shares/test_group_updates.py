@@ -1,4 +1,4 @@
-"""When a group is charged, when the plugin is due for it, and when the queue is told of its new rank."""
+"""When a group is charged, when the plugin must be called for it, and when the queue learns its rank."""
 
 from math import inf
 from types import SimpleNamespace
@@ -56,7 +56,7 @@ class Scene:
         self._clock.advance(Now(NOW, ticks(seconds)))
 
     def call_plugin(self, **results):
-        """Give a result to each group that is due, and return their names."""
+        """Give a result to each group that needs a call of the plugin, and return their names."""
         names = []
         while due := self.groups.take_due(frozenset()):
             assert due.groups
@@ -121,7 +121,7 @@ def test_a_new_leader_begins_without_charges_and_without_the_levels_of_earlier_a
     assert (scene["a"].charge, scene["b"].charge) == (0, 0)
 
 
-def test_a_record_replaces_the_charges_up_to_the_present():
+def test_restoring_a_record_replaces_the_current_charges():
     scene = competing()
     for runtime in ("unknown", "py"):
         scene.groups.restore("team-a", runtime, SharesRecord(7, (), {"a": GroupRecord(9)}))
@@ -129,7 +129,7 @@ def test_a_record_replaces_the_charges_up_to_the_present():
     assert (scene["a"].charge, scene["b"].charge, scene.reranked()) == (9, 7, "ab")
 
 
-def test_a_relabelled_run_waits_only_in_its_new_group_and_brings_its_arrival():
+def test_a_relabelled_run_moves_to_its_new_group_and_keeps_its_arrival():
     scene = competing()
     for reranked in ("c", ""):
         scene.wait("c")
@@ -145,7 +145,7 @@ def test_a_run_that_joins_its_group_again_keeps_its_level():
     assert (scene["b"].waiting, scene.waiting.level_at_arrival) == (1, 0)
 
 
-def test_a_group_that_stops_running_is_reordered_at_once_and_others_after_the_call():
+def test_a_group_is_reranked_at_once_if_its_usage_ends_and_otherwise_after_the_plugin_call():
     scene = competing()
     scene.wait("a")
     scene.reranked()
@@ -156,7 +156,7 @@ def test_a_group_that_stops_running_is_reordered_at_once_and_others_after_the_ca
 
 
 @pytest.mark.parametrize(("plugin", "due"), [("costs", "a"), ("keys", "ab")])
-def test_the_plugin_is_due_only_while_a_run_waits_and_only_for_changed_arguments(plugin, due):
+def test_the_plugin_is_called_only_while_a_run_waits_and_only_for_changed_arguments(plugin, due):
     scene = Scene(plugin)
     scene.use("a")
     assert scene.call_plugin() == ""
@@ -171,7 +171,7 @@ def test_the_plugin_is_due_only_while_a_run_waits_and_only_for_changed_arguments
     assert scene.call_plugin() == due
 
 
-def test_the_key_is_due_for_a_waiting_group_that_stops_running_but_not_for_one_that_is_gone():
+def test_when_usage_ends_group_key_is_called_only_for_groups_with_waiting_runs():
     scene = competing("keys")
     for tenant in "bc":
         scene.use(tenant)
@@ -184,14 +184,14 @@ def test_the_key_is_due_for_a_waiting_group_that_stops_running_but_not_for_one_t
     assert scene.call_plugin() == ""
 
 
-def test_all_of_many_groups_are_due_in_turn():
+def test_the_plugin_is_called_for_each_of_250_groups():
     scene = Scene("keys")
     for number in range(250):
         scene.wait(f"t{number}")
     assert scene.call_plugin().count("t") == 250
 
 
-def test_a_group_for_which_the_plugin_failed_goes_last_and_is_due_again_with_its_next_run():
+def test_a_group_for_which_the_plugin_failed_goes_last_and_is_retried_with_its_next_run():
     scene = competing("keys")
     scene.groups.ranked(scene["b"], ERROR)
     assert (scene["b"].key, scene.groups.error(scene.waiting), scene.reranked()) == (inf, ERROR, "b")
@@ -199,7 +199,7 @@ def test_a_group_for_which_the_plugin_failed_goes_last_and_is_due_again_with_its
     assert (scene.call_plugin(), scene["b"].key, scene.groups.error(scene.waiting)) == ("b", 0, None)
 
 
-def test_an_error_for_the_cost_ends_when_the_group_holds_nothing():
+def test_a_group_cost_error_is_cleared_when_the_group_uses_nothing():
     scene = competing()
     scene.use("b")
     scene.call_plugin(b=ERROR)
@@ -210,7 +210,7 @@ def test_an_error_for_the_cost_ends_when_the_group_holds_nothing():
 @pytest.mark.parametrize(
     ("tenant", "result", "cost"), [("a", 3, 3), ("a", 0, 0), ("a", None, 0.5), ("b", 3, 0)]
 )
-def test_the_cost_is_the_plugins_or_the_dominant_share_and_nothing_without_usage(tenant, result, cost):
+def test_the_cost_defaults_to_the_dominant_share_and_is_zero_without_usage(tenant, result, cost):
     scene = competing()
     scene.groups.ranked(scene[tenant], GroupResult(0, result))
     assert scene[tenant].cost == cost
@@ -227,7 +227,9 @@ def test_the_cost_is_the_plugins_or_the_dominant_share_and_nothing_without_usage
         ("keys", None, None, "abc"),
     ],
 )
-def test_a_watched_object_concerns_the_groups_that_read_it_or_failed(plugin, profile, keys, due):
+def test_a_watched_change_calls_the_plugin_for_groups_that_read_the_object_or_had_an_error(
+    plugin, profile, keys, due
+):
     scene = Scene(plugin)
     for tenant in "abc":
         scene.wait(tenant)
@@ -270,7 +272,7 @@ def test_a_group_is_reordered_when_the_same_run_waits_again():
     assert scene.reranked() == "a"
 
 
-def test_the_next_run_ends_an_error_that_came_after_its_group_had_stopped_running():
+def test_a_new_run_clears_a_plugin_error_of_a_group_that_uses_nothing():
     scene = competing()
     scene.groups.ranked(scene["b"], ERROR)
     scene.reranked()
@@ -278,7 +280,7 @@ def test_the_next_run_ends_an_error_that_came_after_its_group_had_stopped_runnin
     assert (scene["b"].key, scene.reranked()) == (0, "b")
 
 
-def test_no_call_is_due_for_a_cost_without_usage_or_for_a_watch_without_waiting_runs():
+def test_the_plugin_is_not_called_for_a_cost_without_usage_or_a_watch_without_waiting_runs():
     idle, unopposed = Scene(), Scene("watches")
     idle.wait("a")
     unopposed.use("a")

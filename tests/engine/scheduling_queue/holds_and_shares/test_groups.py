@@ -1,4 +1,4 @@
-"""Groups and admission: the order follows use, and what `admit` read is still so when a Run is placed."""
+"""Groups are ordered by usage, and a Run is placed only if the usage that `admit` read is unchanged."""
 
 from dataclasses import replace
 
@@ -18,7 +18,7 @@ from tests.engine.scheduling_queue.holds_and_shares.schedulers import (
 )
 
 
-def test_priorities_hold_within_a_tenant_only():
+def test_priorities_apply_only_within_a_tenant():
     scheduler = scheduler_with(fair_share(), active_plugin("FairQueue"))
     submit(scheduler, "on", 2, pod="py-0", tenant="a")
     for name in ("a-0", "a-3", "b-0", "b-1"):
@@ -57,7 +57,7 @@ def test_a_reload_counts_the_runs_that_are_active_already():
 
 
 @pytest.mark.parametrize("wrong", [lambda: 1 / 0, lambda: None, lambda: float("nan"), lambda: 10**400])
-def test_a_group_without_a_key_waits_in_the_tier_error_and_the_others_go_on(wrong):
+def test_a_failing_group_key_puts_only_that_groups_runs_in_the_error_tier(wrong):
     broken = {"a"}
     order = replace(
         fake_plugin(group_key=lambda group: wrong() if group in broken else 0), group_label="tenant"
@@ -72,7 +72,7 @@ def test_a_group_without_a_key_waits_in_the_tier_error_and_the_others_go_on(wron
     assert placed(scheduler) == ["b", "a"]
 
 
-def test_runs_are_placed_although_use_changes_during_each_call_for_keys():
+def test_a_run_is_placed_although_an_active_run_changes_during_each_step_of_work():
     scheduler = scheduler_with(fair_share(), pods=("py-0", "py-1"))
     submit(scheduler, "on", 8, pod="py-0", tenant="a")
     submit(scheduler, "waits", 1, tenant="a")
@@ -100,7 +100,7 @@ def test_two_plans_on_one_snapshot_do_not_exceed_a_limit():
     assert placed(scheduler) == ["py"]
 
 
-def test_only_a_change_of_what_was_read_wakes_a_run_of_another_runtime():
+def test_a_run_at_its_limit_is_woken_by_its_own_tenants_usage_in_another_runtime_only():
     scheduler = scheduler_with(fair_share(limits={"a": {"runs": 1}}))
     scheduler.pod("js-0", runtime="js", runs=9, capacity={"cpu": "8"})
     for tenant in "ab":
@@ -122,7 +122,7 @@ def test_a_run_larger_than_its_limit_is_in_the_tier_never_even_without_pods():
     assert tier_of(scheduler.engine.find("team-a", "large").decision) is Tier.NEVER
 
 
-def test_a_filter_may_not_reject_for_good():
+def test_a_permanent_rejection_from_a_filter_is_a_plugin_error():
     scheduler = scheduler_with(fake_plugin(reasons=["No"], filter=lambda pod: Reject("No", permanent=True)))
     submit(scheduler, "r", 1)
     scheduler.settle()

@@ -1,4 +1,4 @@
-"""What a hold counts on, and what becomes of it when the holder's bind is refused."""
+"""Which Runs a hold expects to end, and what happens to it when the holder's bind is refused."""
 
 from datetime import timedelta
 
@@ -30,7 +30,7 @@ def drain(scheduler, pod):
 @pytest.mark.parametrize(
     ("timeout", "cpu", "expected"), [(None, 8, {}), (None, 7, {"large": "py-0"}), (500, 8, {"large": "py-0"})]
 )
-def test_a_hold_counts_on_the_end_of_a_function_only_if_that_has_a_timeout(timeout, cpu, expected):
+def test_a_hold_expects_a_function_to_end_only_if_it_has_a_timeout(timeout, cpu, expected):
     scheduler = scheduler_with(backfill())
     submit(scheduler, "function", 1, timeout, spec=FUNCTION, pod="py-0")
     submit(scheduler, "task", 4, pod="py-0")
@@ -106,7 +106,7 @@ def test_after_a_refused_bind_the_hold_is_resumed_and_a_later_hold_ends():
     assert (holds(scheduler), placed(scheduler)) == ({"next": "py-0"}, ["large"])
 
 
-def test_a_run_whose_hold_ends_for_a_resumed_one_keeps_its_turn():
+def test_a_resumed_hold_ends_the_hold_on_its_pod_and_leaves_an_older_hold_in_place():
     scheduler = scheduler_with(backfill(maxHolds=2), pods=("py-0", "py-1"))
     for pod, timeout in (("py-0", 100), ("py-1", 200)):
         submit(scheduler, f"on-{pod}", 4, timeout=timeout, pod=pod)
@@ -141,7 +141,7 @@ def test_a_holder_whose_binds_are_all_refused_blocks_its_pod_for_one_backoff():
 
 
 @pytest.mark.parametrize(("stored", "expected"), [(10, {"large": "py-0"}), (9, {})])
-def test_after_a_start_the_stored_runs_tell_how_long_runs_take(stored, expected):
+def test_a_new_leader_estimates_durations_from_ten_or_more_finished_runs(stored, expected):
     def ago(seconds):
         return time_text(NOW - timedelta(seconds=seconds))
 

@@ -21,16 +21,16 @@ def after_the_gpu_is_free(order, *waiting):
     return placed(scheduler)
 
 
-def test_an_earlier_run_of_the_holders_flow_does_not_pass():
+def test_an_earlier_run_of_the_holders_flow_does_not_pass_the_hold():
     assert after_the_gpu_is_free(active_plugin("FairQueue"), ("earlier", 1, {})) == []
 
 
 @pytest.mark.parametrize("cpu", [1, 2], ids=["an equal request", "another request"])
-def test_a_run_of_another_flow_passes_although_a_bound_run_is_ahead_of_it(cpu):
+def test_a_run_of_another_flow_passes_the_hold_although_a_blocked_run_is_ahead_of_it(cpu):
     waiting = ("earlier", 1, {}), ("other", cpu, {"tenant": "other"})
     assert after_the_gpu_is_free(active_plugin("FairQueue"), *waiting) == ["other"]
 
 
-def test_without_flows_each_smaller_key_passes():
+def test_without_flows_a_run_with_a_smaller_queue_key_passes_the_hold():
     by_name = fake_plugin("ByName", queue_key=lambda run: run.name)
     assert after_the_gpu_is_free(by_name, ("earlier", 1, {})) == ["earlier"]

@@ -1,4 +1,4 @@
-"""Which Run may begin a hold on which Pod, and that the search for it plans no Run without a cause."""
+"""Which Run may begin a hold on which Pod (its turn), and that finding it costs no needless plans."""
 
 import weakref
 from types import SimpleNamespace
@@ -63,7 +63,7 @@ def test_each_run_is_offered_only_the_pods_that_no_earlier_run_waits_for():
     assert scene.turns() == {"three": "bc"}
 
 
-def test_the_next_run_of_a_class_gets_a_turn_of_its_own():
+def test_the_next_run_of_a_class_may_begin_a_hold_once_the_first_is_deleted():
     scene = Scene("second", a=4)
     scene.submit(first=4, second=4)
     assert holds(scene.scheduler) == {}
@@ -71,20 +71,20 @@ def test_the_next_run_of_a_class_gets_a_turn_of_its_own():
     assert holds(scene.scheduler) == {"second": "a"}
 
 
-def test_a_holder_waits_for_no_other_pod():
+def test_a_holder_does_not_keep_later_runs_from_holding_other_pods():
     scene = Scene("first", "second", a=4, b=4)
     scene.submit(first=4, second=3)
     assert holds(scene.scheduler) == {"first": "a", "second": "b"}
 
 
-def test_a_change_of_a_pod_plans_only_the_runs_that_get_a_turn():
+def test_a_pod_change_plans_only_the_runs_that_may_begin_a_hold():
     scene = Scene(a=4, b=6)
     scene.submit(six=6, five=5, four=4, three=3, two=2)
     scene.scheduler.end("a-0")
     assert scene.calls() == [("six", "b"), ("four", "a")]
 
 
-def test_a_run_is_not_planned_for_pods_that_it_does_not_wait_for_until_one_of_them_changes():
+def test_a_run_that_cannot_hold_a_pod_is_not_planned_again_until_that_pod_changes():
     scene = Scene(a=4, b=6)
     scene.scheduler.run(
         "function", pod="a", requests={"cpu": 1}, spec={"mode": {"function": {"handler": "m.h"}}}
@@ -97,7 +97,7 @@ def test_a_run_is_not_planned_for_pods_that_it_does_not_wait_for_until_one_of_th
     assert scene.turns() == {"six": "b", "four": "a"}
 
 
-def test_a_run_gets_a_turn_on_a_new_pod_that_is_larger_than_all_former_ones():
+def test_a_run_that_was_too_large_for_all_pods_gets_a_hold_on_a_new_larger_one():
     scene = Scene("six", a=4)
     scene.submit(never=9, six=6)
     scene.scheduler.end("a-0")
@@ -113,7 +113,7 @@ def test_a_run_that_never_fits_does_not_make_later_ones_cost_a_plan_at_each_chan
     assert scene.calls() == [("never", ""), ("four", "a")]
 
 
-def test_the_pods_of_a_run_that_left_go_to_a_run_that_was_too_large_for_the_rest():
+def test_a_run_gets_a_hold_on_the_only_large_pod_when_the_earlier_run_is_deleted():
     scene = Scene("five", a=2, b=6)
     scene.submit(six=6, five=5, two=2)
     scene.scheduler.delete("a", kind=PODS)
@@ -123,7 +123,7 @@ def test_the_pods_of_a_run_that_left_go_to_a_run_that_was_too_large_for_the_rest
 
 
 def waiting_class(given=None, left=None, changes=None, awake=False):
-    """changes: when its first Run had its last turn, or None if it had none."""
+    """Return a stub of a class. changes: the change count at its first Run's last turn, or None."""
     first = SimpleNamespace(holder=False, arrival=1)
     pods = [None if names is None else frozenset(names) for names in (given, left)]
     turn = None if changes is None else HoldTurn(1, changes, *pods, {})

@@ -6,7 +6,7 @@ from tests.engine.scheduling_queue.holds_and_shares.schedulers import backfill, 
 from tests.engine.scheduling_queue.holds_and_shares.streams import played, runs
 
 
-def test_a_run_that_fits_no_pod_keeps_nobody_from_a_hold():
+def test_a_run_that_fits_no_pod_does_not_prevent_other_holds():
     streams = runs("typo", [0], 1, cpu=80), runs("a", [0], 900, cpu=5), runs("b", range(1, 120, 2), 7, cpu=1)
     result = played(120, [fair_share(), backfill()], *streams, runs("a", [30], 5, cpu=8), pods=2, cpu=8)
     assert result.waits("a")[-1] < 30
@@ -25,7 +25,7 @@ def test_a_hold_outlasts_runs_that_are_normally_longer_than_give_up_seconds():
 
 
 @pytest.mark.parametrize("timeout", [None, 50_000])
-def test_small_runs_go_on_beside_a_run_that_stays(timeout):
+def test_a_hold_does_not_block_small_runs_for_long_beside_a_run_that_lasts_hours(timeout):
     streams = runs("stays", [0], 50_000, timeout, cpu=1), runs("small", range(20, 4_000, 70), 5, cpu=1)
     result = played(4_000, [backfill()], *streams, runs("large", [10], 5, cpu=8), cpu=8)
     assert max(result.waits("small")) <= 300
@@ -38,7 +38,7 @@ def test_one_long_run_in_the_history_does_not_lengthen_a_hold():
     assert max(result.waits("small")) <= 300
 
 
-def test_a_large_run_gets_a_hold_if_it_fits_beside_a_run_that_stays():
+def test_a_large_run_gets_a_hold_if_it_fits_beside_a_run_that_lasts_hours():
     streams = runs("stays", [0], 50_000, cpu=1), runs("small", range(400, 520, 2), 7, 20, cpu=1)
     result = played(520, [backfill()], *streams, runs("large", [430], 5, cpu=7), cpu=8)
     assert result.waits("large")[0] <= 20

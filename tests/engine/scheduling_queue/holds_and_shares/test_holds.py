@@ -85,7 +85,7 @@ def test_a_run_that_a_hold_keeps_out_does_not_block_a_shorter_one_of_its_class()
     assert placed(scheduler) == ["gap", "a", "b", "d"]
 
 
-def test_a_shorter_run_that_does_not_take_the_gap_hands_it_on():
+def test_if_a_run_that_could_be_backfilled_is_deleted_the_next_one_gets_the_capacity():
     scheduler = holding()
     submit(scheduler, "gap", 4, timeout=10)
     for name, timeout in [("long", 500), ("a", 90), ("b", 90)]:
@@ -98,7 +98,7 @@ def test_a_shorter_run_that_does_not_take_the_gap_hands_it_on():
     assert placed(scheduler) == ["gap", "b"]
 
 
-def test_runs_are_woken_when_the_start_moves():
+def test_blocked_runs_are_woken_when_the_holders_expected_start_changes():
     scheduler = holding()
     scheduler.advance(10)
     submit(scheduler, "small", 1, timeout=100)
@@ -108,7 +108,7 @@ def test_runs_are_woken_when_the_start_moves():
     assert scheduler.engine.holds.all()[0].start == NOW + timedelta(seconds=110)
 
 
-def test_a_start_in_the_future_does_not_put_off_the_holder():
+def test_an_active_run_with_a_start_time_in_the_future_does_not_postpone_the_holder():
     scheduler = holding()
     scheduler.change("on-py-0", status={"startTime": time_text(NOW + timedelta(hours=1))})
     submit(scheduler, "small", 1, timeout=101)
@@ -119,7 +119,7 @@ def test_a_start_in_the_future_does_not_put_off_the_holder():
 @pytest.mark.parametrize(
     ("spec", "timeout", "expected"), [(FUNCTION, 1, ["small"]), (FUNCTION, None, []), (RETRIED, 1, [])]
 )
-def test_the_timeout_of_a_function_counts_and_that_of_a_retried_run_does_not(spec, timeout, expected):
+def test_backfill_trusts_the_timeout_of_a_function_but_not_of_a_run_with_retries(spec, timeout, expected):
     scheduler = holding()
     submit(scheduler, "small", 1, timeout=timeout, spec=spec)
     assert placed(scheduler) == expected
@@ -200,7 +200,7 @@ def test_a_hold_begins_when_the_rejection_of_a_full_pod_expires():
     assert holds(scheduler) == {"large": "py-0"}
 
 
-def test_a_run_that_waits_for_its_limit_holds_nothing():
+def test_a_holder_loses_its_hold_when_its_tenant_reaches_its_limit():
     scheduler = scheduler_with(backfill(), fair_share(limits={"a": {"cpu": 8}}))
     submit(scheduler, "on", 4, pod="py-0", tenant="b")
     submit(scheduler, "large", 8, tenant="a")
@@ -209,7 +209,7 @@ def test_a_run_that_waits_for_its_limit_holds_nothing():
     assert holds(scheduler) == {}
 
 
-def test_a_new_leader_makes_the_hold_anew_from_the_creation_time():
+def test_a_new_leader_restores_a_hold_without_waiting_for_after_seconds_again():
     scheduler = scheduler_with(backfill(afterSeconds=10))
     submit(scheduler, "on", 4, pod="py-0")
     submit(scheduler, "large", 8)
@@ -223,7 +223,7 @@ def test_a_new_leader_makes_the_hold_anew_from_the_creation_time():
     assert holds(successor) == {"large": "py-0"}
 
 
-def test_a_stateful_filter_is_not_asked_about_an_emptied_pod():
+def test_a_stateful_filter_is_not_called_to_find_candidates_for_a_hold():
     seen = []
     holding(fake_plugin(stateful=True, filter=lambda pod: seen.append(pod)))
     assert seen == []

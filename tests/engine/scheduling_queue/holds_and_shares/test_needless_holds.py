@@ -1,4 +1,4 @@
-"""A Run that only waits for its turn on a Pod gets no hold there, and blocks only its own competitors."""
+"""A Run that fits once the next Run ends gets no hold, and prevents only holds for the same resource."""
 
 import pytest
 
@@ -39,7 +39,7 @@ def test_a_run_gets_a_hold_once_the_next_end_would_not_free_all_that_it_lacks():
     assert cluster.holds == {"wider": "py-0"}
 
 
-def test_a_run_that_waits_for_a_slot_keeps_all_later_runs_from_the_pod():
+def test_a_run_that_waits_for_a_slot_keeps_later_runs_from_holding_the_pod():
     cluster = queue_for_a_gpu()
     cluster.running("d", "e", "f", "g", on="py-0")
     cluster.submit("slot")
@@ -53,7 +53,7 @@ def test_a_large_run_does_not_wait_for_the_queue_of_the_gpus():
     assert result.waits("large")[0] <= 30
 
 
-def test_a_hold_binds_the_earlier_runs_that_queue_for_a_gpu():
+def test_a_hold_blocks_the_earlier_runs_that_queue_for_a_gpu():
     cluster = queue_for_a_gpu()
     cluster.place("large", request={"cpu": 8})
     cluster.end("training")
@@ -65,7 +65,7 @@ def test_a_hold_binds_the_earlier_runs_that_queue_for_a_gpu():
     assert cluster.placed == ["large", "next"]
 
 
-def test_the_queues_for_two_resources_both_count():
+def test_with_queues_for_two_resources_only_a_run_that_requests_neither_gets_a_hold():
     cluster = Cluster()
     cluster.enable("Backfill", arguments={"afterSeconds": 0})
     cluster.pods("py-0", runs=8, capacity={"cpu": 8, "gpu": 1, "licence": 1})

@@ -20,7 +20,7 @@ def at_priority(priority, arrivals):
 @pytest.mark.parametrize(
     ("plugins", "wait"), [(("FairQueue",), 5_970), (("PrioritySort",), 30), (ALL_THREE, 30)], ids=str
 )
-def test_an_urgent_run_after_small_runs_of_a_third_priority(plugins, wait):
+def test_small_runs_of_a_third_priority_delay_an_urgent_run_only_with_fair_queue(plugins, wait):
     streams = (
         at_priority(1, runs("batch", [0] * 100, 60, cpu=3)),
         at_priority(0, runs("small", range(1, 13), 0.5, cpu=1)),
@@ -34,7 +34,7 @@ def test_an_urgent_run_after_small_runs_of_a_third_priority(plugins, wait):
 @pytest.mark.parametrize(
     ("plugins", "wait"), [(("FairQueue",), 1_495), (("PrioritySort",), 55), (ALL_THREE, 55)], ids=str
 )
-def test_a_large_run_after_many_small_runs_of_its_own_priority(plugins, wait):
+def test_earlier_small_runs_of_its_own_priority_delay_a_large_run_only_with_fair_queue(plugins, wait):
     streams = (
         at_priority(0, runs("batch", [0] * 30, 60, gpu=1)),
         at_priority(1, runs("call", [1 + 0.75 * n for n in range(400)], 0.5, cpu=1)),
@@ -45,7 +45,7 @@ def test_a_large_run_after_many_small_runs_of_its_own_priority(plugins, wait):
 
 
 @pytest.mark.parametrize(("plugin", "starves"), [("FairQueue", False), ("PrioritySort", True)])
-def test_a_steady_stream_of_a_higher_priority_beside_a_large_run(plugin, starves):
+def test_a_stream_of_a_higher_priority_starves_a_large_run_only_with_priority_sort(plugin, starves):
     # The stream uses less than half of the Pod, but never leaves it empty.
     streams = at_priority(1, runs("small", range(0, 300, 5), 8, cpu=1)), runs("large", [1], 5, cpu=4)
     result = played(300, map(active_plugin, [plugin, "Backfill"]), *streams, cpu=4)

@@ -17,7 +17,7 @@ def test_a_heavy_tenant_gets_its_weight_beside_more_tenants_than_slots():
     assert result.share("a", since=100) == pytest.approx(2 / 3, abs=0.05)
 
 
-def test_weights_count_on_two_slots():
+def test_weights_apply_even_with_only_two_slots():
     streams = steady("a", 1, 5, 0, 500), steady("b", 2, 5, 0, 500)
     result = played(500, [fair_share(weights={"b": 7})], *streams, runs=2)
     assert result.share("a", since=100) == pytest.approx(1 / 8, abs=0.04)
@@ -26,12 +26,12 @@ def test_weights_count_on_two_slots():
 @pytest.mark.parametrize(
     "earlier", [[], runs("new", [0], 1, gpu=1)], ids=["newcomer", "has a Run that never fits"]
 )
-def test_nobody_saves_up_credit(earlier):
+def test_a_tenant_earns_no_credit_while_it_uses_nothing(earlier):
     streams = steady("old", 4, 8, 0, 400), steady("new", 4, 8, 300, 400), earlier
     assert played(380, [fair_share()], *streams, runs=4).share("new", 300) == pytest.approx(0.5, abs=0.1)
 
 
-def test_use_is_free_while_nobody_waits():
+def test_usage_is_not_charged_while_no_run_waits():
     calm = runs("a", range(0, 290, 10), 29) + runs("b", [0], 300)
     streams = calm, steady("a", 4, 8, 300, 400), steady("b", 4, 8, 300, 400)
     assert played(380, [fair_share()], *streams, runs=4).share("a", 300) == pytest.approx(0.5, abs=0.1)
@@ -43,7 +43,7 @@ def test_hours_of_use_leave_a_debt_of_minutes():
     assert result.waits("a")[-1] < 900
 
 
-def test_a_light_tenant_gets_the_next_free_slot_beside_a_flood_and_runs_that_stay():
+def test_a_light_tenant_waits_briefly_beside_a_flood_and_very_long_runs():
     streams = (
         runs("stays", [0] * 2, 9_000),
         steady("flood", 3, 10, 1, 600),
@@ -52,7 +52,7 @@ def test_a_light_tenant_gets_the_next_free_slot_beside_a_flood_and_runs_that_sta
     assert mean(played(600, [fair_share()], *streams, runs=4).waits("light")) < 10
 
 
-def test_weights_count_beside_runs_that_stay():
+def test_weights_apply_to_the_slots_that_very_long_runs_leave():
     streams = [runs(tenant, range(1, 900, 6), 10) for tenant in "ab"]
     used = played(900, [fair_share(weights={"a": 3})], runs("c", [0] * 4, 9_000), *streams, runs=6).slots(200)
     assert used["a"] / used["b"] == pytest.approx(3, abs=0.6)
@@ -71,7 +71,7 @@ def test_a_tenant_with_a_cost_goes_first_once_it_is_behind_by_half_a_minute_of_t
     assert result.waits("a")[-1] == pytest.approx(start, abs=1.5)
 
 
-def test_a_tenant_of_its_own_gets_a_run_past_a_queue_for_the_only_gpu():
+def test_a_run_passes_the_queue_for_the_only_gpu_if_it_has_a_separate_tenant():
     """The manual advises this. As a Run of `red`, it would wait for as long as `red` starts others."""
     others = runs("grey", [0] * 50, 1, gpu=1), runs("red", [0.3 + 5 * n for n in range(9)], 5, cpu=4)
     waits = [
@@ -87,7 +87,7 @@ def test_an_urgent_run_gets_the_next_slot_of_its_tenant():
     assert played(100, [fair_share(), active_plugin("FairQueue")], *streams, runs=2).wait_of("urgent") < 30
 
 
-def test_tiny_runs_win_their_tenant_no_more_holds():
+def test_tiny_runs_do_not_raise_the_share_that_a_tenant_gets_through_holds():
     large = runs("a", [1] * 30, 60, 90, cpu=4)
     small = [run._replace(timeout=30) for run in steady("b", 8, 20, 0, 600, cpu=1)]
     tiny = runs("a", range(2, 600, 15), 0.1, 1)
@@ -95,7 +95,7 @@ def test_tiny_runs_win_their_tenant_no_more_holds():
     assert 4 * used["a"] / (4 * used["a"] + used["b"]) == pytest.approx(0.5, abs=0.12)
 
 
-def test_the_others_share_by_weight_what_a_limit_leaves():
+def test_capacity_that_a_limited_tenant_cannot_use_is_shared_by_weight():
     shares = fair_share(weights={"a": 50, "b": 3}, limits={"a": {"runs": 2}})
     used = played(300, [shares], *(steady(t, 4, 12, 0, 300) for t in "abc"), runs=6).slots(since=60)
     assert used["a"] <= 2.001

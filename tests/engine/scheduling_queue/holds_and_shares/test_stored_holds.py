@@ -49,14 +49,14 @@ def test_a_hold_that_moves_frees_its_former_pod(store):
     ("terms", "announced"),
     [({"renewed": NOW}, False), ({"order": (2,)}, True), ({"expected_duration": timedelta(1)}, True)],
 )
-def test_a_renewal_is_announced_only_if_the_hold_binds_or_allows_other_runs(store, terms, announced):
+def test_a_renewal_is_announced_only_if_it_changes_which_runs_the_hold_blocks(store, terms, announced):
     entry = store.give("py-0")
     store.give("py-0", entry, **terms)
     assert store.announced[1:] == [("py-0", True)] * announced
     assert store.of(entry).renewed == terms.get("renewed")
 
 
-def test_a_hold_follows_its_pod_silently_but_not_another_pod_of_that_name(store):
+def test_a_hold_tracks_updates_of_its_pod_by_uid_without_a_new_version(store):
     entry, newer = store.give("py-0"), make_pod(usage={"runs": 1})
     for pod in (newer, make_pod(uid="another"), make_pod("py-1")):
         store.follow(pod)

@@ -1,4 +1,4 @@
-"""A hold does not block a Run that its workspace or its required affinity leaves no other Pod."""
+"""A hold does not block a tied Run: one whose workspace or required affinity allows no other Pod."""
 
 from dataclasses import replace
 
@@ -41,7 +41,7 @@ def test_a_run_goes_to_the_held_pod_if_its_workspace_is_there():
     assert call(cluster, workspace="files").pod == "py-0"
 
 
-def test_a_workspace_that_is_not_bound_ties_no_run():
+def test_a_run_with_an_unbound_workspace_does_not_pass_a_hold():
     cluster = holding(unbound="place")
     cluster.workspace("files")
     assert call(cluster, workspace="files").reason == "RoomHeld"
@@ -68,7 +68,7 @@ def test_a_run_whose_affinity_allows_another_pod_respects_the_hold(sandboxes, fi
     ],
     ids=["target ended", "unavailable"],
 )
-def test_a_run_is_placed_as_soon_as_its_other_pod_is_closed_to_it(close):
+def test_a_run_passes_the_hold_as_soon_as_it_can_no_longer_use_its_other_pod(close):
     cluster = holding("py-0", "py-1")
     assert call(cluster).pod is None
     close(cluster)
@@ -114,7 +114,7 @@ def test_the_timeout_of_a_call_lets_no_other_run_pass_the_holder():
     assert result.waits("large") == [90]
 
 
-def test_backfilling_goes_on_beside_a_tied_run_that_has_outlasted_the_former_start():
+def test_backfill_uses_the_holders_original_start_until_it_is_past_although_a_tied_run_delays_it():
     cluster = holding("py-0")
     call(cluster)
     assert cluster.place("short", request={"cpu": 1}, timeout=100).pod == "py-0"
