@@ -17,7 +17,7 @@ class Token:
         return f"Bearer {self._token}"
 
     async def renew(self) -> None:
-        """There is no other."""
+        """Do nothing, because the token is fixed."""
 
 
 def trusting(authority: trustme.CA) -> ssl.SSLContext:

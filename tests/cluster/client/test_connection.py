@@ -1,4 +1,4 @@
-"""How a connection is found, and the one line that says why there is none."""
+"""How the connection to the API server is configured, and the one-line errors if that fails."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ async def _authorization(connection: Connection) -> str | None:
 # In a Pod
 
 
-def test_a_pod_is_told_where_its_cluster_is(account: Path) -> None:
+def test_the_in_cluster_connection_uses_the_environment_and_the_service_account(account: Path) -> None:
     made = connect_in_cluster(IN_POD, Hands(), account)
     assert made.server == "https://10.96.0.1:443"
     assert made.namespace == "kruntimes-system"
@@ -99,7 +99,7 @@ def test_a_rotated_token_is_used_within_seconds(account: Path) -> None:
     assert authorization(made) == "Bearer second"
 
 
-def test_a_refused_token_is_read_again_at_once_and_a_missing_one_changes_nothing(account: Path) -> None:
+def test_a_refused_token_is_read_again_at_once_and_kept_if_its_file_is_missing(account: Path) -> None:
     made = connect_in_cluster(IN_POD, Hands(), account)
     (account / "token").write_text("second")
     asyncio.run(made.credentials.renew())
@@ -112,7 +112,7 @@ def test_a_refused_token_is_read_again_at_once_and_a_missing_one_changes_nothing
 @pytest.mark.parametrize(
     ("missing", "named"), [("token", "no token in"), ("ca.crt", "certificate authority")]
 )
-def test_what_the_kubelet_did_not_mount_is_named(account: Path, missing: str, named: str) -> None:
+def test_a_missing_service_account_file_is_reported(account: Path, missing: str, named: str) -> None:
     (account / missing).unlink()
     with pytest.raises(InputError, match=named):
         connect_in_cluster(IN_POD, Hands(), account)
@@ -157,7 +157,7 @@ def by_kubeconfig(
     return asyncio.run(connect_by_kubeconfig(path, context, environment or {}, SystemClock()))
 
 
-def test_a_server_may_have_any_port_but_none(tmp_path: Path) -> None:
+def test_a_server_address_with_port_1_is_accepted(tmp_path: Path) -> None:
     assert by_kubeconfig(kubeconfig(tmp_path, cluster={"server": "http://a:1"})).server == "http://a:1"
 
 
@@ -169,7 +169,7 @@ def test_the_current_context_is_used_unless_another_is_named(tmp_path: Path) -> 
     assert authorization(one) == "Bearer secret"
 
 
-def test_the_environment_names_files_that_may_be_missing(tmp_path: Path) -> None:
+def test_missing_files_in_the_kubeconfig_variable_are_skipped(tmp_path: Path) -> None:
     path = kubeconfig(tmp_path)
     made = by_kubeconfig(None, None, {"KUBECONFIG": f"{tmp_path}/none:{path}"})
     assert made.server == "https://api.example:6443"
@@ -195,7 +195,7 @@ def test_a_server_is_verified_unless_the_file_says_otherwise(tmp_path: Path, aut
 
 
 def program(folder: Path, text: str) -> Mapping[str, Any]:
-    """A user whose credentials a program fetches."""
+    """A kubeconfig user whose credentials come from an exec plugin with this source."""
     script = folder / "login.py"
     script.write_text(text)
     return {
@@ -208,7 +208,7 @@ def program(folder: Path, text: str) -> Mapping[str, Any]:
     }
 
 
-def test_a_program_may_fetch_the_credentials_and_is_asked_again_when_they_are_refused(tmp_path: Path) -> None:
+def test_an_exec_plugin_gives_the_credentials_and_runs_again_when_they_are_refused(tmp_path: Path) -> None:
     counter = tmp_path / "count"
     counter.write_text("")
     user = program(
@@ -236,10 +236,10 @@ print(json.dumps({{"apiVersion": "client.authentication.k8s.io/v1", "kind": "Exe
 
 
 @pytest.mark.parametrize("named", ["--kubeconfig", "KUBECONFIG", "several files"])
-def test_it_is_read_again_where_it_was_whatever_the_working_directory_is(
+def test_a_relative_kubeconfig_is_read_again_after_the_working_directory_changes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, named: str
 ) -> None:
-    """A plugin may change it. The token file is named by a path, too."""
+    """A plugin may change the working directory. The path of the token file is relative, too."""
     (tmp_path / "token").write_text("first")
     kubeconfig(tmp_path, {"tokenFile": "token"})
     monkeypatch.chdir(tmp_path)
@@ -280,7 +280,7 @@ def write(**changed):
 
 
 @pytest.mark.parametrize("output", _OUTPUTS.values(), ids=_OUTPUTS)
-def test_what_a_program_wrote_is_bounded_and_its_output_is_never_shown(
+def test_the_error_for_a_failed_exec_plugin_is_short_and_leaks_no_secret(
     tmp_path: Path, output: str, capfd: pytest.CaptureFixture[str], caplog: pytest.LogCaptureFixture
 ) -> None:
     path = kubeconfig(tmp_path, program(tmp_path, _WRITE + output))
@@ -292,7 +292,7 @@ def test_what_a_program_wrote_is_bounded_and_its_output_is_never_shown(
     assert "s3cret" not in caplog.text + capfd.readouterr().err
 
 
-def test_a_renewal_that_fails_shows_no_output_either(
+def test_a_failed_renewal_keeps_the_token_and_does_not_log_the_exec_plugins_output(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     clock = Hands()
@@ -332,7 +332,7 @@ _SILENCED: Mapping[str, Callable[[], object]] = {
 
 @pytest.fixture
 def usual_logging() -> Iterator[None]:
-    """What a test does to the logging of this process, undone."""
+    """Restore the logging configuration of this process after the test."""
     names = ("", *logging.root.manager.loggerDict)
     before = {
         name: (one.level, one.disabled, one.propagate, [*one.handlers])
@@ -353,7 +353,7 @@ def usual_logging() -> Iterator[None]:
 @pytest.mark.usefixtures("usual_logging")
 @pytest.mark.parametrize("silence", _SILENCED.values(), ids=_SILENCED)
 @pytest.mark.parametrize("output", ["sys.exit(3)", "write(status={})", "print('no JSON')"])
-def test_credentials_stay_where_a_program_fails_and_a_plugin_silenced_logging(
+def test_a_failed_exec_plugin_keeps_the_old_credentials_even_if_logging_is_silenced(
     tmp_path: Path, silence: Callable[[], object], output: str
 ) -> None:
     clock = Hands()
@@ -372,7 +372,7 @@ def test_credentials_stay_where_a_program_fails_and_a_plugin_silenced_logging(
 
 
 @pytest.mark.usefixtures("usual_logging")
-def test_two_logins_at_a_time_hear_only_their_own_errors(tmp_path: Path) -> None:
+def test_a_failed_login_does_not_affect_a_concurrent_one(tmp_path: Path) -> None:
     for name in ("good", "bad"):
         (tmp_path / name).mkdir()
     good = program(tmp_path / "good", _WRITE + "write(status={'token': 'first'})")
@@ -409,7 +409,9 @@ _ADDRESSES = [
 
 
 @pytest.mark.parametrize("cluster", _ADDRESSES, ids=[str(one) for one in _ADDRESSES])
-def test_an_address_with_a_secret_is_refused_without_it(tmp_path: Path, cluster: Mapping[str, str]) -> None:
+def test_the_error_for_an_address_with_a_secret_omits_the_secret(
+    tmp_path: Path, cluster: Mapping[str, str]
+) -> None:
     with pytest.raises(InputError, match=r"server|proxy-url") as refused:
         by_kubeconfig(kubeconfig(tmp_path, cluster=cluster))
     assert "s3cret" not in str(refused.value)
@@ -424,7 +426,7 @@ def test_a_proxy_may_have_a_password_of_its_own(tmp_path: Path) -> None:
     ("host", "port"),
     [("me:s3cret@host", "443"), ("host/s3cret", "443"), ("h", "s3cret"), ("h", "0"), ("a b", "1")],
 )
-def test_what_names_the_api_server_in_a_pod_must_be_an_address(account: Path, host: str, port: str) -> None:
+def test_an_invalid_in_cluster_host_or_port_is_refused(account: Path, host: str, port: str) -> None:
     environment = {"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": port}
     with pytest.raises(InputError, match=r"KUBERNETES_SERVICE_HOST and") as refused:
         connect_in_cluster(environment, Hands(), account)
@@ -578,7 +580,7 @@ def test_a_token_that_expires_soon_is_fetched_anew_and_no_request_waits_for_it(
         (lambda folder: _written(folder, b"\xff\xfe\x00"), None, "config:1: this is not UTF-8 text"),
     ],
 )
-def test_a_kubeconfig_that_cannot_be_used_is_one_line(
+def test_an_unusable_kubeconfig_gives_a_one_line_error(
     tmp_path: Path, make: Any, context: str | None, named: str
 ) -> None:
     with pytest.raises(InputError, match=named) as refused:
@@ -602,7 +604,7 @@ def _written(folder: Path, text: str | bytes) -> str:
     return str(folder / "config")
 
 
-def test_without_any_kubeconfig_the_options_are_named(tmp_path: Path) -> None:
+def test_without_a_kubeconfig_the_error_suggests_the_option(tmp_path: Path) -> None:
     with pytest.raises(InputError, match=r"no cluster: .* give --kubeconfig FILE"):
         by_kubeconfig(None, None, {"KUBECONFIG": str(tmp_path / "none")})
 
@@ -616,7 +618,7 @@ def test_without_any_kubeconfig_the_options_are_named(tmp_path: Path) -> None:
         ("~no-such-user/k", {}, "^--kubeconfig ~no-such-user/k: no such file: name a kubeconfig"),
     ],
 )
-def test_a_user_without_a_home_has_no_kubeconfig_there(
+def test_looking_for_a_kubeconfig_without_a_home_folder_is_an_input_error(
     monkeypatch: pytest.MonkeyPatch, path: str | None, environment: dict[str, str], named: str
 ) -> None:
     monkeypatch.delenv("HOME", raising=False)
@@ -634,20 +636,22 @@ def test_a_user_without_a_home_has_no_kubeconfig_there(
         (lambda folder: f"/dev/null:{_written(folder, '')}", "^kubeconfig /dev/null is empty: name another"),
     ],
 )
-def test_what_the_environment_names_is_looked_at_in_the_same_way(
+def test_an_unusable_file_in_the_kubeconfig_variable_is_refused(
     tmp_path: Path, make: Any, named: str
 ) -> None:
     with pytest.raises(InputError, match=named):
         by_kubeconfig(None, None, {"KUBECONFIG": make(tmp_path)})
 
 
-def test_of_several_files_empty_ones_add_nothing(tmp_path: Path) -> None:
+def test_empty_files_in_the_kubeconfig_variable_are_skipped(tmp_path: Path) -> None:
     (tmp_path / "empty").touch()
     paths = ["/dev/null", str(tmp_path / "empty"), kubeconfig(tmp_path), str(tmp_path / "none")]
     assert by_kubeconfig(None, None, {"KUBECONFIG": ":".join(paths)}).server == "https://api.example:6443"
 
 
-def test_one_that_must_not_be_read_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unreadable_kubeconfig_reports_permission_denied(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     file = kubeconfig(tmp_path)
 
     def denied(*_: object) -> None:
@@ -658,7 +662,7 @@ def test_one_that_must_not_be_read_says_so(tmp_path: Path, monkeypatch: pytest.M
         by_kubeconfig(file)
 
 
-def test_of_several_files_the_first_names_the_context_as_for_kubectl(tmp_path: Path) -> None:
+def test_the_first_kubeconfig_with_a_current_context_sets_it_as_in_kubectl(tmp_path: Path) -> None:
     paths = []
     for name, current in (("a", ""), ("b", "two"), ("c", "one")):
         (tmp_path / name).mkdir()
@@ -667,7 +671,7 @@ def test_of_several_files_the_first_names_the_context_as_for_kubectl(tmp_path: P
     assert made.namespace == "team-b"
 
 
-def test_line_breaks_in_encoded_data_are_no_mistake(tmp_path: Path, authority: str) -> None:
+def test_line_breaks_in_base64_data_are_accepted(tmp_path: Path, authority: str) -> None:
     import base64
 
     encoded = base64.encodebytes(Path(authority).read_bytes()).decode()
@@ -675,19 +679,19 @@ def test_line_breaks_in_encoded_data_are_no_mistake(tmp_path: Path, authority: s
     assert by_kubeconfig(kubeconfig(tmp_path, cluster={"certificate-authority-data": encoded})).tls
 
 
-def test_a_named_kubeconfig_counts_before_the_pod(tmp_path: Path) -> None:
+def test_an_explicit_kubeconfig_takes_precedence_over_the_service_account(tmp_path: Path) -> None:
     made = asyncio.run(connect(kubeconfig(tmp_path), None, IN_POD, SystemClock()))
     assert made.server == "https://api.example:6443"
 
 
 @pytest.mark.skipif(SERVICE_ACCOUNT.exists(), reason="this is a Pod")
-def test_a_pod_without_a_named_kubeconfig_uses_its_own_account() -> None:
-    """Here it is told that its token is not mounted."""
+def test_a_pod_without_an_explicit_kubeconfig_uses_its_service_account() -> None:
+    """No token is mounted here, so the error shows that the service account was tried."""
     with pytest.raises(InputError, match="in-cluster: no token in"):
         asyncio.run(connect(None, None, {**IN_POD, "KUBECONFIG": ""}, SystemClock()))
 
 
-def test_in_a_pod_the_variable_kubeconfig_comes_before_the_account(tmp_path: Path) -> None:
+def test_the_kubeconfig_variable_takes_precedence_over_the_service_account(tmp_path: Path) -> None:
     with pytest.raises(InputError, match="no cluster: there is no kubeconfig at"):
         asyncio.run(connect(None, None, {**IN_POD, "KUBECONFIG": str(tmp_path / "none")}, SystemClock()))
     environment = {**IN_POD, "KUBECONFIG": kubeconfig(tmp_path)}
@@ -702,7 +706,7 @@ VERSION = b'{"major": "1", "minor": "37"}'
 
 
 class Answers:
-    """A transport with a script."""
+    """A transport that returns the given responses in order, and repeats the last one."""
 
     def __init__(self, *answers: Response | Exception) -> None:
         self.answers = list(answers)
@@ -736,7 +740,7 @@ def test_a_server_that_is_starting_is_waited_for() -> None:
 
 
 @pytest.mark.parametrize(("lasting", "asked"), [(False, 11), (True, 1)])
-def test_it_is_asked_each_half_second_for_five_seconds_unless_waiting_cannot_help(
+def test_an_unreachable_server_is_retried_for_five_seconds_unless_the_error_is_permanent(
     lasting: bool, asked: int
 ) -> None:
     transport = Answers(NotSentError("refused", lasting=lasting))
@@ -745,7 +749,7 @@ def test_it_is_asked_each_half_second_for_five_seconds_unless_waiting_cannot_hel
     assert transport.asked == asked
 
 
-def test_a_server_that_does_not_tell_its_version_is_followed_all_the_same() -> None:
+def test_a_forbidden_version_request_does_not_prevent_the_start() -> None:
     tried(Response(403))
 
 
@@ -769,6 +773,6 @@ def test_a_server_that_does_not_tell_its_version_is_followed_all_the_same() -> N
         (Response(200, b"[]"), r"does not respond like an API server .200: \[\]."),
     ],
 )
-def test_a_server_that_cannot_be_used_is_given_up(answer: Response | Exception, named: str) -> None:
+def test_an_unusable_server_is_an_input_error(answer: Response | Exception, named: str) -> None:
     with pytest.raises(InputError, match=named):
         tried(answer)

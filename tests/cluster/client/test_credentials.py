@@ -1,4 +1,4 @@
-"""Credentials rotate under a running client, and their programs are seen and end with the command."""
+"""Credentials rotate while a client runs. Exec plugins can prompt the user, and end with the command."""
 
 # ruff: noqa: S106
 
@@ -88,7 +88,7 @@ BY_THEMSELVES = ["tokenFile", "certificate files", "exec token", "exec certifica
     [(kind, True) for kind in ["token", "certificate data", *BY_THEMSELVES]]
     + [(kind, False) for kind in BY_THEMSELVES],
 )
-def test_credentials_rotate_after_a_refusal_or_by_themselves(tmp_path, server, kind, refused):
+def test_rotated_credentials_are_used_after_a_refusal_or_after_ten_seconds(tmp_path, server, kind, refused):
     async def main():
         clock = SetClock()
         put(tmp_path, server, kind, "ann")
@@ -104,7 +104,7 @@ def test_credentials_rotate_after_a_refusal_or_by_themselves(tmp_path, server, k
     asyncio.run(main())
 
 
-def test_a_pair_that_is_half_replaced_is_not_used(tmp_path, server):
+def test_a_new_certificate_is_not_used_until_its_key_is_replaced_too(tmp_path, server):
     async def main():
         clock = SetClock()
         put(tmp_path, server, "certificate files", "ann")
@@ -179,7 +179,7 @@ def test_a_person_at_a_terminal_sees_the_prompt_and_answers_it(tmp_path):
         assert command.stdout.read() == b"yes\n"
 
 
-def test_a_program_and_its_children_end_with_a_command_that_is_killed(tmp_path):
+def test_an_exec_plugin_and_its_children_end_when_the_command_is_killed(tmp_path):
     # They hold this pipe open for as long as they live.
     os.mkfifo(alive := tmp_path / "alive")
     with logging_in(tmp_path, f"exec 3>{alive}; sleep 600; true") as command, alive.open() as pipe:
@@ -187,7 +187,7 @@ def test_a_program_and_its_children_end_with_a_command_that_is_killed(tmp_path):
         assert pipe.read() == ""
 
 
-def test_a_program_that_hangs_is_stopped(tmp_path, monkeypatch):
+def test_an_exec_plugin_that_hangs_times_out(tmp_path, monkeypatch):
     monkeypatch.setattr(child_process, "_SECONDS", 0.05)
     with pytest.raises(InputError, match=r"no credentials after 0\.05 s"):
         asyncio.run(child_process.output_of(["sleep", "600"], {"PATH": os.defpath}, None))

@@ -1,4 +1,4 @@
-"""Refusals are read, whoever worded them, and Retry-After in whatever form."""
+"""Parsing error responses, from the API server or a proxy, and every form of Retry-After."""
 
 from __future__ import annotations
 
@@ -31,11 +31,13 @@ NOW = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
         (None, None),
     ],
 )
-def test_retry_after_is_seconds_a_date_or_nonsense(text: str | None, seconds: float | None) -> None:
+def test_retry_after_is_parsed_as_seconds_or_a_date_and_otherwise_ignored(
+    text: str | None, seconds: float | None
+) -> None:
     assert retry_after(text, NOW) == seconds
 
 
-def test_a_status_object_says_why() -> None:
+def test_a_status_object_gives_the_reason_message_and_retry_delay() -> None:
     body = {
         "kind": "Status",
         "code": 409,
@@ -48,19 +50,19 @@ def test_a_status_object_says_why() -> None:
 
 
 @pytest.mark.parametrize(("seconds", "found"), [(1, 1.0), (0, None), (-1, None), (True, None)])
-def test_a_body_asks_for_a_pause_in_whole_seconds(seconds: object, found: float | None) -> None:
+def test_retry_after_seconds_in_the_body_must_be_a_whole_number(seconds: object, found: float | None) -> None:
     body = {"kind": "Status", "details": {"retryAfterSeconds": seconds}}
     assert status_of(Response(429, json.dumps(body).encode()), NOW).retry_after == found
 
 
-def test_the_header_counts_before_the_body() -> None:
+def test_the_retry_after_header_takes_precedence_over_the_body() -> None:
     body = {"kind": "Status", "details": {"retryAfterSeconds": 3}}
     found = status_of(Response(429, json.dumps(body).encode(), {"retry-after": "7"}), NOW)
     assert found.retry_after == 7.0
 
 
 @pytest.mark.parametrize("body", [b"", b"404 page not found", b"\xff\xfe", b"[]", b'{"kind": "Run"}'])
-def test_what_is_no_status_is_shown_as_text(body: bytes) -> None:
+def test_a_body_that_is_not_a_status_object_is_not_attributed_to_the_api_server(body: bytes) -> None:
     found = status_of(Response(502, body), NOW)
     assert (found.code, found.is_api) == (502, False)
 
@@ -90,7 +92,7 @@ def test_a_long_message_is_cut() -> None:
         (False, {"reason": "Forbidden", "details": "NamespaceTerminating", "message": 7}),
     ],
 )
-def test_a_namespace_that_is_deleted_is_told_from_a_missing_permission(
+def test_a_deleted_namespace_is_distinguished_from_a_missing_permission(
     gone: bool, body: dict[str, object]
 ) -> None:
     status = status_of(Response(403, json.dumps({"kind": "Status", **body}).encode()), NOW)

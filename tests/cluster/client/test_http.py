@@ -1,4 +1,8 @@
-"""The transport on real sockets: what was sent, what may have been, and nothing after the gate closed."""
+"""The HTTP transport on real sockets.
+
+Its errors say whether a request may have been sent. It sends no write once its gate, a callback that says
+whether writing is still allowed, returns false.
+"""
 
 from __future__ import annotations
 
@@ -86,7 +90,7 @@ def failed(handler: Handler, asked: Call, gate: Gate | None = None) -> Transport
     return raised.value
 
 
-def test_a_response_past_its_bound_is_not_read_to_its_end() -> None:
+def test_a_response_over_the_size_limit_is_not_read_to_its_end() -> None:
     async def endless(request: Any) -> web.StreamResponse:
         response = web.StreamResponse()
         await response.prepare(request)
@@ -137,7 +141,7 @@ def test_refused_credentials_are_renewed_for_the_next_call() -> None:
     assert asyncio.run(main()) == [401, 200]
 
 
-def test_nothing_is_sent_once_the_gate_is_closed() -> None:
+def test_a_closed_gate_blocks_writes_but_not_reads() -> None:
     bodies: list[bytes] = []
 
     async def handler(request: web.Request) -> web.Response:
@@ -150,7 +154,7 @@ def test_nothing_is_sent_once_the_gate_is_closed() -> None:
     assert answered(handler, call("GET"), gate=lambda: False).status == 200
 
 
-def test_the_gate_is_asked_in_the_step_that_sends() -> None:
+def test_the_gate_is_checked_for_each_write() -> None:
     bodies: list[bytes] = []
     allowed = [True, False]
 
@@ -184,7 +188,7 @@ def test_a_call_may_have_a_gate_of_its_own(closed: str) -> None:
 
 
 def test_a_write_that_is_cancelled_closes_its_connection() -> None:
-    """So that what the socket still has is dropped, and the server's work ends, as far as it can."""
+    """Closing drops the unsent bytes, and lets the server cancel its work on the request."""
 
     async def main() -> None:
         arrived, gone = asyncio.Event(), asyncio.Event()
@@ -225,7 +229,7 @@ def test_a_write_without_a_response_may_have_been_applied(handler: Handler, seco
     assert isinstance(failed(handler, call("PATCH", b"{}", seconds)), MaybeSentError)
 
 
-def test_a_patch_is_never_sent_twice_by_itself() -> None:
+def test_the_transport_never_retries_a_patch() -> None:
     seen: list[str] = []
 
     async def handler(request: web.Request) -> web.Response:
@@ -242,7 +246,7 @@ def test_a_patch_is_never_sent_twice_by_itself() -> None:
     assert seen == ["PATCH", "PATCH"]
 
 
-def test_a_server_that_is_not_there_got_nothing() -> None:
+def test_a_refused_connection_is_reported_as_not_sent() -> None:
     async def main() -> None:
         async with served(_hangs_up) as server:
             pass
@@ -272,13 +276,13 @@ def streamed(handler: Handler, seconds: float = 10) -> list[bytes]:
     return asyncio.run(main())
 
 
-def test_a_stream_says_first_that_it_is_open() -> None:
+def test_a_stream_yields_an_empty_chunk_when_it_opens() -> None:
     chunks = streamed(_events)
     assert chunks[0] == b""
     assert b"".join(chunks) == b"one\ntwo\n"
 
 
-def test_a_refused_stream_tells_the_whole_response() -> None:
+def test_the_error_of_a_refused_stream_has_the_whole_response() -> None:
     async def handler(request: web.Request) -> web.Response:
         return web.Response(status=410, body=b"gone", headers={"Retry-After": "1"})
 
@@ -288,7 +292,7 @@ def test_a_refused_stream_tells_the_whole_response() -> None:
     assert (answer.status, answer.body, answer.headers["retry-after"]) == (410, b"gone", "1")
 
 
-def test_a_stream_that_goes_silent_ends_with_its_limit() -> None:
+def test_a_silent_stream_times_out() -> None:
     async def handler(request: web.Request) -> web.StreamResponse:
         stream = web.StreamResponse()
         await stream.prepare(request)
@@ -300,7 +304,7 @@ def test_a_stream_that_goes_silent_ends_with_its_limit() -> None:
 
 
 @pytest.mark.parametrize("streaming", [False, True], ids=["request", "stream"])
-def test_a_call_that_is_cancelled_as_its_time_ends_stays_cancelled(
+def test_a_call_that_is_cancelled_as_it_times_out_stays_cancelled(
     streaming: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def main() -> None:
@@ -341,7 +345,7 @@ def test_refused_credentials_are_renewed_for_the_next_stream() -> None:
     assert asyncio.run(main()) == [b""]
 
 
-def test_a_stream_that_breaks_is_no_clean_end() -> None:
+def test_a_broken_stream_raises_an_error() -> None:
     with pytest.raises(TransportError):
         streamed(_breaks)
 
@@ -360,8 +364,10 @@ async def _breaks(request: web.Request) -> web.StreamResponse:
     [(_breaks, 10.0), (_hangs_up, 10.0), (_says_nothing, 0.05)],
     ids=["breaks in the middle", "has no response", "falls silent"],
 )
-def test_what_broke_refers_to_no_frame_that_keeps_its_connection(handler: Handler, seconds: float) -> None:
-    """What is frozen is freed only where it is part of no circle (see `garbage_collection`)."""
+def test_a_failed_call_leaves_no_frame_or_exception_in_a_reference_cycle(
+    handler: Handler, seconds: float
+) -> None:
+    """Frozen objects are freed only if they are in no reference cycle (see `garbage_collection`)."""
 
     async def main() -> list[object]:
         async with served(handler) as server, connected(server) as transport:

@@ -20,7 +20,7 @@ VALUES = st.recursive(
 
 @seed(1)
 @given(VALUES, st.booleans())
-def test_what_stands_beside_a_deep_value_is_unchanged(value, escaped):
+def test_values_next_to_a_deeply_nested_value_are_unchanged(value, escaped):
     text = json.dumps(value, ensure_ascii=escaped).encode()
     deep = b"[" * 250 + text + b"]" * 250
     before, _, between, _, after = read_json(b"[%b]" % b",".join([text, deep, text, deep, text]))

@@ -32,7 +32,7 @@ PROXY = {"HTTPS_PROXY": "http://proxy.example:3128"}
         ("https://[::1]:6443", ""),
     ],
 )
-def test_what_is_reached_directly(server: str, no_proxy: str) -> None:
+def test_a_server_that_is_exempt_from_the_proxy_is_reached_directly(server: str, no_proxy: str) -> None:
     assert bypasses(server, no_proxy)
     assert choose_proxy(server, {**PROXY, "NO_PROXY": no_proxy}) is None
 
@@ -51,21 +51,21 @@ def test_what_is_reached_directly(server: str, no_proxy: str) -> None:
         ("https://api.example.com", "10.0.0.0/8"),
     ],
 )
-def test_what_goes_by_the_proxy(server: str, no_proxy: str) -> None:
+def test_a_server_that_does_not_match_no_proxy_uses_the_proxy(server: str, no_proxy: str) -> None:
     assert choose_proxy(server, {**PROXY, "NO_PROXY": no_proxy}) == "http://proxy.example:3128"
 
 
-def test_a_kubeconfigs_own_proxy_counts_before_the_environment() -> None:
+def test_the_proxy_of_a_kubeconfig_takes_precedence_over_the_environment() -> None:
     assert choose_proxy(SERVER, {**PROXY, "NO_PROXY": "*"}, "http://own:1") == "http://own:1"
 
 
-def test_the_variable_belongs_to_the_scheme_and_may_be_in_lower_case() -> None:
+def test_the_proxy_variable_is_chosen_by_scheme_and_may_be_in_lower_case() -> None:
     assert choose_proxy("http://api", PROXY) is None
     assert choose_proxy("http://api", {"http_proxy": "proxy:80"}) == "http://proxy:80"
     assert choose_proxy(SERVER, {**PROXY, "no_proxy": "10.0.0.0/8"}) is None
 
 
-def test_another_kind_of_proxy_is_refused_without_its_password() -> None:
+def test_the_error_for_a_socks_proxy_omits_its_password() -> None:
     with pytest.raises(InputError, match="HTTPS_PROXY names is of a kind") as refused:
         choose_proxy(SERVER, {"HTTPS_PROXY": "socks5://me:secret@bastion:1080"})
     assert "secret" not in str(refused.value)
@@ -74,7 +74,7 @@ def test_another_kind_of_proxy_is_refused_without_its_password() -> None:
 @pytest.mark.parametrize(
     "proxy", ["http://", "::bad", "http://[half", "http://proxy:99999", "http://proxy:0", "http://me:secret@"]
 )
-def test_what_is_no_address_is_one_line_without_its_password(proxy: str) -> None:
+def test_the_error_for_an_invalid_proxy_address_omits_its_password(proxy: str) -> None:
     with pytest.raises(InputError, match="not a valid address: write http://HOST:PORT") as refused:
         choose_proxy(SERVER, {"HTTPS_PROXY": proxy})
     assert "secret" not in str(refused.value)

@@ -13,7 +13,7 @@ PATH = "/apis/kruntimes.io/v1alpha1/namespaces/team-a/runs/r1/status"
 
 
 @pytest.mark.parametrize("method", ["PATCH", "PUT", "POST", "DELETE", "HEAD", "OPTIONS", "get", ""])
-def test_what_is_no_read_never_reaches_the_server(method: str) -> None:
+def test_a_write_never_reaches_the_server(method: str) -> None:
     api = FaultyTransport(ObjectTracker().api)
     transport = ReadOnlyTransport(api)
     call = Call(method=method, path=PATH, timeout_seconds=1)

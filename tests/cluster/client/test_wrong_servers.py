@@ -1,4 +1,4 @@
-"""What an operator reads when the address leads somewhere else, or the certificates do not fit."""
+"""The error messages for an address that is not an API server, and for certificates that are not valid."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ LONG_AGO, LATER = datetime(2020, 1, 1, tzinfo=UTC), datetime(2021, 1, 1, tzinfo=
 
 
 async def greets(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """Responds as no HTTP server does."""
+    """Respond with an SSH banner instead of HTTP."""
     writer.write(b"SSH-2.0-OpenSSH_9.6\r\n\r\n")
     await writer.drain()
     writer.close()
@@ -66,7 +66,7 @@ def why_not(
     return raised.value
 
 
-def test_a_certificate_that_is_not_trusted_says_what_to_mend() -> None:
+def test_the_error_for_an_untrusted_certificate_says_what_to_fix() -> None:
     authority, other = trustme.CA(), trustme.CA()
     here = authority.issue_cert("127.0.0.1")
     old = authority.issue_cert("127.0.0.1", not_before=LONG_AGO, not_after=LATER)
@@ -82,30 +82,30 @@ def test_a_certificate_that_is_not_trusted_says_what_to_mend() -> None:
     assert elsewhere.lasting
 
 
-def test_a_server_without_tls_is_told_from_one_that_is_not_there() -> None:
+def test_the_error_for_a_server_without_tls_suggests_plain_http() -> None:
     failure = why_not(scheme="https", trusted=trusting(trustme.CA()))
     assert str(failure).startswith("the TLS handshake failed (")
     assert "if it serves plain HTTP, use http://" in str(failure)
 
 
-def test_a_server_of_another_protocol_is_told() -> None:
+def test_a_server_that_does_not_speak_http_is_reported() -> None:
     assert str(why_not()) == "it does not speak HTTP: name the right port"
 
 
 async def turns_away(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    """A proxy that wants to know who asks."""
+    """Respond as a proxy that requires authentication."""
     await reader.readuntil(b"\r\n\r\n")
     writer.write(b"HTTP/1.1 407 Proxy Authentication Required\r\ncontent-length: 0\r\n\r\n")
     await writer.drain()
     writer.close()
 
 
-def test_a_proxy_that_refuses_is_told_from_the_server_behind_it() -> None:
+def test_a_refusal_by_the_proxy_is_attributed_to_the_proxy() -> None:
     failure = why_not(turns_away, proxied=True)
     assert str(failure) == "its proxy refused with 407: name the server in NO_PROXY, or log in there"
 
 
-def test_a_proxy_that_is_not_there_is_named() -> None:
+def test_an_unreachable_proxy_is_reported_with_its_address() -> None:
     with socket.create_server(("127.0.0.1", 0)) as found:
         port = found.getsockname()[1]
     connection = Connection(

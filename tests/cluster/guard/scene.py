@@ -1,4 +1,7 @@
-"""The guard on the embedded API server, in virtual time. That server calls no webhook, so the test asks."""
+"""The guard on the embedded API server, in virtual time.
+
+That server calls no webhooks, so the tests send the admission requests themselves.
+"""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""What the guard answers, and what it writes for a request."""
+"""How the guard responds to an admission request, and what it writes."""
 
 import asyncio
 
@@ -19,7 +19,7 @@ async def make_busy(site, pod="py-0", run="long"):
 
 @pytest.mark.parametrize("verb", ["delete", "evict"])
 @with_guard
-async def test_a_busy_pod_is_retired_in_one_write_however_often_it_is_asked(site, guard, verb):
+async def test_a_busy_pod_is_retired_in_one_write_even_if_the_request_is_repeated(site, guard, verb):
     await make_busy(site)
     other = Replica(site)
     await passes(1)
@@ -53,7 +53,7 @@ async def test_a_request_for_an_idle_pod_is_allowed_before_the_guard_deletes_it(
 
 
 @with_guard
-async def test_a_bind_that_was_under_way_turns_the_answer_into_a_refusal(site, guard):
+async def test_a_request_is_refused_if_a_bind_arrives_while_the_guard_waits(site, guard):
     asking = asyncio.create_task(guard.delete("py-0"))
     await passes(2.5)
     place(site, "late", "py-0")
@@ -70,7 +70,7 @@ async def test_a_replica_set_is_refused_at_once_even_for_an_idle_pod(site, guard
 
 
 @with_guard
-async def test_a_slow_list_does_not_delay_the_answer_beyond_the_time_of_the_webhook(site, guard):
+async def test_a_slow_list_does_not_delay_the_response_beyond_the_webhook_timeout(site, guard):
     async def slow(call):
         await passes(30 * call.path.endswith("/runs"))
 
@@ -80,7 +80,7 @@ async def test_a_slow_list_does_not_delay_the_answer_beyond_the_time_of_the_webh
 
 
 @with_guard
-async def test_what_must_not_wait_is_allowed_without_a_write(site, guard):
+async def test_dry_runs_and_requests_for_unguarded_pods_are_allowed_without_a_write(site, guard):
     for number in range(4):
         await make_busy(site, f"py-{number}", f"run-{number}")
     stranger(site)
@@ -108,7 +108,7 @@ async def test_a_request_cannot_pass_off_another_pod_as_a_runtime_pod(site, guar
 
 
 @with_guard
-async def test_it_retires_no_pod_that_it_would_never_delete(site, guard):
+async def test_a_pod_in_an_unwatched_namespace_is_not_retired(site, guard):
     elsewhere = Replica(site, namespaces=["other"])
     assert "does not watch default" in (await elsewhere.delete("py-0")).message
     assert elsewhere.writes == []
@@ -116,7 +116,7 @@ async def test_it_retires_no_pod_that_it_would_never_delete(site, guard):
 
 @pytest.mark.parametrize("kind", [("get", "runtimes"), ("patch", "pods")])
 @with_guard
-async def test_a_call_that_fails_is_a_refusal_that_tools_repeat(site, guard, kind):
+async def test_a_forbidden_api_call_makes_the_guard_refuse_with_429(site, guard, kind):
     guard.transport.faults.append(
         always(kind, status(403, "Forbidden", 'User "guard" cannot do resource "it"'))
     )

@@ -1,4 +1,4 @@
-"""How the guard charges a disruption budget. `tests/e2e` shows what real API servers make of that."""
+"""How the guard charges a disruption budget. `tests/e2e` checks the same on real API servers."""
 
 import pytest
 from virtual.calls import status
@@ -21,7 +21,7 @@ def set_ready(site, ready):
 
 
 @with_guard
-async def test_an_eviction_is_charged_by_a_real_one_that_cannot_delete_the_pod(site, guard):
+async def test_the_budget_is_charged_by_an_eviction_whose_precondition_cannot_match(site, guard):
     metadata = site.get("pods", "py-0")["metadata"]
     assert await guard.evict("py-0") is None
     (options,) = [charge["deleteOptions"] for charge in guard.charges]
@@ -34,7 +34,7 @@ async def test_an_eviction_is_charged_by_a_real_one_that_cannot_delete_the_pod(s
 
 
 @with_guard
-async def test_a_deletion_is_not_charged(site, guard):
+async def test_a_deletion_is_not_charged_to_the_budget(site, guard):
     assert (await guard.delete("py-0"), guard.charges) == (None, [])
 
 
@@ -47,7 +47,7 @@ async def test_a_deletion_is_not_charged(site, guard):
     ],
 )
 @with_guard
-async def test_a_pod_that_could_not_be_charged_is_left_alone(site, guard, response, code):
+async def test_a_pod_is_not_retired_if_the_budget_cannot_be_charged(site, guard, response, code):
     guard.eviction = response
     refusal = await guard.evict("py-0")
     assert (refusal.code, "grant" in refusal.message, guard.writes) == (code, False, [])
@@ -80,7 +80,7 @@ async def test_a_pod_that_becomes_ready_meanwhile_is_charged_again(site, guard):
 
 @pytest.mark.parametrize("field", ["uid", "resourceVersion"])
 @with_guard
-async def test_the_preconditions_of_the_eviction_count(site, guard, field):
+async def test_the_preconditions_of_an_eviction_are_enforced(site, guard, field):
     refusal = await guard.evict("py-0", preconditions={field: "1"})
     assert (refusal.code, guard.charges, retired(site)) == (409, [], [])
     await guard.evict("py-0", preconditions={field: site.get("pods", "py-0")["metadata"][field]})

@@ -19,7 +19,7 @@ def deletions(*replicas):
 
 
 @with_guard
-async def test_a_pod_goes_once_after_its_run_even_if_the_guard_restarts(site, guard):
+async def test_a_retired_pod_is_deleted_once_after_its_run_ends_even_if_the_guard_restarts(site, guard):
     place(site, "long", "py-0")
     await guard.delete("py-0", REPLICA_SET)
     guard.task.cancel()
@@ -33,7 +33,7 @@ async def test_a_pod_goes_once_after_its_run_even_if_the_guard_restarts(site, gu
 
 
 @with_guard
-async def test_the_list_has_the_last_word_over_a_watch_that_lags(site, guard):
+async def test_a_run_that_a_lagging_watch_has_not_shown_still_keeps_its_pod(site, guard):
     guard.transport.lag_seconds["runs"] = 30
     place(site, "unseen", "py-0")
     assert await guard.delete("py-0") is not None
@@ -42,7 +42,7 @@ async def test_the_list_has_the_last_word_over_a_watch_that_lags(site, guard):
 
 
 @with_guard
-async def test_a_run_that_comes_and_goes_starts_the_wait_again(site, guard):
+async def test_a_short_run_restarts_the_quiet_period(site, guard):
     await guard.delete("py-0", REPLICA_SET)
     for number in range(10):
         await passes(2.01)
@@ -52,7 +52,7 @@ async def test_a_run_that_comes_and_goes_starts_the_wait_again(site, guard):
 
 
 @with_guard
-async def test_a_run_that_the_watch_shows_during_the_list_starts_the_wait_again(site, guard):
+async def test_a_run_that_the_watch_shows_during_the_list_restarts_the_quiet_period(site, guard):
     async def bind_behind_the_list(call):
         if target(call).kind != ("list", "runs"):
             return None
@@ -73,7 +73,7 @@ async def test_a_run_that_the_watch_shows_during_the_list_starts_the_wait_again(
 
 
 @with_guard
-async def test_a_broken_watch_starts_the_wait_again(site, guard):
+async def test_a_broken_watch_restarts_the_quiet_period(site, guard):
     asking = asyncio.create_task(guard.delete("py-0"))
     await passes(QUIET_SECONDS - 0.5)
     guard.transport.stream_of("runs").cut()
@@ -113,7 +113,7 @@ async def test_a_call_that_fails_is_repeated(site, guard, kind):
 
 
 @with_guard
-async def test_a_reopened_pod_is_drained_again_and_gets_the_whole_wait(site, guard):
+async def test_a_reopened_pod_is_retired_again_and_its_quiet_period_restarts(site, guard):
     await guard.delete("py-0", REPLICA_SET)
     await passes(4.5)
     site.change("pods", "py-0", metadata={"labels": {RETIRED: None}, "annotations": {UNSCHEDULABLE: None}})

@@ -1,4 +1,4 @@
-"""A namespace in which the guard loses its permissions stops only itself."""
+"""If the guard loses its permissions in a namespace, it pauses only that namespace."""
 
 import pytest
 from virtual.calls import without_role
@@ -28,7 +28,7 @@ async def test_pods_of_other_namespaces_are_still_deleted(site, guard):
 
 @pytest.mark.parametrize("plural", ["runs", "pods"])
 @with_guard
-async def test_nothing_is_retired_or_deleted_there_until_the_role_is_back(site, guard, plural):
+async def test_no_pod_of_a_paused_namespace_is_retired_or_deleted_until_the_role_is_back(site, guard, plural):
     guard = guard_of_two(site, guard)
     place(site, "long", "py-0")
     await passes(1)

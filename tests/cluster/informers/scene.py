@@ -1,4 +1,4 @@
-"""Where tests of following begin."""
+"""Common setup for the informer tests."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from virtual.scheduler_cluster import SchedulerCluster
 
 
 async def started(site: SchedulerCluster, runs: int = 1) -> None:
-    """One Pod with capacity for `runs`, and a scheduler that follows."""
+    """Create one Pod with `runs` slots, and start a scheduler that is then ready."""
     site.pod("py-0", runs=runs)
     site.start()
     await site.passes(1)

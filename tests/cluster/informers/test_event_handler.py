@@ -1,4 +1,4 @@
-"""What becomes of an object that was listed or watched, and what is known of it."""
+"""How listed and watched objects become events for the engine."""
 
 from typing import Any
 
@@ -10,7 +10,7 @@ from kruntimes_core.testing import pod_object, run_object
 
 
 class Runs:
-    """Hands Runs to their handler, beside those that are known, and keeps its events."""
+    """Passes Runs to their event handler, which can look up the known Runs, and collects its events."""
 
     def __init__(self) -> None:
         self.known: dict[tuple[str, str], RunObservation] = {}
@@ -28,7 +28,7 @@ class Runs:
         return event.observation
 
 
-def test_a_run_is_read_beside_what_is_known_of_it() -> None:
+def test_an_update_with_the_same_generation_reuses_the_decoded_run() -> None:
     runs = Runs()
     first = runs.seen(run_object("r", metadata={"generation": 1}))
     runs.known["team-a", "r"] = first
@@ -39,7 +39,7 @@ def test_a_run_is_read_beside_what_is_known_of_it() -> None:
     assert other.run.name == "q"
 
 
-def test_what_has_no_name_is_read_too() -> None:
+def test_a_run_with_malformed_metadata_is_decoded_as_invalid() -> None:
     runs = Runs()
     assert runs.seen({"metadata": {"name": 1, "namespace": ["x"]}}).invalid is not None
     assert runs.seen({"metadata": 5}).invalid is not None
@@ -55,6 +55,6 @@ def test_a_pod_that_no_longer_belongs_to_a_runtime_is_gone() -> None:
     assert [type(event) for event in seen] == [events.PodObserved, events.PodGone]
 
 
-def test_messages_give_the_namespace_only_if_one_is_followed() -> None:
+def test_messages_give_the_namespace_only_if_the_watch_is_limited_to_one() -> None:
     everywhere, one = (resource_event_handlers(Decoder(), given, print)[0] for given in (None, ["team-a"]))
     assert (everywhere.title, one.title) == ("pods", "pods in team-a")

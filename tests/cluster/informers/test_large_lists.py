@@ -1,4 +1,4 @@
-"""Lists of large objects: pages are kept small, and of what they said only what is needed is kept."""
+"""Lists of large objects use small pages, and only the needed fields stay in memory."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def test_a_page_that_is_far_too_long_is_requested_again_in_parts() -> None:
 
 
 @pytest.mark.slow
-def test_nothing_is_kept_of_sources_and_managed_fields() -> None:
+def test_run_sources_and_managed_fields_do_not_stay_in_memory() -> None:
     pages = Pages(150, SOURCE)
     tracemalloc.start()
     try:

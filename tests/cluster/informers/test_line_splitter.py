@@ -1,4 +1,4 @@
-"""Events cut at any byte are the same events."""
+"""A watch stream splits into the same events wherever its chunks end."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def test_a_large_event_comes_whole_out_of_many_chunks() -> None:
     assert _lines([*chunks, b"\n"]) == [event]
 
 
-def test_what_has_no_end_is_no_line_yet() -> None:
+def test_a_line_is_returned_only_when_its_newline_arrives() -> None:
     lines = LineSplitter()
     assert list(lines.feed(b"one\ntwo")) == [b"one"]
     assert list(lines.feed(b"\n")) == [b"two"]

@@ -1,4 +1,4 @@
-"""A list counts whole or not at all."""
+"""A paginated list is applied completely or not at all."""
 
 from __future__ import annotations
 
@@ -25,7 +25,9 @@ def _many(site: SchedulerCluster) -> None:
 
 @pytest.mark.parametrize("broken", [status(410, "Expired"), MaybeSentError("reset"), Response(200, b"{}")])
 @scheduler_scene()
-async def test_half_a_list_is_no_list(site: SchedulerCluster, broken: Response | Exception) -> None:
+async def test_a_list_that_fails_on_a_later_page_is_discarded(
+    site: SchedulerCluster, broken: Response | Exception
+) -> None:
     site.api.page_size = 10
     await started(site, runs=30)
     _many(site)
@@ -51,7 +53,7 @@ async def test_half_a_list_is_no_list(site: SchedulerCluster, broken: Response |
 
 
 @scheduler_scene()
-async def test_a_page_of_another_version_breaks_the_list(site: SchedulerCluster) -> None:
+async def test_a_list_is_repeated_if_a_page_has_a_different_resource_version(site: SchedulerCluster) -> None:
     site.api.page_size = 10
     site.pod("py-0", runs=30)
     _many(site)
@@ -64,7 +66,7 @@ async def test_a_page_of_another_version_breaks_the_list(site: SchedulerCluster)
 
 
 @scheduler_scene()
-async def test_short_pages_and_a_server_without_pages_are_fine(site: SchedulerCluster) -> None:
+async def test_a_list_with_one_object_per_page_is_read_completely(site: SchedulerCluster) -> None:
     site.api.page_size = 1
     site.pod("py-0", runs=31)
     _many(site)

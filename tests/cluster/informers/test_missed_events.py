@@ -1,4 +1,4 @@
-"""What happened while nobody watched is noticed, and the past is not believed."""
+"""Changes made while a watch was down are noticed, and outdated lists are rejected."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ GONE = {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old 
 
 
 @scheduler_scene()
-async def test_what_vanished_while_the_watch_was_down_is_noticed(site: SchedulerCluster) -> None:
+async def test_a_run_deleted_while_the_watch_was_down_frees_its_capacity(site: SchedulerCluster) -> None:
     await started(site)
     site.run("x", pod="py-0")
     site.run("r1")
@@ -36,7 +36,7 @@ async def test_what_vanished_while_the_watch_was_down_is_noticed(site: Scheduler
 
 
 @scheduler_scene()
-async def test_a_pod_that_vanished_unseen_is_never_chosen(site: SchedulerCluster) -> None:
+async def test_a_pod_deleted_while_the_watch_was_down_is_not_chosen(site: SchedulerCluster) -> None:
     await started(site)
     site.pod("py-1", runs=5)
     await site.passes(1)
@@ -54,7 +54,7 @@ async def test_a_pod_that_vanished_unseen_is_never_chosen(site: SchedulerCluster
 
 
 @scheduler_scene()
-async def test_a_list_from_the_past_is_not_believed(site: SchedulerCluster) -> None:
+async def test_a_list_older_than_the_cache_is_rejected(site: SchedulerCluster) -> None:
     await started(site)
     site.run("r1")
     await site.passes(1)
@@ -72,7 +72,7 @@ async def test_a_list_from_the_past_is_not_believed(site: SchedulerCluster) -> N
 
 
 @scheduler_scene()
-async def test_a_server_that_was_restored_to_an_older_state_is_found_and_calls_for_a_restart(
+async def test_a_server_restored_to_an_older_state_fails_the_liveness_probe(
     site: SchedulerCluster,
 ) -> None:
     await started(site)
@@ -93,7 +93,7 @@ async def test_a_server_that_was_restored_to_an_older_state_is_found_and_calls_f
 
 @pytest.mark.parametrize(("seconds", "dead"), [(3, []), (30, ["versions"])])
 @scheduler_scene()
-async def test_a_history_that_was_rewritten_stays_so_when_its_versions_have_caught_up(
+async def test_liveness_fails_after_a_long_period_of_outdated_lists_even_if_versions_catch_up(
     site: SchedulerCluster, seconds: float, dead: list[str]
 ) -> None:
     await started(site)
@@ -122,7 +122,9 @@ async def test_a_watch_that_ends_without_a_bookmark_is_resumed_without_a_list(si
 
 
 @scheduler_scene()
-async def test_a_version_that_expired_in_an_outage_is_no_reason_to_wait_on(site: SchedulerCluster) -> None:
+async def test_a_version_that_expired_during_an_outage_causes_a_list_without_backoff(
+    site: SchedulerCluster,
+) -> None:
     await started(site)
     for plural in ("runs", "pods", "persistentworkspaces"):
         site.api.faults.append(always(("watch", plural), status(503, retry_after="1")))
@@ -139,7 +141,7 @@ async def test_a_version_that_expired_in_an_outage_is_no_reason_to_wait_on(site:
 
 
 @scheduler_scene()
-async def test_no_list_is_asked_for_in_a_version_of_the_clients_choice(site: SchedulerCluster) -> None:
+async def test_lists_are_requested_without_a_resource_version(site: SchedulerCluster) -> None:
     await started(site)
     lists = [call for _, what, call in site.api.calls if what.verb == "list"]
     assert len(lists) == 3

@@ -1,4 +1,4 @@
-"""The lists and watches of many namespaces begin a few at a time, and none keeps the others out."""
+"""The lists and watches of many namespaces start a few at a time, and none blocks the others."""
 
 import asyncio
 import io
@@ -55,7 +55,7 @@ def test_only_a_few_connections_are_being_opened_at_once(program, resources, pro
 
 
 @pytest.mark.parametrize(("program", "resources"), [(scheduler, 3), (guard, 2)])
-def test_namespaces_whose_requests_hang_do_not_keep_another_out(program, resources, profiles):
+def test_namespaces_whose_requests_hang_do_not_block_another(program, resources, profiles):
     async def hang(call):
         if f"/{NAMESPACES[-1]}/" not in call.path:
             await asyncio.sleep(60)

@@ -1,4 +1,4 @@
-"""A running scheduler follows what its plugins watch, and does without what it cannot read."""
+"""The scheduler watches the resources that its plugins declare, and keeps running if it cannot read one."""
 
 import gc
 import json
@@ -86,7 +86,7 @@ def test_the_server_applies_the_selector():
     play(gated(gate(leases(selector="gates=yes"))), scene)
 
 
-def test_keep_sees_one_shape_in_lists_and_in_watch_events():
+def test_keep_gets_the_same_fields_from_lists_and_from_watch_events():
     seen = []
 
     async def scene(site):
@@ -108,7 +108,7 @@ def test_keep_sees_one_shape_in_lists_and_in_watch_events():
         (["list"], status(500), "does not respond as it should", "WatchNotListed"),
     ],
 )
-def test_a_source_that_cannot_be_read_stops_only_its_profile_until_it_can(verbs, answer, said, reason):
+def test_an_unreadable_resource_blocks_only_its_profile_until_it_is_readable(verbs, answer, said, reason):
     async def scene(site):
         site.api.faults += [always((verb, "leases"), answer) for verb in verbs]
         begin(site)
@@ -139,7 +139,7 @@ def test_a_source_that_cannot_be_read_stops_only_its_profile_until_it_can(verbs,
     play(gated(gate(leases())), scene)
 
 
-def test_with_the_permission_to_list_alone_nothing_is_decided_and_not_listed_again_and_again():
+def test_a_forbidden_watch_blocks_runs_and_causes_no_repeated_lists():
     async def scene(site):
         site.api.faults.append(always(("watch", "leases"), FORBIDDEN))
         begin(site, "closed")
@@ -164,7 +164,7 @@ def test_a_resource_that_is_no_longer_served_is_not_taken_for_empty():
     play(gated(gate(leases())), scene)
 
 
-def test_while_a_watch_is_down_the_last_values_stay_valid_and_that_is_said():
+def test_while_a_watch_is_down_its_last_values_are_used_and_the_probe_reports_it():
     async def scene(site):
         begin(site)
         await site.passes(1)
@@ -197,7 +197,7 @@ def test_a_failure_of_keep_is_counted_for_each_object_and_logged_once_for_each_c
     play(gated(gate(leases(keep))), scene)
 
 
-def test_no_object_outlives_its_keep():
+def test_a_watched_object_is_not_retained_after_keep_returns():
     listed = []
     gc.collect()
 
@@ -215,7 +215,7 @@ def test_no_object_outlives_its_keep():
     play(gated(gate(leases(listed.append))), scene)
 
 
-def test_a_standby_keeps_the_values_too():
+def test_a_standby_also_stores_the_values_of_plugin_watches():
     class Standby(AlwaysLeading):
         leading = False
 
@@ -228,7 +228,7 @@ def test_a_standby_keeps_the_values_too():
     play(gated(gate(leases())), scene, leadership=Standby())
 
 
-def test_a_dry_run_compares_only_while_it_knows_the_objects():
+def test_a_dry_run_compares_only_while_the_watched_objects_are_available():
     async def scene(site):
         other = Beside(site)
         site.api.missing.add("leases")
@@ -249,7 +249,7 @@ def test_a_dry_run_compares_only_while_it_knows_the_objects():
     play(gated(gate(leases())), scene, dry_run=DryRunSettings())
 
 
-def test_a_reload_starts_lists_again_and_stops_watches():
+def test_a_reload_starts_new_watches_relists_changed_ones_and_stops_unused_ones():
     same = leases()
 
     async def scene(site):

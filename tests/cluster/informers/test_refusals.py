@@ -1,4 +1,4 @@
-"""A server that refuses is asked less, and what it misses is named until it is there."""
+"""Informers back off when the API server refuses, and report missing permissions and resources."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ GONE = {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old 
 
 
 @scheduler_scene()
-async def test_an_overloaded_server_is_asked_less_and_less_and_recovers(site: SchedulerCluster) -> None:
+async def test_a_failing_watch_backs_off_and_recovers(site: SchedulerCluster) -> None:
     await started(site)
     site.api.faults.append(always(("watch", "runs"), status(500, "InternalError", "boom")))
     for stream in site.api.streams:
@@ -53,7 +53,7 @@ BUSY = status(429, "TooManyRequests", retry_after="1")
 
 
 async def pauses_after(site, verb, fates):
-    """Start a scheduler whose first requests meet these fates, and return the pause after each."""
+    """Start a scheduler whose first requests get these faults, and return the pause after each."""
     site.api.faults.append(one_by_one((verb, "runs"), *fates))
     site.start()
     await site.passes(4 * len(fates) + 1)
@@ -72,7 +72,7 @@ async def test_the_backoff_of_an_outage_does_not_prolong_a_retry_after(site, ver
 
 @pytest.mark.parametrize("asked", ["0", "1"])
 @scheduler_scene()
-async def test_a_server_that_keeps_sending_retry_after_is_asked_less_and_less(site, asked):
+async def test_repeated_retry_after_responses_increase_the_backoff(site, asked):
     pauses = await pauses_after(site, "list", [status(429, retry_after=asked)] * 6)
     assert pauses[0] < 1.05
     assert 2 <= pauses[-1] <= 4
@@ -81,7 +81,7 @@ async def test_a_server_that_keeps_sending_retry_after_is_asked_less_and_less(si
 @pytest.mark.parametrize("verb", ["list", "watch"])
 @pytest.mark.parametrize("plural", ["pods", "runs"])
 @scheduler_scene()
-async def test_a_missing_right_is_named_and_recovers_when_it_is_granted(
+async def test_a_missing_permission_is_reported_and_scheduling_starts_when_it_is_granted(
     site: SchedulerCluster, verb: str, plural: str
 ) -> None:
     site.pod("py-0")
@@ -100,7 +100,7 @@ async def test_a_missing_right_is_named_and_recovers_when_it_is_granted(
 
 
 @scheduler_scene()
-async def test_credentials_that_are_refused_keep_the_scheduler_from_deciding(site: SchedulerCluster) -> None:
+async def test_refused_credentials_make_the_scheduler_not_ready(site: SchedulerCluster) -> None:
     site.api.faults.append(always(("list", "runs"), status(401, "Unauthorized")))
     site.start()
     await site.passes(5)
@@ -125,7 +125,7 @@ async def test_workspaces_count_as_absent_until_their_resource_is_served(site: S
 
 @pytest.mark.parametrize("verb", ["list", "watch"])
 @scheduler_scene()
-async def test_without_the_right_to_workspaces_only_runs_that_name_one_wait(
+async def test_without_permission_to_read_workspaces_only_runs_that_use_one_wait(
     site: SchedulerCluster, verb: str
 ) -> None:
     site.api.faults.append(always((verb, "persistentworkspaces"), status(403, "Forbidden")))
@@ -150,7 +150,7 @@ async def test_without_the_right_to_workspaces_only_runs_that_name_one_wait(
 
 
 @scheduler_scene(namespaces=["team-a", "team-b"])
-async def test_a_right_to_workspaces_that_is_taken_in_one_namespace_leaves_the_other_alone(
+async def test_losing_permission_to_watch_workspaces_in_one_namespace_does_not_affect_another(
     site: SchedulerCluster,
 ) -> None:
     denied = always(("watch", "persistentworkspaces"), status(403, "Forbidden"))
@@ -174,7 +174,9 @@ async def test_a_right_to_workspaces_that_is_taken_in_one_namespace_leaves_the_o
 
 
 @scheduler_scene()
-async def test_runs_that_are_not_served_are_no_empty_cluster(site: SchedulerCluster) -> None:
+async def test_a_missing_run_crd_is_reported_and_not_treated_as_an_empty_cluster(
+    site: SchedulerCluster,
+) -> None:
     site.api.missing.add("runs")
     site.start()
     await site.passes(5)
@@ -183,7 +185,7 @@ async def test_runs_that_are_not_served_are_no_empty_cluster(site: SchedulerClus
 
 
 @scheduler_scene(namespaces=["team-a", "team-b"])
-async def test_namespaces_are_followed_one_by_one(site: SchedulerCluster) -> None:
+async def test_each_configured_namespace_is_watched_independently(site: SchedulerCluster) -> None:
     for namespace in ("team-a", "team-b", "team-c"):
         site.pod("py-0", namespace=namespace, uid=f"uid-of-pod-in-{namespace}")
         site.run("r1", namespace=namespace, uid=f"uid-in-{namespace}")
@@ -204,7 +206,7 @@ async def test_namespaces_are_followed_one_by_one(site: SchedulerCluster) -> Non
 
 
 @scheduler_scene(namespaces=["team-a", "team-b"])
-async def test_a_list_of_one_namespace_leaves_the_others_alone(site: SchedulerCluster) -> None:
+async def test_a_list_of_one_namespace_keeps_the_cached_runs_of_the_others(site: SchedulerCluster) -> None:
     for namespace in ("team-a", "team-b"):
         site.pod("py-0", namespace=namespace)
         site.run("x", namespace=namespace, pod="py-0")

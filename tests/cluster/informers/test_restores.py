@@ -34,7 +34,7 @@ async def test_a_run_that_is_pending_again_is_placed_again(site, progress):
 
 @pytest.mark.parametrize("phase", ["Scheduled", "Cancelled"])
 @scheduler_scene()
-async def test_a_response_that_arrives_after_the_list_does_not_bring_back_what_was_undone(site, phase):
+async def test_a_late_response_to_a_write_that_the_restore_undid_is_ignored(site, phase):
     await started(site)
     late = [4]
 
@@ -72,7 +72,7 @@ async def test_a_run_that_is_active_again_uses_its_capacity_again(site):
 
 
 @scheduler_scene()
-async def test_a_run_takes_its_name_back_from_a_later_one(site):
+async def test_a_restored_run_replaces_a_later_run_with_the_same_name(site):
     await started(site)
     site.run("r1", runtime="js")
     backup = site.backup()
@@ -87,7 +87,7 @@ async def test_a_run_takes_its_name_back_from_a_later_one(site):
 
 
 @scheduler_scene()
-async def test_pods_and_workspaces_go_back_too(site):
+async def test_restored_pods_and_workspaces_replace_the_cached_ones(site):
     await started(site)
     site.workspace("data", bound_pod="py-0")
     backup = site.backup()
@@ -103,7 +103,7 @@ async def test_pods_and_workspaces_go_back_too(site):
 
 
 @scheduler_scene()
-async def test_a_restore_without_a_bump_is_noticed_as_soon_as_the_watch_breaks(site):
+async def test_a_restore_without_a_revision_bump_is_noticed_as_soon_as_the_watch_breaks(site):
     await started(site)
     backup = site.backup()
     for number in range(20):

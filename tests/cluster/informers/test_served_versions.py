@@ -101,13 +101,13 @@ def missing(site):
     return site.scheduler.engine.watches.stores[0].missing_objects
 
 
-def test_programs_read_v1_whether_or_not_a_watch_gives_it():
+def test_the_default_version_of_a_watch_reads_as_v1_but_does_not_pin_the_source():
     default, given = watch_of(), watch_of(version="v1")
     assert (default.version, given.version, json.dumps(default.version)) == ("v1", "v1", '"v1"')
     assert (source_of(default).version, source_of(given).version) == ("", "v1")
 
 
-def test_metrics_in_a_file_are_found_without_a_kind():
+def test_a_watch_of_pod_metrics_selects_the_kind_pod_metrics_in_a_file():
     measured = {"apiVersion": "metrics.k8s.io/v1beta1", "kind": "PodMetrics"}
     watches = [watch_of(one) for one in ("pods.metrics.k8s.io", "nodes.metrics.k8s.io", "pods")]
     assert [selects(one, measured) for one in watches] == [True, False, False]
@@ -271,7 +271,7 @@ def test_only_a_resource_with_a_group_may_come_from_an_aggregated_server():
     assert [one.may_be_aggregated for one in handlers] == [False, True]
 
 
-def test_a_response_that_is_no_list_does_not_count_as_an_empty_one():
+def test_a_response_that_is_not_a_list_does_not_count_as_an_empty_list():
     async def scene(site):
         site.api.faults.append(always(("list", "gauges"), document(kind="Status", metadata={})))
         await begin(site, Aggregated())

@@ -1,4 +1,4 @@
-"""Watches that go silent, expire, talk nonsense or end: they resume, and cause no storm."""
+"""Watches that go silent, expire, send malformed data or end are resumed without a flood of requests."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ GONE = {"kind": "Status", "code": 410, "reason": "Expired", "message": "too old 
 
 @pytest.mark.parametrize("form", ["event", "answer"])
 @scheduler_scene()
-async def test_an_expired_version_leads_to_a_new_list_and_to_no_storm(
+async def test_an_expired_version_causes_a_new_list_but_no_flood_of_lists(
     site: SchedulerCluster, form: str
 ) -> None:
     await started(site)
@@ -68,7 +68,7 @@ async def test_an_expired_version_leads_to_a_new_list_and_to_no_storm(
 
 
 @scheduler_scene()
-async def test_an_error_event_is_no_object_and_the_watch_resumes(site: SchedulerCluster) -> None:
+async def test_an_error_event_is_logged_and_the_watch_resumes_without_a_list(site: SchedulerCluster) -> None:
     await started(site)
     lists, watches = site.api.count("list", "runs"), site.api.count("watch", "runs")
     stream = site.api.stream_of("runs")
@@ -82,7 +82,7 @@ async def test_an_error_event_is_no_object_and_the_watch_resumes(site: Scheduler
 
 
 @scheduler_scene()
-async def test_a_bookmark_moves_the_version_and_is_no_run(site: SchedulerCluster) -> None:
+async def test_a_bookmark_advances_the_version_and_adds_no_run(site: SchedulerCluster) -> None:
     await started(site)
     stream = site.api.stream_of("runs")
     site.server.api.store.version = 5000
@@ -111,7 +111,9 @@ async def test_unknown_event_types_are_ignored_and_logged_once(site: SchedulerCl
     "nonsense", [b"no json\n", b'{"type": "ADDED"}\n', b"[]\n", b'{"type": 1, "object": {}}\n', b"\xff\n"]
 )
 @scheduler_scene()
-async def test_nonsense_in_a_stream_is_a_broken_connection(site: SchedulerCluster, nonsense: bytes) -> None:
+async def test_a_malformed_watch_event_is_logged_and_the_watch_recovers(
+    site: SchedulerCluster, nonsense: bytes
+) -> None:
     await started(site)
     stream = site.api.stream_of("runs")
     stream.inject(nonsense)
@@ -122,7 +124,7 @@ async def test_nonsense_in_a_stream_is_a_broken_connection(site: SchedulerCluste
 
 
 @scheduler_scene()
-async def test_objects_of_wrong_types_stop_nobody(site: SchedulerCluster) -> None:
+async def test_objects_with_malformed_metadata_do_not_stop_scheduling(site: SchedulerCluster) -> None:
     await started(site)
     for stream in site.api.streams:
         for strange in (
@@ -137,7 +139,7 @@ async def test_objects_of_wrong_types_stop_nobody(site: SchedulerCluster) -> Non
 
 
 @scheduler_scene()
-async def test_clean_ends_in_a_row_do_not_become_a_storm(site: SchedulerCluster) -> None:
+async def test_watches_that_keep_ending_at_once_are_restarted_with_backoff(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1)
     site.api.ended_at_once.add("runs")
     site.start()
@@ -155,7 +157,7 @@ async def test_clean_ends_in_a_row_do_not_become_a_storm(site: SchedulerCluster)
     "end", [b"no json\n", line("ERROR", {"kind": "Status", "code": 500}), None], ids=["junk", "error", "end"]
 )
 @scheduler_scene()
-async def test_a_list_gets_past_a_version_at_which_every_watch_ends(site, end):
+async def test_the_informer_lists_again_if_every_watch_from_one_version_ends_at_once(site, end):
     await started(site)
     served = site.api.stream
 
@@ -176,7 +178,7 @@ async def test_a_list_gets_past_a_version_at_which_every_watch_ends(site, end):
 
 @pytest.mark.parametrize("fate", [cut(), status(429, retry_after="1")])
 @scheduler_scene()
-async def test_a_server_that_is_down_or_busy_gets_no_list_afterwards(site, fate):
+async def test_a_watch_resumes_without_a_list_after_the_server_was_down_or_busy(site, fate):
     await started(site)
     site.api.faults.append(one_by_one(("watch", "runs"), *[fate] * 6))
     site.api.stream_of("runs").cut()
@@ -187,7 +189,7 @@ async def test_a_server_that_is_down_or_busy_gets_no_list_afterwards(site, fate)
 
 
 @scheduler_scene()
-async def test_a_watch_goes_on_if_the_server_does_not_tell_its_version(site):
+async def test_a_watch_continues_if_the_resource_version_check_fails(site):
     await started(site)
     site.api.faults.append(always(("version", "runs"), status(503)))
     await site.passes(50)

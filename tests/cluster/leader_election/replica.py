@@ -58,7 +58,7 @@ class Replica:
 
     @property
     def leading(self) -> bool:
-        """Whether it leads, as it knows itself."""
+        """Whether the replica believes that it is the leader."""
         return self.elector.leading
 
     @property
@@ -71,12 +71,12 @@ class Replica:
         return [check.why for check in self.scheduler.ready() if not check.passes]
 
     async def stop(self) -> None:
-        """SIGTERM, and what follows."""
+        """Stop as on SIGTERM, and wait for the shutdown."""
         self.scheduler.stop()
         await self.running
 
     async def crash(self) -> None:
-        """SIGKILL: nothing leaves it any more; what it had handed over goes on."""
+        """Stop as on SIGKILL: nothing more is sent, but requests already sent still arrive."""
         self.wire.dead = self.lease_wire.dead = True
         self.running.cancel()
         await asyncio.wait([self.running])

@@ -1,4 +1,4 @@
-"""Replicas that follow, elect and bind, and short ways to make their lives hard."""
+"""A cluster with several scheduler replicas that elect a leader, and helpers for tests of their faults."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tests.cluster.leader_election.wire import LEASE_NAMESPACE, Traffic
 
 
 class Leases:
-    """The Lease, as others than a replica see it and write it."""
+    """Reads and writes the Lease directly, as a client other than the replicas."""
 
     def __init__(self, server: ApiServer) -> None:
         self.server = server
@@ -82,7 +82,7 @@ class ReplicatedCluster(VirtualCluster):
         return first, second
 
     def more_runs(self, number: int) -> None:
-        """Let more Runs come."""
+        """Create more Runs."""
         for _ in range(number):
             self.run(f"r{next(self._numbers):04}")
 
@@ -103,7 +103,7 @@ class ReplicatedCluster(VirtualCluster):
         return asyncio.get_running_loop().time() - began
 
     def leaders(self) -> list[str]:
-        """Who leads now, as each knows itself."""
+        """The replicas that believe that they are the leader."""
         return [one.identity for one in self.replicas if one.leading and not one.running.done()]
 
     def check(self) -> None:
@@ -113,7 +113,7 @@ class ReplicatedCluster(VirtualCluster):
         assert len(terms) == len(set(terms)), terms
 
     def writes_of(self, identity: str, since: float = 0.0) -> list[float]:
-        """When a replica handed over writes to Runs."""
+        """The times at which a replica sent writes to Runs."""
         return [
             one.at
             for one in self.traffic.sent

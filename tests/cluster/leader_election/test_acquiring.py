@@ -1,4 +1,4 @@
-"""A replica takes the Lease only after its record stood still, by the replica's clock, for its duration."""
+"""A replica takes the Lease only after seeing it unchanged for its duration, by the replica's own clock."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ async def test_a_lease_that_a_go_program_released_is_taken_at_once(site: Replica
 
 @pytest.mark.parametrize(("seconds", "least"), [(3, 3), (40, 40), (None, 15)])
 @election_scene()
-async def test_a_record_stands_for_the_time_that_it_names(
+async def test_a_standby_waits_for_the_duration_that_is_written_in_the_lease(
     site: ReplicatedCluster, seconds: int | None, least: float
 ) -> None:
     site.leases.write(**{**GO, "leaseDurationSeconds": seconds})
@@ -86,7 +86,9 @@ async def test_a_record_stands_for_the_time_that_it_names(
 
 @pytest.mark.parametrize("renew_time", [None, "1999-01-01T00:00:00.000000Z", "2099-01-01T00:00:00.000000Z"])
 @election_scene()
-async def test_the_times_in_a_record_say_nothing(site: ReplicatedCluster, renew_time: str | None) -> None:
+async def test_the_renew_time_in_a_lease_does_not_decide_when_it_expires(
+    site: ReplicatedCluster, renew_time: str | None
+) -> None:
     site.leases.write(**{**GO, "renewTime": renew_time})
     ours = site.replica("ours")
     waited = await site.until(lambda: ours.leading, 17)
@@ -95,7 +97,7 @@ async def test_the_times_in_a_record_say_nothing(site: ReplicatedCluster, renew_
 
 @pytest.mark.parametrize("skew", [600, -600])
 @election_scene()
-async def test_a_standby_with_a_wrong_clock_takes_no_living_lease_and_takes_a_dead_one(
+async def test_a_standby_with_clock_skew_takes_the_lease_only_after_the_leader_crashes(
     site: ReplicatedCluster, skew: float
 ) -> None:
     first = site.replica("first")
@@ -111,7 +113,9 @@ async def test_a_standby_with_a_wrong_clock_takes_no_living_lease_and_takes_a_de
 
 @pytest.mark.parametrize("seconds", [3600, -3600])
 @election_scene()
-async def test_a_leader_whose_wall_clock_jumps_goes_on(site: ReplicatedCluster, seconds: float) -> None:
+async def test_a_leader_keeps_leading_when_its_wall_clock_jumps(
+    site: ReplicatedCluster, seconds: float
+) -> None:
     first, second = await site.pair()
     first.clock.jump(seconds)
     await site.passes(60)
@@ -120,7 +124,9 @@ async def test_a_leader_whose_wall_clock_jumps_goes_on(site: ReplicatedCluster, 
 
 
 @election_scene()
-async def test_identities_are_compared_as_a_whole(site: ReplicatedCluster) -> None:
+async def test_a_replica_whose_identity_is_a_prefix_of_the_holders_does_not_lead(
+    site: ReplicatedCluster,
+) -> None:
     ten = site.replica("host-10")
     await site.passes(5)
     one = site.replica("host-1")
@@ -129,7 +135,7 @@ async def test_identities_are_compared_as_a_whole(site: ReplicatedCluster) -> No
 
 
 @election_scene()
-async def test_a_restarted_process_waits_for_the_record_of_its_former_self(site: ReplicatedCluster) -> None:
+async def test_a_restarted_process_waits_for_its_previous_lease_to_expire(site: ReplicatedCluster) -> None:
     before = site.replica("pod-a_1")
     await site.until(lambda: before.leading, 5)
     await before.crash()
@@ -141,7 +147,7 @@ async def test_a_restarted_process_waits_for_the_record_of_its_former_self(site:
 
 
 @election_scene()
-async def test_three_that_start_at_once_have_one_leader(site: ReplicatedCluster) -> None:
+async def test_three_replicas_that_start_at_once_elect_one_leader(site: ReplicatedCluster) -> None:
     replicas = [site.replica(f"host_{number}") for number in range(3)]
     await site.passes(60)
     assert len(site.leaders()) == 1
@@ -150,7 +156,7 @@ async def test_three_that_start_at_once_have_one_leader(site: ReplicatedCluster)
 
 
 @election_scene()
-async def test_of_two_that_find_it_free_the_version_lets_one_have_it(site: ReplicatedCluster) -> None:
+async def test_if_two_replicas_race_for_a_free_lease_one_gets_a_conflict(site: ReplicatedCluster) -> None:
     site.leases.write(**{**GO, "holderIdentity": ""})
     both = [site.replica(name) for name in ("one", "two")]
 
@@ -167,8 +173,8 @@ async def test_of_two_that_find_it_free_the_version_lets_one_have_it(site: Repli
 
 
 @election_scene()
-async def test_a_response_that_was_lost_is_found_out_by_reading(site: ReplicatedCluster) -> None:
-    """The Lease was taken, and the response was lost: the replica holds it, and knows when it reads."""
+async def test_a_replica_leads_even_if_the_response_to_its_takeover_was_lost(site: ReplicatedCluster) -> None:
+    """The write succeeded, which the replica learns when it next reads the Lease."""
     site.leases.write(**{**GO, "holderIdentity": ""})
     lost: list[Any] = []
 
@@ -213,7 +219,7 @@ async def test_probes_say_who_leads(site: ReplicatedCluster) -> None:
 
 @pytest.mark.parametrize(("verb", "why"), [("get", "cannot get"), ("post", "cannot create")])
 @election_scene()
-async def test_a_missing_right_is_named_and_mended_without_a_restart(
+async def test_a_missing_permission_is_reported_and_granting_it_needs_no_restart(
     site: ReplicatedCluster, verb: str, why: str
 ) -> None:
     ours = site.replica("ours")
@@ -235,7 +241,7 @@ async def test_a_missing_right_is_named_and_mended_without_a_restart(
 
 
 @election_scene()
-async def test_a_namespace_that_is_not_there_is_named(site: ReplicatedCluster) -> None:
+async def test_a_missing_lease_namespace_is_reported(site: ReplicatedCluster) -> None:
     ours = site.replica("ours")
 
     async def missing(call: Call) -> Response | None:

@@ -20,7 +20,7 @@ async def _bind_is_held_back(site: ReplicatedCluster, first: Replica) -> None:
 
 
 @election_scene()
-async def test_a_late_bind_of_a_run_that_went_on_fails(site: ReplicatedCluster) -> None:
+async def test_a_delayed_bind_fails_if_the_new_leader_has_bound_the_run(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=1)
     first, second = await site.pair()
     site.more_runs(1)
@@ -33,7 +33,7 @@ async def test_a_late_bind_of_a_run_that_went_on_fails(site: ReplicatedCluster) 
 
 
 @election_scene()
-async def test_a_late_bind_beside_another_run_is_counted_and_told(site: ReplicatedCluster) -> None:
+async def test_a_delayed_bind_that_overcommits_a_pod_is_counted_and_logged(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=1)
     first, second = await site.pair()
     site.more_runs(1)

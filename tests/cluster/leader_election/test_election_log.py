@@ -1,4 +1,4 @@
-"""What a standby says: whom it stands by for, once, and when that changes."""
+"""A replica logs who the leader is: once at first, and again when the leader changes."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ async def test_a_standby_says_once_who_leads_and_since_when(site: ReplicatedClus
 
 
 @election_scene()
-async def test_it_says_when_another_leads_and_when_it_does_itself(site: ReplicatedCluster) -> None:
+async def test_a_standby_logs_a_new_leader_or_its_own_takeover(site: ReplicatedCluster) -> None:
     first, second = await site.pair()
     third = site.replica("third")
     await site.passes(2)
@@ -41,7 +41,7 @@ async def test_it_says_when_another_leads_and_when_it_does_itself(site: Replicat
 
 
 @election_scene()
-async def test_a_leader_that_lost_the_lease_says_to_whom(site: ReplicatedCluster) -> None:
+async def test_a_leader_that_lost_the_lease_logs_the_new_holder(site: ReplicatedCluster) -> None:
     first = site.replica("first")
     await site.passes(5)
     assert first.leading
@@ -52,7 +52,7 @@ async def test_a_leader_that_lost_the_lease_says_to_whom(site: ReplicatedCluster
 
 
 @election_scene()
-async def test_a_record_without_a_time_leaves_it_out(site: ReplicatedCluster) -> None:
+async def test_the_log_omits_the_time_if_the_lease_has_no_acquire_time(site: ReplicatedCluster) -> None:
     site.leases.write(holderIdentity="odd", leaseDurationSeconds=15, acquireTime=None)
     ours = site.replica("ours")
     await site.passes(2)

@@ -110,7 +110,7 @@ async def test_it_reports_when_it_begins_to_lead_and_renews_each_retry_period_wi
 
 @pytest.mark.parametrize(("seconds", "reads"), [(0.2, [0, 0.5, 1, 1.5]), (0.7, [0, 0.7, 1.4])])
 @in_virtual_time
-async def test_a_standby_counts_its_pause_from_the_beginning_of_a_read(seconds, reads):
+async def test_a_standby_measures_its_polling_interval_from_the_start_of_a_read(seconds, reads):
     me = Candidate()
     me.leases.write(holderIdentity="other")
     me.delay_responses("get", seconds)
@@ -188,7 +188,7 @@ async def test_a_suspended_leader_does_not_lead_when_it_wakes_and_soon_reports_t
 
 
 @in_virtual_time
-async def test_a_leader_that_should_not_go_on_stops_renewing_and_steps_down_at_the_deadline():
+async def test_an_unhealthy_leader_stops_renewing_and_steps_down_at_the_deadline():
     me = Candidate(deadline=9.8)
     await until(0.1)
     me.not_to_begin = me.not_to_go_on = "the watches fail"
@@ -198,7 +198,7 @@ async def test_a_leader_that_should_not_go_on_stops_renewing_and_steps_down_at_t
 
 
 @in_virtual_time
-async def test_a_leader_that_may_go_on_again_renews_and_warns_no_more():
+async def test_a_leader_that_recovers_resumes_renewing_without_another_warning():
     me = Candidate()
     await until(0.1)
     me.not_to_go_on = "the watches fail"
@@ -244,7 +244,7 @@ async def test_a_slow_read_does_not_shorten_the_time_between_two_renewals():
     ],
 )
 @in_virtual_time
-async def test_when_the_lease_is_lost_the_gate_closes_half_a_second_after_the_refused_renewal(take, why):
+async def test_when_the_lease_is_lost_the_term_ends_half_a_second_after_the_refused_renewal(take, why):
     me = Candidate()
     await until(0.1)
     me.not_to_begin = "the lists are old"
@@ -257,7 +257,7 @@ async def test_when_the_lease_is_lost_the_gate_closes_half_a_second_after_the_re
 
 
 @in_virtual_time
-async def test_a_release_closes_the_gate_first_and_no_call_follows_it():
+async def test_a_release_ends_the_term_first_and_no_request_follows_it():
     me = Candidate()
     await until(1.9)
     me.delay_responses("put", 1)

@@ -44,7 +44,7 @@ async def test_nothing_is_bound_before_everything_is_listed(site: ReplicatedClus
 
 @pytest.mark.parametrize("end", [Replica.stop, Replica.crash], ids=["stops", "dies"])
 @election_scene()
-async def test_what_the_former_leader_bound_last_counts(
+async def test_a_new_leader_counts_the_last_binds_of_the_previous_leader(
     site: ReplicatedCluster, end: Callable[[Replica], Awaitable[None]]
 ) -> None:
     """The new leader's watch is late: it lists anew before it binds."""
@@ -91,7 +91,7 @@ async def test_decisions_wait_for_lists_that_began_after_the_lease_was_taken(sit
 
 @pytest.mark.parametrize("plural", ["runs", "pods"])  # a scheduler leads without workspaces
 @election_scene()
-async def test_who_cannot_list_is_not_ready_and_leaves_the_lease_to_others(
+async def test_a_replica_that_cannot_list_is_not_ready_and_does_not_take_the_lease(
     site: ReplicatedCluster, plural: str
 ) -> None:
     site.pod("py-0", runs=5)
@@ -116,7 +116,9 @@ async def test_who_cannot_list_is_not_ready_and_leaves_the_lease_to_others(
 
 
 @election_scene()
-async def test_a_leader_that_can_follow_no_more_lets_another_lead(site: ReplicatedCluster) -> None:
+async def test_a_leader_whose_lists_and_watches_keep_failing_gives_up_the_lease(
+    site: ReplicatedCluster,
+) -> None:
     site.pod("py-0", runs=5)
     first, second = await site.pair()
 

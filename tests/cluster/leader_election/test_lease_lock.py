@@ -64,7 +64,7 @@ def good(code: int = 200) -> Response:
     return Response(code, json.dumps(GOOD).encode())
 
 
-def test_a_lease_is_read_and_written_where_it_is() -> None:
+def test_lease_requests_have_the_right_path_body_and_timeout() -> None:
     reading, transport = leases(good())
     found = asyncio.run(reading.get())
     assert found is not None
@@ -86,14 +86,14 @@ def test_a_lease_is_read_and_written_where_it_is() -> None:
     assert get.timeout_seconds == 2.5
 
 
-def test_no_lease_is_no_failure() -> None:
+def test_reading_a_missing_lease_returns_none() -> None:
     reading, _ = leases(missing())
     assert asyncio.run(reading.get()) is None
     assert reading.outcomes == {("get", "missing"): 1}
 
 
 @pytest.mark.parametrize("answer", [refusal(409, "Conflict"), missing(), Response(409, b"")])
-def test_a_version_that_is_not_there_any_more_is_a_conflict(answer: Response) -> None:
+def test_updating_a_changed_or_deleted_lease_is_a_conflict(answer: Response) -> None:
     writing, _ = leases(answer)
     with pytest.raises(LeaseConflictError):
         asyncio.run(writing.replace(Lease(GOOD), {}, None))
@@ -131,7 +131,7 @@ def test_a_lease_that_another_created_is_a_conflict() -> None:
     ],
 )
 @pytest.mark.parametrize("verb", ["get", "create", "update"])
-def test_everything_else_is_a_failure_that_names_the_verb(answer: Response | Exception, verb: str) -> None:
+def test_any_other_error_is_a_failure_that_reports_the_verb(answer: Response | Exception, verb: str) -> None:
     asking, _ = leases(answer)
     ways: dict[str, Callable[[], Coroutine[None, None, Lease | None]]] = {
         "get": asking.get,
@@ -153,7 +153,7 @@ def test_everything_else_is_a_failure_that_names_the_verb(answer: Response | Exc
         ),
     ],
 )
-def test_a_response_that_no_api_server_gives_is_named(answer: Response, cause: str) -> None:
+def test_a_malformed_response_is_a_failure_that_reports_the_cause(answer: Response, cause: str) -> None:
     with pytest.raises(ApiFailure, match=cause):
         asyncio.run(leases(answer)[0].get())
 
@@ -162,7 +162,7 @@ def test_a_response_that_no_api_server_gives_is_named(answer: Response, cause: s
     ("term", "stored"),
     [("holderIdentity", "b"), ("leaseDurationSeconds", 1), ("renewTime", "2026-01-02T03:04:03.000000Z")],
 )
-def test_a_record_that_a_webhook_changed_is_no_renewal(term: str, stored: object) -> None:
+def test_a_renewal_fails_if_a_webhook_mutated_the_lease(term: str, stored: object) -> None:
     record = {"holderIdentity": "a", "leaseDurationSeconds": 15, "renewTime": "2026-01-02T03:04:05.000000Z"}
     writing, _ = leases(Response(200, json.dumps({**GOOD, "spec": record | {term: stored}}).encode()))
     with pytest.raises(ApiFailure, match=f"stored another {term}: check the mutating webhooks"):

@@ -85,7 +85,9 @@ async def test_nothing_is_written_once_the_lease_cannot_be_renewed(
 
 
 @election_scene()
-async def test_a_renewal_that_works_in_time_ends_the_trouble(site: ReplicatedCluster) -> None:
+async def test_a_leader_keeps_its_term_if_a_renewal_succeeds_before_the_deadline(
+    site: ReplicatedCluster,
+) -> None:
     first, second = await site.pair()
     first.lease_wire.after.append(TROUBLES["500"])
     await site.passes(7)
@@ -99,7 +101,7 @@ async def test_a_renewal_that_works_in_time_ends_the_trouble(site: ReplicatedClu
 
 @election_scene()
 async def test_a_renewal_counts_from_when_it_was_sent(site: ReplicatedCluster) -> None:
-    """Others may have seen the record since: a slow response makes no term longer."""
+    """Standbys may see the renewal as soon as it is sent, so a slow response must not extend the term."""
     first, _ = await site.pair()
     first.lease_wire.late_seconds = lambda what: 3.5 if what.verb == "put" else 0.0
     sent: list[float] = []
@@ -117,8 +119,10 @@ async def test_a_renewal_counts_from_when_it_was_sent(site: ReplicatedCluster) -
 
 
 @election_scene()
-async def test_an_own_record_is_taken_up_again_without_a_transition(site: ReplicatedCluster) -> None:
-    """Its renewals fail just long enough: nobody else can have led since."""
+async def test_a_replica_reacquires_its_own_lease_without_counting_a_transition(
+    site: ReplicatedCluster,
+) -> None:
+    """Its renewals fail until its term ends, but not long enough for another replica to take over."""
     first, _ = await site.pair()
     first.lease_wire.after.append(TROUBLES["500"])
     await site.until(lambda: not first.leading, 10)
@@ -129,7 +133,7 @@ async def test_an_own_record_is_taken_up_again_without_a_transition(site: Replic
 
 
 @election_scene()
-async def test_a_lease_in_other_hands_ends_leading_at_once(site: ReplicatedCluster) -> None:
+async def test_a_leader_steps_down_at_once_if_the_lease_has_another_holder(site: ReplicatedCluster) -> None:
     first, _ = await site.pair()
     site.leases.write(holderIdentity="a-go-program_1", leaseDurationSeconds=15)
     await site.until(lambda: not first.leading, 2.6)
@@ -141,7 +145,7 @@ async def test_a_lease_in_other_hands_ends_leading_at_once(site: ReplicatedClust
 
 
 @election_scene()
-async def test_a_lease_that_is_changed_by_others_stays_ours(site: ReplicatedCluster) -> None:
+async def test_a_leader_keeps_a_lease_whose_other_fields_were_edited(site: ReplicatedCluster) -> None:
     first, _ = await site.pair()
     site.leases.write(preferredHolder=None, leaseDurationSeconds=7)
     await site.passes(20)
@@ -150,7 +154,9 @@ async def test_a_lease_that_is_changed_by_others_stays_ours(site: ReplicatedClus
 
 
 @election_scene()
-async def test_a_deleted_lease_is_no_licence_for_who_saw_it(site: ReplicatedCluster) -> None:
+async def test_a_standby_that_saw_the_lease_waits_for_its_expiry_even_if_it_is_deleted(
+    site: ReplicatedCluster,
+) -> None:
     first, second = await site.pair()
     first.lease_wire.dead = True  # it cannot even see that
     site.leases.delete()
@@ -176,7 +182,7 @@ async def test_a_leader_whose_lease_was_deleted_steps_down_and_creates_it_anew(
 
 @election_scene()
 async def test_a_suspended_leader_writes_nothing_when_it_wakes(site: ReplicatedCluster) -> None:
-    """The clock goes on while timers stand still: the step that sends looks at the clock."""
+    """Timers stand still during a suspension, so the clock is checked just before each write is sent."""
     site.pod("py-0", runs=10)
     first, _ = await site.pair()
     looked_at: list[bool] = []
@@ -199,7 +205,7 @@ async def test_a_suspended_leader_writes_nothing_when_it_wakes(site: ReplicatedC
 
 
 @election_scene()
-async def test_the_gate_of_a_renewal_is_closed_too(site: ReplicatedCluster) -> None:
+async def test_a_renewal_is_not_sent_after_the_term_has_ended(site: ReplicatedCluster) -> None:
     first, _ = await site.pair()
 
     async def sleeps(call: Call) -> Response | None:
@@ -216,7 +222,9 @@ async def test_the_gate_of_a_renewal_is_closed_too(site: ReplicatedCluster) -> N
 
 
 @election_scene()
-async def test_a_write_that_waits_for_its_connection_is_closed_with_the_term(site: ReplicatedCluster) -> None:
+async def test_a_write_that_waits_for_its_connection_is_cancelled_when_the_term_ends(
+    site: ReplicatedCluster,
+) -> None:
     site.pod("py-0", runs=10)
     first, _ = await site.pair()
     entered = asyncio.Event()

@@ -1,4 +1,4 @@
-"""The small parts of an election: record, durations, names, the limits of what is trusted."""
+"""The small parts of an election: the Lease's record and expiry, durations, identities and the namespace."""
 
 from __future__ import annotations
 
@@ -45,12 +45,12 @@ def test_a_micro_time_has_six_digits_and_is_utc(moment: datetime, text: str) -> 
     assert micro_time(moment) == text
 
 
-def test_a_renewal_changes_the_time_alone() -> None:
+def test_a_renewal_changes_only_the_renew_time() -> None:
     before = held(None, "a_1", 15, NOW - timedelta(seconds=2))
     assert held(lease(**before), "a_1", 15, NOW) == {**before, "renewTime": TIME}
 
 
-def test_a_takeover_counts_and_keeps_what_it_does_not_know() -> None:
+def test_a_takeover_counts_a_transition_and_keeps_unknown_fields() -> None:
     before = lease(
         holderIdentity="b_1", leaseTransitions=3, acquireTime="x", strategy="S", preferredHolder="p"
     )
@@ -65,7 +65,7 @@ def test_a_takeover_counts_and_keeps_what_it_does_not_know() -> None:
     }
 
 
-def test_a_release_keeps_the_count() -> None:
+def test_a_release_keeps_the_transition_count() -> None:
     after = lease(**released(lease(**held(None, "a_1", 15, NOW), strategy="S"), NOW))
     assert (after.holder, after.seconds, after.transitions) == ("", 1, 0)
     assert after.spec["strategy"] == "S"
@@ -81,7 +81,7 @@ def test_a_release_keeps_the_count() -> None:
         {"leaseTransitions": -1, "acquireTime": 7},
     ],
 )
-def test_a_record_with_gaps_reads_as_empty(spec: dict[str, Any]) -> None:
+def test_missing_fields_of_a_lease_read_as_empty(spec: dict[str, Any]) -> None:
     assert (lease(**spec).holder, lease(**spec).seconds, lease(**spec).transitions) == ("", None, 0)
     assert lease(**spec).acquired is None
 
@@ -94,7 +94,7 @@ def test_a_renewal_adds_a_missing_time_of_acquisition() -> None:
     assert held(lease(holderIdentity="a_1"), "a_1", 15, NOW)["acquireTime"] == TIME
 
 
-def test_the_count_stays_within_what_the_api_takes() -> None:
+def test_the_transition_count_does_not_overflow_int32() -> None:
     assert held(lease(leaseTransitions=2**31 - 1), "a_1", 15, NOW)["leaseTransitions"] == 2**31 - 1
 
 
@@ -105,7 +105,7 @@ def observed() -> ObservedLease:
     return ObservedLease(default_ticks=15 * SECOND, absent_ticks=3 * SECOND)
 
 
-def test_a_record_is_free_once_it_stood_still_exactly_as_long_as_it_says() -> None:
+def test_a_lease_is_free_once_it_is_unchanged_for_exactly_its_duration() -> None:
     seen = observed()
     for second in range(10):
         seen.see(lease(holderIdentity="b_1", leaseDurationSeconds=8), second * SECOND)
@@ -114,7 +114,7 @@ def test_a_record_is_free_once_it_stood_still_exactly_as_long_as_it_says() -> No
 
 
 @pytest.mark.parametrize("change", [{"renewTime": "y"}, {"leaseTransitions": 9}, {"holderIdentity": "c_1"}])
-def test_any_change_of_the_record_is_a_sign_of_life(change: dict[str, Any]) -> None:
+def test_any_change_of_the_record_restarts_the_expiry_time(change: dict[str, Any]) -> None:
     seen = observed()
     record: dict[str, Any] = {"holderIdentity": "b_1", "leaseDurationSeconds": 8, "renewTime": "x"}
     seen.see(lease(**record), 0)
@@ -122,7 +122,7 @@ def test_any_change_of_the_record_is_a_sign_of_life(change: dict[str, Any]) -> N
     assert not seen.free("a_1", 14 * SECOND)
 
 
-def test_a_lease_that_was_created_again_is_another() -> None:
+def test_a_recreated_lease_restarts_the_expiry_time() -> None:
     seen = observed()
     seen.see(lease(holderIdentity="b_1"), 0)
     seen.see(None, 5 * SECOND)
@@ -137,7 +137,7 @@ def test_a_lease_without_a_holder_or_with_the_own_identity_is_free(holder: str, 
     assert seen.free("a_1", 1) is free
 
 
-def test_a_missing_lease_is_free_after_a_while_and_a_vanished_one_when_it_would_be() -> None:
+def test_a_missing_lease_is_free_after_a_short_wait_and_a_deleted_one_when_it_would_expire() -> None:
     seen = observed()
     assert not seen.free("a_1", 10 * SECOND)
     seen.see(None, 10 * SECOND)
@@ -181,7 +181,7 @@ def test_no_write_outlives_the_lease(
         (11.9, 10, 2, "--leader-elect-lease-duration 11.9s is too short"),
     ],
 )
-def test_durations_that_do_not_go_together_are_named(
+def test_inconsistent_durations_are_refused(
     lease_seconds: float, deadline: float, retry: float, named: str
 ) -> None:
     with pytest.raises(InputError, match=re.escape(named)):
@@ -191,7 +191,7 @@ def test_durations_that_do_not_go_together_are_named(
 # Names
 
 
-def test_an_identity_is_never_given_twice() -> None:
+def test_identities_are_unique_and_share_a_prefix() -> None:
     identities = {new_identity() for _ in range(100)}
     assert len(identities) == 100
     assert len({one.rpartition("_")[0] for one in identities}) == 1
@@ -207,7 +207,7 @@ def test_an_identity_is_never_given_twice() -> None:
         (None, None, None, "d", "d"),
     ],
 )
-def test_where_the_lease_is(
+def test_the_lease_namespace_comes_from_the_first_source_that_gives_one(
     tmp_path: Path, asked: str | None, pod: str | None, account: str | None, context: str | None, found: str
 ) -> None:
     if account is not None:
@@ -225,7 +225,7 @@ def test_where_the_lease_is(
         (None, {"POD_NAMESPACE": "a/b"}, "POD_NAMESPACE 'a/b' is not a valid namespace name"),
     ],
 )
-def test_no_namespace_is_one_line(
+def test_an_unusable_lease_namespace_is_an_input_error(
     tmp_path: Path, asked: str | None, environment: dict[str, str], named: str
 ) -> None:
     with pytest.raises(InputError, match=re.escape(named)):

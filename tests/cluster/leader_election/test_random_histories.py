@@ -20,7 +20,7 @@ _CODES = (403, 409, 429, 500, 503)
 
 
 class Trouble:
-    """What goes wrong for one replica, drawn anew now and then."""
+    """The faults of one replica, chosen again at random from time to time."""
 
     def __init__(self, random: Random, replica: Replica) -> None:
         self._random = random
@@ -32,7 +32,7 @@ class Trouble:
         self.draw()
 
     def draw(self) -> None:
-        """Other troubles from now on."""
+        """Choose new faults at random."""
         draw = self._random.random
         self._wait = draw() * 12 if draw() < 0.3 else 0.0
         self._slowness = draw() * 6 if draw() < 0.3 else 0.0
@@ -57,7 +57,7 @@ class Trouble:
 
 
 def _ends(site: ReplicatedCluster, random: Random) -> None:
-    """Some Runs end, so that others can be placed; some come back as another attempt would."""
+    """End some of the scheduled Runs, so that others can be placed."""
     for run in site.server.all(RUNS):
         if run["status"].get("phase") == "Scheduled" and random.random() < 0.3:
             site.end(run["metadata"]["name"])
@@ -102,7 +102,7 @@ async def _history(site: ReplicatedCluster, seed: int) -> None:
 
 
 async def _comes_to_rest(site: ReplicatedCluster) -> None:
-    """After all trouble a fresh pair places whatever there is capacity for."""
+    """Check that, after the faults, two new replicas place all remaining Runs."""
     site.replica("late_1")
     site.replica("late_2")
 
@@ -126,5 +126,7 @@ def _each_half_second(holds: Callable[[], bool]) -> Callable[[], bool]:
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_no_history_of_faults_breaks_a_promise(profiles: Profiles, seed: int) -> None:
+def test_random_faults_cause_no_overcommitment_double_bind_or_overlap_of_terms(
+    profiles: Profiles, seed: int
+) -> None:
     play(profiles, lambda site: _history(site, seed))

@@ -1,4 +1,4 @@
-"""The Lease is released at once when all writes have a response, and expires after a doubt or a crash."""
+"""A leader that stops releases the Lease, unless it crashed or the outcome of a write is unknown."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.cluster.played import election_scene
 
 
 @election_scene()
-async def test_another_leads_within_a_second_of_a_clean_stop(site: ReplicatedCluster) -> None:
+async def test_a_standby_leads_within_a_second_of_a_clean_stop(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=50)
     first, second = await site.pair()
     site.more_runs(20)
@@ -33,7 +33,7 @@ async def test_another_leads_within_a_second_of_a_clean_stop(site: ReplicatedClu
 
 @pytest.mark.parametrize("moment", [0.1, 0.7, 1.3, 1.9])
 @election_scene()
-async def test_another_leads_two_seconds_after_the_lease_of_one_that_crashed(
+async def test_after_a_crash_a_standby_leads_within_two_seconds_of_the_lease_expiring(
     site: ReplicatedCluster, moment: float
 ) -> None:
     site.pod("py-0", runs=50)
@@ -78,7 +78,9 @@ async def _unavailable(call: Call) -> Response | None:
 
 @pytest.mark.parametrize("doubt", [_lost, _unavailable])
 @election_scene()
-async def test_a_write_in_doubt_lets_the_lease_expire(site: ReplicatedCluster, doubt: object) -> None:
+async def test_the_lease_is_left_to_expire_if_the_outcome_of_a_write_is_unknown(
+    site: ReplicatedCluster, doubt: object
+) -> None:
     site.pod("py-0", runs=1)
     first, second = await site.pair()
     first.wire.before.append(doubt)  # type: ignore[arg-type]
@@ -111,7 +113,7 @@ async def test_the_lease_is_released_once_the_outcome_of_a_write_is_known(site: 
 async def test_the_lease_is_released_if_an_unknown_write_is_older_than_its_duration(
     site: ReplicatedCluster,
 ) -> None:
-    """Waiting for the Lease to expire would give it no more time than it has had."""
+    """The write has already had as much time to arrive as waiting for the Lease to expire would give it."""
     site.pod("py-0", runs=1)
     first, _ = await site.pair()
     first.wire.before.append(_lost)
@@ -128,7 +130,7 @@ async def test_the_lease_is_released_if_an_unknown_write_is_older_than_its_durat
 
 
 @election_scene()
-async def test_a_standby_that_is_stopped_touches_nothing(site: ReplicatedCluster) -> None:
+async def test_stopping_a_standby_does_not_affect_the_leader(site: ReplicatedCluster) -> None:
     first, second = await site.pair()
     await second.stop()
     await site.passes(5)
@@ -136,7 +138,7 @@ async def test_a_standby_that_is_stopped_touches_nothing(site: ReplicatedCluster
 
 
 @election_scene()
-async def test_who_is_stopping_takes_no_lease(site: ReplicatedCluster) -> None:
+async def test_a_replica_that_is_stopping_does_not_take_the_lease(site: ReplicatedCluster) -> None:
     first, second = await site.pair()
     site.pod("py-0", runs=9)
     first.wire.slow_seconds = lambda what: 3.5 if what.verb == "patch" else 0.0
@@ -149,7 +151,7 @@ async def test_who_is_stopping_takes_no_lease(site: ReplicatedCluster) -> None:
 
 
 @election_scene()
-async def test_a_release_that_fails_is_left_to_expire(site: ReplicatedCluster) -> None:
+async def test_the_lease_is_left_to_expire_if_its_release_fails(site: ReplicatedCluster) -> None:
     first, second = await site.pair()
 
     async def refused(call: Call) -> Response | None:
@@ -162,7 +164,7 @@ async def test_a_release_that_fails_is_left_to_expire(site: ReplicatedCluster) -
 
 
 @election_scene()
-async def test_a_release_meets_a_change_by_others(site: ReplicatedCluster) -> None:
+async def test_a_release_succeeds_after_another_client_edited_the_lease(site: ReplicatedCluster) -> None:
     first, _ = await site.pair()
     site.leases.write(leaseDurationSeconds=14)
     await first.stop()
@@ -170,7 +172,7 @@ async def test_a_release_meets_a_change_by_others(site: ReplicatedCluster) -> No
 
 
 @election_scene()
-async def test_a_lease_of_another_is_not_released(site: ReplicatedCluster) -> None:
+async def test_a_lease_with_another_holder_is_not_released(site: ReplicatedCluster) -> None:
     first, _ = await site.pair()
     site.leases.write(holderIdentity="a-go-program_1", leaseDurationSeconds=15)
     await first.stop()
@@ -190,7 +192,7 @@ def dead(replica: Replica, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @election_scene()
-async def test_a_scheduler_that_is_not_alive_lets_the_lease_go(
+async def test_a_scheduler_that_fails_its_liveness_check_gives_up_the_lease(
     site: ReplicatedCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     first, second = await site.pair()
@@ -206,7 +208,7 @@ async def test_a_scheduler_that_is_not_alive_lets_the_lease_go(
 
 
 @election_scene(durations=LeaseDurations(lease=6.5, deadline=4, retry=1))
-async def test_every_write_is_limited_by_the_durations(site: ReplicatedCluster) -> None:
+async def test_the_timeout_of_a_bind_follows_from_the_lease_durations(site: ReplicatedCluster) -> None:
     site.pod("py-0", runs=1)
     first, _ = await site.pair()
     site.more_runs(1)

@@ -1,4 +1,4 @@
-"""One replica's line to the server: what it handed over, when, and what happened on the way."""
+"""One replica's connection to the API server, which records its writes and injects faults."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ LEASE_NAMESPACE = "kube-system"
 
 @dataclass(frozen=True)
 class Sent:
-    """A write whose bytes were handed over."""
+    """A write that was sent."""
 
     at: float
     replica: str
@@ -36,7 +36,7 @@ class Sent:
 
 @dataclass
 class Traffic:
-    """What all replicas handed over, in order; and the promises that were broken by it."""
+    """The writes that all replicas sent, in order, and the invariants that they violated."""
 
     sent: list[Sent] = field(default_factory=list)
     binds: list[Sent] = field(default_factory=list)
@@ -45,7 +45,7 @@ class Traffic:
 
 
 class Wire:
-    """A `Transport`. A request that was handed over arrives, whatever its client does meanwhile."""
+    """A `Transport`. A request that was sent arrives, whatever its client does meanwhile."""
 
     def __init__(
         self, name: str, server: Transport, traffic: Traffic, term: Callable[[], int], gate: Gate | None

@@ -1,4 +1,4 @@
-"""Status, Event, metric, `why`, `queue` and the live page say the same of a Run that was tried now.
+"""Status, Event, metrics, `why`, `queue` and the live page agree about a Run that was just tried.
 
 One table has each situation of a Pending Run, and each reason of the five supplied plugins.
 """
@@ -33,7 +33,7 @@ DB = term_object({"app": "db"})
 
 @dataclass(frozen=True)
 class Row:
-    """What all must say of the Run `r`, which has the fields `run`, beside a Pod with the fields `pod`."""
+    """What every output must report for the Run `r` (fields: `run`), given one Pod (fields: `pod`)."""
 
     reason: str
     plugin: str | None = None
@@ -178,7 +178,7 @@ def test_the_table_has_each_reason_of_the_supplied_plugins(profiles: Profiles) -
 
 @pytest.mark.parametrize("row", TABLE, ids=lambda row: row.reason)
 @event_scene(placements=True)
-async def test_all_say_the_same(
+async def test_status_event_metrics_why_queue_and_page_agree(
     site: SchedulerCluster, way: EventWay, row: Row, capsys: pytest.CaptureFixture[str]
 ) -> None:
     site.pod(**row.pod)

@@ -54,7 +54,7 @@ def competing(capsys):
     return played
 
 
-def test_a_holder_is_tried_on_any_change_and_not_only_when_its_hold_may_move(competing):
+def test_queue_shows_that_a_holder_is_retried_on_change_or_after_a_delay(competing):
     async def scene(site, terminal):
         lines = (await terminal.kruntimes("queue -n team-a"))[1].splitlines()
         assert "on change or in 5s" in next(line for line in lines if "InsufficientCapacity" in line)
@@ -92,7 +92,7 @@ def test_queue_shows_the_hold_the_limit_and_the_shares(competing):
     competing(scene)
 
 
-def test_the_listing_has_places_within_each_tenant_and_hides_none(competing):
+def test_the_listing_numbers_runs_per_tenant_and_includes_every_tenant(competing):
     async def scene(site, terminal):
         _, shown, _ = await terminal.kruntimes("queue -n team-a -o wide --max-runs 4")
         rows = [line.split()[:4] for line in shown.partition("PLACE")[2].splitlines()[1:5]]
@@ -106,7 +106,7 @@ def test_the_listing_has_places_within_each_tenant_and_hides_none(competing):
     competing(scene)
 
 
-def test_timeouts_give_a_latest_start(competing):
+def test_why_derives_the_latest_start_of_a_holder_from_run_timeouts(competing):
     async def scene(site, terminal):
         answer = await terminal.document("why team-a/large")
         [hold], now = answer["holds"], datetime.fromisoformat(answer["now"])
@@ -134,7 +134,7 @@ def test_why_says_what_keeps_this_run_waiting(competing):
     competing(scene)
 
 
-def test_the_page_shows_them_and_a_label_stays_text(competing):
+def test_the_page_shows_holds_limits_and_shares_and_escapes_tenant_names(competing):
     async def scene(site, terminal):
         text = text_of(await view(site, "/"))
         assert "Latest start large py-0 team-a/py" in text

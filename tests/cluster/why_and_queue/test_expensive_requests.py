@@ -1,4 +1,4 @@
-"""Scrapes and questions that ask for too much get a true answer, and do not crowd out placements."""
+"""Expensive scrapes and `why` requests get a correct result or an error, and do not delay placements."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ async def started(site: SchedulerCluster, capsys: pytest.CaptureFixture[str]) ->
     return Terminal(site, capsys)
 
 
-def test_readers_share_the_groups_of_many_classes(
+def test_with_many_equivalence_classes_readers_share_one_summary_of_pending_runs(
     profiles: Profiles, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(pending_runs, "MANY_CLASSES", 1)
@@ -46,7 +46,7 @@ def test_readers_share_the_groups_of_many_classes(
     play(profiles, scene)
 
 
-def test_no_change_of_a_what_if_is_ignored(
+def test_a_what_if_applies_all_its_changes_or_fails(
     profiles: Profiles, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def scene(site: SchedulerCluster) -> None:
@@ -68,7 +68,7 @@ def test_no_change_of_a_what_if_is_ignored(
     play(profiles, scene)
 
 
-def test_readers_let_the_loop_go_on_while_they_visit_runs_and_classes(
+def test_scrapes_and_counts_of_missing_pods_yield_to_the_event_loop(
     profiles: Profiles, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(pending_runs, "MANY_CLASSES", 1)

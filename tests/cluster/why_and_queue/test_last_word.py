@@ -96,7 +96,9 @@ def developer(here, capsys):
         ),
     ],
 )
-def test_a_reason_that_the_plan_cannot_give_comes_first(developer, message, cause, advice):
+def test_a_status_message_that_the_local_plan_cannot_reproduce_is_shown_first(
+    developer, message, cause, advice
+):
     developer.run("r", message)
     code, text = developer.text("why r")
     assert code == 1
@@ -122,12 +124,12 @@ def test_blocked_runs_take_no_capacity_from_the_others(developer):
     assert f"the scheduler's last word on 3 Runs of team-a/py: {LIMIT}" in queue["basis"]["notes"]
 
 
-def test_a_second_cause_that_the_plan_finds_is_told_too(developer):
+def test_a_second_cause_that_the_local_plan_finds_is_reported_too(developer):
     developer.run("r", LIMIT, resources={"requests": {"runs": "3"}})
     assert f"Apart from that, it would be {FULL}: larger than any of them." in developer.text("why r")[1]
 
 
-def test_the_plan_stands_if_it_gives_the_same_reason_or_a_newer_one(developer):
+def test_the_local_plan_is_used_if_it_gives_the_same_reason_or_a_newer_one(developer):
     developer.run("same", f"{FULL}: larger than any of them", resources={"requests": {"runs": "3"}})
     developer.run("newer", FULL, resources={"requests": {"runs": "3"}})
     same, newer = developer.json("why same"), developer.json("why newer")
@@ -137,7 +139,7 @@ def test_the_plan_stands_if_it_gives_the_same_reason_or_a_newer_one(developer):
     assert f"last word, which can lag behind, is that it is {FULL}." in newer["summary"]
 
 
-def test_a_run_that_the_scheduler_lets_wait_is_not_called_placed(developer):
+def test_a_run_with_a_waiting_message_is_reported_as_waiting_even_if_the_local_plan_places_it(developer):
     developer.run("r", FULL)
     code, text = developer.text("why r")
     assert code == 1
@@ -149,7 +151,7 @@ def test_a_run_that_the_scheduler_lets_wait_is_not_called_placed(developer):
 
 
 @pytest.mark.parametrize("trial", ["--if request.runs=2", "--config {}"])
-def test_a_trial_keeps_its_result_and_mentions_the_last_word(developer, tmp_path, trial):
+def test_a_what_if_keeps_its_result_and_mentions_the_status_message(developer, tmp_path, trial):
     (config := tmp_path / "defaults.yaml").write_text("heartbeatStalenessSeconds: 600")
     developer.run("r", LIMIT)
     code, text = developer.text(f"why r {trial.format(config)}")
@@ -177,7 +179,7 @@ def test_an_error_is_known_from_the_event_of_the_oldest_run(developer):
     assert "an error probably blocks it" in developer.text("why c-silent")[1]
 
 
-def test_an_event_that_is_over_does_not_count(developer):
+def test_an_outdated_error_event_is_ignored(developer):
     developer.run("repaired", LIMIT)
     developer.event("repaired", "PluginError", BROKEN)
     developer.event("repaired", "FailedScheduling", LIMIT)
@@ -206,7 +208,9 @@ def test_an_error_is_not_reported_for_runs_that_wait_for_capacity_now(developer,
 
 
 @pytest.mark.parametrize("message", [FULL, LIMIT])
-def test_an_error_is_only_noted_beside_a_message_that_the_plan_cannot_confirm(developer, message):
+def test_an_error_event_is_only_a_note_if_the_run_has_a_message_that_the_plan_cannot_confirm(
+    developer, message
+):
     developer.run("named", message)
     developer.run("other", message)
     developer.event("named", "PluginError", BROKEN)
@@ -225,7 +229,7 @@ def test_an_error_is_only_noted_beside_a_message_that_the_plan_cannot_confirm(de
     ("reason", "note"),
     [*ERRORS, ("FailedScheduling", LIMIT), ("NeverFits", LICENCE), ("HeartbeatStale", FULL)],
 )
-def test_an_event_from_before_a_run_was_taken_back_is_over(developer, reason, note):
+def test_an_event_from_before_a_run_became_pending_again_is_ignored(developer, reason, note):
     developer.run("r")
     developer.event("r", reason, note)
     assert developer.json("why r")["message"] == note
@@ -234,7 +238,7 @@ def test_an_event_from_before_a_run_was_taken_back_is_over(developer, reason, no
     assert developer.json("why r")["pod"] == "py-0"
 
 
-def test_a_later_event_about_an_equal_run_ends_the_tier_never(developer):
+def test_a_later_event_about_an_equivalent_run_changes_the_tier_from_never_to_now(developer):
     developer.run("a", LICENCE)
     developer.run("b", LICENCE)
     developer.event("b", "NeverFits", LICENCE)
@@ -243,7 +247,7 @@ def test_a_later_event_about_an_equal_run_ends_the_tier_never(developer):
     assert [developer.json(f"why {name}")["tier"] for name in "ab"] == ["now", "now"]
 
 
-def test_a_later_event_about_the_run_ends_the_error_of_another(developer):
+def test_a_later_event_about_a_run_overrides_an_error_event_about_another_run(developer):
     developer.run("a")
     developer.run("b")
     developer.event("a", "PluginError", BROKEN, others=1)
@@ -260,7 +264,7 @@ def test_events_give_a_missing_message_and_the_tier(developer):
     assert [(one["message"], one["tier"]) for one in answers] == [(LICENCE, "never")] * 2 + [(LICENCE, "now")]
 
 
-def test_a_plan_does_not_deny_a_hold_that_it_cannot_see(developer):
+def test_a_local_plan_says_that_the_scheduler_may_hold_a_pod_for_a_large_run(developer):
     developer.run("large", FULL, resources={"requests": {"runs": "2"}})
     developer.run("small")
     placed = {"status": {"phase": "Running", "assignedPod": "py-0"}}
@@ -270,7 +274,7 @@ def test_a_plan_does_not_deny_a_hold_that_it_cannot_see(developer):
     assert "Unless the scheduler holds a Pod for it, later, smaller Runs keep passing it" in text
 
 
-def test_events_that_cannot_be_read_are_missed_only_without_a_message(developer):
+def test_unreadable_events_are_mentioned_only_if_the_run_has_no_message(developer):
     developer.here.allow("list", "runs pods", "team-a")
     developer.run("limited", LIMIT)
     developer.run("silent")
@@ -280,7 +284,7 @@ def test_events_that_cannot_be_read_are_missed_only_without_a_message(developer)
     )
 
 
-def test_any_message_overrules_a_plan_that_may_not_list_what_a_plugin_watches(
+def test_the_status_message_is_used_if_the_user_may_not_list_what_a_plugin_watches(
     developer, tmp_path, monkeypatch
 ):
     source = """

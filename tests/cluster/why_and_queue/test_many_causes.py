@@ -1,4 +1,4 @@
-"""A thousand Runs wait for five causes. Each way to look counts them right, and names an outage first."""
+"""A thousand Runs wait for five causes. Every output counts them correctly, and reports an outage first."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ OUTAGE = [("RuntimePodAvailability", "HeartbeatStale", "now", 760), FIVE_CAUSES[
 
 
 async def crowded(site: SchedulerCluster) -> None:
-    """The Pod of `node` is full when its Runs get their messages, and falls silent later."""
+    """Create the Runs. The Pod of `node` is full at first, and its heartbeat goes stale later."""
     site.pod("py-0", capacity={"runs": 4, "cpu": 4})
     site.pod("node-0", runtime="node", beating=False)
     site.run("holds-py", requests={"cpu": 3}, pod="py-0")
@@ -91,7 +91,7 @@ def counted_alike(terminal: Terminal, causes: list[tuple[str, str, str, int]], d
 
 
 @event_scene(after=60, repeat=1800)
-async def test_metrics_log_events_and_plan_count_by_cause_and_name_an_outage_first(
+async def test_metrics_log_events_and_plan_count_by_cause_and_report_an_outage_first(
     site: SchedulerCluster, way: EventWay, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     terminal = Terminal(site, capsys)

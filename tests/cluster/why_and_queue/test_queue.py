@@ -25,7 +25,9 @@ Capture = pytest.CaptureFixture[str]
 
 
 @scheduler_scene()
-async def test_the_forms_of_a_namespace(site: SchedulerCluster, capsys: Capture) -> None:
+async def test_queue_prints_wide_narrow_empty_and_yaml_output(
+    site: SchedulerCluster, capsys: Capture
+) -> None:
     terminal = Terminal(site, capsys)
     site.start()
     site.run("elsewhere", namespace="team-b")
@@ -63,7 +65,7 @@ async def test_the_forms_of_a_namespace(site: SchedulerCluster, capsys: Capture)
 
 
 @scheduler_scene()
-async def test_a_row_for_each_runtime_and_reason_and_the_outage_in_sight(
+async def test_queue_has_a_row_for_each_runtime_and_reason_and_shows_an_outage_first(
     site: SchedulerCluster, capsys: Capture
 ) -> None:
     terminal = Terminal(site, capsys)
@@ -96,7 +98,7 @@ async def status_of(terminal: Terminal, path: str) -> int:
 
 
 @scheduler_scene(namespaces=["team-a"])
-async def test_a_scheduler_does_not_call_empty_what_it_does_not_know(
+async def test_an_unwatched_namespace_or_a_stopped_scheduler_gives_an_error_not_an_empty_queue(
     site: SchedulerCluster, capsys: Capture
 ) -> None:
     terminal = Terminal(site, capsys)
@@ -111,7 +113,7 @@ async def test_a_scheduler_does_not_call_empty_what_it_does_not_know(
     assert [name for name in ("pending_runs", "waiting_runs", "oldest_waiting") if name in metrics] == []
 
 
-def test_rights_in_one_namespace_are_enough_for_a_plan(here: Workstation, capsys: Capture) -> None:
+def test_permissions_in_one_namespace_are_enough_for_a_local_plan(here: Workstation, capsys: Capture) -> None:
     here.allow("list", "runs pods", "team-a")
     here.runtime_pod()
     for name in "abc":

@@ -1,4 +1,4 @@
-"""`why` tells of a retired Pod also when no scheduler answers, and it has to read the cluster itself."""
+"""`why` reports a retired Pod even if no scheduler responds and it has to read the cluster itself."""
 
 import json
 

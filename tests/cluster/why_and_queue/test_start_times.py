@@ -37,7 +37,7 @@ def cells(text: str, heading: str) -> list[dict[str, str]]:
 
 
 @scheduler_scene()
-async def test_queue_and_the_page_show_the_estimates_that_there_are(
+async def test_queue_and_the_page_show_estimated_starts_only_where_they_exist(
     site: SchedulerCluster, capsys: Capture
 ) -> None:
     await busy_morning(site)
