@@ -83,7 +83,7 @@ def configured(tmp_path: Path) -> Configure:
 
 @pytest.fixture
 def kruntimes(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Command:
-    """The installed command, called in this process: what a table of many lines is played with."""
+    """The installed command, called in this process, which is fast enough for tests with many cases."""
     monkeypatch.setenv("NO_COLOR", "1")
 
     def run(*arguments: str | Path) -> Completed:

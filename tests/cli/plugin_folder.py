@@ -1,4 +1,4 @@
-"""Distributions as an installer leaves them, in a folder of their own, and the command that meets them.
+"""Fake installed distributions in a folder of their own, and helpers that run the command with them.
 
 Nothing is built: a module, a `.dist-info` folder and the search path are all that an entry point needs.
 """

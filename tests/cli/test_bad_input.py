@@ -1,4 +1,4 @@
-"""Whatever is wrong with the input is one line that names the thing and says what to do, and exit code 2."""
+"""Bad input gives exit code 2 and a one-line error that says what is wrong and what to do."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ UNREADABLE: dict[str, tuple[Object, str, tuple[str, ...]]] = {
 
 @pytest.mark.parametrize("form", ["yaml", "json"])
 @pytest.mark.parametrize("mistake", UNREADABLE)
-def test_a_run_that_cannot_be_read_is_a_line_beside_the_whole_plan(
+def test_an_unreadable_run_gives_a_one_line_error_and_the_other_runs_are_planned(
     mistake: str, form: str, manifests: Write, kruntimes: Command
 ) -> None:
     bad, reason, words = UNREADABLE[mistake]
@@ -113,7 +113,7 @@ BROKEN_FILES = {
 
 
 @pytest.mark.parametrize("text", BROKEN_FILES, ids=repr)
-def test_a_file_that_is_no_manifest_is_one_line_with_its_place(
+def test_an_invalid_manifest_gives_a_one_line_error_with_file_and_line(
     text: str, tmp_path: Path, kruntimes: Command
 ) -> None:
     file = tmp_path / "broken.yaml"
@@ -127,7 +127,7 @@ def test_a_file_that_is_no_manifest_is_one_line_with_its_place(
         assert f"{file}:{BROKEN_FILES[text]}" in line
 
 
-def test_bytes_that_are_no_text_are_one_line(tmp_path: Path, kruntimes: Command) -> None:
+def test_undecodable_bytes_give_a_one_line_error(tmp_path: Path, kruntimes: Command) -> None:
     for content in (b"\xff\xfe\x00", b"kind: \xc3\x28\n", bytes(range(256)), b"\x1f\x8b\x08gzip"):
         file = tmp_path / "binary.yaml"
         file.write_bytes(content)
@@ -150,7 +150,9 @@ def test_bytes_that_are_no_text_are_one_line(tmp_path: Path, kruntimes: Command)
     ],
     ids=["brackets", "braces", "dashes", "laughs", "a long number in JSON", "a long number in YAML"],
 )
-def test_a_file_made_to_hurt_is_one_line(text: str, tmp_path: Path, kruntimes: Command) -> None:
+def test_deep_nesting_alias_bombs_and_huge_numbers_give_a_one_line_error(
+    text: str, tmp_path: Path, kruntimes: Command
+) -> None:
     file = tmp_path / "hostile.yaml"
     file.write_text(text)
     result = kruntimes("plan", "-f", file)
@@ -227,7 +229,7 @@ def test_a_file_made_to_hurt_is_one_line(text: str, tmp_path: Path, kruntimes: C
         ("plugins: {disabled: ['*']}\n", ": plugins: ", "RuntimePodAvailability"),
     ],
 )
-def test_a_mistake_in_a_configuration_is_one_line_with_the_path(
+def test_a_mistake_in_a_configuration_gives_a_one_line_error_with_the_path(
     text: str, where: str, words: str, manifests: Write, configured: Configure, kruntimes: Command
 ) -> None:
     config = configured(text)
@@ -292,7 +294,9 @@ HALF_RUNS: list[tuple[str | None, str | None]] = [
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", ["Run", "Pod", "PersistentWorkspace"])
 @pytest.mark.parametrize("half", HALF_OBJECTS, ids=json.dumps)
-def test_half_an_object_harms_no_other(half: Object, kind: str, manifests: Write, kruntimes: Command) -> None:
+def test_an_incomplete_object_does_not_affect_other_runs(
+    half: Object, kind: str, manifests: Write, kruntimes: Command
+) -> None:
     version = "v1" if kind == "Pod" else "kruntimes.io/v1alpha1"
     broken = {"apiVersion": version, "kind": kind, **half}
     file = manifests(pod_object("py-0"), run_object("ok"), json.loads(json.dumps(broken)))
@@ -307,7 +311,9 @@ def test_half_an_object_harms_no_other(half: Object, kind: str, manifests: Write
 
 
 @pytest.mark.slow
-def test_the_command_itself_says_the_same(manifests: Write, tmp_path: Path) -> None:
+def test_bad_input_gives_exit_code_2_and_no_traceback_in_a_real_process(
+    manifests: Write, tmp_path: Path
+) -> None:
     bad = run_object("bad", requests={"gpu": "1e999999999"})
     broken = tmp_path / "broken.yaml"
     broken.write_text("a: [1")

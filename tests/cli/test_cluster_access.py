@@ -86,7 +86,7 @@ def test_the_lease_of_a_removed_installation_is_ignored_and_two_leaders_need_a_c
         ({"debug": "0"}, "has no debug port: set debug.port"),
     ],
 )
-def test_a_leader_that_cannot_be_found(
+def test_the_error_says_why_the_leader_cannot_be_found(
     here: Workstation, scheduler: dict[str, str] | None, reason: str
 ) -> None:
     if scheduler is not None:
@@ -94,7 +94,9 @@ def test_a_leader_that_cannot_be_found(
     assert reason in leader()
 
 
-def test_a_leader_that_cannot_be_reached(here: Workstation, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_error_says_why_the_leader_cannot_be_reached(
+    here: Workstation, monkeypatch: pytest.MonkeyPatch
+) -> None:
     here.scheduler()
     here.kubectl("echo 'error: cannot create pods/portforward' >&2; exit 1")
     assert leader() == f"kubectl cannot forward to the leader {SYSTEM}/host-0: cannot create pods/portforward"
@@ -109,14 +111,14 @@ def test_a_leader_that_cannot_be_reached(here: Workstation, monkeypatch: pytest.
     assert leader().startswith(f"cannot get leases.coordination.k8s.io in {SYSTEM}: forbidden")
 
 
-def test_an_address_needs_no_api_server_and_dev_names_its_own(here: Workstation) -> None:
+def test_a_debug_address_from_the_option_or_the_dev_kubeconfig_needs_no_api_server(here: Workstation) -> None:
     (here.folder / "config").unlink()
     assert leader(debug_address=here.address) == here.address
     with kubeconfig(here.folder / "config", "http://127.0.0.1:1", here.address):
         assert leader() == here.address
 
 
-def test_a_page_that_an_older_scheduler_lacks_is_not_a_missing_run(here: Workstation) -> None:
+def test_a_debug_page_that_an_older_scheduler_lacks_gives_advice_to_upgrade(here: Workstation) -> None:
     with (
         ClusterAccess(ClusterOptions(debug_address=here.address)) as access,
         pytest.raises(SchedulerUnreachableError, match="upgrade"),
@@ -132,7 +134,7 @@ def test_a_page_that_an_older_scheduler_lacks_is_not_a_missing_run(here: Worksta
         ("--debug-bind-address=:1 --debug-bind-address=0 --a=:2", 0),
     ],
 )
-def test_the_last_argument_names_the_port(arguments: str, port: int) -> None:
+def test_the_last_debug_bind_address_argument_sets_the_port(arguments: str, port: int) -> None:
     assert debug_port({"spec": {"containers": [{}, {"args": arguments.split()}]}}) == port
 
 
@@ -215,7 +217,9 @@ def test_no_shard_is_chosen_for_all_namespaces_or_for_one_that_none_serves(
 
 
 @pytest.mark.parametrize("arguments", [[], ["--namespaces=b,$(MORE)"]], ids=["no list", "a variable"])
-def test_a_leader_without_a_known_list_serves_all(here: Workstation, arguments: list[str]) -> None:
+def test_a_leader_whose_namespaces_are_unknown_is_assumed_to_serve_all(
+    here: Workstation, arguments: list[str]
+) -> None:
     here.scheduler(args=arguments)
     here.scheduler("other", args=["--namespaces=team-a"])
     assert leader("team-b") == f"{SYSTEM}/host-0"
@@ -256,7 +260,7 @@ def test_a_user_without_permissions_is_told_once_which_to_ask_for(here, capsys, 
 
 
 @pytest.mark.parametrize("command", ["why r", "queue"])
-def test_another_cause_for_not_asking_the_scheduler_is_told_too(here, capsys, command):
+def test_a_missing_lease_is_reported_together_with_a_missing_permission(here, capsys, command):
     here.allow("get list", "leases")
     assert main(command.split()) == 2
     said = capsys.readouterr().err

@@ -1,4 +1,4 @@
-"""Calls of plugins by commands end within the scheduler's limit, with one line; signals end a command."""
+"""A hanging plugin ends a command at the time limit with a one-line error. Signals end a command too."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def install(monkeypatch: pytest.MonkeyPatch, plugin: ActivePlugin) -> None:
 
 
 @pytest.mark.parametrize("form", ["table", "json", "name"])
-def test_a_plan_says_who_hangs(
+def test_plan_reports_which_plugin_hangs(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
     hanging: Callable[..., None],
@@ -80,13 +80,13 @@ def test_a_plan_says_who_hangs(
     assert capsys.readouterr() == ("", LINE.format("filter"))
 
 
-def test_an_explanation_that_hangs_says_so_too(
+def test_plan_reports_a_plugin_that_hangs_only_during_the_explanation(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
     hanging: Callable[..., None],
     file: str,
 ) -> None:
-    """It asks again, and a plugin may return another result then."""
+    """An explanation calls the plugin again, and it may behave differently then."""
     times: list[int] = []
 
     def scorer(pod: Any) -> int:
@@ -100,7 +100,7 @@ def test_an_explanation_that_hangs_says_so_too(
     assert capsys.readouterr().err == LINE.format("score")
 
 
-def test_a_bench_of_the_engine_says_who_hangs(
+def test_bench_engine_reports_which_plugin_hangs(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], hanging: Callable[..., None]
 ) -> None:
     install(monkeypatch, fake_plugin("Hanger", filter=hanging))
@@ -109,7 +109,7 @@ def test_a_bench_of_the_engine_says_who_hangs(
     assert capsys.readouterr() == ("", LINE.format("filter"))
 
 
-def test_who_debugs_has_no_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_debug_mode_turns_off_the_time_limit_of_plugin_calls(monkeypatch: pytest.MonkeyPatch) -> None:
     values = iter([1, 2])
     monkeypatch.setenv("KRUNTIMES_DEBUG", "1")
     assert with_time_limit(CurrentCall()).values(values) is values
@@ -144,7 +144,7 @@ sys.exit(main(sys.argv[1:]))
 
 
 @pytest.mark.slow
-def test_the_process_ends_though_the_call_never_does(
+def test_the_process_exits_even_if_a_hook_never_returns(
     file: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "acme_sleeper.py").write_text(SLEEPING)
@@ -162,7 +162,9 @@ def test_the_process_ends_though_the_call_never_does(
 
 
 @pytest.mark.parametrize("first", [signal.SIGTERM, signal.SIGINT])
-def test_the_second_signal_does_not_wait(monkeypatch: pytest.MonkeyPatch, first: signal.Signals) -> None:
+def test_a_second_signal_exits_without_a_graceful_stop(
+    monkeypatch: pytest.MonkeyPatch, first: signal.Signals
+) -> None:
     async def main() -> list[object]:
         seen: list[object] = []
         stopped, exited = asyncio.Event(), asyncio.Event()

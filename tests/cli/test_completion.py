@@ -27,7 +27,7 @@ def test_a_shell_completes_the_value_of_an_option(shell: str, tmp_path: Path) ->
     assert subprocess.check_output([program, "-c", PRESS_TAB[shell]], env=environment, text=True) == "json\n"
 
 
-def test_a_shell_offers_files_where_the_command_has_no_words(
+def test_completion_offers_file_names_for_a_file_option(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("_KRUNTIMES_COMPLETE", "bash_complete")

@@ -51,7 +51,7 @@ def answer(capsys: Capture, *arguments: str) -> str:
     return shown.out
 
 
-def test_the_effective_value_is_shown_with_its_place(written: Written, capsys: Capture) -> None:
+def test_each_effective_value_is_shown_with_its_source(written: Written, capsys: Capture) -> None:
     shown = answer(capsys, "config", "show", "--config", written(TUNED))
     fields, _, plugins = shown.partition("\n\n")
     assert re.search(r"^heartbeatStalenessSeconds +20 +c\.yaml:10$", fields, re.MULTILINE)
@@ -96,7 +96,7 @@ def test_disabling_all_plugins_and_enabling_one_leaves_that_one(written: Written
 
 
 @pytest.mark.parametrize("form", ["yaml", "json"])
-def test_what_is_shown_is_a_configuration_that_says_the_same(
+def test_the_output_of_show_is_a_valid_and_equivalent_configuration(
     written: Written, capsys: Capture, monkeypatch: pytest.MonkeyPatch, form: str
 ) -> None:
     shown = answer(capsys, "config", "show", "--config", written(TUNED), "-o", form)
@@ -106,7 +106,7 @@ def test_what_is_shown_is_a_configuration_that_says_the_same(
     assert said == "standard input is valid: default (2 plugins), batch (1 plugin)\n"
 
 
-def test_a_mistake_on_standard_input_has_a_place_too(
+def test_a_mistake_on_standard_input_is_reported_with_its_line(
     capsys: Capture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(b"\nplugin: {}\n")))
@@ -116,7 +116,7 @@ def test_a_mistake_on_standard_input_has_a_place_too(
     )
 
 
-def test_the_schema_takes_what_is_shown(written: Written, capsys: Capture) -> None:
+def test_the_schema_accepts_the_output_of_show(written: Written, capsys: Capture) -> None:
     schema = json.loads(answer(capsys, "config", "schema"))
     validator = Draft202012Validator(schema)
     shown = json.loads(answer(capsys, "config", "show", "--config", written(TUNED), "-o", "json"))
@@ -173,7 +173,7 @@ def said(capsys: Capture, *arguments: str) -> str:
 
 
 @pytest.mark.parametrize(("content", "line"), MISTAKES.values(), ids=MISTAKES)
-def test_a_mistake_stops_the_check_and_the_start_with_its_place(
+def test_validate_show_and_scheduler_report_a_mistake_with_the_same_file_and_line(
     written: Written, capsys: Capture, content: str | bytes, line: str
 ) -> None:
     file = written(content)
@@ -194,7 +194,9 @@ def test_a_mistake_stops_the_check_and_the_start_with_its_place(
         ("n" * 300, "file name too long: name a readable configuration file"),
     ],
 )
-def test_what_is_no_file_stops_them_too(written: Written, capsys: Capture, path: str, line: str) -> None:
+def test_validate_and_scheduler_give_the_same_error_for_an_unreadable_path(
+    written: Written, capsys: Capture, path: str, line: str
+) -> None:
     written("")
     checked = said(capsys, "config", "validate", path)
     assert line in checked
@@ -222,7 +224,7 @@ def test_an_empty_file_means_the_defaults_and_so_does_an_empty_pipe(
     assert capsys.readouterr().out == shown
 
 
-def test_one_that_names_its_kind_alone_sets_nothing_and_one_that_repeats_a_default_does(
+def test_validate_says_sets_nothing_for_a_bare_kind_but_not_for_an_explicit_default(
     written: Written, capsys: Capture
 ) -> None:
     said = []

@@ -1,4 +1,4 @@
-"""A development cluster on the screen: the picture fits, lines are few, and the summary counts the Runs."""
+"""The output of `kruntimes dev`: the overview on a terminal, the progress lines, and the summary."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def drawn(seen: Overview, width: int = 80, height: int = 40, notices: tuple[str,
     return [line.rstrip() for line in captured.get().splitlines()]
 
 
-def test_at_eighty_columns_it_is_this() -> None:
+def test_the_overview_has_the_expected_layout_at_80_columns() -> None:
     seen = overview(decisions=2)
     time = f"{AT.astimezone():%H:%M:%S}"
     assert (
@@ -85,7 +85,7 @@ def test_at_eighty_columns_it_is_this() -> None:
 
 @pytest.mark.parametrize("width", [20, 40, 60, 80, 109, 110, 200])
 @pytest.mark.parametrize("number", [0, 1, 9, 100])
-def test_no_line_is_wider_and_there_are_no_more_lines_than_there_is_space(width: int, number: int) -> None:
+def test_the_overview_fits_the_width_and_height_of_the_terminal(width: int, number: int) -> None:
     for height in (16, 24, 50):
         lines = drawn(overview(number, 20), width, height)
         assert max(map(len, lines)) <= width
@@ -95,7 +95,7 @@ def test_no_line_is_wider_and_there_are_no_more_lines_than_there_is_space(width:
 
 @pytest.mark.parametrize("width", [80, 120])
 @pytest.mark.parametrize("number", [0, 9, 100])
-def test_the_address_of_the_live_page_is_in_a_picture_that_fits_a_small_terminal(width, number):
+def test_the_overview_shows_the_address_of_the_live_page_and_fits_a_small_terminal(width, number):
     seen = replace(overview(number, 20), live_page="http://127.0.0.1:8082/")
     lines = drawn(seen, width, 24, notices=("a warning",) * 3)
     assert lines[0] == "live page: http://127.0.0.1:8082/"
@@ -103,7 +103,7 @@ def test_the_address_of_the_live_page_is_in_a_picture_that_fits_a_small_terminal
     assert len(lines) <= 24 - 3
 
 
-def test_the_height_does_not_change_with_what_is_decided() -> None:
+def test_the_height_does_not_depend_on_the_number_of_decisions() -> None:
     assert len({len(drawn(overview(3, decisions))) for decisions in range(12)}) == 1
     assert len({len(drawn(overview(3, decisions), 200)) for decisions in range(12)}) == 1
 
@@ -117,13 +117,13 @@ def test_only_the_latest_notice_wraps() -> None:
     assert (older[-1], latest) == ("…", [said, path])
 
 
-def test_pods_beyond_the_space_are_counted() -> None:
+def test_pods_that_do_not_fit_on_the_screen_are_counted() -> None:
     lines = drawn(overview(100), height=24)
     shown = [line for line in lines if line.startswith("py-")]
     assert f"and {100 - len(shown)} more" in lines
 
 
-def test_resources_beyond_the_space_are_named() -> None:
+def test_resources_that_do_not_fit_on_the_screen_are_named() -> None:
     assert "too narrow to show cpu" in drawn(overview(), width=24)
 
 
@@ -133,14 +133,14 @@ def test_a_pod_that_takes_no_runs_says_why() -> None:
     assert any(line.split() == ["py-0", "HeartbeatStale"] for line in drawn(seen))
 
 
-def test_a_load_is_never_shown_as_idle_and_overload_not_beyond_the_bar() -> None:
+def test_a_usage_bar_shows_the_smallest_load_and_is_capped_when_overcommitted() -> None:
     seen_pod = pod("p", {"runs": (1, 1000), "cpu": (30, 10)})
     seen = Overview(phases=(), pods=(seen_pod,), decisions=(), placements=0, rate=0.0)
     (line,) = (line for line in drawn(seen) if line.startswith("p "))
     assert line.split() == ["p", "█" + "░" * 15, "1/1000", "█" * 16, "30/10"]
 
 
-def test_what_others_wrote_moves_no_cursor() -> None:
+def test_control_characters_in_names_and_messages_are_escaped() -> None:
     told = (PastDecision(AT, "run\x1b[2J", None, "waiting\nfor \u202eit"),)
     seen = Overview(phases=(), pods=(), decisions=told, placements=0, rate=0.0)
     text = "\n".join(drawn(seen))
@@ -153,12 +153,12 @@ def test_an_empty_cluster_says_what_to_do() -> None:
     assert drawn(seen)[0] == "no Runs yet: create some with kubectl"
 
 
-def test_nobody_is_told_to_create_runs_while_a_workload_arrives() -> None:
+def test_the_hint_to_create_runs_is_hidden_while_a_workload_arrives() -> None:
     seen = Overview(phases=(), pods=pods(1), decisions=(), placements=0, rate=0.0, arriving=True)
     assert drawn(seen)[0] == "no Runs yet"
 
 
-def test_each_scene_has_a_whole_line_that_names_its_runs() -> None:
+def test_each_demo_scene_has_an_untruncated_caption_that_names_its_runs() -> None:
     for arrival in islice(demo(0, ["py"], 3, {"cpu": 8}), 100, 107):
         lines = drawn(replace(overview(), caption=arrival.caption))
         assert (lines[1], len(lines)) == (arrival.caption, len(drawn(overview())))
@@ -172,7 +172,7 @@ def placed(placements: int) -> Overview:
     return Overview(phases=phases, pods=(), decisions=(), placements=placements, rate=0.0)
 
 
-def test_lines_come_at_most_at_every_fifth_look_and_only_with_news() -> None:
+def test_a_progress_line_is_printed_at_most_every_fifth_update_and_only_after_a_change() -> None:
     out = io.StringIO()
     with Lines(out, io.StringIO()) as lines:
         for placements in [0, 0, 1, 2, 3, 4, 5, 6, 6, 6, 6, 6, 6, 6]:
@@ -180,7 +180,7 @@ def test_lines_come_at_most_at_every_fifth_look_and_only_with_news() -> None:
     assert out.getvalue().splitlines() == ["1 Running; 1 placed so far", "6 Running; 6 placed so far"]
 
 
-def test_a_reader_that_went_away_is_noticed_without_news() -> None:
+def test_a_closed_pipe_is_detected_even_when_there_is_nothing_to_print() -> None:
     ours, theirs = os.pipe()
     with os.fdopen(theirs, "w") as out, Lines(out, io.StringIO()) as lines:
         lines.show(placed(0))
@@ -204,7 +204,7 @@ def test_the_latest_notices_are_kept() -> None:
         (2, "2 Runs: 2 Succeeded; 2 placements in "),
     ],
 )
-def test_one_run_is_no_runs(number: int, said: str) -> None:
+def test_the_summary_uses_singular_and_plural_correctly(number: int, said: str) -> None:
     counts = PhaseCounts(SystemClock())
     counts.created = counts.placements = counts.ended["Succeeded"] = number
     assert summary_line(counts).startswith(said)

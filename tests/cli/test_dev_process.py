@@ -58,14 +58,16 @@ def test_it_serves_the_live_page_and_an_open_page_does_not_disturb_its_end(tmp_p
 
 
 @pytest.mark.slow
-def test_a_summary_for_people_is_the_last_line(tmp_path: Path) -> None:
+def test_the_last_line_of_text_output_is_a_summary(tmp_path: Path) -> None:
     done = ended(tmp_path, "--runs", "3", "--runtime", "a", "--runtime", "b", *QUICK)
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout.splitlines()[-1].startswith("3 Runs: 3 Succeeded; 3 placements in ")
 
 
 @pytest.mark.slow
-def test_without_the_library_for_the_rules_it_works_and_says_so_once(tmp_path: Path) -> None:
+def test_without_the_cel_library_dev_works_and_warns_once_that_crd_rules_are_not_checked(
+    tmp_path: Path,
+) -> None:
     (tmp_path / "sitecustomize.py").write_text("import sys\nsys.modules['cel'] = None\n")
     done = ended(tmp_path, "--runs", "3", *QUICK, PYTHONPATH=str(tmp_path))
     assert (done.returncode, done.stderr) == (0, "")
@@ -73,13 +75,13 @@ def test_without_the_library_for_the_rules_it_works_and_says_so_once(tmp_path: P
     assert done.stdout.splitlines()[-1].startswith("3 Runs: 3 Succeeded")
 
 
-def test_runs_that_fail_make_it_a_no(tmp_path: Path) -> None:
+def test_failed_runs_give_exit_code_1(tmp_path: Path) -> None:
     done = ended(tmp_path, "--runs", "4", "--failure-rate", "1", *QUICK, "-o", "json")
     assert done.returncode == 1
     assert json.loads(done.stdout)["runs"]["failed"] == 4
 
 
-def test_a_demo_of_some_runs_ends_too(tmp_path: Path) -> None:
+def test_a_demo_with_a_fixed_number_of_runs_finishes(tmp_path: Path) -> None:
     done = ended(tmp_path, "--demo", "--runs", "9", "--failure-rate", "0", *QUICK, "-o", "json")
     assert done.returncode == 0, done.stderr
     document = json.loads(done.stdout)
@@ -146,7 +148,7 @@ def test_open_watches_do_not_delay_it(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_it_ends_when_nobody_reads_any_more(tmp_path: Path) -> None:
+def test_dev_exits_when_its_output_is_closed(tmp_path: Path) -> None:
     ours, theirs = os.pipe()
     process = subprocess.Popen(
         [COMMAND, "dev"], stdout=theirs, stderr=subprocess.PIPE, text=True, env=environment(tmp_path)
@@ -162,7 +164,7 @@ def test_it_ends_when_nobody_reads_any_more(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_interrupted_before_all_has_ended_is_a_no(tmp_path: Path) -> None:
+def test_an_interrupt_before_all_runs_have_ended_gives_exit_code_1(tmp_path: Path) -> None:
     with running(tmp_path, "--runs", "2", "--duration", "1h", "--exit-when-done", "-o", "json") as dev:
         dev.errors.wait(lambda text: "2 Running" in text)
         assert dev.end() == 1
@@ -171,7 +173,7 @@ def test_interrupted_before_all_has_ended_is_a_no(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_port_in_use_is_one_line(tmp_path: Path) -> None:
+def test_a_port_in_use_gives_a_one_line_error(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
         done = ended(tmp_path, "--port", str(port))
@@ -204,7 +206,7 @@ def test_a_port_in_use_is_one_line(tmp_path: Path) -> None:
         (["--kubeconfig-out", "/proc/none"], "cannot write the kubeconfig /proc/none"),
     ],
 )
-def test_what_cannot_be_is_one_line(tmp_path: Path, arguments: list[str], problem: str) -> None:
+def test_invalid_options_give_a_one_line_error(tmp_path: Path, arguments: list[str], problem: str) -> None:
     done = ended(tmp_path, *arguments)
     assert (done.returncode, done.stdout) == (2, "")
     (line,) = done.stderr.splitlines()
@@ -213,7 +215,7 @@ def test_what_cannot_be_is_one_line(tmp_path: Path, arguments: list[str], proble
 
 
 @pytest.mark.slow
-def test_the_kubeconfig_of_one_that_serves_is_not_taken_over(tmp_path: Path) -> None:
+def test_the_kubeconfig_of_another_running_dev_is_not_overwritten(tmp_path: Path) -> None:
     path = tmp_path / "config"
     with running(tmp_path, "--kubeconfig-out", str(path)) as dev:
         url = dev.url()

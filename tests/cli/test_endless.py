@@ -1,4 +1,4 @@
-"""A file that never ends is one line and the code 2, whichever command was given it."""
+"""Endless input gives a one-line error and exit code 2 in every command."""
 
 from __future__ import annotations
 
@@ -65,8 +65,8 @@ def test_standard_input_without_end_is_refused(arguments: list[str], source: str
     assert done.stderr.startswith(f"error: {source}:1: this is not text: there is a null byte in it")
 
 
-def test_a_configuration_that_goes_on_is_left_at_its_bound() -> None:
-    """Whoever writes it sees that nobody reads on."""
+def test_reading_an_endless_configuration_stops_at_the_size_limit() -> None:
+    """The writer gets a broken pipe, which shows that the command has stopped reading."""
     with subprocess.Popen(
         [sys.executable, "-m", "kruntimes_core.cli", "config", "validate", "-"],
         stdin=subprocess.PIPE,

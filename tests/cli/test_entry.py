@@ -1,4 +1,4 @@
-"""The first and the last moments of the process: a signal that comes then is no traceback."""
+"""A signal during the start or the exit of the process causes no traceback."""
 
 from __future__ import annotations
 
@@ -42,8 +42,8 @@ def test_ctrl_c_while_the_command_is_imported_ends_it_quietly(
     assert ended(tmp_path, *command, "version") == (130, "", "")
 
 
-def test_one_who_started_it_without_ctrl_c_keeps_it_so(tmp_path: Path) -> None:
-    """As `nohup` and `&` do."""
+def test_sigint_stays_ignored_if_the_parent_process_ignored_it(tmp_path: Path) -> None:
+    """A shell starts a background job (`&`) this way."""
     (tmp_path / "click.py").write_text(INTERRUPTED.format(name="SIGINT"))
     assert ended(tmp_path, "-m", "kruntimes_core.cli", "version", ignore=True) == (7, "", "")
 
@@ -55,10 +55,8 @@ def test_ctrl_c_after_the_last_line_ends_it_quietly(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("pid", "code"), [(1, 143), (2, -signal.SIGTERM)])
-def test_the_first_process_of_a_container_ends_at_sigterm_before_it_is_ready(
-    tmp_path: Path, pid: int, code: int
-) -> None:
-    """For any other the kernel does it, and says by which signal; for the first it drops the signal."""
+def test_sigterm_during_startup_ends_the_process_even_as_pid_1(tmp_path: Path, pid: int, code: int) -> None:
+    """The kernel ends any other process on SIGTERM, but drops the signal for a PID 1 without a handler."""
     (tmp_path / "click.py").write_text(INTERRUPTED.format(name="SIGTERM"))
     as_pid = f"import os; os.getpid = lambda: {pid}"
     assert ended(tmp_path, "-c", CONSOLE_SCRIPT.format(before=as_pid)) == (code, "", "")
@@ -72,7 +70,7 @@ def test_native_windows_is_told_to_use_wsl(tmp_path: Path, argument: str) -> Non
     assert said == "error: on Windows, kruntimes needs WSL: install and run it there\n"
 
 
-def test_next_to_nothing_is_imported_before_signals_are_seen_to(tmp_path: Path) -> None:
+def test_no_slow_module_is_imported_before_the_signal_handlers_are_set(tmp_path: Path) -> None:
     program = (
         "import sys\n"
         "of_python = set(sys.modules)\n"

@@ -1,4 +1,4 @@
-"""Variables that dependencies obey: they change nothing, or the error names them."""
+"""Environment variables that dependencies read either have no effect or are named in the error."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ def _run(
     return done.returncode, done.stdout, done.stderr
 
 
-def test_a_whole_cluster_works_however_hostile_the_environment_is(tmp_path: Path) -> None:
+def test_a_dev_cluster_works_with_invalid_environment_variables(tmp_path: Path) -> None:
     code, output, errors = _run(*_DEV, environment=_hostile(tmp_path))
     assert (code, "1 Run: 1 Succeeded" in output) == (0, True), errors
     assert "Traceback" not in errors
@@ -87,7 +87,7 @@ def test_a_whole_cluster_works_however_hostile_the_environment_is(tmp_path: Path
 @pytest.mark.parametrize(
     "command", [["version"], ["plugins", "list"], ["config", "show"], ["plan", "--help"]]
 )
-def test_other_commands_work_in_it_too(tmp_path: Path, command: list[str]) -> None:
+def test_other_commands_work_with_invalid_environment_variables(tmp_path: Path, command: list[str]) -> None:
     code, output, errors = _run(*command, environment=_hostile(tmp_path))
     assert (code, errors) == (0, "")
     assert output
@@ -110,7 +110,9 @@ def test_metrics_are_not_shared_in_files(tmp_path: Path, name: str) -> None:
         ({"KUBECONFIG": "/no/such/config"}, "no kubeconfig at /no/such/config"),
     ],
 )
-def test_what_keeps_a_scheduler_from_starting_is_named(environment: dict[str, str], named: str) -> None:
+def test_an_environment_variable_that_prevents_the_start_gives_a_one_line_error(
+    environment: dict[str, str], named: str
+) -> None:
     code, _, errors = _run("scheduler", environment=environment)
     assert code == 2
     assert named in errors
@@ -119,7 +121,7 @@ def test_what_keeps_a_scheduler_from_starting_is_named(environment: dict[str, st
 
 
 @pytest.mark.parametrize("limit", [24, 64, 250])
-def test_a_limit_of_open_files_that_is_too_low_is_one_line(limit: int) -> None:
+def test_too_low_a_limit_of_open_files_gives_a_one_line_error(limit: int) -> None:
     def low() -> None:
         resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
 

@@ -122,7 +122,7 @@ COMMANDS = {
 
 @pytest.mark.parametrize("step", STEPS)
 @pytest.mark.parametrize("command", COMMANDS)
-def test_a_command_ends_with_one_line(
+def test_a_plugin_that_hangs_while_loading_gives_a_one_line_error_in_each_command(
     command: str, step: str, install: Install, files: dict[str, str], capsys: pytest.CaptureFixture[str]
 ) -> None:
     install(step)
@@ -130,7 +130,9 @@ def test_a_command_ends_with_one_line(
     assert capsys.readouterr().err == f"error: {WHY.format(step)}\n"
 
 
-def test_a_schema_needs_the_import_alone(install: Install, capsys: pytest.CaptureFixture[str]) -> None:
+def test_config_schema_reports_a_plugin_that_hangs_on_import(
+    install: Install, capsys: pytest.CaptureFixture[str]
+) -> None:
     install("import")
     assert main(["config", "schema"]) == 2
     assert capsys.readouterr().err == f"error: {WHY.format('import')}\n"
@@ -140,7 +142,9 @@ def test_a_schema_needs_the_import_alone(install: Install, capsys: pytest.Captur
     ("step", "hang"),
     [("import", IN_C), ("constructor", IN_C), ("constructor", LOCKED), ("arguments", IN_C)],
 )
-def test_however_it_hangs(step: str, hang: str, install: Install, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_hang_in_c_code_or_on_a_lock_is_reported(
+    step: str, hang: str, install: Install, capsys: pytest.CaptureFixture[str]
+) -> None:
     install(step, hang)
     assert main(["config", "show"]) == 2
     named = step if step == "import" else "constructor"
@@ -148,7 +152,7 @@ def test_however_it_hangs(step: str, hang: str, install: Install, capsys: pytest
 
 
 class Deciding:
-    """Keeps what it is to decide by."""
+    """A fake scheduler that records the profiles of each reload."""
 
     def __init__(self) -> None:
         self.profiles: list[Profiles] = []
@@ -159,7 +163,7 @@ class Deciding:
 
 @pytest.mark.parametrize("hang", [SPINNING, IN_C])
 @pytest.mark.parametrize("step", STEPS)
-def test_a_reload_that_hangs_is_told_and_a_later_one_is_taken(
+def test_a_reload_that_hangs_is_logged_and_a_later_reload_succeeds(
     step: str, hang: str, install: Install, tmp_path: Path
 ) -> None:
     lines, scheduler = io.StringIO(), Deciding()
@@ -212,10 +216,10 @@ class Bound:
 """
 
 
-def test_a_plan_calls_an_instance_where_it_was_built(
+def test_plan_calls_a_plugin_on_the_thread_that_constructed_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, files: dict[str, str]
 ) -> None:
-    """So a connection to a database works that its constructor has opened."""
+    """Hooks can therefore use a database connection that the constructor opened."""
     (tmp_path / "acme_bound.py").write_text(THREADS)
     metadata = tmp_path / "acme_bound-1.0.dist-info"
     metadata.mkdir()

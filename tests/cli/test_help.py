@@ -44,14 +44,16 @@ def test_help_fits_a_terminal_and_has_examples_that_the_command_accepts(
 
 
 @pytest.mark.parametrize("name", COMMANDS)
-def test_an_unknown_option_is_one_line_and_bad_input(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_unknown_option_is_bad_input_with_a_one_line_error(
+    name: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main([*name.split(), "--frobnicate"]) == 2
     shown = capsys.readouterr()
     assert (shown.out, shown.err.count("\n")) == ("", 1)
 
 
 @pytest.mark.parametrize("key", ["kruntimes-why", "kruntimes-queue"])
-def test_the_keys_of_k9s_call_commands_as_they_are(key: str) -> None:
+def test_the_k9s_shortcuts_use_valid_command_lines(key: str) -> None:
     arguments = yaml.safe_load(K9S.read_text())["plugins"][key]["args"]
     filled = [Template(one).safe_substitute(NAMESPACE="a", NAME="r", CONTEXT="c") for one in arguments]
     parse(filled[filled.index("kruntimes") + 1 :])

@@ -41,7 +41,7 @@ def imported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Imported:
 
 
 @pytest.mark.slow
-def test_a_plan_needs_neither_network_nor_drawing(imported: Imported) -> None:
+def test_plan_imports_no_network_or_drawing_library(imported: Imported) -> None:
     code, names = imported("plan", "-f", str(EXAMPLE), "--explain")
     assert code == 1
     assert "pydantic" in names
@@ -60,7 +60,7 @@ def test_a_plan_needs_neither_network_nor_drawing(imported: Imported) -> None:
         ["--version"],
     ],
 )
-def test_help_needs_no_work_to_be_imported(imported: Imported, arguments: list[str]) -> None:
+def test_help_imports_no_heavy_library(imported: Imported, arguments: list[str]) -> None:
     code, names = imported(*arguments)
     assert code == 0
     assert "click" in names

@@ -26,7 +26,9 @@ def test_the_version_is_that_of_the_package(arguments: list[str], capsys: pytest
 
 
 @pytest.mark.parametrize("arguments", [[], ["--help"], ["-h"], ["plugins"], ["plan", "-h"]])
-def test_help_is_an_answer(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+def test_help_goes_to_standard_output_with_exit_code_0(
+    arguments: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main(arguments) == 0
     shown = capsys.readouterr()
     assert shown.out.startswith("Usage: kruntimes")
@@ -42,7 +44,7 @@ def test_help_is_an_answer(arguments: list[str], capsys: pytest.CaptureFixture[s
         ("/x/kruntimes_core/cli/__main__.py", "kruntimes"),
     ],
 )
-def test_help_and_errors_call_the_command_as_the_user_does(
+def test_help_and_errors_use_the_name_by_which_the_command_was_invoked(
     invoked: str, name: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(sys, "argv", [invoked])
@@ -52,7 +54,7 @@ def test_help_and_errors_call_the_command_as_the_user_does(
     assert capsys.readouterr().err.endswith(f"(see {name} plan --help)\n")
 
 
-def test_kruntimes_scheduler_is_the_scheduler_alone(
+def test_the_kruntimes_scheduler_executable_runs_the_scheduler_command(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(sys, "argv", ["/opt/kruntimes/bin/kruntimes-scheduler"])
@@ -62,7 +64,9 @@ def test_kruntimes_scheduler_is_the_scheduler_alone(
     assert capsys.readouterr().err.endswith("write true or false (see kruntimes-scheduler --help)\n")
 
 
-def test_the_versions_as_a_document(capsys: pytest.CaptureFixture[str]) -> None:
+def test_version_prints_the_package_host_api_and_python_versions_as_json(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     assert main(["version", "-o", "json"]) == 0
     shown = json.loads(capsys.readouterr().out)
     assert shown == {
@@ -73,7 +77,7 @@ def test_the_versions_as_a_document(capsys: pytest.CaptureFixture[str]) -> None:
     }
 
 
-def test_help_beside_a_file_without_its_option_is_an_answer(capsys: pytest.CaptureFixture[str]) -> None:
+def test_help_is_shown_despite_a_stray_file_argument(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["plan", "x.yaml", "--help"]) == 0
     assert capsys.readouterr().out.startswith("Usage: kruntimes plan")
 
@@ -142,7 +146,7 @@ def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
         (["plan", "-f", "x", "-o", "xml"], "invalid value for '-o' / '--output': 'xml' is not one of"),
     ],
 )
-def test_a_wrong_call_is_one_line(
+def test_a_usage_mistake_gives_a_one_line_error(
     arguments: list[str], message: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(arguments) == 2
@@ -168,7 +172,7 @@ def test_a_wrong_call_is_one_line(
         (BrokenPipeError(), 141, ""),
     ],
 )
-def test_whatever_happens_is_one_line_and_a_code(
+def test_each_exception_gives_its_exit_code_and_at_most_one_line(
     raised: BaseException,
     code: int,
     line: str,
@@ -186,7 +190,7 @@ def test_whatever_happens_is_one_line_and_a_code(
     assert shown.count("\n") == bool(line)
 
 
-def test_the_traceback_is_there_for_who_asks(
+def test_debug_mode_prints_the_traceback(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("KRUNTIMES_DEBUG", "1")
@@ -196,7 +200,7 @@ def test_the_traceback_is_there_for_who_asks(
     assert shown.endswith("error: no such command 'plann': did you mean plan? (see kruntimes --help)\n")
 
 
-def test_a_reader_that_goes_away_is_no_failure() -> None:
+def test_a_closed_pipe_ends_the_command_quietly_with_code_141() -> None:
     process = subprocess.Popen(
         [sys.executable, "-m", "kruntimes_core.cli", "plan", "--help"],
         stdout=subprocess.PIPE,
@@ -211,7 +215,7 @@ def test_a_reader_that_goes_away_is_no_failure() -> None:
     assert process.wait(50) == 141
 
 
-def test_a_terminal_that_goes_away_in_the_middle_of_a_write_is_no_failure() -> None:
+def test_a_terminal_that_closes_during_output_ends_the_command_quietly_with_code_141() -> None:
     ours, theirs = os.openpty()
     code = (
         "import sys\n"
@@ -233,7 +237,7 @@ def test_a_terminal_that_goes_away_in_the_middle_of_a_write_is_no_failure() -> N
     assert (process.returncode, said) == (141, b"")
 
 
-def test_a_broken_disk_is_no_reader_that_went_away(
+def test_an_io_error_is_reported_and_not_mistaken_for_a_closed_pipe(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def broken(*_: object) -> int:
@@ -249,8 +253,10 @@ def test_a_broken_disk_is_no_reader_that_went_away(
 @pytest.mark.parametrize(
     "arguments", [["plann"], ["plan", "-f", "/none"], ["config", "validate", "/none"], ["plan", "-f", "-"]]
 )
-def test_an_error_that_nobody_can_read_still_has_its_code(arguments: list[str], full: bool) -> None:
-    """1 would say that a Run does not fit."""
+def test_an_error_gives_exit_code_2_even_if_standard_error_is_unwritable(
+    arguments: list[str], full: bool
+) -> None:
+    """Exit code 1 would mean that a Run does not fit."""
     reader, writer = os.pipe()
     os.close(reader)
     with open("/dev/full" if full else os.devnull, "wb") as nowhere:
@@ -268,7 +274,7 @@ def test_an_error_that_nobody_can_read_still_has_its_code(arguments: list[str], 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("closed", "code"), [("<&-", 2), (">&-", 1), ("2>&-", 1)])
-def test_a_stream_that_the_caller_closed_is_no_defect(closed: str, code: int) -> None:
+def test_a_closed_standard_stream_does_not_crash_the_command(closed: str, code: int) -> None:
     file = "-" if code == 2 else shlex.quote(str(EXAMPLE))
     shown = subprocess.run(  # noqa: S602 - only a shell closes a stream
         f"{shlex.quote(sys.executable)} -m kruntimes_core.cli plan -f {file} {closed}",
@@ -284,7 +290,7 @@ def test_a_stream_that_the_caller_closed_is_no_defect(closed: str, code: int) ->
 
 
 @needs.DEV_FULL
-def test_output_that_has_no_space_is_an_error() -> None:
+def test_writing_output_to_a_full_disk_is_an_error() -> None:
     with open("/dev/full", "w") as full:
         shown = subprocess.run(
             [sys.executable, "-m", "kruntimes_core.cli", "version"],

@@ -1,4 +1,4 @@
-"""The garbage collector rarely looks through all that a scheduler knows."""
+"""The garbage collector rarely scans all the objects of a scheduler."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ FULL = 2
 
 
 class FakeScheduler:
-    """Decides from a moment on."""
+    """A scheduler whose `deciding` flag the test sets."""
 
     deciding = False
 
 
 @pytest.fixture
 def collected() -> Iterator[list[int]]:
-    """The generations that were collected, and the collector as it was before."""
+    """Record the generations that are collected, and restore the collector's settings afterwards."""
     generations: list[int] = []
 
     def note(phase: str, info: dict[str, int]) -> None:
@@ -50,7 +50,7 @@ def collected() -> Iterator[list[int]]:
     gc.unfreeze()
 
 
-def test_what_is_known_is_set_aside_once_it_decides_and_again(collected: list[int]) -> None:
+def test_objects_are_frozen_once_scheduling_begins_and_again_later(collected: list[int]) -> None:
     async def main() -> list[int]:
         scheduler, frozen = FakeScheduler(), []
         resting = asyncio.create_task(freeze_regularly(lambda: scheduler.deciding))
@@ -78,7 +78,7 @@ class Cyclic:
         self.itself = self
 
 
-def test_what_was_set_aside_and_is_garbage_is_freed_in_time(collected: list[int]) -> None:
+def test_frozen_garbage_is_eventually_freed_by_a_full_collection(collected: list[int]) -> None:
     async def main() -> tuple[bool, bool, int]:
         resting = asyncio.create_task(freeze_regularly(lambda: True))
         connection = Cyclic()
@@ -97,7 +97,7 @@ def test_what_was_set_aside_and_is_garbage_is_freed_in_time(collected: list[int]
 
 
 def test_a_slow_full_collection_is_made_rarely(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It stops the process: a quarter of a second, beside 100,000 Runs."""
+    """A full collection pauses the process, for a quarter of a second with 100,000 Runs."""
     made: list[float] = []
 
     async def main() -> None:
@@ -118,7 +118,7 @@ def test_a_slow_full_collection_is_made_rarely(monkeypatch: pytest.MonkeyPatch) 
     assert min(between) >= 2_500
 
 
-def test_young_objects_are_few_enough_to_look_through(collected: list[int]) -> None:
+def test_the_gc_thresholds_keep_the_young_generations_small(collected: list[int]) -> None:
     async def main() -> None:
         resting = asyncio.create_task(freeze_regularly(lambda: False))
         await asyncio.sleep(1)
@@ -133,7 +133,7 @@ def test_young_objects_are_few_enough_to_look_through(collected: list[int]) -> N
 @pytest.mark.parametrize(
     "name", ["placements", "burst", "affinity", "preferences", "new-states", "freed-slot"]
 )
-def test_the_engine_makes_no_rings_that_only_a_collection_frees(name: str) -> None:
+def test_the_engine_leaves_no_cyclic_garbage(name: str) -> None:
     (workload,) = (one for one in WORKLOADS if one.name == name and isinstance(one, Timed))
     shape = Shape(pods=8, runs=10, known=40, waiting=10, requests=3, cohorts=3)
     site, watch = workload.prepare(shape, EngineSetup(installed_profiles(), Settings())), Stopwatch()
@@ -143,7 +143,7 @@ def test_the_engine_makes_no_rings_that_only_a_collection_frees(name: str) -> No
     assert gc.collect() == 0
 
 
-def test_what_is_gone_from_the_cluster_is_freed_without_a_collection() -> None:
+def test_deleted_runs_and_pods_are_freed_without_a_garbage_collection() -> None:
     site = prepared(Shape(pods=8, known=200, waiting=50), EngineSetup(installed_profiles(), Settings()))
     gc.collect()
     site.runs.clear()

@@ -25,7 +25,7 @@ OPTIONS = [
 
 
 @pytest.mark.parametrize(("command", "option"), OPTIONS)
-def test_a_name_may_begin_with_its_own_kind_only(command, option):
+def test_a_name_accepts_only_its_own_kind_as_a_prefix(command, option):
     def value(text):
         return option.process_value(click.Context(command), (text,) if option.multiple else text)
 
@@ -45,7 +45,7 @@ def test_a_name_may_begin_with_its_own_kind_only(command, option):
         ("run.kruntimes.io/a", (None, "a")),
     ],
 )
-def test_a_namespace_that_has_the_run_comes_before_a_kind(text, found):
+def test_an_ambiguous_prefix_means_a_namespace_if_the_run_exists_there(text, found):
     def look_up(namespace, name):
         if namespace and name != "a":
             raise InputError("no such Run")

@@ -1,4 +1,4 @@
-"""Options that are numbers in a range: a whole one has a bound above, a wrong one is told in plain words."""
+"""Numeric options: each integer has an upper limit, and an invalid value gets a plain error."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def refused(words: list[str], value: str, capsys: pytest.CaptureFixture[str]) ->
     return shown.err
 
 
-def test_every_command_of_numbers_is_among_them() -> None:
+def test_the_collected_integer_options_cover_the_expected_commands() -> None:
     assert {words[0] for words in WHOLE} == {
         "bench",
         "compare",
@@ -54,15 +54,17 @@ def test_every_command_of_numbers_is_among_them() -> None:
 
 
 @pytest.mark.parametrize("words", WHOLE, ids=" ".join)
-def test_there_is_never_too_much_of_anything(words: list[str], capsys: pytest.CaptureFixture[str]) -> None:
-    """Before anything is made: a hundred million Pods were planned for until somebody had enough."""
+def test_every_integer_option_rejects_a_huge_value(
+    words: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    """Without an upper limit, a command would try to build a hundred million Pods."""
     line = refused(words, HUGE, capsys)
     by_sum = words == ["bench", "--runs"]
     assert ("a round of 1e+30 Runs is more than" if by_sum else f"{HUGE} is not in the range") in line
 
 
 @pytest.mark.parametrize(("whole", "words"), RANGES, ids=lambda value: str(value))
-def test_what_is_no_number_is_told_without_the_words_of_a_parser(
+def test_a_value_that_is_not_a_number_gives_a_plain_error(
     whole: bool, words: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
     line = refused(words, "ten", capsys)

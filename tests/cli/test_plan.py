@@ -50,7 +50,7 @@ GIVE = f": if the cluster has some, give what {DUMP_COMMAND} prints\n"
         (run_object("r", spec={"affinity": {"runAffinity": 7}}), "Failed", 2),
     ],
 )
-def test_a_field_that_cannot_be_read_is_bad_input_where_it_decides(
+def test_an_unreadable_field_is_bad_input_unless_the_run_is_cancelled(
     plan: Plan, run: dict[str, Any], outcome: str, code: int
 ) -> None:
     found, shown, _ = plan(POD, run, run_object("s"), "-o", "json")
@@ -58,7 +58,9 @@ def test_a_field_that_cannot_be_read_is_bad_input_where_it_decides(
     assert found == code
 
 
-def test_an_unreadable_run_is_told_with_its_line_beside_the_whole_plan(plan: Plan, tmp_path: Path) -> None:
+def test_an_unreadable_run_is_reported_with_its_line_and_the_other_runs_are_planned(
+    plan: Plan, tmp_path: Path
+) -> None:
     bad = run_object("bad", requests={"gpu": "1e999999999"})
     _, _, notes = plan(POD, bad, run_object("good"))
     lines = (tmp_path / "given.json").read_text().splitlines()
@@ -70,7 +72,7 @@ def test_an_unreadable_run_is_told_with_its_line_beside_the_whole_plan(plan: Pla
     assert last == "2 Runs: 1 Scheduled, 1 Failed"
 
 
-def test_a_run_of_another_namespace_is_not_asked_about(plan: Plan) -> None:
+def test_an_unreadable_run_outside_the_selected_namespace_is_ignored(plan: Plan) -> None:
     bad = run_object("bad", namespace="team-b", requests={"gpu": "1e999999999"})
     code, shown, notes = plan(POD, bad, run_object("good"), "-n", "team-a")
     assert (code, notes) == (0, "1 Run: 1 Scheduled\n")
@@ -100,7 +102,7 @@ def test_a_namespace_that_the_input_does_not_have_is_bad_input(plan: Plan) -> No
     )
 
 
-def test_an_empty_list_is_no_misspelt_namespace(plan: Plan) -> None:
+def test_an_empty_list_does_not_cause_an_unknown_namespace_error(plan: Plan) -> None:
     code, shown, notes = plan("-n", "team-a")
     assert (code, shown) == (0, "")
     assert notes.endswith("no pending Runs in the namespace team-a\n")
@@ -115,7 +117,7 @@ def test_an_input_without_runs_or_without_pods_says_so_first(plan: Plan) -> None
     assert plan(POD, run)[2] == "1 Run: 1 Scheduled\n"
 
 
-def test_an_input_of_other_kinds_alone_cannot_mean_that_all_is_placed(plan: Plan) -> None:
+def test_an_input_with_only_unrelated_objects_is_an_error(plan: Plan) -> None:
     deployment = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "d"}}
     foreign_pod = pod_object()
     del foreign_pod["metadata"]["labels"]
@@ -127,7 +129,7 @@ def test_an_input_of_other_kinds_alone_cannot_mean_that_all_is_placed(plan: Plan
 
 @pytest.mark.slow
 @pytest.mark.parametrize("arguments", [["plan", "-f", "-"], ["config", "validate", "-"]])
-def test_a_command_that_waits_for_a_terminal_says_so(arguments: list[str]) -> None:
+def test_a_command_that_reads_from_a_terminal_says_how_to_end_the_input(arguments: list[str]) -> None:
     ours, theirs = os.openpty()
     running = subprocess.Popen(
         [sys.executable, "-m", "kruntimes_core.cli", *arguments],
@@ -145,7 +147,7 @@ def test_a_command_that_waits_for_a_terminal_says_so(arguments: list[str]) -> No
     assert "from the terminal: end them with Ctrl-D" in first
 
 
-def test_an_object_without_a_namespace_is_in_that_of_the_question(plan: Plan) -> None:
+def test_an_object_without_a_namespace_gets_the_selected_namespace(plan: Plan) -> None:
     pod, run = (json.loads(json.dumps(content)) for content in (POD, run_object("r")))
     for content in (pod, run):
         del content["metadata"]["namespace"]
@@ -163,14 +165,14 @@ def test_invented_uids_are_not_shown(plan: Plan) -> None:
 
 
 @pytest.mark.parametrize("explain", [(), ("--explain", "r")])
-def test_a_manifest_of_a_run_alone_is_told_that_the_pods_are_missing(plan, explain):
+def test_an_input_with_only_a_run_manifest_gives_an_error_about_missing_pods(plan, explain):
     run = run_object("r", metadata={"creationTimestamp": None})
     error = f"error: the input has no Runtime Pods: add a file with what {DUMP_COMMAND} prints\n"
     assert plan(run, *explain) == (2, "", error)
     assert plan(run, POD, *explain)[0] == 0
 
 
-def test_objects_that_tell_no_time_need_one(plan: Plan) -> None:
+def test_an_input_without_timestamps_needs_the_now_option(plan: Plan) -> None:
     run = run_object("r", metadata={"creationTimestamp": None})
     pod = pod_object("py-0", metadata={"creationTimestamp": None}) | {"status": {}}
     code, shown, notes = plan(pod, run)
@@ -192,7 +194,7 @@ def test_no_time_is_needed_where_no_run_is_pending(plan: Plan) -> None:
 
 
 @pytest.mark.slow
-def test_pods_of_another_time_are_told_once(plan: Plan) -> None:
+def test_pods_with_stale_heartbeats_are_reported_in_one_line(plan: Plan) -> None:
     late = pod_object("py-1", probed_at=NOW + timedelta(hours=1))
     other = pod_object("py-0", namespace="team-b")
     advice = "unless this is an outage, give an earlier --now, or dump Pods and Runs together"
@@ -225,7 +227,7 @@ AFFINITY = affinity_object(required=[term_object({"app": "etl"})])
 LATE = run_object("late", metadata={"creationTimestamp": "2026-01-02T04:04:05Z"})
 
 
-def test_an_outage_of_all_heartbeats_is_the_first_thing_that_is_said(plan: Plan) -> None:
+def test_an_outage_of_all_heartbeats_is_reported_first(plan: Plan) -> None:
     foreign = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "c"}}
     old = pod_object("py-1", probed_at=NOW - timedelta(seconds=20))
     code, shown, notes = plan(POD, old, foreign, run_object("r"), LATE, "-o", "json")
@@ -250,20 +252,22 @@ SHORTLY_AFTER = "2026-01-02T03:04:21Z"
         ("Pod", {"status": {"conditions": [{"type": "Ready", "lastTransitionTime": SHORTLY_AFTER}]}}),
     ],
 )
-def test_any_object_shows_that_heartbeats_have_ended(plan: Plan, kind: str, changed: dict[str, Any]) -> None:
+def test_a_newer_object_of_any_kind_shows_that_heartbeats_have_stopped(
+    plan: Plan, kind: str, changed: dict[str, Any]
+) -> None:
     other = {"apiVersion": "v1", "kind": kind, "metadata": {"name": "d", "namespace": "shop"}} | changed
     _, _, notes = plan(POD, other, run_object("r"))
     assert notes.startswith(f"no heartbeat since 2026-01-02T03:04:05Z, while {kind} ")
 
 
-def test_the_limit_of_the_configuration_counts(plan: Plan, tmp_path: Path) -> None:
+def test_plan_uses_the_configured_heartbeat_staleness(plan: Plan, tmp_path: Path) -> None:
     config = tmp_path / "config.yaml"
     config.write_text("heartbeatStalenessSeconds: 3600\n")
     code, _, notes = plan(POD, run_object("r"), LATE, "--config", str(config))
     assert (code, notes) == (0, "2 Runs: 2 Scheduled\n")
 
 
-def test_a_given_time_is_not_explained(plan: Plan) -> None:
+def test_the_now_option_suppresses_the_note_on_how_the_time_was_chosen(plan: Plan) -> None:
     code, _, notes = plan(POD, run_object("r"), LATE, "--now", "2026-01-02T03:04:05Z")
     assert (code, notes) == (0, "2 Runs: 2 Scheduled\n")
     _, _, notes = plan(POD, LATE, "--now", "2026-01-02T04:04:05Z")
@@ -271,7 +275,7 @@ def test_a_given_time_is_not_explained(plan: Plan) -> None:
 
 
 @pytest.mark.slow
-def test_a_thousand_waiting_runs_of_five_causes_are_a_few_lines(plan: Plan) -> None:
+def test_a_thousand_waiting_runs_are_summarized_in_one_row_per_cause(plan: Plan) -> None:
     counts = {"dead": 300, "large": 40, "absent": 200, "cohort": 60, "full": 400}
     needs: dict[str, dict[str, Any]] = {
         "large": {"requests": {"runs": "9"}},
@@ -301,7 +305,7 @@ def test_a_thousand_waiting_runs_of_five_causes_are_a_few_lines(plan: Plan) -> N
     )
 
 
-def test_pods_that_say_the_same_share_a_line_unless_all_are_asked_for(plan: Plan) -> None:
+def test_pods_rejected_for_the_same_reason_share_a_line_unless_all_pods_is_given(plan: Plan) -> None:
     pods = [
         pod_object(f"py-{number}", capacity={"cpu": "4", "runs": "9", "gpu": "1"}) for number in range(12)
     ]
@@ -324,13 +328,13 @@ def test_pods_that_say_the_same_share_a_line_unless_all_are_asked_for(plan: Plan
     assert len(made["candidates"]) == 15
 
 
-def test_all_pods_is_a_way_to_explain(plan: Plan) -> None:
+def test_the_all_pods_option_requires_explain(plan: Plan) -> None:
     code, shown, notes = plan(POD, "--all-pods")
     assert (code, shown) == (2, "")
     assert "give --explain too" in notes
 
 
-def test_a_pod_that_the_scheduler_turns_down_shows_the_scheduler_and_the_figures(
+def test_a_rejection_by_the_schedulers_own_capacity_check_is_shown_with_the_amounts(
     plan: Plan, tmp_path: Path
 ) -> None:
     config = tmp_path / "config.yaml"
@@ -346,7 +350,7 @@ def test_a_pod_that_the_scheduler_turns_down_shows_the_scheduler_and_the_figures
     assert candidate["detail"] == "cpu: 7 in use + 2 requested > 8"
 
 
-def test_foreign_text_commands_no_terminal(plan: Plan) -> None:
+def test_terminal_escape_sequences_in_names_are_escaped(plan: Plan) -> None:
     run = run_object("r\x1b[2J", runtime="py\n")
     for options in (["--explain"], ["-o", "wide", "--explain"], ["-o", "name"]):
         _, shown, _ = plan(POD, run, *options)
@@ -370,7 +374,7 @@ def test_ctrl_c_ends_quietly(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_reader_that_has_seen_enough_is_no_failure() -> None:
+def test_closing_the_pipe_early_ends_the_plan_quietly_with_code_141() -> None:
     objects = [POD, *(run_object(f"r{number}") for number in range(3_000))]
     runs = "\n".join(map(json.dumps, objects))
     running = subprocess.Popen(

@@ -1,4 +1,4 @@
-"""The plan document of the installed command: its shape, its bytes, its exit code, and that it adds up."""
+"""The plan document: its fields, reproducible output, exit codes, and consistent scores."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def document(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
 class TestShape:
     """Exactly the document that programs read."""
 
-    def test_head(self, document: dict[str, Any]) -> None:
+    def test_the_document_starts_with_its_version_time_and_plugins(self, document: dict[str, Any]) -> None:
         assert list(document) == ["apiVersion", "now", "plugins", "decisions"]
         assert document["apiVersion"] == "kruntimes.io/plan/v1"
         assert document["now"] == "2026-01-02T03:04:05Z"
@@ -59,7 +59,7 @@ class TestShape:
             "weight": 1,
         }
 
-    def test_a_placed_run_and_why(self, document: dict[str, Any]) -> None:
+    def test_a_placed_run_has_its_pod_candidates_and_scores(self, document: dict[str, Any]) -> None:
         made = document["decisions"][0]
         candidates = made["candidates"]
         assert list(made.items())[:-1] == [
@@ -102,12 +102,12 @@ class TestShape:
             "total": None,
         }
 
-    def test_a_waiting_run(self, document: dict[str, Any]) -> None:
+    def test_a_waiting_run_has_no_pod_and_a_detail_for_each_rejection(self, document: dict[str, Any]) -> None:
         made = document["decisions"][1]
         assert (made["outcome"], made["pod"], made["podUID"], made["never"]) == ("Waiting", None, None, True)
         assert [one["detail"] for one in made["candidates"]] == ["gpu is not advertised"] * 3
 
-    def test_a_failed_run_was_never_offered_a_pod(self, document: dict[str, Any]) -> None:
+    def test_a_failed_run_has_no_candidates(self, document: dict[str, Any]) -> None:
         made = document["decisions"][2]
         assert (made["outcome"], made["reason"], made["candidates"]) == ("Failed", "InvalidResources", [])
 
@@ -122,7 +122,7 @@ class TestShape:
         assert plain == {**document, "decisions": shorter}
 
 
-def test_what_is_explained_adds_up(profiles: Profiles) -> None:
+def test_totals_are_the_weighted_sums_of_the_scores_and_the_highest_total_wins(profiles: Profiles) -> None:
     clusters = Clusters(Random(11))
     chosen = 0
     for _ in range(250):
@@ -153,7 +153,7 @@ class TestInput:
     """One plan, however its objects are written down."""
 
     @pytest.mark.parametrize("seed", range(12))
-    def test_yaml_json_and_the_objects_themselves_are_one_plan(
+    def test_yaml_json_and_python_objects_give_the_same_plan(
         self, seed: int, profiles: Profiles, manifests: Write, kruntimes: Command
     ) -> None:
         objects = Clusters(Random(1000 + seed)).cluster()
@@ -191,7 +191,9 @@ class TestInput:
         assert result.stderr.startswith("skipped 4 objects of other kinds: 2 Service, ")
 
     @pytest.mark.parametrize("form", ["json", "yaml", "table", "wide", "name"])
-    def test_the_same_bytes_each_time(self, form: str, manifests: Write, kruntimes: Command) -> None:
+    def test_the_output_is_identical_for_any_order_of_the_objects(
+        self, form: str, manifests: Write, kruntimes: Command
+    ) -> None:
         objects = Clusters(Random(5)).cluster()
         texts = set()
         for seed in range(6):
@@ -222,7 +224,7 @@ class TestInput:
 
 
 class TestExitCodes:
-    """0 every pending Run got an answer that is no no, 1 one waits or fails, 2 the question was bad."""
+    """0: no Run waits or fails. 1: a Run waits or fails. 2: bad input."""
 
     @pytest.mark.parametrize(
         ("run", "code"),
@@ -249,7 +251,7 @@ class TestExitCodes:
             "unread",
         ],
     )
-    def test_the_result_in_a_number(
+    def test_the_exit_code_follows_the_outcome_of_the_run(
         self, run: Object, code: int, manifests: Write, kruntimes: Command
     ) -> None:
         assert kruntimes("plan", "-f", manifests(pod_object("py-0"), run)).returncode == code
@@ -320,7 +322,7 @@ def test_quantities_in_json_may_be_numbers(tmp_path: Path, kruntimes: Command, n
     assert kruntimes("plan", "-f", file).returncode == 1
 
 
-def test_the_first_example_of_the_documentation() -> None:
+def test_the_first_documented_example_gives_the_expected_placements() -> None:
     result = run_command("plan", "-f", EXAMPLES / "first-plan.yaml", "-o", "json")
     decided = [(one["run"], one["pod"], one["never"]) for one in json.loads(result.stdout)["decisions"]]
     assert decided == [
@@ -332,8 +334,8 @@ def test_the_first_example_of_the_documentation() -> None:
 
 
 @pytest.mark.slow
-def test_thousands_of_runs_are_planned_while_one_waits_for_them(tmp_path: Path) -> None:
-    """2,000 Runs on 200 Pods of 9 places each; the command has 50 s, and needs about one."""
+def test_thousands_of_runs_are_planned_in_time_and_within_capacity(tmp_path: Path) -> None:
+    """2,000 Runs on 200 Pods of 9 slots each; the command has 50 s, and needs about one."""
     pods = [pod_object(f"py-{number:03}", capacity={"runs": "9", "cpu": "20"}) for number in range(200)]
     runs = [
         run_object(f"r{number:04}", labels={"app": f"a{number % 7}"}, requests={"cpu": str(1 + number % 3)})

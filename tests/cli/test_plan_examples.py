@@ -77,15 +77,15 @@ def columns(table: str, headings: str) -> list[list[str]]:
     return [[line[place] for place in places] for line in lines]
 
 
-def test_the_first_plan(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_first_example_prints_the_expected_table_and_notes(capsys: pytest.CaptureFixture[str]) -> None:
     assert plan(capsys, "first-plan.yaml") == (1, FIRST_PLAN, FIRST_NOTES)
 
 
-def test_the_first_plan_explained(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_first_example_prints_the_expected_explanation(capsys: pytest.CaptureFixture[str]) -> None:
     assert plan(capsys, "first-plan.yaml", "--explain")[1] == FIRST_PLAN + EXPLAINED
 
 
-def test_the_dump_of_two_namespaces(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_example_dump_prints_the_expected_table_and_notes(capsys: pytest.CaptureFixture[str]) -> None:
     code, table, notes = plan(capsys, "cluster-dump.yaml", "-o", "wide")
     assert code == 1
     headings = CLUSTER_DUMP.partition("\n")[0]
@@ -104,7 +104,7 @@ def test_the_dump_of_two_namespaces(capsys: pytest.CaptureFixture[str]) -> None:
     ]
 
 
-def test_names_are_those_of_the_table(capsys: pytest.CaptureFixture[str]) -> None:
+def test_name_output_lists_the_same_runs_as_the_table(capsys: pytest.CaptureFixture[str]) -> None:
     _, names, _ = plan(capsys, "cluster-dump.yaml", "-o", "name")
     runs = columns(CLUSTER_DUMP, "RUN NAMESPACE")[1:]
     assert names.splitlines() == [f"run.kruntimes.io/{run} -n {namespace}" for run, namespace in runs]

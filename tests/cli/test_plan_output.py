@@ -70,7 +70,7 @@ def test_namespaces_are_named_where_there_are_several(capsys: pytest.CaptureFixt
     assert shown(capsys, decision())[0].startswith("RUN")
 
 
-def test_wide_adds_what_is_seldom_asked_for(capsys: pytest.CaptureFixture[str]) -> None:
+def test_wide_output_adds_the_until_never_fits_and_uid_columns(capsys: pytest.CaptureFixture[str]) -> None:
     until = "2026-01-02T03:04:05Z"
     lines = shown(capsys, decision(), waiting(never=True, uid=None, until=until, message=""), form="wide")
     assert [cells(line)[5:] for line in lines] == [
@@ -90,7 +90,7 @@ def test_names_are_those_that_kubectl_takes(capsys: pytest.CaptureFixture[str]) 
 
 
 @pytest.mark.parametrize("form", ["table", "wide", "name"])
-def test_no_run_is_no_line(capsys: pytest.CaptureFixture[str], form: str) -> None:
+def test_a_plan_without_runs_prints_no_table(capsys: pytest.CaptureFixture[str], form: str) -> None:
     assert shown(capsys, form=form) == []
 
 
@@ -158,7 +158,7 @@ def test_explained_decisions_show_what_spoke_for_and_against_each_pod(
     ]
 
 
-def test_why_is_whole_on_a_narrow_screen(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_why_column_wraps_on_a_narrow_screen(capsys: pytest.CaptureFixture[str]) -> None:
     lines = shown(capsys, decision(candidates=CANDIDATES), screen=Screen(columns=60), explain=True)
     assert lines[5:9] == [
         "  py-0   chosen     200      PreferredRunAffinity 100*1",
@@ -207,7 +207,7 @@ def test_pods_rejected_alike_share_a_line(
         CANDIDATES[0] | {"pod": "py-1"},
     ],
 )
-def test_what_differs_in_more_than_figures_has_its_own_line(
+def test_pods_whose_verdicts_differ_in_more_than_numbers_get_separate_lines(
     capsys: pytest.CaptureFixture[str], other: dict[str, Any]
 ) -> None:
     lines = shown(capsys, waiting(candidates=[rejected("py-0", "cpu: 4 > 3"), other]), explain=True)
@@ -236,7 +236,7 @@ def unreadable(name: str, namespace: str = "team-a", pod: str | None = None) -> 
     return Unreadable(observation, f"{name}.yaml:7")
 
 
-def test_what_is_left_out_is_one_line_with_the_most_first() -> None:
+def test_skipped_kinds_are_listed_in_one_line_with_the_most_frequent_first() -> None:
     skipped = Counter({"ConfigMap": 3, "Deployment": 9, "Alpha": 3})
     assert list(plan_output.skipped(skipped)) == [
         "skipped 15 objects of other kinds: 9 Deployment, 3 Alpha, 3 ConfigMap"
@@ -245,7 +245,7 @@ def test_what_is_left_out_is_one_line_with_the_most_first() -> None:
     assert list(plan_output.skipped(Counter())) == []
 
 
-def test_only_a_run_that_failed_is_told_to_be_unreadable() -> None:
+def test_only_a_run_that_failed_is_reported_as_unreadable() -> None:
     found = [unreadable("bad"), unreadable("cancelled"), unreadable("bad", "team-b")]
     decisions = [
         {"namespace": "team-a", "run": "bad", "outcome": "Failed"},
@@ -268,7 +268,7 @@ def test_a_broken_plugin_is_named_with_its_owner() -> None:
     assert line.startswith("error: plugin Mine (mine 1.2) failed in filter: KeyError: 'x'; ")
 
 
-def test_the_sum_names_each_outcome_in_one_order() -> None:
+def test_the_summary_lists_outcomes_in_a_fixed_order() -> None:
     outcomes = ["Waiting", "Cancelled", "Scheduled", "Waiting", "Later"]
     decisions = [{"outcome": outcome} for outcome in outcomes]
     assert plan_output.summary(decisions, None) == "5 Runs: 1 Scheduled, 2 Waiting, 1 Cancelled, 1 Later"
@@ -280,7 +280,7 @@ def test_a_plan_without_runs_says_so() -> None:
     assert plan_output.summary([], "team-a") == "no pending Runs in the namespace team-a"
 
 
-def test_what_can_never_be_placed_is_the_first_cause_then_the_most_runs() -> None:
+def test_causes_are_sorted_with_never_first_and_then_by_number_of_runs() -> None:
     never = waiting(never=True)
     affine = waiting(reason="AffinityNotSatisfied")
     runs = [affine, waiting(), waiting(), never, decision(), waiting(outcome="Backoff", reason="PluginError")]

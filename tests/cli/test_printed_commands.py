@@ -42,7 +42,7 @@ def test_a_command_gets_the_options_that_it_takes(command, printed):
     assert on_cluster(command, ClusterOptions()) == command
 
 
-def test_the_answer_of_release_0_2_0_has_no_commands():
+def test_an_explanation_from_release_0_2_0_without_commands_is_left_unchanged():
     assert answer_on_cluster({"summary": "It waits."}, ASKED) == {"summary": "It waits."}
 
 
@@ -66,7 +66,7 @@ def advised(text, command, source="host"):
         ("Or double the number of Pods, to shorten the wait:", 6, 3),
     ],
 )
-def test_the_size_that_release_0_5_0_advises_becomes_a_number_to_add(text, size, added):
+def test_advice_from_release_0_5_0_is_converted_from_replicas_to_add(text, size, added):
     answer = answer_on_cluster(advised(text, f"kruntimes scale py --replicas {size} -n a"), ASKED)
     command = f"kruntimes scale py --add {added} -n a {FLAGS}"
     assert answer["explanation"]["actions"] == [{"text": text, "command": command}]

@@ -86,7 +86,9 @@ def annotations(api: ApiServer) -> object:
         ("a/py --replicas 1", 2, "'a/py' is not a valid name of a Runtime"),
     ],
 )
-def test_exit_codes_and_lines(words: str, code: int, line: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_scale_gives_the_expected_exit_code_and_message(
+    words: str, code: int, line: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main(["scale", *words.split()]) == code
     shown = capsys.readouterr()
     assert line in (shown.err if code else shown.out)
@@ -148,7 +150,7 @@ def test_only_scaling_up_warns_that_the_next_apply_removes_the_added_pods(words,
         ("--node ''", 2, "--node is empty"),
     ],
 )
-def test_exit_codes_and_lines_of_drain(words, code, line, capfd):
+def test_drain_gives_the_expected_exit_code_and_message(words, code, line, capfd):
     assert main(["drain", *shlex.split(words)]) == code
     shown = capfd.readouterr()
     assert line in (shown.err if code else shown.out)
@@ -204,7 +206,7 @@ def test_a_signal_ends_the_command_of_the_user_before_the_pod_reopens(signalled)
     assert (code, lines[-2:]) == (130, ["the command was ended by signal 15", "reopened py-1"])
 
 
-def test_a_namespace_may_be_called_like_a_kind(api, capsys):
+def test_a_namespace_may_have_the_name_of_a_kind(api, capsys):
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "pods"}}
     api.create(api.resources.named("namespaces"), "", namespace)
     api.create(api.resources.named("pods"), "pods", replica("py-0"))
@@ -235,7 +237,7 @@ DRAIN = [
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("api")
-def test_the_command_inherits_what_it_would_under_env(tmp_path):
+def test_the_command_run_by_drain_inherits_the_environment_descriptors_and_ignored_signals(tmp_path):
     probe = (
         'cat "$1"; env | grep -v ^_= | sort; ls /dev/fd/;'
         ' for name in HUP INT PIPE TERM; do bash -c "trap -p $name"; done'

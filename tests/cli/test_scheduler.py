@@ -18,7 +18,7 @@ from kruntimes_core.server.options import SchedulerOptions
 
 @pytest.fixture
 def parsed(monkeypatch: pytest.MonkeyPatch) -> list[SchedulerOptions]:
-    """What was asked of a scheduler that does not start."""
+    """Replace the scheduler with a stub, and collect the options that it gets."""
     seen: list[SchedulerOptions] = []
     monkeypatch.setattr(serving, "serve", lambda given, _: seen.append(given))
     return seen
@@ -54,7 +54,9 @@ def unreachable(tmp_path: Path) -> str:
     return str(path)
 
 
-def test_the_defaults_are_those_of_the_reference(parsed: list[SchedulerOptions]) -> None:
+def test_leader_election_and_bind_addresses_have_the_expected_defaults(
+    parsed: list[SchedulerOptions],
+) -> None:
     assert options(parsed) == SchedulerOptions(
         leader_elect=False,
         leader_elect_lease_duration=15.0,
@@ -79,16 +81,14 @@ def test_the_defaults_are_those_of_the_reference(parsed: list[SchedulerOptions])
         (["--leader-elect", "--v=1"], True),
     ],
 )
-def test_truth_is_written_as_in_go(
+def test_boolean_flags_accept_go_syntax(
     parsed: list[SchedulerOptions], arguments: list[str], elected: bool
 ) -> None:
     assert options(parsed, *arguments).leader_elect is elected
 
 
 @pytest.mark.parametrize("level", [["-v2"], ["-v=2"], ["-v", "2"], ["--v=2"], ["--v", "2"]])
-def test_verbosity_is_written_as_in_go_and_as_elsewhere(
-    parsed: list[SchedulerOptions], level: list[str]
-) -> None:
+def test_verbosity_accepts_go_and_posix_syntax(parsed: list[SchedulerOptions], level: list[str]) -> None:
     assert options(parsed, *level).verbosity == 2
 
 
@@ -106,7 +106,7 @@ def test_durations_are_written_as_in_go(parsed: list[SchedulerOptions]) -> None:
 
 
 @pytest.mark.parametrize("dashes", ["-", "--"])
-def test_one_dash_or_two(parsed: list[SchedulerOptions], dashes: str) -> None:
+def test_long_options_accept_one_dash_or_two(parsed: list[SchedulerOptions], dashes: str) -> None:
     asked = options(
         parsed,
         f"{dashes}metrics-bind-address=:1",
@@ -121,7 +121,7 @@ def test_one_dash_or_two(parsed: list[SchedulerOptions], dashes: str) -> None:
     assert (asked.verbosity, asked.log_format, asked.context) == (2, "json", "one")
 
 
-def test_namespaces_come_with_commas_or_many_times(parsed: list[SchedulerOptions]) -> None:
+def test_namespaces_can_be_comma_separated_or_repeated(parsed: list[SchedulerOptions]) -> None:
     asked = options(parsed, "--namespaces=team-a, team-b", "--namespaces", "team-c", "--namespaces=team-a")
     assert asked.namespaces == ("team-a", "team-b", "team-c")
 
@@ -136,7 +136,7 @@ def test_namespaces_come_with_commas_or_many_times(parsed: list[SchedulerOptions
         (["--dry-run=false"], False, None),
     ],
 )
-def test_a_dry_run_is_asked_for_as_in_go(
+def test_the_dry_run_flag_accepts_go_syntax_and_an_output_format(
     parsed: list[SchedulerOptions], arguments: list[str], dry: bool, form: str | None
 ) -> None:
     asked = options(parsed, *arguments)
@@ -182,13 +182,13 @@ def test_every_option_says_what_it_does() -> None:
         (["more"], "got unexpected extra argument"),
     ],
 )
-def test_what_cannot_start_is_one_line(
+def test_invalid_options_give_a_one_line_error(
     capsys: pytest.CaptureFixture[str], arguments: list[str], named: str
 ) -> None:
     assert named in refused(capsys, arguments)
 
 
-def test_no_kubeconfig_is_one_line(
+def test_a_missing_kubeconfig_gives_a_one_line_error(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "none"))
@@ -196,7 +196,7 @@ def test_no_kubeconfig_is_one_line(
     assert "give --kubeconfig FILE" in refused(capsys, [])
 
 
-def test_a_lease_that_is_nowhere_is_one_line(
+def test_an_unknown_lease_namespace_gives_a_one_line_error(
     capsys: pytest.CaptureFixture[str], unreachable: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delenv("POD_NAMESPACE", raising=False)

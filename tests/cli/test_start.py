@@ -1,4 +1,4 @@
-"""What keeps the scheduler from starting: one line, the code 2, and nothing that listens or says started."""
+"""A scheduler that cannot start exits with one error line and code 2, and does not log that it started."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ OFF = ("--metrics-bind-address=0", "--health-probe-bind-address=0")
 
 
 class Versions(BaseHTTPRequestHandler):
-    """Tells its version to the bearer of the right token; has nothing else."""
+    """Serves only `/version`, and only with the right bearer token."""
 
     def do_GET(self) -> None:
         known = self.headers.get("authorization") == "Bearer right"
@@ -76,7 +76,7 @@ def site(tmp_path: Path) -> Iterator[StubServers]:
 
 
 def refused(capsys: Capture, *arguments: str) -> str:
-    """The one line with which the start ends; a line that says started would be another one."""
+    """Return the error line of a failed start, which must be its only line."""
     assert main(["scheduler", *arguments]) == 2
     shown = capsys.readouterr()
     assert shown.out == ""
@@ -100,10 +100,10 @@ def test_a_port_in_use_is_named_with_its_option(
     assert f"cannot listen on {taken}: the port is in use: choose another {flag}" in line
 
 
-def test_a_port_of_both_on_two_interfaces_is_in_use_by_the_other(
+def test_a_port_in_use_is_reported_when_metrics_and_probes_have_overlapping_addresses(
     site: StubServers, capsys: Capture, taken: str
 ) -> None:
-    """One address for both is served; that one covers the other is seen when it is tried."""
+    """Metrics and probes may share one address. Addresses that only overlap fail when they are bound."""
     port = taken.rpartition(":")[2]
     both = (f"--metrics-bind-address=:{port}", f"--health-probe-bind-address=127.0.0.1:{port}")
     assert "the port is in use" in refused(capsys, site.kubeconfig(site.server()), *both)
@@ -124,7 +124,7 @@ def test_credentials_that_are_not_accepted_are_named(
     assert "does not accept the credentials: log in again, or choose another context" in line
 
 
-def test_an_authority_that_did_not_sign_is_named(site: StubServers, capsys: Capture) -> None:
+def test_a_wrong_certificate_authority_is_reported(site: StubServers, capsys: Capture) -> None:
     other = site.folder / "ca.pem"
     trustme.CA().cert_pem.write_to_path(str(other))
     server = site.server(trustme.CA().issue_cert("127.0.0.1"))

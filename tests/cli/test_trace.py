@@ -174,13 +174,13 @@ def test_what_trace_writes_is_read_back_unchanged_and_without_a_note(trace, tmp_
         {"runtime": ""},
     ],
 )
-def test_a_run_that_would_be_read_as_another_is_left_out(trace, odd):
+def test_a_run_that_would_not_be_read_back_unchanged_is_left_out(trace, odd):
     _, out, errors = trace([run("plain", 0, 0, 1), run("odd", 0, 0, 1, **odd)])
     assert out.splitlines()[1:] == ["plain,0,false,1,,a,py,0,2026-01-02T03:04:00Z,py-0"]
     assert "left out 1 Run with an invalid" in errors
 
 
-def test_of_overlapping_lists_the_furthest_version_of_a_run_counts(trace):
+def test_a_run_that_is_listed_several_times_counts_in_its_most_advanced_state(trace):
     _, out, _ = trace([run("x", 0), run("x", 0, 1, 4), run("x", 0, 1), run("y", 0, namespace="b")], "-n", "a")
     assert out.splitlines()[1:] == ["x,0,false,3,,a,py,1,2026-01-02T03:04:00Z,py-0"]
 
@@ -199,7 +199,7 @@ def test_of_overlapping_lists_the_furthest_version_of_a_run_counts(trace):
         ([], ["--context", "c"], "-f reads no cluster"),
     ],
 )
-def test_without_a_trace_nothing_is_printed(trace, runs, arguments, problem):
+def test_unusable_input_gives_an_error_and_no_trace(trace, runs, arguments, problem):
     code, out, errors = trace(runs, *arguments)
     assert (code, out) == (2, "")
     assert errors.startswith(f"error: {problem}")

@@ -172,7 +172,7 @@ def test_a_dump_plans_as_the_scheduler_decides(command, event, expected):
         assert decided(command, "-f dump.json -f nodes.yaml") == "py-1"
 
 
-def test_a_warning_says_that_a_dump_was_kept_with_other_arguments(command):
+def test_a_warning_says_that_the_watched_values_of_a_dump_came_from_other_plugin_arguments(command):
     for label in ("gpu", "spot"):
         rules = [{"runs": "", "nodes": label}]
         plugins = {"enabled": [{"name": "LabelFilter", "arguments": {"rules": rules}}]}
@@ -225,7 +225,7 @@ def test_a_comparison_says_once_what_its_simulations_lack(command):
     assert (errors.count("the input has no nodes"), errors.count("no Pod is on a Node")) == (1, 1)
 
 
-def test_a_failing_keep_ends_a_simulation(command):
+def test_an_error_in_the_keep_function_of_a_watch_ends_a_simulation(command):
     save("nodes.yaml", BARE)
     code, _, errors = command("simulate s.yaml")
     assert (code, "failed in keep: for n0 of the watch nodes: KeyError" in errors) == (2, True)

@@ -82,7 +82,7 @@ def document(command: Command, line: str) -> Any:
         ("large --pod js", 2, "error: the Runtime py has no Pod 'js': known are py-0, py-1, py-2"),
     ],
 )
-def test_why_answers_alike_on_each_basis(
+def test_why_explains_alike_from_the_scheduler_and_from_live_objects(
     command: Command, basis: str, arguments: str, code: int, said: str
 ) -> None:
     ended, printed = command(f"why {arguments} {basis}")
@@ -90,7 +90,9 @@ def test_why_answers_alike_on_each_basis(
     assert ended == code
 
 
-def test_the_basis_says_who_answered_and_why(command: Command) -> None:
+def test_the_basis_reports_the_source_of_the_explanation_and_the_reason_for_a_fallback(
+    command: Command,
+) -> None:
     own = yaml.safe_load(command("why large -o yaml")[1])["basis"]
     assert (own["source"], own["notes"]) == ("host", [])
     planned = document(command, f"why large {NO_SCHEDULER}")["basis"]
@@ -111,7 +113,9 @@ def test_the_basis_says_who_answered_and_why(command: Command) -> None:
         ("why small --debug-address {address}", False),
     ],
 )
-def test_one_line_warns_of_commands_for_a_cluster_that_is_not_known(command, kubeconfig, line, warns):
+def test_one_line_warns_that_suggested_commands_use_the_current_context_if_the_cluster_is_unknown(
+    command, kubeconfig, line, warns
+):
     (context,) = yaml.safe_load(kubeconfig.read_text())["contexts"]
     line = line.format(**context["context"]["extensions"][0]["extension"])
     for form in ("table", "wide", "json"):
@@ -131,7 +135,7 @@ def test_one_line_says_what_differs_from_the_scheduler(command: Command, tmp_pat
     ]
 
 
-def test_another_configuration_of_the_scheduler_is_no_other_installation(
+def test_different_active_plugins_are_noted_only_if_the_explanation_is_computed_locally(
     command: Command, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     get = ClusterAccess.get
@@ -163,7 +167,9 @@ def test_another_version_of_a_plugin_is_named(command: Command, monkeypatch: pyt
 
 @pytest.mark.parametrize("columns", [80, 140])
 @pytest.mark.parametrize("asked", [QuestionOptions(), QuestionOptions(pod="py-1")])
-def test_a_screen_loses_no_word(command: Command, columns: int, asked: QuestionOptions) -> None:
+def test_wrapping_and_colours_keep_every_word_of_an_explanation(
+    command: Command, columns: int, asked: QuestionOptions
+) -> None:
     for run in ("small", "large"):
         answer = document(command, f"why {run}")
         answer["explanation"]["sentences"][0] += "\x1b[2J"
@@ -187,7 +193,7 @@ def test_a_screen_loses_no_word(command: Command, columns: int, asked: QuestionO
         ("--if request.gpu=0 --explain train default/report", ["report"]),
     ],
 )
-def test_a_plan_is_made_with_the_what_if(command: Command, arguments: str, waiting: list[str]) -> None:
+def test_what_if_options_change_the_plan(command: Command, arguments: str, waiting: list[str]) -> None:
     decisions = document(command, f"{PLAN} {arguments}")["decisions"]
     assert [one["run"] for one in decisions if one["outcome"] == "Waiting"] == waiting
 
@@ -212,7 +218,9 @@ def test_a_plan_is_made_with_the_what_if(command: Command, arguments: str, waiti
         ("why r --pod py-0 --all-pods", 2, "exclude each other"),
     ],
 )
-def test_named_runs_and_bad_input(command: Command, line: str, code: int, said: str) -> None:
+def test_explain_and_why_accept_run_names_and_reject_bad_input(
+    command: Command, line: str, code: int, said: str
+) -> None:
     ended, printed = command(line)
     assert said in printed
     assert ended == code

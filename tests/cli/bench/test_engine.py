@@ -29,7 +29,7 @@ Run = Callable[..., tuple[str, str]]
 
 @pytest.fixture
 def ticks(monkeypatch: pytest.MonkeyPatch) -> Ticks:
-    """Times are those that a plugin spends, and no others."""
+    """A fake clock that advances only by the time that a plugin spends."""
     ticks = Ticks()
     monkeypatch.setattr(engine_tables, "processor_clock", ticks)
     monkeypatch.setattr(engine_tables, "fine_clock", ticks)
@@ -64,11 +64,11 @@ def tables(text: str) -> list[list[str]]:
     return [block.splitlines() for block in text.rstrip().split("\n\n")]
 
 
-def test_the_names_that_help_knows_are_the_workloads() -> None:
+def test_the_workload_names_of_the_command_match_the_defined_workloads() -> None:
     assert tuple(workload.name for workload in workloads.WORKLOADS) == WORKLOADS
 
 
-def test_the_defaults_are_those_of_the_shape() -> None:
+def test_the_option_defaults_match_the_default_cluster_shape() -> None:
     defaults = {parameter.name: parameter.default for parameter in engine.params}
     assert {field.name: defaults[field.name] for field in fields(Shape)} == asdict(Shape())
 
@@ -108,7 +108,7 @@ def test_growth_is_a_third_table(run: Run, ticks: Ticks) -> None:
 
 
 @pytest.mark.slow
-def test_a_plugin_that_looks_at_everything_is_named_with_its_exponents(
+def test_a_plugin_with_quadratic_cost_is_reported_with_its_growth_exponents(
     run: Run, ticks: Ticks, with_plugin: Callable[[ActivePlugin], None]
 ) -> None:
     def filter_(pod: RuntimePod, snapshot: Snapshot) -> None:
@@ -126,7 +126,7 @@ def test_a_plugin_that_looks_at_everything_is_named_with_its_exponents(
 
 
 @pytest.mark.parametrize(("waiting", "said"), [(0.0, []), (0.05, []), (0.3, ["30%"])])
-def test_what_others_did_meanwhile_is_said_under_the_hooks(
+def test_time_spent_waiting_for_the_cpu_is_noted_under_the_table_of_hooks(
     monkeypatch: pytest.MonkeyPatch,
     run: Run,
     with_plugin: Callable[[ActivePlugin], None],
@@ -172,7 +172,7 @@ def keys(value: Any) -> Any:
 
 
 @pytest.mark.slow
-def test_the_document_has_these_keys(run: Run, ticks: Ticks) -> None:
+def test_the_json_document_has_exactly_the_expected_keys(run: Run, ticks: Ticks) -> None:
     out, err = run("--workload", "placements", "--growth", "--repeat", "1", "-o", "json")
     document = json.loads(out)
     hook = {"plugin": None, "hook": None}
@@ -229,7 +229,7 @@ def test_all_workloads_are_measured_unless_some_are_named(run: Run) -> None:
 
 
 @pytest.mark.slow
-def test_a_broken_plugin_is_one_line(
+def test_a_broken_plugin_gives_a_one_line_error(
     capsys: pytest.CaptureFixture[str], with_plugin: Callable[[ActivePlugin], None]
 ) -> None:
     def fail(pod: RuntimePod) -> None:
@@ -259,7 +259,9 @@ def test_a_broken_plugin_is_one_line(
         (["-o", "yaml"], "invalid value for '-o' / '--output': 'yaml' is not one of 'table', 'json'"),
     ],
 )
-def test_bad_input_is_one_line(arguments: list[str], said: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_bad_input_gives_a_one_line_error(
+    arguments: list[str], said: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert main(["bench", "engine", *arguments]) == 2
     shown = capsys.readouterr()
     assert shown.out == ""

@@ -1,4 +1,4 @@
-"""The options of the bench, and what is shown of its results: by tables, document and picture."""
+"""The options of `kruntimes bench`, and its results as tables, JSON and an HTML page."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ BROKEN = replace(RESULTS, violations=[Violation(rule, f"run ns/{rule.value}: sai
 
 @pytest.fixture
 def asked(monkeypatch: pytest.MonkeyPatch) -> list[BenchSettings]:
-    """What was asked of a bench that measures nothing, and gives `RESULTS`."""
+    """Replace the bench with a stub that returns `RESULTS`, and collect the settings that it gets."""
     seen: list[BenchSettings] = []
 
     async def measure(settings: BenchSettings, *_: object) -> Results:
@@ -46,12 +46,12 @@ def refused(capsys: pytest.CaptureFixture[str], *arguments: str) -> str:
     return shown.err
 
 
-def test_the_defaults_are_those_of_the_load(asked: list[BenchSettings]) -> None:
+def test_without_options_the_bench_gets_the_default_settings(asked: list[BenchSettings]) -> None:
     assert main(["bench"]) == 0
     assert asked == [BenchSettings()]
 
 
-def test_one_of_each_is_no_plural() -> None:
+def test_a_count_of_one_is_written_in_the_singular() -> None:
     load = BenchLoad(mode=Mode.OPEN, rate=1.0, seconds=1.0, pods=1, slots=1, cohorts=1)
     one = replace(RESULTS, load=load, rounds=[replace(ROUND, expected=1)], processors=1)
     lines = list(report(one, 10.0, Screen()))
@@ -60,7 +60,7 @@ def test_one_of_each_is_no_plural() -> None:
     assert " 1 processor," in page(one)
 
 
-def test_every_option_of_the_load_arrives(asked: list[BenchSettings]) -> None:
+def test_every_load_option_reaches_the_bench_settings(asked: list[BenchSettings]) -> None:
     wanted = BenchLoad(
         mode=Mode.OPEN,
         rate=7.5,
@@ -103,7 +103,7 @@ def test_every_option_of_the_load_arrives(asked: list[BenchSettings]) -> None:
         (["--yes-load-this-cluster"], {"anywhere": True}),
     ],
 )
-def test_every_other_option_arrives(
+def test_scheduler_cluster_and_measurement_options_reach_the_bench_settings(
     asked: list[BenchSettings], arguments: list[str], expected: dict[str, Any]
 ) -> None:
     assert main(["bench", *arguments]) == 0
@@ -148,13 +148,15 @@ def test_every_other_option_arrives(
         ("--kubeconfig /no/such/file", "no such file: name a kubeconfig"),
     ],
 )
-def test_what_cannot_be_is_refused_in_a_line(
+def test_invalid_options_give_a_one_line_error(
     arguments: str, words: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert words in refused(capsys, *arguments.split())
 
 
-def test_a_server_elsewhere_is_refused_in_a_line(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_remote_api_server_is_refused_with_a_one_line_error(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     path = tmp_path / "config"
     path.write_text(
         json.dumps(
@@ -191,7 +193,9 @@ def test_the_last_lines_of_a_scheduler_that_ended_come_before_the_error(
         (replace(RESULTS, rounds=[replace(ROUND, expected=4)]), 1),
     ],
 )
-def test_the_exit_code_is_the_verdict(results: Results, code: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_exit_code_is_1_after_a_violation_a_watch_gap_or_an_unplaced_run(
+    results: Results, code: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
     async def measure(*_: object) -> Results:
         return results
 
@@ -220,7 +224,7 @@ def test_the_report_shows_what_was_measured() -> None:
     assert text.endswith("placed: 3 of 3 Runs\nevery rule was kept")
 
 
-def test_every_figure_has_a_row_and_what_nobody_knows_has_none() -> None:
+def test_every_figure_has_a_row_unless_its_value_is_unknown() -> None:
     assert list(ROWS) == list(MEASURED)
     nobody_knows = dict.fromkeys(["residentBytes", "peakBytes", "processorSecondsPerRun"])
     unknown = replace(ROUND, figures={**MEASURED, **nobody_knows})
@@ -229,7 +233,7 @@ def test_every_figure_has_a_row_and_what_nobody_knows_has_none() -> None:
     assert re.search(r"^memory ", text, re.MULTILINE) is None
 
 
-def test_what_says_nothing_is_not_shown() -> None:
+def test_a_missing_rate_is_left_out_of_the_reports_and_is_null_in_json() -> None:
     missing = {"shareOfCeiling": "placements to the reference rate", "perSecond": "placements a second"}
     few = replace(RESULTS, rounds=[replace(ROUND, figures={**MEASURED, **dict.fromkeys(missing)})])
     shown = [line.partition("  ")[0] for line in lines(few)]
@@ -249,14 +253,14 @@ def test_a_window_that_is_too_short_has_no_rate() -> None:
     assert '<path class="rate"' not in page(at_once)
 
 
-def test_a_rule_that_was_broken_is_named_in_a_line() -> None:
+def test_each_violated_invariant_is_reported_on_its_own_line() -> None:
     shown = lines(BROKEN)
     for rule in Invariant:
         assert f"broken: {rule.value}, 1 time, first: run ns/{rule.value}: said" in shown
     assert "every rule was kept" not in shown
 
 
-def test_a_server_that_is_not_real_is_called_so() -> None:
+def test_the_reports_warn_that_the_embedded_server_is_not_a_real_cluster() -> None:
     embedded = replace(RESULTS, version="v1.37.2+kruntimes-dev")
     words = "its figures say nothing about a real cluster"
     assert any(words in line for line in lines(embedded))
@@ -264,7 +268,7 @@ def test_a_server_that_is_not_real_is_called_so() -> None:
     assert not any(words in line for line in lines(RESULTS))
 
 
-def test_json_is_nothing_but_the_document(
+def test_json_output_contains_only_the_document(
     asked: list[BenchSettings], capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["bench", "-o", "json", "--window", "5"]) == 0
@@ -274,7 +278,7 @@ def test_json_is_nothing_but_the_document(
     assert document["summary"]["shareOfCeiling"]["median"] == round(2 / 11 / 1.5, 6)
 
 
-def test_the_picture_needs_no_other_file_and_shows_foreign_text_as_text(tmp_path: Path) -> None:
+def test_the_html_page_is_self_contained_and_escapes_untrusted_text(tmp_path: Path) -> None:
     html = page(BROKEN)
     assert "<script" not in html
     assert not re.findall(r"(?:src|href|url)\s*[=(]", html)
@@ -284,7 +288,7 @@ def test_the_picture_needs_no_other_file_and_shows_foreign_text_as_text(tmp_path
     assert html.count('<path class="p99"') == 1
 
 
-def test_the_picture_is_written_beside_the_table(
+def test_the_html_page_is_written_in_addition_to_the_table(
     asked: list[BenchSettings], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["bench", "--html", str(tmp_path / "page.html")]) == 0

@@ -77,7 +77,7 @@ def test_an_environment_without_plugins_says_what_to_install(
     )
 
 
-def test_a_scheduler_that_may_work_without_plugins_would_start(
+def test_an_empty_list_is_not_an_error_if_the_configuration_allows_no_capacity_filter(
     install: Install, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     config = written(tmp_path, "allowNoCapacityFilter: true\n")
@@ -130,7 +130,7 @@ def test_a_configuration_decides_what_is_active(
     assert yaml.safe_load(capsys.readouterr().out) == document
 
 
-def test_wide_names_the_profile(install: Install, capsys: pytest.CaptureFixture[str]) -> None:
+def test_wide_output_adds_a_profile_column(install: Install, capsys: pytest.CaptureFixture[str]) -> None:
     install("Room", FILTER)
     assert main(["plugins", "list", "-o", "wide"]) == 0
     heading, row = capsys.readouterr().out.splitlines()
@@ -160,7 +160,7 @@ def test_several_profiles_are_listed_one_after_the_other(
     assert capsys.readouterr().out == "Lucky\nRoom\n"
 
 
-def test_the_cause_of_a_failure_is_whole_on_a_narrow_screen(
+def test_the_cause_of_a_failure_is_not_truncated_on_a_narrow_screen(
     install: Install, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     install("Broken", "raise RuntimeError('first word, and so on, to the last word')")
@@ -171,7 +171,9 @@ def test_the_cause_of_a_failure_is_whole_on_a_narrow_screen(
     assert "RuntimeError: first word, and so on, to the last word" in " ".join(shown.split())
 
 
-def test_names_alone(install: Install, capsys: pytest.CaptureFixture[str]) -> None:
+def test_name_output_prints_only_the_plugin_names(
+    install: Install, capsys: pytest.CaptureFixture[str]
+) -> None:
     install("Room", FILTER)
     install("Lucky", SCORER)
     assert main(["plugins", "list", "-o", "name"]) == 0
@@ -191,7 +193,7 @@ def test_a_configuration_that_cannot_be_read_hides_no_plugin(
     assert shown.err.count("\n") == 1
 
 
-def test_a_configuration_with_an_unknown_plugin_is_told_beside_the_list(
+def test_an_unknown_plugin_in_the_configuration_is_reported_and_the_list_is_still_shown(
     install: Install, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     install("Room", FILTER)

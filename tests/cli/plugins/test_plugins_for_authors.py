@@ -135,7 +135,7 @@ def test_info_shows_hooks_reasons_and_arguments_but_no_secret(plugins: Plugins) 
     ],
     ids=lambda text: text[:30],
 )
-def test_bad_input_is_one_line(plugins: Plugins, words: str, said: str) -> None:
+def test_bad_input_gives_a_one_line_error(plugins: Plugins, words: str, said: str) -> None:
     code, out, errors = plugins(*words.split())
     assert (code, out, errors.count("\n")) == (2, "", 1)
     assert said in errors
@@ -152,7 +152,7 @@ def test_new_takes_any_spelling_and_overwrites_nothing(plugins: Plugins, given: 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("hook", HOOKS)
-def test_a_new_package_has_no_finding_but_its_mark(plugins: Plugins, hook: str) -> None:
+def test_the_only_finding_in_a_new_package_is_the_template_marker(plugins: Plugins, hook: str) -> None:
     plugins("new", f"marked-{hook}", "--hook", hook)
     code, out, errors = plugins("check", *map(str, Path().glob("kruntimes-*")), "--strict", "-o", "json")
     assert not errors
@@ -163,7 +163,7 @@ def test_a_new_package_has_no_finding_but_its_mark(plugins: Plugins, hook: str) 
     ("hook", "declared"),
     [("filter", ">=1,<2"), ("admit", ">=1.1,<2"), ("watch", ">=1.1,<2"), ("postfilter", ">=1.2,<2")],
 )
-def test_a_new_package_asks_for_no_later_host_than_it_needs(
+def test_a_new_package_requires_the_oldest_host_api_that_has_its_hook(
     plugins: Plugins, hook: str, declared: str
 ) -> None:
     plugins("new", f"least-{hook}", "--hook", hook)

@@ -133,7 +133,7 @@ def test_a_configuration_does_not_differ_from_itself(run):
 
 
 @pytest.mark.slow
-def test_leaving_out_the_run_that_waits_does_not_pass(run):
+def test_a_side_that_leaves_more_runs_unplaced_gets_a_warning_and_fails_the_condition(run):
     line = f"compare any.yaml spread.yaml {ON_TRACE} --plugin picky.py"
     assert "warning: B never places 1 of 3 Runs (Picky: " in run(line).err
     assert "B leaves more Runs unplaced" in run(f"{line} --fail-if waitSeconds.p99>+10%", 1).out
@@ -178,7 +178,7 @@ def test_results_of_different_workloads_get_a_warning(run, trace, more, said):
         ('"total": 3', '"total": "3"', "r.json r.json", "r.json: runs.total must be a valid number"),
     ],
 )
-def test_bad_input_is_one_line(run, old, new, arguments, said):
+def test_bad_input_gives_a_one_line_error(run, old, new, arguments, said):
     Path("r.json").write_text(run(f"simulate {ON_TRACE} -o json").out.replace(old, new))
     shown = run(f"compare {arguments}", 2)
     assert (shown.out, shown.err.count("\n")) == ("", 1)

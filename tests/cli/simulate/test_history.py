@@ -102,7 +102,7 @@ def test_runs_of_the_same_second_arrive_in_the_order_of_their_real_starts(comman
 @pytest.mark.parametrize(
     "spec", [FUNCTION | {"timeout": "3h"}, {"mode": {"function": {"idleTimeoutSeconds": 3 * HOUR}}}]
 )
-def test_a_function_with_a_time_limit_stays_until_then(command, record, spec):
+def test_a_function_with_a_time_limit_uses_its_pod_until_the_limit(command, record, spec):
     record([run("f", 0, 0, spec=spec), run("task", HOUR)], [pod("old")])
     assert replay(command)[0]["task"] == ("old", 120)
 
@@ -169,7 +169,7 @@ def test_pods_without_a_creation_time_and_traces_without_pods_have_no_history(co
     assert set(replay(command)[0].values()) == {("old", 0), ("new", 0)}
 
 
-def test_a_timetable_is_replayed_with_the_pods_that_it_has_deleted(command, record):
+def test_a_replay_includes_pods_that_were_deleted_during_the_trace(command, record):
     day, night = 24 * HOUR, 12 * HOUR
     runs = [
         *(run("a", 0, 0, HOUR), run("b", 60, 60, HOUR, pod="gone")),
@@ -209,7 +209,9 @@ def test_a_retried_run_does_not_make_its_pod_older(command, record):
 @pytest.mark.parametrize(
     "closed", [{"annotations": {"kruntimes.io/unschedulable": "true"}}, {"ready": False}]
 )
-def test_a_pod_that_takes_no_runs_now_takes_them_until_its_last_real_one(command, record, closed):
+def test_a_pod_that_is_now_unavailable_accepts_simulated_runs_until_its_last_real_run(
+    command, record, closed
+):
     runs = [run("a", 0, 0, HOUR), run("b", 60, 60, 120, pod="closed"), run("c", 600, HOUR, 2 * HOUR)]
     record(runs, [pod("old"), pod("closed", 30, **closed)])
     placed, notes = replay(command)

@@ -185,7 +185,7 @@ def test_a_change_is_compared_with_what_runs_now_and_can_be_repeated(command):
 
 
 @pytest.mark.slow
-def test_a_new_plugin_is_only_in_the_change_and_gets_whole_pods(command):
+def test_a_plugin_file_applies_only_to_side_b_and_can_filter_the_live_pods(command):
     Path("first.py").write_text(FIRST_ONLY)
     errors = command(f"compare {LIVE} defaults.yaml --plugin first.py --seeds 1")[1]
     a, b = (line for line in errors.splitlines() if line.startswith("plugins with"))
@@ -218,7 +218,7 @@ def test_nothing_is_overwritten(command):
     assert {one: one.read_bytes() for one in Path("saved").iterdir()} == before
 
 
-def test_without_save_no_file_stays_or_is_named(command, monkeypatch, tmp_path):
+def test_without_save_no_temporary_file_is_left_or_mentioned(command, monkeypatch, tmp_path):
     (scratch := tmp_path / "scratch").mkdir()
     monkeypatch.setattr("tempfile.tempdir", str(scratch))
     errors = command(f"simulate {LIVE} --html page.html")[1]
@@ -263,7 +263,9 @@ def test_another_version_of_a_plugin_gets_a_warning(command):
         (lambda page: page.update(apiVersion="kruntimes.io/config/v2"), "config/v2"),
     ],
 )
-def test_a_configuration_that_cannot_be_used_here_must_be_given(command, change_page, change, said):
+def test_an_unusable_configuration_from_the_scheduler_gives_an_error_that_asks_for_config(
+    command, change_page, change, said
+):
     change_page("/configuration", change)
     (line,) = command(f"simulate {LIVE}", 2)[1].splitlines()
     assert "with --config" in line
@@ -303,6 +305,6 @@ def test_the_configuration_in_a_state_dump_is_mentioned_unless_one_is_given(comm
         ("compare a b --config c", "--config is for --live"),
     ],
 )
-def test_bad_input_is_one_line(command, line, said):
+def test_bad_input_gives_a_one_line_error(command, line, said):
     (error,) = command(line, 2)[1].splitlines()
     assert said in error

@@ -93,7 +93,7 @@ def test_each_namespace_and_runtime_of_a_trace_gets_its_pods(simulate):
     assert found == [(0, 1, "py-0"), (0, 1, "py-0"), (0, 1, "go-0"), (1, 2, "go-0")]
 
 
-def test_what_is_assumed_for_a_bare_trace_is_said(simulate):
+def test_the_defaults_for_a_trace_with_only_arrival_times_are_applied_and_reported(simulate):
     Path("t.csv").write_text("when\n0\n0\n0\n")
     bare = ("--trace", "t.csv", "--column", "arrival=when")
     assert sorted(lives(simulate, *bare)) == [(0, 2, "py-0"), (0, 2, "py-1"), (0, 2, "py-2")]

@@ -69,7 +69,7 @@ def test_a_file_that_cannot_be_written_is_refused(trace, capsys, name, cause):
     assert Path("runs.csv").read_text().startswith("arrival")
 
 
-def test_text_of_users_stays_text():
+def test_user_text_is_escaped_in_the_html_page():
     text = "</script><b>'\"\ud800"
     template = {"runtime": text, "request": Request({"runs": 1, text: 1 << 30})}
     lost = SimulatedRun(Arrival(0, 1, text, RunTemplate(**template)), 0, unplaced=Unplaced(text, text, text))
@@ -84,7 +84,7 @@ def test_memory_is_drawn_in_its_unit():
     assert (memory["unit"], [values[0] for _, values in memory["lines"]]) == ("Gi", [1.5, 1.5, 8])
 
 
-def test_without_runs_or_without_placements():
+def test_the_page_is_rendered_without_runs_and_without_placements():
     assert "The workload has no Runs." in page([])
     lost = SimulatedRun(
         Arrival(0, 1, "big", RunTemplate()), 0, unplaced=Unplaced("Fit", "Small", "too large")

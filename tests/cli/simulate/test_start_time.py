@@ -107,7 +107,7 @@ def test_a_scenario_has_a_start_time_that_the_option_replaces(simulate):
     assert simulate("s.yaml --start-time 2026-03-02T06:00:00Z")[1] == HOUR
 
 
-def test_in_a_scenario_the_first_trace_with_a_time_keeps_it(simulate):
+def test_the_first_trace_with_absolute_times_sets_the_start_time_of_a_scenario(simulate):
     Path("a.csv").write_text(f"arrival\n{FIVE}\n")
     Path("b.csv").write_text("arrival\n2026-03-02T09:00:00Z\n")
     streams = "- {name: a, trace: {file: a.csv}, from: 1h}\n- {name: b, trace: {file: b.csv}, from: %s}\n"

@@ -110,7 +110,7 @@ def test_settings_that_apply_and_defaults_get_no_warning(command, plugin, argume
     assert result(command)["warnings"] == []
 
 
-def test_a_profile_is_judged_by_its_own_runs_but_the_queue_by_all(command):
+def test_profile_settings_are_checked_against_the_profiles_runs_and_queue_settings_against_all(command):
     Path("t.csv").write_text(TRACE + "0,10,1,lab,red,go\n")
     Path("c.yaml").write_text("""\
 plugins:
@@ -160,7 +160,7 @@ def test_a_comparison_says_each_warning_once_with_its_side(command):
 
 
 @pytest.mark.slow
-def test_a_tenant_that_only_some_seeds_have_is_no_mistake(command):
+def test_a_tenant_that_only_some_seeds_have_gets_no_warning_in_a_comparison(command):
     Path("s.yaml").write_text("""\
 apiVersion: kruntimes.io/scenario/v1
 fleet: [{pods: 1, capacity: {runs: 4}}]
@@ -207,7 +207,7 @@ def test_the_table_the_page_and_the_comparison_show_real_beside_simulated(comman
 
 
 @pytest.mark.slow
-def test_both_sides_of_a_comparison_and_the_conditions_follow_that_label(command):
+def test_comparisons_and_conditions_use_the_tenant_label_of_fair_share(command):
     enabling("FairShare", "tenantLabel: team")
     code, out, _ = command(
         f"compare default.yaml c.yaml {ON_TRACE} --fail-if byTenant[blue].runs.placed<2 -o json"

@@ -80,7 +80,7 @@ def start(tmp_path: Path) -> Iterator[Start]:
         yield lambda line: Session(tmp_path, line, ended)
 
 
-def test_the_bar_goes_and_q_ends_a_plan(start: Start, tmp_path: Path) -> None:
+def test_a_breakpoint_hides_the_progress_bar_and_q_ends_the_plan(start: Start, tmp_path: Path) -> None:
     (tmp_path / "hold").touch()
     session = start(f"plan -f {EXAMPLE}")
     session.screen.wait(lambda text: "planning" in text)
@@ -99,7 +99,9 @@ def test_a_control_key_ends_a_plan(start: Start, key: str) -> None:
     assert session.end() in ((130, ""), (130, "^C"))
 
 
-def test_steps_in_a_pipeline_leave_the_document_whole(start: Start, tmp_path: Path) -> None:
+def test_debugging_with_redirected_input_and_output_leaves_the_json_valid(
+    start: Start, tmp_path: Path
+) -> None:
     session = start(f"plan -f - -o json <{EXAMPLE} >plan.json")
     assert "rule.py(" in session.type("r\n")
     assert "--Return--" in session.type("n\n")
@@ -107,7 +109,7 @@ def test_steps_in_a_pipeline_leave_the_document_whole(start: Start, tmp_path: Pa
     assert json.loads((tmp_path / "plan.json").read_text())["decisions"][0]["pod"] == "py-1"
 
 
-def test_the_picture_of_dev_pauses_until_continue(start: Start) -> None:
+def test_the_overview_of_dev_pauses_until_the_debugger_continues(start: Start) -> None:
     session = start("dev --demo")
     # The time of several pictures, in which the demo creates more Runs.
     first = session.type("time.sleep(1)\n")
@@ -124,7 +126,7 @@ def test_q_ends_dev_with_its_summary_alone(start: Start, tmp_path: Path) -> None
     assert not list(tmp_path.rglob("*.kubeconfig"))
 
 
-def test_ctrl_c_ends_dev_in_the_import_of_a_save(start: Start, tmp_path: Path) -> None:
+def test_ctrl_c_ends_dev_at_a_breakpoint_in_the_reload_of_a_plugin_file(start: Start, tmp_path: Path) -> None:
     session = start("dev")
     session.screen.wait(lambda text: "no Runs yet" in text)
     (tmp_path / "rule.py").write_text("breakpoint()\n" + RULE)

@@ -1,4 +1,4 @@
-"""Broken metadata of other people's distributions, met by the whole command with all that it imports."""
+"""How the real command, with all its imports, handles broken metadata of third-party distributions."""
 
 from __future__ import annotations
 
@@ -34,7 +34,9 @@ def cluster(tmp_path: Path) -> Path:
     return file
 
 
-def test_no_command_dies_of_it_and_lists_are_whole(site: PluginFolder, cluster: Path) -> None:
+def test_broken_metadata_of_unrelated_distributions_does_not_affect_commands(
+    site: PluginFolder, cluster: Path
+) -> None:
     for number, contents in enumerate(BROKEN.values()):
         info = site.root / f"oldtool{number}-1.dist-info"
         info.mkdir()
@@ -48,7 +50,9 @@ def test_no_command_dies_of_it_and_lists_are_whole(site: PluginFolder, cluster: 
     assert site.run("config", "show", "-o", "json").returncode == 0
 
 
-def test_what_may_be_a_plugin_is_a_broken_row_with_its_folder(site: PluginFolder, cluster: Path) -> None:
+def test_a_plugin_with_unreadable_metadata_is_listed_as_broken_with_its_folder(
+    site: PluginFolder, cluster: Path
+) -> None:
     site.install("acme", {"Alpha": "class {name}:\n    @hookimpl\n    def filter(self, pod): ...\n"})
     info = site.root / "acme-1.0.dist-info"
     (info / "METADATA").write_bytes(b"Name: acme\nSummary: caf\xe9\n")

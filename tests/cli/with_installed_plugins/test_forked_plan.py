@@ -1,4 +1,4 @@
-"""The quick way in which these tests run a plan shows a plugin the same process as the installed command."""
+"""To a plugin, the forked plan that these tests use looks the same as the installed command."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`--plugin FILE.py[:NAME]`: a plugin decides without being installed, and `dev` follows its saves."""
+"""`--plugin FILE.py[:NAME]` uses a plugin without installing it, and `dev` reloads it on each save."""
 
 from __future__ import annotations
 
@@ -72,7 +72,9 @@ def deciding(kruntimes: Command, argument: str, *more: str | Path) -> list[str]:
     ],
     ids=lambda value: value[-20:],
 )
-def test_a_file_decides(kruntimes: Command, argument: str, text: str, name: str) -> None:
+def test_a_plugin_file_is_loaded_under_the_expected_name_and_affects_the_plan(
+    kruntimes: Command, argument: str, text: str, name: str
+) -> None:
     file = Path(argument.partition(":")[0])
     file.parent.mkdir(exist_ok=True)
     file.write_text(text)
@@ -81,19 +83,23 @@ def test_a_file_decides(kruntimes: Command, argument: str, text: str, name: str)
     assert not list(Path().rglob("__pycache__"))
 
 
-def test_a_file_imports_its_neighbours(kruntimes: Command, rule: Path) -> None:
+def test_a_plugin_file_can_import_modules_from_its_folder(kruntimes: Command, rule: Path) -> None:
     Path("neighbour_of_a_rule.py").write_text("POD = 'py-0'")
     rule.write_text("from neighbour_of_a_rule import POD\n" + RULE.replace('"py-0"', "POD"))
     assert deciding(kruntimes, "rule.py") == ["Only"]
 
 
-def test_a_configuration_gives_arguments(kruntimes: Command, configured: Configure, rule: Path) -> None:
+def test_a_plugin_file_gets_its_arguments_from_the_configuration(
+    kruntimes: Command, configured: Configure, rule: Path
+) -> None:
     rule.write_text(WITH_ARGUMENTS)
     config = configured("plugins: {enabled: [{name: Only, arguments: {pod: py-0}}]}")
     assert deciding(kruntimes, "rule.py", "--config", config) == ["Only"]
 
 
-def test_a_star_does_not_disable_a_file(kruntimes: Command, configured: Configure) -> None:
+def test_disabling_all_plugins_with_a_star_does_not_disable_a_plugin_file(
+    kruntimes: Command, configured: Configure
+) -> None:
     config = configured("plugins: {disabled: ['*'], enabled: [{name: RuntimePodAvailability}]}")
     assert deciding(kruntimes, "rule.py", "--config", config) == ["Only"]
 
@@ -122,7 +128,9 @@ def test_a_star_does_not_disable_a_file(kruntimes: Command, configured: Configur
     ],
     ids=lambda value: value[-20:],
 )
-def test_a_mistake_is_one_line(kruntimes: Command, rule: Path, arguments: str, text: str, said: str) -> None:
+def test_a_mistake_in_a_plugin_file_gives_a_one_line_error(
+    kruntimes: Command, rule: Path, arguments: str, text: str, said: str
+) -> None:
     rule.write_text(text)
     done = kruntimes(*PLAN, *(f"--plugin={one}" for one in arguments.split()))
     (line,) = done.stderr.splitlines()
@@ -130,14 +138,16 @@ def test_a_mistake_is_one_line(kruntimes: Command, rule: Path, arguments: str, t
     assert said in line
 
 
-def test_the_bench_measures_a_file(kruntimes: Command, rule: Path) -> None:
+def test_bench_engine_measures_a_plugin_file(kruntimes: Command, rule: Path) -> None:
     rule.write_text(RULE.replace("==", "!="))
     sizes = ("--pods=4", "--runs=4", "--known=0", "--waiting=0", "--repeat=1")
     done = kruntimes("bench", "engine", "--workload=placements", *sizes, "--plugin=rule.py")
     assert ["placements", "Only", "filter"] in [line.split()[:3] for line in done.stdout.splitlines()]
 
 
-def test_each_save_is_tried_once_when_it_is_whole(rule: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_changed_plugin_file_is_reloaded_once_after_it_is_completely_written(
+    rule: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     used: list[Profiles] = []
     said: list[str] = []
     watcher = PluginFileWatcher(

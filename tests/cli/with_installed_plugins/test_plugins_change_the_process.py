@@ -1,4 +1,4 @@
-"""A plugin may change what belongs to the whole process: the scheduler does what it would do without that."""
+"""A plugin that changes process-wide state does not change what the scheduler does."""
 
 from __future__ import annotations
 
@@ -115,7 +115,7 @@ def _in_a_folder_with_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
         ("in_hook", "json", []),
     ],
 )
-def test_a_plan_is_the_same_whatever_was_changed(
+def test_a_plan_is_the_same_whatever_process_state_a_plugin_changes(
     tmp_path: Path, place: str, form: str, names: Sequence[str]
 ) -> None:
     sites = {}
@@ -132,8 +132,10 @@ def test_a_plan_is_the_same_whatever_was_changed(
 
 
 @pytest.mark.parametrize("place", ["at_import", "in_constructor"])
-def test_a_manifest_that_is_nested_deeply_is_one_line(tmp_path: Path, place: str) -> None:
-    """It is read where the limit of recursion is Python's own: beyond it, the interpreter would crash."""
+def test_a_deeply_nested_manifest_gives_an_error_even_if_a_plugin_raises_the_recursion_limit(
+    tmp_path: Path, place: str
+) -> None:
+    """Manifests are read with Python's default recursion limit. A higher one would crash the interpreter."""
     site = install(tmp_path, place, CHANGES["the recursion limit"])
     (tmp_path / "deep.json").write_text("[" * 200_000)
     shown = site.plan("-f", "deep.json")
@@ -157,7 +159,7 @@ class {name}:
 @pytest.mark.parametrize(
     "filters", ["simplefilter('error')", "filterwarnings('error', '', DeprecationWarning)"]
 )
-def test_a_warning_is_an_error_for_the_plugin_alone_that_wants_it(
+def test_a_plugin_that_turns_warnings_into_errors_does_not_break_other_plugins(
     tmp_path: Path, place: str, filters: str
 ) -> None:
     site = install(tmp_path, place, f"warnings.{filters}")
@@ -177,7 +179,7 @@ def test_a_warning_is_an_error_for_the_plugin_alone_that_wants_it(
         *((change, False) for change in (*OF_VARIABLES, "a strict umask", "what a signal does", "all")),
     ],
 )
-def test_the_kubeconfig_of_dev_is_where_it_should_be_for_the_user_alone(
+def test_the_kubeconfig_of_dev_keeps_its_path_and_private_mode_whatever_a_plugin_changes(
     tmp_path: Path, change: str, given: bool
 ) -> None:
     site = install(tmp_path, "in_constructor", CHANGES.get(change, ALL))

@@ -1,4 +1,4 @@
-"""The installed plugins are what decides: one more or one less changes plans, and none says so."""
+"""Adding or removing an installed plugin changes plans, and missing plugins are reported."""
 
 from __future__ import annotations
 
@@ -78,14 +78,14 @@ class TestZoneSpread:
             "weight": 3,
         }
 
-    def test_its_argument_says_which_label(
+    def test_the_label_argument_changes_the_placement(
         self, zones: Path, kruntimes: Command, configured: Configure
     ) -> None:
         entry = "{name: ZoneSpread, weight: 3, arguments: {label: team}}"
         config = configured(f"plugins: {{enabled: [{entry}]}}")
         assert placed(kruntimes("plan", "-f", zones, "-o", "json", "--config", config))["r"] == "py-a2"
 
-    def test_the_explanation_shows_what_it_gave(
+    def test_the_explanation_shows_the_scores_of_zone_spread(
         self, zones: Path, kruntimes: Command, configured: Configure
     ) -> None:
         config = configured("plugins: {enabled: [ZoneSpread]}")
@@ -96,7 +96,7 @@ class TestZoneSpread:
 
 
 def story() -> list[Object]:
-    """A cluster in which each supplied plugin has one Run that only it keeps in its place."""
+    """A cluster in which each supplied plugin alone decides the placement of one Run."""
     near = affinity_object(required=[term_object({"app": "a"})])
     liking = affinity_object(preferred=[(100, term_object({"app": "a"}))])
     return [
@@ -134,17 +134,19 @@ WITHOUT = {
 
 
 class TestTheSupplied:
-    """Each of the five decides something, whether it is disabled or not there at all."""
+    """Disabling or uninstalling any of the five default plugins changes the plan."""
 
     @pytest.fixture
     def cluster(self, manifests: Write) -> Path:
         return manifests(*story())
 
-    def test_with_all_of_them(self, cluster: Path, kruntimes: Command) -> None:
+    def test_all_default_plugins_together_give_the_expected_placements(
+        self, cluster: Path, kruntimes: Command
+    ) -> None:
         assert placed(kruntimes("plan", "-f", cluster, "-o", "json")) == ALL
 
     @pytest.mark.parametrize("name", WITHOUT)
-    def test_disabled_and_absent_are_one_to_the_plan(
+    def test_disabling_and_uninstalling_a_plugin_give_the_same_plan(
         self, name: str, cluster: Path, kruntimes: Command, configured: Configure, tmp_path: Path
     ) -> None:
         without_capacity = "allowNoCapacityFilter: true"
@@ -160,9 +162,7 @@ class TestTheSupplied:
         assert WITHOUT[name].items() <= changed.items()
 
     @pytest.mark.parametrize("name", CONSTRAINTS)
-    def test_no_constraint_is_ignored_because_its_plugin_is_missing(
-        self, name: str, cluster: Path, tmp_path: Path
-    ) -> None:
+    def test_a_missing_constraint_plugin_is_an_error(self, name: str, cluster: Path, tmp_path: Path) -> None:
         refused = Without(tmp_path / "without", SUPPLIED[name]).run("plan", "-f", cluster)
         assert (refused.returncode, refused.stdout) == (2, "")
         assert refused.stderr == (
@@ -171,7 +171,7 @@ class TestTheSupplied:
             f" {SUPPLIED[name]}; to start without it, configure plugins: {{disabled: [{name}]}}\n"
         )
 
-    def test_without_load_the_smallest_name_takes_all(
+    def test_without_least_loaded_all_runs_go_to_the_first_pod_by_name(
         self, manifests: Write, kruntimes: Command, configured: Configure
     ) -> None:
         file = manifests(pod_object("py-0"), pod_object("py-1"), run_object("r1"), run_object("r2"))
@@ -180,7 +180,7 @@ class TestTheSupplied:
         alone = kruntimes("plan", "-f", file, "-o", "json", "--config", config)
         assert set(placed(alone).values()) == {"py-0"}
 
-    def test_no_capacity_filter_is_refused_with_the_remedy(
+    def test_a_missing_capacity_filter_is_an_error_that_says_how_to_fix_it(
         self, cluster: Path, kruntimes: Command, configured: Configure, tmp_path: Path
     ) -> None:
         config = configured("plugins: {disabled: [RuntimePodAvailability]}")
@@ -203,7 +203,7 @@ class TestTheSupplied:
             (None, "InsufficientCapacity"),
         ]
 
-    def test_a_configuration_that_names_what_is_not_installed(
+    def test_enabling_a_plugin_that_is_not_installed_is_an_error(
         self, cluster: Path, configured: Configure, tmp_path: Path
     ) -> None:
         config = configured("plugins:\n  enabled: [RunAffinity]\n")
@@ -235,7 +235,7 @@ def test_a_scheduler_without_any_plugin_works_and_says_what_is_missing(
     assert document["decisions"][0]["pod"] == "py-0"
 
 
-def test_a_stranger_may_bring_the_capacity(manifests: Write, tmp_path: Path) -> None:
+def test_a_third_party_plugin_can_provide_the_capacity_filter(manifests: Write, tmp_path: Path) -> None:
     without = Without(tmp_path / "without", SUPPLIED["RuntimePodAvailability"])
     source = """
     class {name}:

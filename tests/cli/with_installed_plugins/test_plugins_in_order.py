@@ -1,4 +1,4 @@
-"""Plugins are asked in the order of the configuration, then of the alphabet, and of nothing else."""
+"""Plugins are called in the order of the configuration, and then in alphabetical order."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def install_all(site: PluginFolder, order: Random) -> None:
         site.install(f"acme-{name.lower()}", {name: source})
 
 
-def test_the_order_of_installation_is_never_seen(here: PluginFolder) -> None:
+def test_the_plan_does_not_depend_on_the_order_of_installation(here: PluginFolder) -> None:
     install_all(here, Random(1))
     installed: list[Distribution] = list(distributions())
     configuration = configuration_from(None)
@@ -74,7 +74,9 @@ def test_the_order_of_installation_is_never_seen(here: PluginFolder) -> None:
     assert (unwanted["run"], unwanted["reason"]) == ("unwanted", "AlphaSays")
 
 
-def test_the_hash_seed_the_zone_and_the_folder_are_never_seen(tmp_path: Path, manifests: Write) -> None:
+def test_the_plan_does_not_depend_on_the_hash_seed_time_zone_or_installation_folder(
+    tmp_path: Path, manifests: Write
+) -> None:
     file = manifests(*OBJECTS)
     outputs = set()
     for seed in range(3):
@@ -87,7 +89,9 @@ def test_the_hash_seed_the_zone_and_the_folder_are_never_seen(tmp_path: Path, ma
     assert len(outputs) == 1
 
 
-def test_the_configuration_comes_before_the_alphabet(here: PluginFolder, configured: Configure) -> None:
+def test_the_configured_order_comes_before_alphabetical_order(
+    here: PluginFolder, configured: Configure
+) -> None:
     install_all(here, Random(3))
     configuration = configuration_from(str(configured("plugins: {enabled: [ScoreTwo, Beta]}")))
     profiles = build_profiles(configuration, PluginRegistry())

@@ -1,4 +1,4 @@
-"""What a plugin leaves running delays the end of no command for long, and is named."""
+"""Threads and processes that a plugin leaves running are reported, and delay the exit only briefly."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ OF_PLUGIN = r" \(plugin Leaver of acme 1\.0\)"
 
 @dataclass(frozen=True)
 class Kind:
-    """What a plugin leaves, where it starts that, and how that is named."""
+    """Where a plugin starts background work, the statement that starts it, and how it is reported."""
 
     place: str
     statement: str
@@ -123,13 +123,15 @@ def _made(folder: Path) -> Path:
 
 @pytest.fixture(scope="module")
 def planned(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Completed]:
-    """A plan with each kind of what is left."""
+    """The result of a plan for each kind of work that a plugin leaves running."""
     folder = tmp_path_factory.mktemp("left")
     return run_together(sites_of(folder, LEFT, LEFT), "plan", "-f", cluster_file(folder), "-o", "name")
 
 
 @pytest.mark.parametrize("kind", LEFT)
-def test_a_plan_ends_as_it_should_and_names_what_was_left(planned: dict[str, Completed], kind: str) -> None:
+def test_plan_exits_normally_and_reports_what_a_plugin_left_running(
+    planned: dict[str, Completed], kind: str
+) -> None:
     ended = planned[kind]
     assert (ended.returncode, ended.stdout) == (0, "run.kruntimes.io/r1 -n team-a\n")
     (line,) = ended.stderr.splitlines()
@@ -139,7 +141,9 @@ def test_a_plan_ends_as_it_should_and_names_what_was_left(planned: dict[str, Com
 
 
 @pytest.mark.parametrize("command", ["dev", "plugins list"])
-def test_other_commands_end_too(tmp_path: Path, command: str) -> None:
+def test_dev_and_plugins_list_exit_and_report_what_a_plugin_left_running(
+    tmp_path: Path, command: str
+) -> None:
     kinds = ["a thread", "a pool", "an exit handler"]
     for kind, ended in run_together(sites_of(tmp_path, kinds, LEFT), *COMMANDS[command]).items():
         assert ended.returncode == 0, (kind, ended)
@@ -147,7 +151,7 @@ def test_other_commands_end_too(tmp_path: Path, command: str) -> None:
         assert any(re.fullmatch(f"{SAID}", line) for line in ended.stderr.splitlines()), (kind, ended)
 
 
-def test_a_machine_that_is_slow_to_find_what_was_left_names_it_too(tmp_path: Path) -> None:
+def test_leftover_work_is_reported_even_if_finding_it_is_slow(tmp_path: Path) -> None:
     slowly = (
         "from kruntimes_core.plugin_execution import process_end as end; "
         "end.left_running = lambda look=end.left_running: never.wait(1.5) or look(); thread(work)"
@@ -156,7 +160,7 @@ def test_a_machine_that_is_slow_to_find_what_was_left_names_it_too(tmp_path: Pat
     assert re.fullmatch(SAID, ended.stderr.strip())
 
 
-def test_the_exit_code_stays_a_no(tmp_path: Path) -> None:
+def test_leftover_work_does_not_change_exit_code_1(tmp_path: Path) -> None:
     cluster = cluster_file(tmp_path, run_object("r2", runtime="none"))
     for ended in run_together(
         sites_of(tmp_path, ["a thread", "a process"], LEFT), "plan", "-f", cluster
@@ -165,7 +169,7 @@ def test_the_exit_code_stays_a_no(tmp_path: Path) -> None:
         assert re.fullmatch(SAID, ended.stderr.splitlines()[-1])
 
 
-def test_what_ends_by_itself_is_waited_for_in_silence(tmp_path: Path) -> None:
+def test_background_work_that_ends_by_itself_causes_no_warning(tmp_path: Path) -> None:
     sites = sites_of(tmp_path, HARMLESS, HARMLESS)
     for kind, ended in run_together(sites, "plan", "-f", cluster_file(tmp_path)).items():
         assert (ended.returncode, ended.stderr.splitlines()) == (0, ["1 Run: 1 Scheduled"]), kind
@@ -175,7 +179,9 @@ def test_what_ends_by_itself_is_waited_for_in_silence(tmp_path: Path) -> None:
     assert len(done) == 1
 
 
-def test_what_no_thread_can_limit_is_shown_and_ended_with_the_code_of_the_work(tmp_path: Path) -> None:
+def test_a_hang_in_interpreter_shutdown_ends_with_a_traceback_and_the_original_exit_code(
+    tmp_path: Path,
+) -> None:
     sooner = "from kruntimes_core.plugin_execution import process_end; process_end.LAST_RESORT_SECONDS = 3; "
     finalizer = "import signal, sys; sys.x = type('X', (), {'__del__': lambda _, f=signal.pause: f()})()"
     lock = "import re; atexit.register(lambda: re.match('(a+)+b', 'a' * 99))"

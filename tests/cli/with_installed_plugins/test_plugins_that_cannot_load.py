@@ -1,4 +1,4 @@
-"""A plugin that cannot be loaded stops the scheduler where it is wanted, and is shown where it is not."""
+"""A plugin that cannot be loaded stops the scheduler if it is enabled, and is only listed otherwise."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def broken(request: pytest.FixtureRequest, site: PluginFolder) -> str:
 
 
 def the_line(result: Completed) -> str:
-    """The one line that a refusal is."""
+    """Return the single error line of a command that failed."""
     assert (result.returncode, result.stdout) == (2, "")
     (line,) = result.stderr.splitlines()
     return line
@@ -75,7 +75,7 @@ def is_about(line: str, name: str) -> bool:
     return all(word in line for word in (f"acme-{name.lower()} 3.2", f":{name}", BROKEN[name][1]))
 
 
-def test_configured_it_stops_the_scheduler(
+def test_a_broken_plugin_that_is_explicitly_enabled_stops_the_command(
     broken: str, here: PluginFolder, kruntimes: Command, one_run: Path, configured: Configure
 ) -> None:
     config = configured(f"plugins: {{enabled: [{broken}]}}")
@@ -92,14 +92,14 @@ def test_a_broken_plugin_also_stops_a_command_without_a_configuration(
     assert f"to start without it, configure plugins: {{disabled: [{broken}]}}" in line
 
 
-def test_the_advice_of_the_refusal_works(
+def test_disabling_a_broken_plugin_as_the_error_advises_works(
     broken: str, here: PluginFolder, kruntimes: Command, one_run: Path, configured: Configure
 ) -> None:
     config = configured(f"plugins: {{disabled: [{broken}]}}")
     assert kruntimes("plan", "-f", one_run, "--config", config).returncode == 0
 
 
-def test_beside_a_configuration_that_names_its_plugins_it_is_only_shown(
+def test_a_broken_plugin_that_is_not_enabled_is_listed_but_stops_nothing(
     broken: str, here: PluginFolder, kruntimes: Command, one_run: Path, configured: Configure
 ) -> None:
     config = configured(SUPPLIED_ALONE)
@@ -111,7 +111,7 @@ def test_beside_a_configuration_that_names_its_plugins_it_is_only_shown(
     assert listed.returncode == 0
 
 
-def test_what_has_nothing_to_do_with_plugins_works(site: PluginFolder) -> None:
+def test_version_help_and_plugins_list_work_despite_broken_plugins(site: PluginFolder) -> None:
     for name, (source, _) in BROKEN.items():
         site.install(f"acme-{name.lower()}", {name: source})
     for arguments in (["--version"], ["--help"], ["plan", "--help"]):
@@ -123,7 +123,7 @@ def test_what_has_nothing_to_do_with_plugins_works(site: PluginFolder) -> None:
     assert {*BROKEN, "LeastLoaded"} <= set(listed.stdout.split())
 
 
-def test_one_that_is_disabled_is_not_imported(
+def test_a_disabled_plugin_is_not_imported(
     site: PluginFolder, one_run: Path, configured: Configure, tmp_path: Path
 ) -> None:
     trace = tmp_path / "imported"
@@ -153,7 +153,7 @@ def test_two_distributions_that_claim_one_name_are_both_named(
 
 
 class TestDisabling:
-    """What may stand in `disabled`, and what is said about the rest."""
+    """Valid and invalid values of `plugins.disabled`."""
 
     @pytest.mark.parametrize(
         ("written", "words"),
@@ -169,7 +169,7 @@ class TestDisabling:
             ("['']", "plugins.disabled[0]"),
         ],
     )
-    def test_a_mistake_is_one_line(
+    def test_an_invalid_disabled_list_gives_a_one_line_error(
         self, kruntimes: Command, one_run: Path, configured: Configure, written: str, words: str
     ) -> None:
         config = configured(f"plugins:\n  disabled: {written}\n")
@@ -178,7 +178,7 @@ class TestDisabling:
         assert words in line
 
     @pytest.mark.parametrize("written", ["[]", "null", "", "[ZoneSpread]"])
-    def test_nothing_disabled_is_all_enabled(
+    def test_the_default_plugins_stay_active_if_none_of_them_is_disabled(
         self, kruntimes: Command, one_run: Path, configured: Configure, written: str
     ) -> None:
         config = configured(f"plugins:\n  disabled: {written}\n")
@@ -186,7 +186,9 @@ class TestDisabling:
         assert told.returncode == 0
         assert len(json.loads(told.stdout)["plugins"]) == 5
 
-    def test_it_is_listed_with_its_version(self, kruntimes: Command, configured: Configure) -> None:
+    def test_a_disabled_plugin_is_listed_with_its_version(
+        self, kruntimes: Command, configured: Configure
+    ) -> None:
         config = configured("plugins: {disabled: [LeastLoaded]}")
         rows = json.loads(kruntimes("plugins", "list", "--config", config, "-o", "json").stdout)["plugins"]
         row = next(one for one in rows if one["name"] == "LeastLoaded")

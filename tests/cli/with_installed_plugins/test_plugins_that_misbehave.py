@@ -1,4 +1,4 @@
-"""A plugin that exits, raises oddly or breaks its contract harms the Runs that meet it, and no others."""
+"""A plugin that exits, raises or breaks its contract affects only the Runs for which it is called."""
 
 from __future__ import annotations
 
@@ -106,7 +106,7 @@ def filtered(tmp_path_factory: pytest.TempPathFactory) -> Outcome:
 
 
 @pytest.mark.parametrize("act", ACTS)
-def test_the_run_that_meets_it_backs_off(filtered: Outcome, act: str) -> None:
+def test_a_run_backs_off_when_its_filter_fails(filtered: Outcome, act: str) -> None:
     code, decisions, lines = filtered
     (line,) = [line for line in lines if f"plugin {named(act)} (" in line]
     assert f"(acme-{act} 0.7" in line
@@ -118,13 +118,15 @@ def test_the_run_that_meets_it_backs_off(filtered: Outcome, act: str) -> None:
     assert code == 2
 
 
-def test_the_others_are_placed(filtered: Outcome) -> None:
+def test_runs_of_other_profiles_are_placed_when_a_filter_fails(filtered: Outcome) -> None:
     _, decisions, lines = filtered
     assert decisions["py"]["pod"] == "py-0"
     assert len(lines) == len(ACTS) == len(decisions) - 1
 
 
-def test_a_plugin_that_fails_for_many_runs_is_one_line(site: PluginFolder, manifests: Write) -> None:
+def test_a_plugin_that_fails_for_many_runs_is_reported_in_one_line(
+    site: PluginFolder, manifests: Write
+) -> None:
     source = BAD_FILTER.replace("{act}", "exits").replace("on_by_default = False", "")
     site.install("acme-bad", {"Bad": source})
     file = manifests(pod_object("py-0"), *[run_object(f"r{number}") for number in range(20)])

@@ -117,7 +117,7 @@ def install(folder: Path, kind: Kind) -> tuple[PluginFolder, str]:
 
 
 def all_of(kinds: Sequence[str], place: str) -> Kind:
-    """One plugin that speaks in several ways: a process for each would show no more."""
+    """One plugin that prints in several ways, which saves starting a process for each."""
     return Kind(place, "; ".join(SPEAKING[kind].statement for kind in kinds), "")
 
 
@@ -133,7 +133,7 @@ def folder_of(folder: Path, kind: str) -> Path:
 
 @pytest.fixture(scope="module")
 def planned(tmp_path_factory: pytest.TempPathFactory) -> tuple[Mapping[str, Completed], Mapping[str, str]]:
-    """A plan with each kind of plugin, and the line that it is to say."""
+    """The result of a plan with each kind of plugin, and the line expected on standard error."""
     folder = tmp_path_factory.mktemp("said")
     installed = {name: install(folder_of(folder, name), kind) for name, kind in SPEAKING.items()}
     sites = {name: site for name, (site, _) in installed.items()}
@@ -142,7 +142,7 @@ def planned(tmp_path_factory: pytest.TempPathFactory) -> tuple[Mapping[str, Comp
 
 
 @pytest.mark.parametrize("kind", SPEAKING)
-def test_a_document_stays_whole_and_the_text_is_on_standard_error(
+def test_plugin_output_goes_to_standard_error_and_not_into_the_commands_output(
     planned: tuple[Mapping[str, Completed], Mapping[str, str]], kind: str
 ) -> None:
     ended, line = planned[0][kind], planned[1][kind]
@@ -151,7 +151,7 @@ def test_a_document_stays_whole_and_the_text_is_on_standard_error(
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_every_command_writes_whole_documents(tmp_path: Path, command: str) -> None:
+def test_every_command_writes_valid_json_while_a_plugin_prints(tmp_path: Path, command: str) -> None:
     arguments = [one.format(cluster=cluster_file(tmp_path)) for one in COMMANDS[command]]
     kinds = ("print at import", "the descriptor", "a child", "another stream")
     ended = install(tmp_path, all_of(kinds, "at_import"))[0].run(*arguments)
@@ -163,7 +163,7 @@ def test_every_command_writes_whole_documents(tmp_path: Path, command: str) -> N
 @pytest.mark.parametrize(
     "redirected", ["2>&-", pytest.param("2>/dev/full", marks=needs.DEV_FULL), "2>&- <&-", "2>/dev/null"]
 )
-def test_a_document_is_whole_without_a_place_for_the_text(tmp_path: Path, redirected: str) -> None:
+def test_the_output_is_intact_if_standard_error_is_closed_or_full(tmp_path: Path, redirected: str) -> None:
     kinds = ["print in a hook", "a record"]
     if "full" not in redirected:  # where these fail by themselves
         kinds += ["the descriptor", "a child"]
@@ -180,7 +180,7 @@ def test_a_document_is_whole_without_a_place_for_the_text(tmp_path: Path, redire
 
 
 @pytest.mark.parametrize("redirected", [">&-", ">&- 2>&-", ">&- <&-"])
-def test_what_a_plugin_writes_gets_into_no_file_that_took_the_place_of_a_closed_stream(
+def test_plugin_output_does_not_reach_a_file_opened_while_standard_output_is_closed(
     tmp_path: Path, redirected: str
 ) -> None:
     opens = "opened = open(__file__ + '.opened', 'w'); os.write(1, b'said')"
@@ -206,7 +206,9 @@ BREAKING = {
 }
 
 
-def test_a_plugin_that_breaks_the_standard_streams_takes_nothing_from_the_command(tmp_path: Path) -> None:
+def test_a_plugin_that_breaks_the_standard_streams_does_not_affect_the_commands_output(
+    tmp_path: Path,
+) -> None:
     sites = {
         name: install(folder_of(tmp_path, name), Kind("in_hook", statement, ""))[0]
         for name, statement in BREAKING.items()
@@ -281,7 +283,7 @@ def lines_of_a_scheduler(
     ],
     ids=["in the constructor", "at import"],
 )
-def test_a_schedulers_log_has_the_text_with_its_logger_and_level(
+def test_the_schedulers_log_has_plugin_output_with_its_logger_and_level(
     tmp_path: Path,
     kubeconfig: Path,
     monkeypatch: pytest.MonkeyPatch,

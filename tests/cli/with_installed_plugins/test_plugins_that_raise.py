@@ -1,4 +1,4 @@
-"""What a plugin raised is shown with the line of its own code, wherever it comes to light."""
+"""Commands report a plugin's exception with the line of the plugin's own code."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def cluster(tmp_path: Path) -> Path:
 
 
 def install(site: PluginFolder, kind: str) -> tuple[str, str]:
-    """A plugin that raises: its module, and its line that raises with what it says."""
+    """Install a plugin that raises, and return the expected error and its file and line."""
     hook, arguments, body, raised, line = KINDS[kind]
     source = PLUGIN.replace("HOOK", hook).replace("ARGUMENTS", arguments).replace("BODY", body)
     module = site.install("acme", {"Broken": source})
@@ -60,7 +60,7 @@ def test_plan_names_the_line_of_the_plugins_own_code(tmp_path: Path, cluster: Pa
 
 
 @pytest.mark.parametrize("kind", list(KINDS)[:3])
-def test_who_debugs_sees_the_traceback(tmp_path: Path, cluster: Path, kind: str) -> None:
+def test_debug_mode_shows_the_traceback_of_a_plugin(tmp_path: Path, cluster: Path, kind: str) -> None:
     site = PluginFolder(tmp_path / "site")
     says, place = install(site, kind)
     shown = site.run("plan", "-f", cluster, variables={"KRUNTIMES_DEBUG": "1"})
@@ -71,7 +71,7 @@ def test_who_debugs_sees_the_traceback(tmp_path: Path, cluster: Path, kind: str)
     assert error.startswith(f"error: {says}")
 
 
-def test_dev_says_it_at_once_and_ends_though_no_run_can_be_placed(tmp_path: Path) -> None:
+def test_dev_reports_a_failing_filter_and_exits_when_no_run_can_be_placed(tmp_path: Path) -> None:
     site = PluginFolder(tmp_path / "site")
     says, place = install(site, "a filter")
     shown = site.run("dev", "--runs=2", "--exit-when-done")
@@ -112,7 +112,7 @@ def handler(folder: Path, place: str, kind: str) -> PluginFolder:
         *(("a handler", command, "in_constructor") for command in ("dev", "scheduler")),
     ],
 )
-def test_who_sets_a_signal_handler_is_told_at_the_start(
+def test_a_plugin_that_sets_a_signal_handler_while_loading_is_refused(
     tmp_path: Path, cluster: Path, command: str, kind: str, place: str
 ) -> None:
     site = handler(tmp_path, place, kind)
@@ -124,7 +124,7 @@ def test_who_sets_a_signal_handler_is_told_at_the_start(
 
 
 @pytest.mark.parametrize("place", ["at_import", "in_constructor"])
-def test_the_list_of_plugins_says_it_too(tmp_path: Path, place: str) -> None:
+def test_plugins_list_shows_a_plugin_that_sets_a_signal_handler_as_broken(tmp_path: Path, place: str) -> None:
     shown = handler(tmp_path, place, "a handler").run("plugins", "list", "-o", "json")
     (state,) = (one for one in json.loads(shown.stdout)["plugins"] if one["name"] == "Handler")
     assert (shown.returncode, state["state"]) == (1, "broken")
@@ -132,7 +132,9 @@ def test_the_list_of_plugins_says_it_too(tmp_path: Path, place: str) -> None:
 
 
 @pytest.mark.parametrize("kind", SIGNALS)
-def test_who_does_it_in_a_hook_is_told_then(tmp_path: Path, cluster: Path, kind: str) -> None:
+def test_setting_a_signal_handler_in_a_hook_is_a_plugin_error(
+    tmp_path: Path, cluster: Path, kind: str
+) -> None:
     shown = handler(tmp_path, "in_hook", kind).plan("-f", cluster)
     error, _ = shown.stderr.splitlines()
     assert error.startswith(f"error: plugin Handler (acme 1.0) failed in filter: {OF_SIGNALS}, at ")
