@@ -1,4 +1,4 @@
-"""Every set of values is a case of every test that asks for one; the cluster is a real one."""
+"""Fixtures for the chart: each set of values, the image, and a real API server."""
 
 import os
 from collections.abc import Iterator

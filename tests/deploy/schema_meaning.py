@@ -1,4 +1,4 @@
-"""What a JSON Schema means, so that two writers who say the same in other words are found to agree.
+"""Normalizes JSON Schemas, so that equivalent ones compare equal.
 
 Versions of pydantic differ in where a definition stands, in the order of alternatives, and in words that add
 nothing. What is left here differs only where some value is valid by one schema and invalid by the other.
@@ -42,7 +42,7 @@ _LISTS = ("allOf", "anyOf", "oneOf", "prefixItems")
 
 
 def meaning(schema: Node) -> Node:
-    """The schema in one form for all that mean the same: without references, prose and idle words."""
+    """Return the schema's canonical form, without references, descriptions and redundant keywords."""
     return _meant(schema, schema.get("$defs", {}), ())
 
 
@@ -83,7 +83,7 @@ def _own_words(schema: Node, within: Callable[[Any], Node]) -> Node:
 
 
 def _together(parts: Iterable[Node]) -> Node:
-    """One node that asks for all of these; parts that say different things by one word stay apart."""
+    """Merge the parts into one node. Parts that disagree on a keyword stay separate."""
     whole: Node = {}
     apart: list[Node] = []
     for part in parts:
@@ -125,7 +125,7 @@ def _any_of(choices: Iterable[Node], beside: Node) -> Node:
 
 
 def _of_its_type(node: Node) -> Node:
-    """Without words about other types, and without the type where the values that are listed show it."""
+    """Drop the keywords of other types, and the type itself if the listed values imply it."""
     kind = node.get("type")
     if kind is None:
         return node
@@ -137,7 +137,7 @@ def _of_its_type(node: Node) -> Node:
 
 
 def _plain(value: Any) -> Any:
-    """A whole number is one however it is written."""
+    """Give a whole number one form, whether it is written as 1 or as 1.0."""
     return int(value) if isinstance(value, float) and value.is_integer() else value
 
 

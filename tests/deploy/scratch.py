@@ -14,7 +14,7 @@ from tests.deploy.image import BuildError, Image
 
 
 class Parts:
-    """What the instructions of a stage said until now of its image."""
+    """The image settings that the instructions of a stage have made so far."""
 
     def __init__(self, image: Image) -> None:
         self._root = image.root
@@ -25,7 +25,7 @@ class Parts:
         self.arguments: set[str] = set()
 
     def take(self, one: Instruction) -> None:
-        """An instruction that changes no file. One that is not known is a mistake."""
+        """Apply an instruction that changes no file. An unknown instruction is an error."""
         match one.name:
             case "ENV":
                 self._variables.update(one.pairs)
@@ -128,7 +128,7 @@ class Builder:
 
 
 def _move(source: Path, target: Path) -> None:
-    """In place of a copy, because what was made somewhere knows its own path."""
+    """Move instead of copying, because built files contain their own path."""
     target.parent.mkdir(parents=True, exist_ok=True)
     if target.is_dir():
         target.rmdir()

@@ -318,11 +318,11 @@ def promtool(tmp_path: Path) -> Any:
 
 
 @pytest.mark.parametrize("namespaces", [[], ["team-a"]], ids=["everywhere", "in one namespace"])
-def test_prometheus_takes_the_rules(promtool: Any, namespaces: list[str]) -> None:
+def test_prometheus_accepts_the_rules(promtool: Any, namespaces: list[str]) -> None:
     promtool(values={"namespaces": namespaces})
 
 
-def test_an_alert_fires_on_what_it_is_about_and_no_other_does(promtool: Any) -> None:
+def test_each_fault_fires_its_own_alert_and_no_other(promtool: Any) -> None:
     promtool(
         *(
             case(name, broken, {"alertname": PREFIX + alert, **labels})
@@ -331,7 +331,7 @@ def test_an_alert_fires_on_what_it_is_about_and_no_other_does(promtool: Any) -> 
     )
 
 
-def test_no_alert_fires_on_what_is_well_or_heals(promtool: Any) -> None:
+def test_no_alert_fires_on_healthy_series_or_transient_faults(promtool: Any) -> None:
     promtool(*(case(name, series, None) for name, series in HEALS.items()))
 
 
@@ -385,7 +385,9 @@ OWN = 'namespace="kruntimes-system"'
     [{"namespaces": ["team-a"]}, {"prometheusRule": {"enabled": True, "matchers": OWN}}],
     ids=["some namespaces", "matchers"],
 )
-def test_another_scheduler_is_no_alert_where_it_may_decide(promtool: Any, scope: dict[str, Any]) -> None:
+def test_a_second_release_fires_no_alert_if_the_rules_have_namespaces_or_matchers(
+    promtool: Any, scope: dict[str, Any]
+) -> None:
     _, another, _ = BREAKS["another release decides"]
     alert, both, labels = BREAKS["both replicas lead"]
     promtool(
@@ -490,7 +492,7 @@ def test_alerts_are_routed_linked_and_left_out_as_asked() -> None:
     assert [expr.rpartition("> ")[2] for expr in waits] == ["60", "300"]
 
 
-def test_a_dry_run_wakes_nobody() -> None:
+def test_a_dry_run_installs_no_alerts() -> None:
     assert render({**ENABLED, "guard": {}, "dryRun": True}).of("PrometheusRule") == []
 
 

@@ -1,4 +1,4 @@
-"""What the Dockerfiles say, without a build: pinned, without root, and only of what is meant."""
+"""Static checks of the Dockerfiles: pinned packages, no root user, and a minimal build context."""
 
 import re
 import subprocess
@@ -25,7 +25,7 @@ def commands(path: Path) -> list[Instruction]:
 
 
 @pytest.mark.parametrize("path", [HOST, *EXAMPLES], ids=lambda path: path.name)
-def test_every_stage_starts_from_an_image_that_the_builder_can_name(path: Path) -> None:
+def test_every_base_image_is_a_build_argument_or_scratch(path: Path) -> None:
     declared = [one.value.partition("=")[0] for one in instructions(path) if one.name == "ARG"]
     bases = [stage[0].value.partition(" AS ")[0] for stage in stages(path)]
     assert set(bases) <= {*(f"${{{value}}}" for value in declared), "scratch"}
@@ -57,13 +57,13 @@ def test_nothing_is_installed_without_a_hash_or_from_source(path: Path) -> None:
 
 
 @pytest.mark.parametrize("path", [HOST, DERIVED], ids=lambda path: path.name)
-def test_the_image_runs_as_a_number_that_is_not_root(path: Path) -> None:
+def test_the_image_runs_as_a_numeric_non_root_user(path: Path) -> None:
     *_, last = stages(path)
     user = [one.value for one in last if one.name == "USER"][-1]
     assert user == "65532:65532"
 
 
-def test_the_image_starts_the_scheduler_and_says_which() -> None:
+def test_the_image_declares_its_entry_point_version_and_ports() -> None:
     *_, last = stages(HOST)
     said = {one.name: one for one in last}
     assert said["ENTRYPOINT"].words == ["kruntimes-scheduler"]
@@ -86,7 +86,7 @@ def test_the_builder_gets_only_what_is_copied() -> None:
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_a_lock_answers_what_our_projects_require(name: str, tmp_path: Path) -> None:
+def test_each_lock_file_is_up_to_date_with_the_requirements(name: str, tmp_path: Path) -> None:
     locked = (DEPLOY / name).read_text()
     copy = tmp_path / name
     copy.write_text(locked)

@@ -207,7 +207,7 @@ def test_the_error_of_a_failed_call_shows_the_path_as_the_security_page_warns(gu
     assert secret in guarded.delete(guarded.pod()).message
 
 
-def test_a_restricted_namespace_takes_the_pod_with_its_sleep(guarded: Site, kubectl: str) -> None:
+def test_a_restricted_namespace_admits_the_pod_with_its_sleep(guarded: Site, kubectl: str) -> None:
     AdminKubectl(guarded.cluster, kubectl).have_namespace("strict", restricted=True)
     rendered = render({**value_sets()["everything"], **VALUES})
     (pod,) = (

@@ -46,7 +46,7 @@ def certificate_secret(rendered: Rendered) -> str:
     return str(rendered.pod["spec"]["volumes"][0]["secret"]["secretName"])
 
 
-def test_it_is_off_by_default_and_changes_nothing_of_the_scheduler() -> None:
+def test_the_guard_is_off_by_default_and_changes_nothing_of_the_scheduler() -> None:
     assert guard().objects == []
     # `--reuse-values` omits the defaults that the former chart did not have.
     assert render({"guard": None}).objects == render().objects
@@ -65,7 +65,7 @@ def test_the_oldest_kubernetes_knows_every_field_under_any_name(release: str) ->
             kubernetes_validate.validate(one, "1.30", strict=True)
 
 
-def test_helm_has_nothing_against_it() -> None:
+def test_helm_lint_passes_with_the_guard() -> None:
     assert lint(ALL) == []
 
 

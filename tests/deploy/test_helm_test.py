@@ -32,7 +32,7 @@ def script(rendered: Rendered) -> str:
 
 @pytest.fixture(scope="module")
 def helm_test(tmp_path_factory: pytest.TempPathFactory) -> ModuleType:
-    """The script as a module, which looks again at once."""
+    """The script as a module, without a pause between its retries."""
     path = tmp_path_factory.mktemp("helm-test") / "helm_test.py"
     path.write_text(script(render()))
     spec = importlib.util.spec_from_file_location("helm_test", path)
@@ -78,7 +78,7 @@ class Replicas:
                 self.wfile.write(text.encode())
 
             def log_message(self, format: str, *args: Any) -> None:  # noqa: A002 - the name is given
-                """Nothing: the output of a test is its own."""
+                """Keep the request log out of the test's output."""
 
         return Handler
 
@@ -116,12 +116,12 @@ ONE, TWO, THREE = "127.0.0.1", "127.0.0.2", "127.0.0.3"
     indirect=["outcome"],
     ids=["one of two", "one of three", "none", "both", "too few", "not served", "something else serves"],
 )
-def test_it_says_what_is_wrong(outcome: str, said: str) -> None:
+def test_the_script_reports_what_is_wrong_with_the_replicas(outcome: str, said: str) -> None:
     assert outcome.startswith(said)
     assert bool(outcome) is bool(said)
 
 
-def test_it_looks_again_until_nothing_is_wrong(
+def test_the_script_retries_until_the_replicas_are_healthy(
     helm_test: ModuleType, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     looks = iter(["starting", "starting", ""])
@@ -130,7 +130,7 @@ def test_it_looks_again_until_nothing_is_wrong(
     assert "one of them decides" in capsys.readouterr().out
 
 
-def test_it_gives_up_with_what_was_wrong(
+def test_the_script_fails_with_the_last_problem_when_its_time_is_up(
     helm_test: ModuleType, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(helm_test, "problem", lambda *_: "wrong")

@@ -41,7 +41,7 @@ def pins(text: str) -> dict[str, str]:
     }
 
 
-def test_it_has_the_environment_of_the_scheduler_and_no_trace_of_its_build(image: Image) -> None:
+def test_the_image_has_the_environment_of_the_scheduler_and_no_trace_of_its_build(image: Image) -> None:
     assert [path.name for path in image.root.iterdir()] == ["opt"]
     assert [path.name for path in image.path("/opt").iterdir()] == ["kruntimes"]
     programs = {path.name for path in image.path("/opt/kruntimes/bin").iterdir()}
@@ -49,7 +49,7 @@ def test_it_has_the_environment_of_the_scheduler_and_no_trace_of_its_build(image
     assert not programs & {"hatchling", "uv", "pytest"}
 
 
-def test_everybody_may_read_it_and_nobody_may_change_what_is_in_it(image: Image) -> None:
+def test_the_files_of_the_image_are_world_readable_and_writable_only_by_their_owner(image: Image) -> None:
     for path, mode in files(image):
         assert mode & stat.S_IROTH, path
         assert not mode & (stat.S_IWOTH | stat.S_ISUID | stat.S_ISGID), path
@@ -57,7 +57,7 @@ def test_everybody_may_read_it_and_nobody_may_change_what_is_in_it(image: Image)
         assert not mode & stat.S_IWGRP or (stat.S_ISDIR(mode) and mode & stat.S_ISVTX), path
 
 
-def test_it_has_what_is_locked_and_our_wheel(image: Image) -> None:
+def test_the_image_has_exactly_the_locked_packages_and_kruntimes_core(image: Image) -> None:
     listed = image.run("pip", "--python", PYTHON, "list", "--format=freeze", writes=True)
     installed = pins(listed.stdout)
     ours = {name for name in installed if name.startswith("kruntimes-")}
@@ -66,12 +66,12 @@ def test_it_has_what_is_locked_and_our_wheel(image: Image) -> None:
     assert ours == {"kruntimes-core"}
 
 
-def test_nothing_that_it_needs_is_missing(image: Image) -> None:
+def test_the_image_lacks_no_dependency(image: Image) -> None:
     checked = image.run("pip", "--python", PYTHON, "check", writes=True)
     assert checked.returncode == 0, checked.stdout
 
 
-def test_it_shows_its_commands_as_another_user_on_a_file_system_that_it_only_reads(image: Image) -> None:
+def test_help_and_version_work_as_the_user_of_the_image_and_write_no_file(image: Image) -> None:
     before = state(image)
     helped = image.run(*image.entry_point, *image.command, "--help")
     assert (helped.returncode, helped.stderr) == (0, "")
@@ -80,19 +80,19 @@ def test_it_shows_its_commands_as_another_user_on_a_file_system_that_it_only_rea
     assert state(image) == before
 
 
-def test_the_supplied_plugins_are_active_in_it(image: Image) -> None:
+def test_the_supplied_plugins_are_active_in_the_image(image: Image) -> None:
     listed = image.run("kruntimes", "plugins", "list", "-o", "name")
     assert (listed.returncode, listed.stdout.split()) == (0, PLUGINS)
 
 
-def test_without_a_cluster_it_ends_with_one_line(image: Image) -> None:
+def test_without_a_cluster_the_scheduler_exits_with_one_line(image: Image) -> None:
     ended = image.run(*image.entry_point, *image.command, "--kubeconfig=/etc/kruntimes/none")
     assert ended.returncode == 2
     assert len(ended.stderr.splitlines()) == 1
     assert "Traceback" not in ended.stderr
 
 
-def test_it_can_run_what_helm_test_asks_of_it(image: Image) -> None:
+def test_the_image_can_run_the_script_of_helm_test(image: Image) -> None:
     (container,) = render().one("Pod")["spec"]["containers"]
     script, _, _, replicas, _ = container["args"]
     ended = image.run(*container["command"], script, "127.0.0.1", "1", replicas, "0")
@@ -100,7 +100,7 @@ def test_it_can_run_what_helm_test_asks_of_it(image: Image) -> None:
     assert ended.stderr == "127.0.0.1 has 1 of 2 replicas: 127.0.0.1\n"
 
 
-def test_its_modules_are_compiled_and_not_looked_at_again(image: Image) -> None:
+def test_the_modules_are_precompiled_as_unchecked_pyc_files(image: Image) -> None:
     compiled = list(image.path("/opt/kruntimes/lib").rglob("kruntimes_core/**/__pycache__/*.pyc"))
     sources = list(image.path("/opt/kruntimes/lib").rglob("kruntimes_core/**/*.py"))
     assert len(compiled) == len(sources)

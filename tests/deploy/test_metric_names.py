@@ -93,7 +93,7 @@ def problems(expression: str) -> list[str]:
     return said + [f"no label {name}" for name in sorted(grouped - known)]
 
 
-def test_every_expression_asks_for_what_a_scheduler_has() -> None:
+def test_every_expression_uses_only_metrics_and_labels_that_exist() -> None:
     found = [(name, problem) for name, expression in expressions() for problem in problems(expression)]
     assert found == []
 
@@ -181,7 +181,7 @@ NOT_ASKED = {
 }
 
 
-def test_every_other_metric_is_drawn_or_watched() -> None:
+def test_every_metric_is_in_an_alert_or_a_panel_unless_listed_as_an_exception() -> None:
     asked = " ".join(expression for _, expression in expressions())
     left = {name for name in documented() if name not in asked and "_dry_run_" not in name}
     assert left == NOT_ASKED.keys()

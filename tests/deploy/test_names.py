@@ -59,7 +59,7 @@ def test_releases_of_one_name_in_two_namespaces_share_no_object() -> None:
 
 
 @pytest.mark.parametrize("alias", ["kruntimes-scheduler", "Warm_Pods", "s" * 70])
-def test_it_is_a_dependency_that_a_condition_turns_on_and_off(alias: str, tmp_path: Path) -> None:
+def test_the_chart_can_be_a_dependency_that_a_condition_turns_on_and_off(alias: str, tmp_path: Path) -> None:
     dependency = {
         "name": "kruntimes-scheduler",
         "version": "*",

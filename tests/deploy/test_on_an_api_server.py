@@ -1,4 +1,4 @@
-"""A real API server takes what the chart gives, and lets its Pods be made where only restricted ones may."""
+"""A real API server accepts the chart's objects, and admits its Pods in a restricted namespace."""
 
 from __future__ import annotations
 
@@ -22,14 +22,16 @@ def pod_of(rendered: Rendered) -> Object:
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": rendered.pod["spec"]}
 
 
-def test_it_takes_every_object(site: AdminKubectl, place: str, values: dict[str, Any]) -> None:
+def test_the_api_server_accepts_every_object(site: AdminKubectl, place: str, values: dict[str, Any]) -> None:
     rendered = render(values, release=place, namespace=place)
     site.apply(rendered.objects)
     name = rendered.one("Deployment")["metadata"]["name"]
     assert site.cluster.client().get(DEPLOYMENTS, name, place).status == 200
 
 
-def test_a_restricted_namespace_takes_the_pod(site: AdminKubectl, place: str, values: dict[str, Any]) -> None:
+def test_a_restricted_namespace_admits_the_pod(
+    site: AdminKubectl, place: str, values: dict[str, Any]
+) -> None:
     pod = pod_of(render(values, release=place, namespace=place))
     answer = site.cluster.client().create(PODS, pod, place)
     assert answer.status == 201, answer
@@ -49,7 +51,7 @@ def test_a_restricted_namespace_refuses_a_pod_that_asks_for_more(
     assert 'violates PodSecurity "restricted' in answer.body["message"]
 
 
-def test_a_quota_that_takes_the_replicas_takes_the_pod_of_helm_test(site: AdminKubectl, place: str) -> None:
+def test_a_quota_that_admits_the_replicas_admits_the_pod_of_helm_test(site: AdminKubectl, place: str) -> None:
     client = site.cluster.client()
     hard = {"requests.cpu": "1", "requests.memory": "1Gi", "limits.cpu": "2", "limits.memory": "2Gi"}
     quota = {"metadata": {"name": "compute"}, "spec": {"hard": hard}}
@@ -78,7 +80,7 @@ def test_the_plain_manifests_are_applied_as_they_are(site: AdminKubectl) -> None
     assert there.body["spec"]["replicas"] == 2
 
 
-def test_helm_installs_upgrades_and_removes_it(site: AdminKubectl, place: str) -> None:
+def test_helm_installs_upgrades_and_removes_the_chart(site: AdminKubectl, place: str) -> None:
     client, release = site.cluster.client(), Release(site.cluster.kubeconfig, place, place)
     name = f"{place}-kruntimes-scheduler-host"
 

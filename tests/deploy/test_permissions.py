@@ -1,4 +1,4 @@
-"""What the scheduler may do: to the API server what it does, in its Pod next to nothing."""
+"""The scheduler has only the API permissions that it uses, and minimal privileges in its Pod."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ READING = ("get", "list", "watch")
 
 
 def for_election(right: Permission) -> bool:
-    """Whether it is about the Lease, and so needed with an election, in one namespace, alone."""
+    """Whether the permission is for the Lease, which only leader election needs, in one namespace."""
     return (right.resource, right.group) == (LEASES.plural, LEASES.group)
 
 
@@ -46,7 +46,7 @@ def aggregated_to(role: Object) -> set[str]:
     return {name.removeprefix(prefix) for name in role["metadata"]["labels"] if name.startswith(prefix)}
 
 
-def test_the_scheduler_has_the_rights_that_it_uses_and_no_other(rendered: Rendered) -> None:
+def test_the_scheduler_has_the_permissions_that_it_uses_and_no_other(rendered: Rendered) -> None:
     cluster_wide, roles = own_cluster_roles(rendered), rendered.of("Role")
     placing = [role for role in (*cluster_wide, *roles) if not for_others(role)]
     assert placing
@@ -55,7 +55,7 @@ def test_the_scheduler_has_the_rights_that_it_uses_and_no_other(rendered: Render
     assert all(rights(role) == needed for role in placing)
 
 
-def test_the_lease_is_in_the_own_namespace_and_nobody_elses_is_touched(rendered: Rendered) -> None:
+def test_the_election_role_can_access_only_the_lease_of_the_scheduler(rendered: Rendered) -> None:
     election = [role for role in rendered.of("Role") if role["metadata"]["name"].endswith("-election")]
     assert len(election) == elects(rendered)
     for role in election:
@@ -65,7 +65,7 @@ def test_the_lease_is_in_the_own_namespace_and_nobody_elses_is_touched(rendered:
         assert [rule["verbs"] for rule in role["rules"] if rule not in named] == [["create"]]
 
 
-def test_rights_end_at_the_namespaces_that_are_named() -> None:
+def test_permissions_are_limited_to_the_listed_namespaces() -> None:
     rendered = render({"namespaces": ["team-a", "team-b"]})
     assert rendered.of("ClusterRole") == rendered.of("ClusterRoleBinding") == []
     places = [one["metadata"]["namespace"] for one in rendered.of("RoleBinding")]
@@ -105,14 +105,14 @@ def test_every_binding_leads_to_a_role_and_to_the_account_of_the_pods(rendered: 
     assert rendered.pod["spec"]["serviceAccountName"] == account["name"]
 
 
-def test_an_account_and_rights_of_others_may_be_used() -> None:
+def test_an_existing_service_account_and_its_rbac_can_be_used() -> None:
     rendered = render({"serviceAccount": {"create": False, "name": "theirs"}, "rbac": {"create": False}})
     made = {one["kind"] for one in rendered.objects}
     assert not made & {"ServiceAccount", "Role", "RoleBinding", "ClusterRole", "ClusterRoleBinding"}
     assert rendered.pod["spec"]["serviceAccountName"] == "theirs"
 
 
-def test_people_get_rights_on_runs_only_where_that_is_asked_for() -> None:
+def test_people_get_permissions_on_runs_only_where_that_is_asked_for() -> None:
     assert len(own_cluster_roles(render())) == len(render().of("ClusterRole"))
     asked = {"rbac": {"aggregateClusterRoles": True}, "namespaces": ["team-a"]}
     view, edit = render(asked).of("ClusterRole")

@@ -38,7 +38,7 @@ def test_the_manual_has_the_dockerfile_that_is_built_here() -> None:
 @pytest.mark.parametrize(
     "command", ["pip install", "python -m pip install", "pip install --upgrade pip && pip3 install"]
 )
-def test_it_adds_the_plugin_and_its_dependencies(command: str, image: Image, tmp_path: Path) -> None:
+def test_pip_install_adds_the_plugin_and_its_dependencies(command: str, image: Image, tmp_path: Path) -> None:
     write_plugin(tmp_path / "my-plugin", "httpx", imports="httpx, httpcore")
     assert "OneAtATime" in names(build(image, tmp_path, command))
 

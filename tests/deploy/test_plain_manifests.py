@@ -8,19 +8,19 @@ from kruntimes_core.crds import crd_texts
 FILES = {path.name: path.read_text() for path in MANIFESTS.glob("*.yaml")}
 
 
-def test_they_are_up_to_date() -> None:
+def test_the_manifests_are_up_to_date() -> None:
     generated = {name: text for name, text in FILES.items() if name not in BY_HAND}
     assert generated == plain_manifests(), "run `python -m deployment`"
 
 
-def test_only_what_helm_says_of_itself_is_missing() -> None:
+def test_the_manifests_have_all_kinds_of_the_chart_and_do_not_mention_helm() -> None:
     generated = FILES.keys() - BY_HAND
     plain = [one for name in generated for one in objects_in(FILES[name], name)]
     assert {one["kind"] for one in plain} == {one["kind"] for one in render().installed}
     assert not any("elm" in text.replace("helm.sh", "") for text in FILES.values())
 
 
-def test_kustomize_takes_all_of_them() -> None:
+def test_the_kustomization_includes_all_manifests() -> None:
     listed = yaml.safe_load(FILES["kustomization.yaml"])["resources"]
     assert sorted(listed) == sorted(set(FILES) - {"kustomization.yaml"})
 

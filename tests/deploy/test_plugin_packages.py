@@ -89,9 +89,7 @@ def at_start(requirements: str) -> Rendered:
     return render({"plugins": {"requirements": requirements, "wheelhouse": {"emptyDir": {}}}})
 
 
-def test_a_wheel_that_is_not_the_one_that_was_meant_stops_the_build(
-    image: Image, wheels: Wheels, tmp_path: Path
-) -> None:
+def test_a_wheel_with_a_wrong_hash_fails_the_build(image: Image, wheels: Wheels, tmp_path: Path) -> None:
     changed = shutil.copytree(wheels.folder, tmp_path / "context")
     (changed / "requirements.txt").write_text(wheels.requirements.rpartition(":")[0] + ":" + "0" * 64)
     builder = Builder(changed, tmp_path / "root", {"HOST_IMAGE": HOST}, {HOST: image})
@@ -128,7 +126,7 @@ def test_a_pod_starts_with_a_list_that_has_another_version_of_a_package_of_the_i
 
 
 @pytest.mark.parametrize("example", ["with-plugins", "plugins-volume"])
-def test_an_example_builds_with_such_a_list_too(
+def test_an_example_builds_with_a_list_that_has_another_version_of_a_package_of_the_image(
     example: str, image: Image, with_other_versions: Wheels, tmp_path: Path
 ) -> None:
     builder = Builder(with_other_versions.folder, tmp_path / "root", {"HOST_IMAGE": HOST}, {HOST: image})
@@ -170,7 +168,7 @@ def test_a_volume_brings_plugins(pod: Image, image: Image, wheels: Wheels, tmp_p
     assert names(pod) == [*names(image), PLUGIN]
 
 
-def test_what_is_mounted_adds_and_replaces_nothing(pod: Image) -> None:
+def test_a_plugin_volume_cannot_shadow_the_packages_of_the_image(pod: Image) -> None:
     mounted = volume(pod, "/plugins")
     for package in ("kruntimes_core", "click", "json"):
         (mounted / package).mkdir()

@@ -1,4 +1,4 @@
-"""Every page is a case of every test that asks for one."""
+"""Runs each test that takes `page` once for every page of the documentation."""
 
 import pytest
 

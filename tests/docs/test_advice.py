@@ -1,4 +1,4 @@
-"""What texts tell people to type is safe to type, and the same everywhere: pages, helps and errors."""
+"""The commands that pages, help texts and errors recommend are safe and consistent."""
 
 import re
 from pathlib import Path
@@ -17,7 +17,7 @@ TEXTS = [
 
 
 @pytest.mark.parametrize("path", TEXTS, ids=lambda path: path.relative_to(ROOT).as_posix())
-def test_nobody_is_sent_to_an_index_for_our_names(path: Path) -> None:
+def test_no_text_advises_installing_kruntimes_from_a_package_index(path: Path) -> None:
     text = path.read_text()
     # Our distributions are on no index: whoever claims a name there would be installed instead.
     assert not re.search(r"pip install[^\n&|;]*\s[\"']?kruntimes", text)
@@ -25,6 +25,6 @@ def test_nobody_is_sent_to_an_index_for_our_names(path: Path) -> None:
 
 
 @pytest.mark.parametrize("path", TEXTS, ids=lambda path: path.relative_to(ROOT).as_posix())
-def test_a_dump_is_taken_with_all_that_a_plan_reads(path: Path) -> None:
+def test_every_documented_dump_command_lists_the_resources_that_plan_reads(path: Path) -> None:
     named = re.findall(r"kubectl get ((?:runs|pods),[\w,]*)", path.read_text())
     assert set(named) <= {DUMP_COMMAND.split()[2]}

@@ -55,7 +55,7 @@ def test_commands_print_what_is_shown(shown: Page, tmp_path: Path) -> None:
 
 # Nothing is prepared here: the reader's own commands make an environment and build the packages.
 @pytest.mark.slow
-def test_the_tutorial_begins_with_nothing_and_leaves_nothing(tmp_path: Path) -> None:
+def test_the_tutorial_works_without_a_prior_install_and_leaves_no_files(tmp_path: Path) -> None:
     shell = newcomer(tmp_path)
     before = everything(tmp_path)
     follow(shell, steps(page(TUTORIAL)))
@@ -66,7 +66,7 @@ def everything(folder: Path) -> set[Path]:
     return {path for path in folder.rglob("*") if not path.is_relative_to(folder / ".library")}
 
 
-def test_what_is_not_run_says_why_and_needs_what_a_test_does_not_have(page: Page) -> None:
+def test_a_block_that_is_not_run_gives_a_reason_and_uses_an_external_tool(page: Page) -> None:
     for block in page.blocks:
         if block.role == "not run":
             assert block.target, block.text
@@ -101,13 +101,13 @@ def test_commands_are_shown_with_a_prompt_where_they_are_run(page: Page) -> None
             assert block.role in ("on a cluster", "not run")
 
 
-def test_quotes_are_what_stands_in_the_file(page: Page) -> None:
+def test_a_block_that_quotes_a_file_equals_the_file(page: Page) -> None:
     for block in page.blocks:
         if block.role == "file":
             assert block.text == (ROOT / block.target).read_text()
 
 
-def test_python_runs(page: Page) -> None:
+def test_python_blocks_run_without_errors(page: Page) -> None:
     namespace: dict[str, object] = {"__name__": "shown"}
     for block in page.blocks:
         if block.language == "python" and block.role in ("", "write and run"):
@@ -116,7 +116,7 @@ def test_python_runs(page: Page) -> None:
             exec(code, namespace)  # noqa: S102 - it is our own documentation
 
 
-def test_documents_can_be_read(page: Page) -> None:
+def test_json_and_yaml_blocks_can_be_parsed(page: Page) -> None:
     for block in page.blocks:
         if block.language == "json":
             json.loads(block.text)

@@ -48,6 +48,6 @@ def test_a_broken_pod_is_avoided_and_gets_runs_again_after_it_has_recovered():
     assert stream.play(15, broken=[])["py-0"] >= 3
 
 
-def test_runs_that_fail_on_every_pod_close_none():
+def test_no_pod_is_avoided_if_runs_fail_on_every_pod():
     placed = Stream(AvoidFailing).play(20, broken=PODS)
     assert (set(placed), placed.total()) == (set(PODS), 20)

@@ -1,4 +1,4 @@
-"""The script that measures the page of figures: its commands are understood, and its rows are the page's."""
+"""The script behind the performance page has valid commands, and its rows match the page."""
 
 import click
 import figures
@@ -14,7 +14,7 @@ PAGE = page("docs/performance.md").text
 
 
 @pytest.mark.parametrize("arguments", figures.COMMANDS)
-def test_a_command_is_understood(arguments: str) -> None:
+def test_bench_accepts_each_command_of_the_script(arguments: str) -> None:
     words = arguments.split()
     if words[0] == "engine":
         command = bench.get_command(click.Context(bench), "engine")

@@ -1,4 +1,4 @@
-"""What is looked up about the live bench is what the code says: its document, its rules, its placeholders."""
+"""The reference of the live bench matches the code: its JSON, its rules and its placeholders."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def keys(title: str) -> list[str]:
     ]
 
 
-def test_the_document_has_these_keys(document: dict[str, Any]) -> None:
+def test_the_documented_keys_match_the_json_of_the_bench(document: dict[str, Any]) -> None:
     (round_,) = document["rounds"]
     assert keys("figures") == list(document["summary"]) == list(ROWS)
     assert set(ROWS) <= set(round_)
@@ -68,5 +68,5 @@ def test_the_rules_are_the_invariants() -> None:
 
 
 @pytest.mark.parametrize("name", PLACEHOLDERS)
-def test_every_placeholder_is_named(name: str) -> None:
+def test_every_placeholder_is_documented(name: str) -> None:
     assert f"`{{{name}}}`" in HOW_TO.section("Compare with another scheduler")

@@ -26,7 +26,7 @@ def test_states_of_plugins_are_those_that_are_shown() -> None:
     assert listed == [state.value for state in ActivationState]
 
 
-def test_outcomes_are_those_of_the_record() -> None:
+def test_the_documented_outcomes_match_the_code() -> None:
     assert ", ".join(f"`{outcome.value}`" for outcome in Outcome) in DOCUMENT.section("decision")
 
 
@@ -38,12 +38,12 @@ def keys(title: str) -> list[str]:
     ]
 
 
-def test_the_plugins_document_has_these_keys(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_plugins_document_has_the_documented_keys(capsys: pytest.CaptureFixture[str]) -> None:
     main(["plugins", "list", "-o", "json"])
     assert keys("Plugins") == list(json.loads(capsys.readouterr().out)["plugins"][0])
 
 
-def test_the_reasons_of_the_scheduler_stand_in_its_code() -> None:
+def test_the_documented_reasons_of_the_scheduler_appear_in_its_code() -> None:
     source = "\n".join(path.read_text() for path in (ROOT / "kruntimes_core").rglob("*.py"))
     for reasons, outcome, _ in rows(DOCUMENT.section("Reasons of the host")):
         assert all(f'"{reason}"' in source for reason in reasons.split(", "))

@@ -1,4 +1,4 @@
-"""What is said of a dry run is what it says: kinds, hints, documents, tables and rights."""
+"""The pages on the dry run match the code: kinds, hints, JSON, tables and permissions."""
 
 import io
 from datetime import UTC, datetime
@@ -36,17 +36,19 @@ HOW_TO = page("docs/operate/replace-the-go-scheduler.md")
 @pytest.mark.parametrize(
     ("title", "words"), [("Kinds", DifferenceKind), ("Hints", Hint), ("Not compared", NotCompared)]
 )
-def test_tables_name_what_there_is(title: str, words: type[StrEnum]) -> None:
+def test_the_tables_list_all_kinds_hints_and_reasons_for_not_comparing(
+    title: str, words: type[StrEnum]
+) -> None:
     assert first_column(REPORT.section(title)) == [word.value for word in words]
 
 
-def test_a_plugin_is_named_for_the_kinds_that_have_one() -> None:
+def test_the_table_of_kinds_says_which_differences_are_attributed_to_a_plugin() -> None:
     assert {
         DifferenceKind(row[0]) for row in rows(REPORT.section("Kinds")) if not row[2].startswith("none")
     } == BLAMED
 
 
-def test_the_time_that_is_named_is_kept() -> None:
+def test_the_documented_wait_for_the_other_scheduler_matches_the_code() -> None:
     said = f"{PATIENCE_SECONDS:g} s"
     table = {row[0]: row[1] for row in rows(REPORT.section("Kinds"))}
     assert all(
@@ -58,7 +60,7 @@ def test_the_time_that_is_named_is_kept() -> None:
 def differing(
     report: DryRunReport, run: str, ours: str, theirs: str, number: int, clear: int, **what: Any
 ) -> None:
-    """So many differences of a sort, the last of them a clear one if any is."""
+    """Add `number` differences to the report. The last `clear` of them have no timing hint."""
     for count in range(number):
         hints = (Hint.TIMING,) if count < number - clear else ()
         made = make_run(run, namespace="team-a")
@@ -100,14 +102,14 @@ def keys(title: str) -> list[str]:
     return [key for cell in first_column(REPORT.section(title)) for key in cell.split(", ")]
 
 
-def test_the_document_has_these_keys(document: dict[str, Any]) -> None:
+def test_the_json_report_has_the_documented_keys(document: dict[str, Any]) -> None:
     assert keys("document") == list(document)
     assert keys("differences") == list(document["differences"][0])
     assert keys("latest") == list(document["latest"][0])
     assert f"`{API_VERSION}`" in REPORT.section("document")
 
 
-def test_the_rights_that_are_shown_are_those_to_read() -> None:
+def test_the_documented_role_has_exactly_the_read_permissions_except_on_leases() -> None:
     (block,) = (block.text for block in HOW_TO.blocks if block.text.startswith("rules:"))
     shown = {
         Permission(verb, resource, group)

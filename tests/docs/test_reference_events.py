@@ -11,7 +11,7 @@ def test_the_reasons_are_a_closed_set_with_type_and_action() -> None:
     assert said == [[one.value, one.type, one.action] for one in EventReason]
 
 
-def test_the_controller_is_named() -> None:
+def test_the_reporting_controller_is_documented() -> None:
     assert f"`reportingController` is `{CONTROLLER}`" in EVENTS.text
 
 
@@ -19,5 +19,5 @@ def test_the_outcomes_are_those_that_are_counted() -> None:
     assert first_column(EVENTS.section("outcome")) == [one.value for one in EventOutcome]
 
 
-def test_the_lanes_are_named_beside_their_metric() -> None:
+def test_every_event_lane_is_documented_under_event_metrics() -> None:
     assert all(f"`{lane.value}`" in EVENTS.section("Event metrics") for lane in Lane)

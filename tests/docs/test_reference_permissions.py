@@ -1,4 +1,4 @@
-"""The page on rights, the manifests and the list in the code are one."""
+"""The page on permissions, the manifests and the list in the code agree."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def test_the_manifests_grant_what_is_needed_and_nothing_else() -> None:
     assert sum(len(rule["verbs"]) for rule in rules) == len(REQUIRED)
 
 
-def test_the_page_has_a_row_for_each_right() -> None:
+def test_the_page_has_a_row_for_each_permission() -> None:
     assert first_column(RIGHTS.section("RBAC permissions")) == [
         f"{right.verb} {right.title}" for right in REQUIRED
     ]

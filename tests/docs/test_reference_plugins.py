@@ -22,12 +22,12 @@ ATTRIBUTES = API.section("Plugin attributes")
 PLUGINS = page("docs/reference/plugins.md")
 
 
-def test_the_attributes_are_those_that_are_read() -> None:
+def test_the_documented_plugin_attributes_are_those_that_the_scheduler_reads() -> None:
     read = {field.name for field in fields(declared.Declaration)} - {"arguments"} | {"Arguments", "host_api"}
     assert set(first_column(ATTRIBUTES)) == read
 
 
-def test_the_defaults_of_attributes_are_those_of_a_plugin_that_says_nothing() -> None:
+def test_the_documented_defaults_of_plugin_attributes_match_the_code() -> None:
     defaults = declared.Declaration()
     said = {row[0]: row[2] for row in rows(ATTRIBUTES)}
     for name in ("stateful", "normalize_keeps_best", "on_by_default"):
@@ -37,7 +37,7 @@ def test_the_defaults_of_attributes_are_those_of_a_plugin_that_says_nothing() ->
     assert said["reasons"] == said["provides"] == "empty"
 
 
-def test_the_versions_of_this_release() -> None:
+def test_the_documented_versions_of_this_release_match_the_sources() -> None:
     (newest,) = re.findall(
         r"k8s.io/kubernetes (v\S+)", (ROOT / "tests/support/realcluster/go.mod").read_text()
     )

@@ -28,7 +28,7 @@ def as_shown(owner: object, name: str) -> str:
 
 
 @pytest.mark.parametrize("kind", [testing.Cluster, testing.Placement, testing.PluginContract, ServedApi])
-def test_a_class_has_these_members(kind: type) -> None:
+def test_the_documented_members_of_each_class_match_the_code(kind: type) -> None:
     names = [
         name for name in (*vars(kind), *inspect.get_annotations(kind)) if not name.startswith(("_", "test_"))
     ]

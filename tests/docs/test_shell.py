@@ -1,4 +1,4 @@
-"""The checker of the documentation can say no."""
+"""The shell that checks the documentation's commands detects wrong output and commands that hang."""
 
 import os
 from pathlib import Path
@@ -13,7 +13,7 @@ def test_commands_and_their_outputs_are_told_apart() -> None:
     assert list(commands(text)) == [Command("one \\\nmore\n", "first\n\n"), Command("two\nquoted\n", "")]
 
 
-def test_an_output_is_alike_only_if_every_line_is() -> None:
+def test_an_output_matches_only_if_every_line_matches() -> None:
     assert alike("a\nb\n", "a \nb\n")
     assert not alike("a\n", "a\nb\n")
     assert not alike("a\nb\n", "a\n")
@@ -30,7 +30,7 @@ def test_lines_may_be_left_out_and_durations_differ() -> None:
     assert not alike("2 passed in 0.31s\n", "1 passed in 0.31s\n")
 
 
-def test_a_shell_keeps_its_status_and_its_errors(tmp_path: Path) -> None:
+def test_the_shell_keeps_the_exit_status_between_commands_and_captures_stderr(tmp_path: Path) -> None:
     printed = installed(tmp_path).run(["false\n", "echo $?\n", "echo no >&2\n", "true\n", "echo $?\n"])
     assert printed == ["", "1\n", "no\n", "", "0\n"]
 
@@ -50,7 +50,7 @@ def test_a_reader_has_the_supplied_plugins_and_no_example(tmp_path: Path) -> Non
     ("last", "named"),
     [("sleep 999", "$ sleep 999"), ("sleep 999 &", "$ (something that was left in the background)")],
 )
-def test_a_command_without_an_end_is_named_and_all_that_it_started_is_ended(tmp_path, last, named):
+def test_a_command_that_hangs_is_reported_and_its_processes_are_killed(tmp_path, last, named):
     os.mkfifo(tmp_path / "held")
     with open(os.open(tmp_path / "held", os.O_RDONLY | os.O_NONBLOCK), "rb") as held:
         with pytest.raises(TimeoutError, match="did not end within 2 s") as raised:

@@ -123,7 +123,7 @@ def test_four_stages_in_turn_need_one_pod(follow, system):
         ("Slurm", [("Eligible", "Submit")]),
     ],
 )
-def test_the_creation_is_still_read_as_an_arrival_and_needs_a_pod_for_each_stage(follow, system, changes):
+def test_using_the_creation_time_as_the_arrival_needs_a_pod_for_each_stage(follow, system, changes):
     assert follow(system, changes)[:2] == (4, 4)
 
 

@@ -20,7 +20,7 @@ from tests.docs.pages import ROOT, page
 PAGE = page("docs/plugins/reading-the-cluster.md")
 
 
-def test_the_largest_value_is_that_of_the_code() -> None:
+def test_the_documented_size_limit_of_a_watched_value_matches_the_code() -> None:
     assert f"at most {LARGEST_VALUE // KIB} KiB" in PAGE.text
 
 

@@ -33,7 +33,7 @@ class Election:
 
     @property
     def flags(self) -> tuple[str, ...]:
-        """As the command takes them."""
+        """Return the durations as command-line flags."""
         durations = {
             "lease-duration": self.lease,
             "renew-deadline": self.deadline,

@@ -1,4 +1,4 @@
-"""`kruntimes` with watches of two seconds, so that a test sees what else takes most of a minute."""
+"""`kruntimes` with watches of two seconds, so that tests need not wait most of a minute."""
 
 from __future__ import annotations
 

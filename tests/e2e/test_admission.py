@@ -83,7 +83,7 @@ def test_a_run_that_a_webhook_puts_on_another_pod_counts_there(
 
 
 @pytest.mark.parametrize("code", [403, 404])
-def test_the_words_of_a_denial_reach_the_operator(
+def test_the_message_of_a_webhook_denial_reaches_the_operator(
     cluster: Cluster, work: Workload, start: Start, code: int
 ) -> None:
     frozen = {"r1"}

@@ -54,6 +54,8 @@ def outcomes(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
 
 
 @pytest.mark.parametrize("name", UNGUARDED | GUARDED)
-def test_sequence(outcomes: dict[str, Outcome], name: str) -> None:
+def test_following_the_advice_ends_no_run_and_never_lowers_replicas(
+    outcomes: dict[str, Outcome], name: str
+) -> None:
     if outcomes[name].failure:
         pytest.fail(str(outcomes[name]), pytrace=False)

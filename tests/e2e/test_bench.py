@@ -1,4 +1,4 @@
-"""The bench on a real API server: every mode with our scheduler, schedulers that err, and what is left."""
+"""The bench on a real API server: each mode, faulty schedulers, and the cleanup."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def nothing_is_left(cluster: Cluster) -> bool:
     )
 
 
-def test_a_burst_beside_runs_that_wait(bench: Bench, cluster: Cluster) -> None:
+def test_burst_mode_places_its_runs_while_other_runs_stay_pending(bench: Bench, cluster: Cluster) -> None:
     load = BenchLoad(mode=Mode.BURST, runs=60, pods=6, hopeless=10, waiting_elsewhere=10, cohorts=3)
     results = bench(load, repeat=2)
     assert results.passed, results.violations
@@ -44,7 +44,7 @@ def test_a_burst_beside_runs_that_wait(bench: Bench, cluster: Cluster) -> None:
     assert nothing_is_left(cluster)
 
 
-def test_an_open_load_in_several_places(bench: Bench, cluster: Cluster) -> None:
+def test_open_mode_places_runs_in_several_namespaces_and_runtimes(bench: Bench, cluster: Cluster) -> None:
     load = BenchLoad(
         mode=Mode.OPEN,
         rate=20,
@@ -63,13 +63,13 @@ def test_an_open_load_in_several_places(bench: Bench, cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-def test_a_scheduler_that_errs_is_found_out(bench: Bench, fault: str) -> None:
+def test_the_bench_detects_a_faulty_scheduler(bench: Bench, fault: str) -> None:
     results = bench(BenchLoad(runs=12, pods=3), command=bad_scheduler(fault))
     assert results.broken[fault] > 0
     assert not results.passed
 
 
-def test_the_command_says_what_is_broken_and_ends_with_1(cluster: Cluster) -> None:
+def test_the_command_reports_the_broken_invariant_and_exits_with_1(cluster: Cluster) -> None:
     with bench_command(cluster, "--scheduler-cmd", bad_scheduler("overcommitted")) as running:
         said, _ = running.communicate(timeout=60)
         assert running.returncode == 1
@@ -88,7 +88,7 @@ def test_the_command_cleans_up_when_it_is_interrupted(cluster: Cluster) -> None:
     assert nothing_is_left(cluster)
 
 
-def test_the_document_and_the_picture_are_of_the_same_bench(cluster: Cluster, tmp_path: Path) -> None:
+def test_the_json_and_the_html_report_describe_the_same_measurement(cluster: Cluster, tmp_path: Path) -> None:
     page = tmp_path / "page.html"
     with bench_command(cluster, "-o", "json", "--html", str(page)) as running:
         assert running.stdout is not None

@@ -26,7 +26,7 @@ BROKEN_PAGES = {
 
 
 @pytest.mark.parametrize("fault", EXPIRED.values(), ids=EXPIRED.keys())
-def test_what_was_deleted_in_a_gap_is_noticed(
+def test_a_run_deleted_while_the_watch_was_broken_frees_its_capacity(
     work: Workload, proxy: FaultProxy, start: Start, fault: Fault
 ) -> None:
     work.pod("py-0", runs=1)
@@ -44,7 +44,7 @@ def test_what_was_deleted_in_a_gap_is_noticed(
     assert proxy.count("list", "runs") == 2
 
 
-def test_a_pod_that_was_deleted_in_a_gap_is_never_chosen(
+def test_a_pod_that_was_deleted_while_the_watch_was_broken_is_never_chosen(
     work: Workload, proxy: FaultProxy, start: Start
 ) -> None:
     work.pod("py-0")
@@ -76,7 +76,9 @@ def test_a_watch_that_breaks_within_an_event_loses_nothing(
 
 
 @pytest.mark.parametrize("fault", BROKEN_PAGES.values(), ids=BROKEN_PAGES.keys())
-def test_half_a_list_is_no_list(work: Workload, proxy: FaultProxy, start: Start, fault: Fault) -> None:
+def test_a_list_that_fails_on_a_later_page_is_not_used(
+    work: Workload, proxy: FaultProxy, start: Start, fault: Fault
+) -> None:
     for number in range(5):
         work.pod(f"py-{number}", runs=8)
     for number in range(100):

@@ -314,7 +314,7 @@ def outcomes(
 
 
 @pytest.mark.parametrize("name", SEQUENCES)
-def test_sequence(outcomes: dict[str, Outcome], name: str) -> None:
+def test_scale_and_drain_end_no_run(outcomes: dict[str, Outcome], name: str) -> None:
     if outcomes[name].failure:
         pytest.fail(str(outcomes[name]), pytrace=False)
 

@@ -32,7 +32,9 @@ TAKEN = [case for case in CREATIONS if case.at is None and case.spec is not None
 
 
 @pytest.mark.parametrize("case", TAKEN, ids=[case.title for case in TAKEN])
-def test_what_the_api_takes_is_read(server: Client, namespace: str, case: Create) -> None:
+def test_every_run_that_the_api_server_accepts_is_decoded(
+    server: Client, namespace: str, case: Create
+) -> None:
     made = server.create(RUNS, case.object, namespace).body
     observation = Decoder().run(server.get(RUNS, made["metadata"]["name"], namespace).body)
     reason = observation.invalid.reason if observation.invalid else None

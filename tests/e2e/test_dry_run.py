@@ -73,11 +73,11 @@ def place(cluster: Cluster, work: Workload, tmp_path: Path, service_account: Ser
 
 
 def held(scheduler: Scheduler, number: int) -> None:
-    """Wait until so many decisions wait for the other scheduler."""
+    """Wait until this many decisions of the dry run await the other scheduler's."""
     scheduler.wait_until(lambda: scheduler.metric("dry_run_held") == number)
 
 
-def test_it_says_where_it_differs_and_by_which_plugin_and_writes_nothing(
+def test_a_dry_run_reports_each_difference_with_its_plugin_and_writes_nothing(
     place: Place, service_account: ServiceAccounts
 ) -> None:
     work, live_token = place.work, service_account(RULES).token
@@ -116,7 +116,7 @@ def test_it_says_where_it_differs_and_by_which_plugin_and_writes_nothing(
     assert work.client.list(LEASES, work.namespace).body["items"] == []
 
 
-def test_the_account_of_a_dry_run_may_not_even_write_and_nothing_asks_it_to(place: Place) -> None:
+def test_a_dry_run_with_a_read_only_account_attempts_no_write(place: Place) -> None:
     work = place.work
     work.pod("py-0", runs=2)
     with place.dry() as dry:
@@ -135,7 +135,7 @@ def test_the_account_of_a_dry_run_may_not_even_write_and_nothing_asks_it_to(plac
     assert set(work.phases().values()) == {""}
 
 
-def test_a_right_that_is_missing_is_named(
+def test_a_missing_permission_is_reported(
     cluster: Cluster, work: Workload, tmp_path: Path, service_account: ServiceAccounts
 ) -> None:
     place = Place(cluster, work, tmp_path, service_account(READ_ONLY[:2]))

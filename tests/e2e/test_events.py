@@ -1,4 +1,4 @@
-"""Events on a real API server: one of each reason as its readers see it, and none in anybody's way."""
+"""Events on a real API server: kubectl shows each reason, and refused Events block no bind."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ class StartAnnouncing(Protocol):
     def __call__(
         self, by: FaultProxy | None = None, *, may_announce: bool = True, text: str = ...
     ) -> Scheduler:
-        """A scheduler that announces what lasts for a second; text: its configuration."""
+        """Start a scheduler that sends Events about what has lasted a second. text: its configuration."""
 
 
 @pytest.fixture
@@ -107,7 +107,7 @@ def shown(cluster: Cluster, kubectl: str, namespace: str, *arguments: str) -> st
 
 
 def check_event(event: Object, work: Workload, reason: EventReason, regarding: Object) -> None:
-    """What is so of every Event."""
+    """Check the fields that every Event must have."""
     assert event["reason"] == reason.value
     assert (event["type"], event["action"]) == (reason.type, reason.action)
     assert event["reportingController"] == CONTROLLER
@@ -206,7 +206,9 @@ def test_each_reason_is_reported_and_shown_by_kubectl(
     assert reasons(work, "example") == [reason.value]
 
 
-def test_many_runs_that_wait_for_the_same_share_an_event(work: Workload, announcing: StartAnnouncing) -> None:
+def test_many_runs_that_wait_for_the_same_reason_share_an_event(
+    work: Workload, announcing: StartAnnouncing
+) -> None:
     for number in range(20):
         work.run(f"waits-{number:02}", runtime="none")
     scheduler = announcing()
@@ -234,7 +236,7 @@ def test_an_overcommitted_pod_is_reported(work: Workload, announcing: StartAnnou
     check_event(event, work, EventReason.RUNTIME_POD_OVERSOLD, pod)
 
 
-def test_without_the_right_binds_go_on_and_what_is_missing_is_said(
+def test_a_missing_permission_for_events_is_reported_and_binds_continue(
     work: Workload, announcing: StartAnnouncing
 ) -> None:
     scheduler = announcing(may_announce=False)
@@ -257,7 +259,9 @@ def test_without_the_right_binds_go_on_and_what_is_missing_is_said(
     assert scheduler.stop() == 0
 
 
-def test_what_waits_over_a_restart_is_reported_anew(work: Workload, announcing: StartAnnouncing) -> None:
+def test_a_run_that_still_waits_after_a_restart_gets_a_new_event(
+    work: Workload, announcing: StartAnnouncing
+) -> None:
     first = announcing()
     work.run("waits", runtime="none")
     first.wait_until(lambda: count(work, "waits") >= 2)

@@ -27,7 +27,7 @@ def objects(path: Path) -> Iterator[Object]:
 @pytest.mark.parametrize(
     "dump", [write_dump, lambda _: ROOT / "docs/examples/cluster-dump.yaml"], ids=["busy cluster", "example"]
 )
-def test_every_object_of_a_dump_is_taken_as_it_is(
+def test_the_api_server_accepts_every_object_of_a_dump_unchanged(
     server: Client, namespace: str, dump: Callable[[Path], Path], tmp_path: Path
 ) -> None:
     found = list(objects(dump(tmp_path)))

@@ -73,7 +73,7 @@ def read_by(scheduler: Scheduler) -> None:
     scheduler.wait_until(lambda: scheduler.metric("lease_requests_total", verb="get", outcome="done") > reads)
 
 
-def test_a_go_elector_is_waited_for_until_its_record_stood_still(
+def test_the_lease_of_a_go_elector_is_taken_only_after_it_expires(
     go: GoElector, lease_log: LeaseLog, join: Join, traffic: Traffic
 ) -> None:
     scheduler = join(beside=True)

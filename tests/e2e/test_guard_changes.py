@@ -225,7 +225,7 @@ def outcomes(
 
 
 @pytest.mark.parametrize("name", SEQUENCES)
-def test_sequence(outcomes: dict[str, Outcome], name: str) -> None:
+def test_a_change_with_the_guard_ends_no_run(outcomes: dict[str, Outcome], name: str) -> None:
     if outcomes[name].failure:
         pytest.fail(str(outcomes[name]), pytrace=False)
 

@@ -1,4 +1,4 @@
-"""The harness keeps its promises: rights in force, servers that end with their process, errors that help."""
+"""The test harness enforces RBAC, ends its servers with their process, and gives useful errors."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from realcluster.servers import Cluster
 READ_RUNS = {"apiGroups": ["kruntimes.io"], "resources": ["runs"], "verbs": ["get", "list", "watch"]}
 
 
-def test_a_service_account_may_do_what_its_rules_say_and_there_alone(
+def test_a_service_account_has_only_its_rules_and_only_in_its_namespace(
     cluster: Cluster, namespace: str, service_account: ServiceAccounts
 ) -> None:
     client = cluster.client(service_account([READ_RUNS]).token)
@@ -31,14 +31,14 @@ def test_a_service_account_may_do_what_its_rules_say_and_there_alone(
     assert client.create(RUNS, named(RUNS, run_spec()), namespace).status == 403
 
 
-def test_a_service_account_may_have_rights_everywhere(
+def test_a_service_account_may_have_cluster_wide_permissions(
     cluster: Cluster, service_account: ServiceAccounts
 ) -> None:
     client = cluster.client(service_account([READ_RUNS], cluster_wide=True).token)
     assert [client.list(RUNS, place).status for place in (None, "default")] == [200, 200]
 
 
-def test_a_service_account_without_rules_is_known_and_may_nothing(
+def test_a_service_account_without_rules_is_authenticated_but_forbidden(
     cluster: Cluster, namespace: str, service_account: ServiceAccounts
 ) -> None:
     client = cluster.client(service_account([]).token)
@@ -90,7 +90,7 @@ def test_a_killed_process_leaves_no_server() -> None:
         assert process.stdout.read() == b""
 
 
-def test_a_server_that_ends_early_is_named_with_its_last_words(tmp_path: Path) -> None:
+def test_a_server_that_exits_early_is_reported_with_the_end_of_its_log(tmp_path: Path) -> None:
     ended = ServerProcess(
         "etcd", [sys.executable, "-c", "raise SystemExit('no such flag')"], tmp_path / "log"
     )

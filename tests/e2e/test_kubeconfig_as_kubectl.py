@@ -212,12 +212,12 @@ def both(tmp_path, kubectl):
 
 
 @pytest.mark.parametrize(("user", "wanted"), USERS.values(), ids=USERS)
-def test_a_user(both, server, user, wanted):
+def test_a_user_entry_works_as_in_kubectl(both, server, user, wanted):
     both.agree(wanted, {"config": config(server.url, user)})
 
 
 @pytest.mark.parametrize(("cluster", "wanted"), CLUSTERS.values(), ids=CLUSTERS)
-def test_a_cluster(both, server, cluster, wanted):
+def test_a_cluster_entry_works_as_in_kubectl(both, server, cluster, wanted):
     both.agree(wanted, {"config": config(server.url, TOKEN, cluster)})
 
 
@@ -275,7 +275,7 @@ def test_a_bundle_of_two_authorities_of_one_subject_works_in_both_orders(both, k
     ],
     ids=str,
 )
-def test_merged_files(both, server, first, wanted):
+def test_several_files_are_merged_as_in_kubectl(both, server, first, wanted):
     both.agree(wanted, {"first/config": first, "config": config(server.url, {"tokenFile": "token"})})
 
 
@@ -287,7 +287,7 @@ def test_plain_http_through_a_proxy_has_impersonation_and_no_credentials(both):
         both.agree(wanted, {"config": config("http://api.invalid", {**TOKEN, "as": "a"}, cluster)})
 
 
-def test_a_program_is_told_the_same(both, server):
+def test_an_exec_plugin_gets_the_same_exec_info_as_from_kubectl(both, server):
     told = both.folder / "told"
     user = prints(f'printf "%s\\n" "$KUBERNETES_EXEC_INFO" >> {told}; {FETCHED}', provideClusterInfo=True)
     extensions = [{"name": "client.authentication.k8s.io/exec", "extension": {"audience": "a"}}]
@@ -312,7 +312,7 @@ def test_a_refreshed_oidc_token_leaves_kubectl_logged_in(both, server):
     assert server.refresh_token == "first+1+1"
 
 
-def test_the_documented_refusals(both, server):
+def test_a_url_with_a_user_or_a_query_and_a_duplicate_key_are_refused_unlike_in_kubectl(both, server):
     port = server.server_port
     for cluster, named in [
         ({"server": f"https://me:pw@127.0.0.1:{port}"}, "has a user"),

@@ -69,7 +69,7 @@ def kubectl_on_embedded(kubectl: str, tmp_path: Path) -> Iterator[Kubectl]:
         yield tool
 
 
-def test_what_there_is(kubectl: Kubectl) -> None:
+def test_version_api_resources_and_explain_work(kubectl: Kubectl) -> None:
     assert "Server Version: v1.37" in kubectl("version")
     kinds = kubectl("api-resources")
     assert all(kind in kinds for kind in ("Run", "PersistentWorkspace", "Pod", "Lease", "Event"))
@@ -102,7 +102,7 @@ def test_a_refusal_names_the_field_and_what_is_wrong(kubectl: Kubectl) -> None:
     assert "apply without --server-side" in applied
 
 
-def test_get_and_describe(kubectl: Kubectl) -> None:
+def test_get_and_describe_show_the_expected_columns_and_fields(kubectl: Kubectl) -> None:
     kubectl("apply", "-f", "-", text=f"{RUN}---{POD}")
     status = {"phase": "Scheduled", "assignedPod": "py-0", "message": "waits for its files"}
     kubectl.client.patch(RUNS, "r1", {"status": status}, "team-a", "status")
@@ -124,7 +124,7 @@ def test_get_and_describe(kubectl: Kubectl) -> None:
     assert "assigned to runtime pod py-0" in kubectl("get", "events")
 
 
-def test_watching_edits_and_waiting(kubectl: Kubectl, tmp_path: Path) -> None:
+def test_watch_edit_and_wait_work_on_a_run(kubectl: Kubectl, tmp_path: Path) -> None:
     kubectl("apply", "-f", "-", text=RUN)
     watching = kubectl.start("get", "run", "r1", "--watch")
     assert watching.stdout is not None
@@ -147,7 +147,7 @@ def test_watching_edits_and_waiting(kubectl: Kubectl, tmp_path: Path) -> None:
     watching.communicate()
 
 
-def test_deleting(kubectl: Kubectl) -> None:
+def test_delete_removes_runs_pods_and_namespaces(kubectl: Kubectl) -> None:
     kubectl("apply", "-f", "-", text=f"{RUN}---{POD}")
     assert "deleted" in kubectl("delete", "run", "r1")
     assert "deleted" in kubectl("delete", "pod", "py-0", "--grace-period=0", "--force")
@@ -176,7 +176,7 @@ VERBS = {
 
 
 @pytest.mark.parametrize("manifest", NOT_SERVED)
-def test_a_kind_that_is_not_served_is_named(kubectl: Kubectl, manifest: str) -> None:
+def test_a_kind_that_is_not_served_is_reported(kubectl: Kubectl, manifest: str) -> None:
     for verb in VERBS.values():
         said = kubectl(*verb, text=NOT_SERVED[manifest], fails=True)
         assert "no matches for kind" in said, verb

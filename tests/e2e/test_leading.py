@@ -24,7 +24,7 @@ CRASH_SECONDS = SHORT.lease + 2.0
 def taken_over(
     what: str, bound: float, leases: LeaseLog, traffic: Traffic, next_leader: Scheduler, former: str
 ) -> Figures:
-    """What it cost that the Lease went from one holder to the next."""
+    """Measure how long the handover of the Lease took."""
     taken = leases.wait(lambda record: record.holder not in ("", former))
     before = leases.before(taken)
     bound_at = traffic.next_bind(taken.version)
@@ -37,7 +37,9 @@ def taken_over(
     )
 
 
-def test_a_clean_stop_and_then_a_kill(traffic: Traffic, join: Join, lease_log: LeaseLog) -> None:
+def test_a_standby_takes_over_after_a_clean_stop_and_after_a_kill(
+    traffic: Traffic, join: Join, lease_log: LeaseLog
+) -> None:
     first, second = join(), join()
     traffic.passes(8)
     assert lease_log.transitions == 0
@@ -64,7 +66,7 @@ def test_a_clean_stop_and_then_a_kill(traffic: Traffic, join: Join, lease_log: L
     assert released.spec["leaseDurationSeconds"] == 1
 
 
-def test_a_leader_that_was_stopped_for_longer_than_its_lease(
+def test_a_leader_that_is_suspended_beyond_its_lease_resumes_as_a_standby(
     traffic: Traffic, join: Join, lease_log: LeaseLog
 ) -> None:
     first, second = join(), join()
@@ -93,7 +95,7 @@ def test_a_leader_that_was_stopped_for_longer_than_its_lease(
     assert first.metric("oversold_pods_total") == 0
 
 
-def test_a_missing_right_on_leases_is_named(
+def test_a_missing_permission_on_leases_is_reported(
     cluster: Cluster, namespace: str, service_account: ServiceAccounts, tmp_path: Path
 ) -> None:
     token = service_account(RULES).token

@@ -1,4 +1,4 @@
-"""Under the manifests' rights all kinds of work are done without one 403, and no right is there for nothing.
+"""The manifests' permissions allow all kinds of work without a 403, and each of them is used.
 
 What was asked, and which response came, is read from the API server's audit log.
 """
@@ -64,7 +64,7 @@ def join(proxy: FaultProxy, account: ServiceAccount, tmp_path: Path, everywhere:
         yield started
 
 
-def test_a_days_work_needs_every_right_and_no_other(
+def test_the_scheduler_uses_every_granted_permission_and_needs_no_other(
     cluster: Cluster, work: Workload, proxy: FaultProxy, join: Join, account: ServiceAccount
 ) -> None:
     first = join()
@@ -121,7 +121,7 @@ def lose_a_response(work: Workload, proxy: FaultProxy, scheduler: Scheduler) -> 
 
 
 def list_again(work: Workload, proxy: FaultProxy, scheduler: Scheduler) -> None:
-    """Watches that broke, from versions that are gone."""
+    """Break the watches and expire their versions, so that the scheduler lists again."""
     for plural in FOLLOWED:
         listed = partial(_more, proxy, plural, proxy.count("list", plural))
         proxy.disturb(Match("watch", plural), Fault(forwarded=False, answer=status(410, "Expired")))
@@ -134,7 +134,7 @@ def list_again(work: Workload, proxy: FaultProxy, scheduler: Scheduler) -> None:
 
 
 def announce(work: Workload, scheduler: Scheduler) -> None:
-    """Something lasts, and goes on."""
+    """Keep a Run waiting until its Event is created and then updated."""
     work.run("lasts", runtime="none")
     work.wait_for("lasts", lambda now: "message" in now)
     for outcome in ("created", "updated"):

@@ -1,4 +1,4 @@
-"""Each right of the manifests is taken in turn: that is named, visible, and over when it is given again."""
+"""Each permission of the manifests is revoked in turn, and is reported until it is granted again."""
 
 from __future__ import annotations
 
@@ -111,12 +111,12 @@ def doubt(site: RestrictedScheduler, right: Permission) -> None:
 
 
 def announce(site: RestrictedScheduler, right: Permission) -> None:
-    """Another Run waits for long, and then for longer."""
+    """Keep another Run waiting, so that an Event is created and then updated."""
     site.work.run(f"waits-{next(site.numbers)}", runtime="none")
 
 
 def renew(site: RestrictedScheduler, right: Permission) -> None:
-    """It is due at any time."""
+    """The leader renews its Lease by itself, so nothing has to trigger that."""
 
 
 def look(site: RestrictedScheduler, right: Permission) -> None:
@@ -151,7 +151,7 @@ def said_since(site: RestrictedScheduler, count: int, text: str) -> bool:
 
 
 @pytest.mark.parametrize("right", REQUIRED, ids=[f"{right.verb} {right.title}" for right in REQUIRED])
-def test_a_right_that_is_taken_is_named_until_it_is_given_again(
+def test_a_revoked_permission_is_reported_until_it_is_granted_again(
     site: RestrictedScheduler, right: Permission
 ) -> None:
     site.grant()

@@ -1,4 +1,4 @@
-"""What a real API server stores of one object stops neither the scheduler nor the commands."""
+"""No unusual object that a real API server stores stops the scheduler or the commands."""
 
 import json
 import subprocess

@@ -36,7 +36,9 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield started
 
 
-def test_it_is_the_oldest_of_the_chart_and_takes_the_manifests(cluster: Cluster, kubectl: str) -> None:
+def test_the_server_is_the_oldest_that_the_chart_allows_and_accepts_the_manifests(
+    cluster: Cluster, kubectl: str
+) -> None:
     def ask(*arguments: str) -> str:
         return subprocess.check_output([kubectl, f"--kubeconfig={cluster.kubeconfig}", *arguments], text=True)
 
@@ -47,7 +49,7 @@ def test_it_is_the_oldest_of_the_chart_and_takes_the_manifests(cluster: Cluster,
     assert "deployment.apps/" in applied
 
 
-def test_a_thousand_runs_on_twenty_pods(work: Workload, start: Start) -> None:
+def test_a_thousand_runs_are_placed_on_twenty_pods(work: Workload, start: Start) -> None:
     place_a_thousand_runs(work, start)
 
 
@@ -64,6 +66,6 @@ def outcomes(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
 
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("name", SEQUENCES)
-def test_sequence_with_the_guard(outcomes: dict[str, Outcome], name: str) -> None:
+def test_a_change_with_the_guard_ends_no_run(outcomes: dict[str, Outcome], name: str) -> None:
     if outcomes[name].failure:
         pytest.fail(str(outcomes[name]), pytrace=False)

@@ -1,4 +1,4 @@
-"""Outages of a real API server, of the way to it, and of rights: shown while they last, and outlasted."""
+"""The scheduler reports and survives API server outages, network faults and revoked permissions."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def test_connections_that_fell_silent_are_given_up(
     assert work.wait_for("r", placed)["assignedPod"] == "py-0"
 
 
-def test_a_bind_on_a_connection_that_fell_silent_is_settled(
+def test_a_run_is_placed_although_the_connection_of_its_bind_fell_silent(
     work: Workload, proxy: FaultProxy, start: Start
 ) -> None:
     bind = proxy.disturb(Match("patch", "runs"), Fault(holds_request=True))
@@ -50,7 +50,9 @@ def _overloaded(proxy: FaultProxy, verb: str, plural: str, *replies: Response) -
         proxy.disturb(Match(verb, plural), Fault(forwarded=False, answer=reply))
 
 
-def test_an_overloaded_server_is_shown_and_outlasted(work: Workload, proxy: FaultProxy, start: Start) -> None:
+def test_an_overloaded_server_fails_readiness_until_it_recovers(
+    work: Workload, proxy: FaultProxy, start: Start
+) -> None:
     work.pod("py-0")
     scheduler = start(by=proxy)
     busy, down = status(429, "TooManyRequests", retry_after="1"), status(503, "ServiceUnavailable")
@@ -72,7 +74,7 @@ def test_an_overloaded_server_is_shown_and_outlasted(work: Workload, proxy: Faul
     assert proxy.count("patch", "runs") == 2
 
 
-def test_rights_that_are_taken_are_named_and_given_again_without_a_restart(
+def test_a_revoked_permission_is_reported_and_recovery_needs_no_restart(
     cluster: Cluster, work: Workload, proxy: FaultProxy, start: Start, service_account: ServiceAccounts
 ) -> None:
     account = service_account(RULES)

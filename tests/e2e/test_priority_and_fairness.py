@@ -1,4 +1,4 @@
-"""The example of priority and fairness gives the scheduler seats of its own, and its Lease a leader's."""
+"""The API Priority and Fairness example gives the scheduler and its Lease separate priority levels."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def dispatched(client: Client) -> dict[tuple[str, str], float]:
 
 
 @pytest.mark.usefixtures("applied")
-def test_the_scheduler_has_seats_of_its_own(
+def test_the_requests_of_the_scheduler_use_their_own_priority_level(
     cluster: Cluster, account: ServiceAccount, work: Workload, start: Start
 ) -> None:
     client = cluster.client()

@@ -1,4 +1,4 @@
-"""Others change a Run while its write is on the way to a real API server: whose word counts."""
+"""Another client changes a Run while the scheduler's write is in flight to a real API server."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ LARGEST_PATCH = 16 * 1024
 
 @pytest.fixture
 def held(work: Workload, proxy: FaultProxy, start: Start) -> Disturbance:
-    """One place on py-0: the bind of r1 is on its way, and r2 and r3 wait."""
+    """py-0 has one slot. The bind of r1 is in flight, and r2 and r3 wait."""
     bind = proxy.disturb(Match("patch", "runs", "r1"), Fault(holds_request=True))
     start(by=proxy)
     work.pod("py-0", runs=1)
@@ -54,7 +54,7 @@ def test_a_run_that_was_cancelled_before_its_bind_arrives_is_cancelled(
     work.wait_for("r2", placed)
 
 
-def test_a_run_that_was_created_again_is_placed_by_its_own_needs(work: Workload, held: Disturbance) -> None:
+def test_a_recreated_run_is_placed_by_its_new_requests(work: Workload, held: Disturbance) -> None:
     work.delete("r1")
     work.run("r1", resources={"requests": {"gpu": 1}})
     held.release()

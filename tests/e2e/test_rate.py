@@ -13,7 +13,7 @@ MOST_PROCESSOR_SECONDS = 0.01
 
 
 @pytest.mark.benchmark
-def test_placements_a_second_and_their_cost(bench: Bench) -> None:
+def test_placements_meet_the_targets_for_rate_cpu_time_and_writes(bench: Bench) -> None:
     results = bench(BenchLoad(mode=Mode.DRAIN, runs=200, pods=20), patches=250)
     (round_,) = results.rounds
     assert results.passed, results.violations

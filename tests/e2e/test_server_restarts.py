@@ -33,7 +33,7 @@ MOST_LINES = 40
 def came_back(
     what: str, cluster: Cluster, fault: float, traffic: Traffic, leases: LeaseLog, bound: float
 ) -> Figures:
-    """What it cost that a server was away since `fault`, beside the time that it was away."""
+    """Measure the recovery from an outage that began at `fault`, without the outage itself."""
     cluster.wait_until_ready()
     back = time.monotonic()
     bound_at = traffic.next_bind(cluster.version_of(RUNS))
@@ -55,7 +55,7 @@ def misses_the_lease(scheduler: Scheduler) -> bool:
 
 
 def outlasted(schedulers: list[Scheduler], lines: list[int]) -> None:
-    """Both are as they were, and have not said more than there was to say."""
+    """Check that both schedulers survived the outage without excessive logging."""
     for scheduler, before in zip(schedulers, lines, strict=True):
         scheduler.wait_until(partial(is_ready, scheduler))
         assert scheduler.get("probes", "/livez")[0] == 200
@@ -64,7 +64,7 @@ def outlasted(schedulers: list[Scheduler], lines: list[int]) -> None:
 
 
 @pytest.mark.parametrize("server", ["kube-apiserver", "etcd"])
-def test_a_server_that_is_started_again_at_once_costs_nobody_the_lease(
+def test_the_leader_keeps_its_lease_through_a_quick_server_restart(
     cluster: Cluster, traffic: Traffic, join: Join, lease_log: LeaseLog, server: str
 ) -> None:
     schedulers = [join(LONG), join(LONG)]
@@ -108,7 +108,7 @@ AWAY: dict[str, Away] = {
 
 
 @pytest.mark.parametrize("away", AWAY.values(), ids=AWAY)
-def test_servers_that_are_away_for_longer_than_the_lease(
+def test_one_scheduler_leads_again_after_an_outage_longer_than_the_lease(
     cluster: Cluster,
     traffic: Traffic,
     join: Join,

@@ -1,4 +1,4 @@
-"""The soak with each fault once, and that its judge finds what it is there for."""
+"""The soak test passes with each fault once, and its judge detects broken rules."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_no_kind_of_fault_breaks_a_rule(tmp_path: Path) -> None:
 
 
 class Told:
-    """A ledger that was told all of this."""
+    """A fake ledger with the given events."""
 
     def __init__(self, *objects: Mapping[str, Any]) -> None:
         self._events = [Event("pods" if one["kind"] == "Pod" else "runs", "MODIFIED", one) for one in objects]
@@ -70,7 +70,7 @@ def test_the_judge_names_the_rule_that_was_broken(told: list[dict[str, Any]], fo
     assert [one.partition(":")[0] for one in broken] == found
 
 
-def test_a_run_that_fits_and_is_not_placed_is_waited_for() -> None:
+def test_the_soak_waits_only_for_pending_runs_that_fit() -> None:
     now = {
         "r1": {"phase": "Pending"},
         "r2": {},
@@ -81,7 +81,7 @@ def test_a_run_that_fits_and_is_not_placed_is_waited_for() -> None:
 
 
 class Unlucky(Random):
-    """Draws what lets the load delete."""
+    """A random source that always makes the load delete a Run."""
 
     def random(self) -> float:
         """See `Random`."""
@@ -101,7 +101,7 @@ class Deletions:
 
 
 @pytest.mark.parametrize(("spares", "deleted"), [(False, ["r1"]), (True, [])])
-def test_a_calm_deletes_no_run_that_waits(spares: bool, deleted: list[str]) -> None:
+def test_the_load_deletes_no_waiting_run_when_told_to_spare_them(spares: bool, deleted: list[str]) -> None:
     client = Deletions()
     load = Load(client, "soak", client, Unlucky())  # type: ignore[arg-type]
     load.width, load.spares_waiting = 0, spares

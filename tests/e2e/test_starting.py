@@ -37,7 +37,9 @@ def refusal() -> Starting:
     return start
 
 
-def test_an_authority_that_did_not_sign_is_named(cluster: Cluster, tmp_path: Path, refusal: Starting) -> None:
+def test_a_wrong_certificate_authority_is_reported(
+    cluster: Cluster, tmp_path: Path, refusal: Starting
+) -> None:
     path = cluster.kubeconfig_of(cluster.token, tmp_path)
     path.write_text(path.read_text().replace(str(cluster.ca_file), certifi.where()))
     line = refusal(f"--kubeconfig={path}", *FREE)
@@ -45,14 +47,12 @@ def test_an_authority_that_did_not_sign_is_named(cluster: Cluster, tmp_path: Pat
     assert "name the right certificate authority" in line
 
 
-def test_credentials_that_are_not_known_are_named(
-    cluster: Cluster, tmp_path: Path, refusal: Starting
-) -> None:
+def test_unknown_credentials_are_reported(cluster: Cluster, tmp_path: Path, refusal: Starting) -> None:
     path = cluster.kubeconfig_of("nonsense", tmp_path)
     assert "does not accept the credentials" in refusal(f"--kubeconfig={path}", *FREE)
 
 
-def test_a_port_in_use_is_named(cluster: Cluster, tmp_path: Path, refusal: Starting) -> None:
+def test_a_port_in_use_is_reported(cluster: Cluster, tmp_path: Path, refusal: Starting) -> None:
     path = cluster.kubeconfig_of(cluster.token, tmp_path)
     with socket.create_server(("127.0.0.1", 0)) as taken:
         address = f"127.0.0.1:{taken.getsockname()[1]}"
@@ -70,7 +70,7 @@ def test_a_port_in_use_is_named(cluster: Cluster, tmp_path: Path, refusal: Start
         ("runs", "watch", "cannot watch runs.kruntimes.io in"),
     ],
 )
-def test_a_missing_right_is_named_and_keeps_it_from_deciding(
+def test_a_missing_permission_is_reported_and_prevents_scheduling(
     cluster: Cluster,
     namespace: str,
     work: Workload,
@@ -99,7 +99,7 @@ def _without(rule: Rule, resource: str, verb: str) -> Rule:
     return {**rule, "verbs": verbs}
 
 
-def test_all_namespaces_are_followed_with_rights_everywhere(
+def test_the_scheduler_works_on_all_namespaces_with_cluster_wide_permissions(
     cluster: Cluster, work: Workload, service_account: ServiceAccounts, tmp_path: Path
 ) -> None:
     token = service_account(RULES, cluster_wide=True).token
@@ -116,7 +116,7 @@ def test_all_namespaces_are_followed_with_rights_everywhere(
         assert scheduler.stop() == 0
 
 
-def test_sighup_lets_it_decide_by_its_configuration_as_it_is_now(
+def test_sighup_reloads_the_configuration_and_retries_waiting_runs(
     work: Workload, start: Start, tmp_path: Path
 ) -> None:
     work.pod("py-0", runs=1)

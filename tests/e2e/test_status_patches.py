@@ -159,7 +159,7 @@ def test_a_stale_version_is_refused(server: Client, namespace: str, kind: str) -
     assert server.get(RUNS, stale["metadata"]["name"], namespace).body == moved
 
 
-def test_a_guarded_patch_of_a_run_that_is_gone(server: Client, namespace: str) -> None:
+def test_a_status_patch_of_a_missing_run_gets_404(server: Client, namespace: str) -> None:
     answer = server.patch(RUNS, "gone", {"status": {"phase": "Pending"}}, namespace, "status")
     assert (answer.status, answer.body["reason"]) == (404, "NotFound")
 
@@ -184,7 +184,7 @@ def test_a_message_is_written_over_a_run_without_a_status(server: Client, namesp
     ],
     ids=["cancelled", "long message", "reason in words", "long reason"],
 )
-def test_any_end_is_made_to_fit(
+def test_a_terminal_patch_is_accepted_whatever_its_reason_and_message(
     server: Client, namespace: str, phase: Phase, reason: str, message: str
 ) -> None:
     before = new_run(server, namespace, OWNED_BY_OTHERS)

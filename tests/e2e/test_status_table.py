@@ -81,7 +81,7 @@ def pending_workspace(work: Workload) -> None:
         "workspace pending",
     ],
 )
-def test_what_cannot_be_met_now_waits_with_a_reason_and_is_woken_by_the_change(
+def test_an_unschedulable_run_waits_with_a_message_and_is_placed_when_the_cause_is_gone(
     work: Workload, before: Step, spec: dict[str, Any], text: str, change: Step
 ) -> None:
     before(work)
@@ -94,7 +94,7 @@ def test_what_cannot_be_met_now_waits_with_a_reason_and_is_woken_by_the_change(
     assert [status.get("message") for status in work.ledger.history("r")] == [None, text, None]
 
 
-def test_a_reason_is_written_once_when_it_becomes_another(work: Workload) -> None:
+def test_the_message_is_written_once_for_each_change_of_reason(work: Workload) -> None:
     work.pod("py-0", runs=2)
     work.run("x", labels={"app": "a"})
     work.wait_for("x", placed)
@@ -113,7 +113,7 @@ def test_a_reason_is_written_once_when_it_becomes_another(work: Workload) -> Non
     ]
 
 
-def test_a_workspace_is_waited_for_state_by_state(work: Workload) -> None:
+def test_a_run_waits_for_its_workspace_to_exist_and_then_to_be_bound(work: Workload) -> None:
     work.pod("py-0")
     work.pod("py-1")
     work.run("r", workspace={"name": "ws"})
@@ -169,13 +169,13 @@ def test_an_invalid_constraint_fails_with_a_reason_and_never_loops(
     assert work.get("r")["metadata"]["resourceVersion"] == version
 
 
-def test_a_preference_that_cannot_be_met_is_no_constraint(work: Workload) -> None:
+def test_a_preference_that_cannot_be_met_does_not_block_the_run(work: Workload) -> None:
     work.pod("py-0")
     work.run("r", affinity=affinity_object(preferred=[(100, term_object({"app": "nowhere"}))]))
     assert work.wait_for("r", placed)["assignedPod"] == "py-0"
 
 
-def test_a_pod_that_turns_unhealthy_after_the_bind_is_the_platforms_affair(work: Workload) -> None:
+def test_a_run_whose_pod_turns_unhealthy_after_the_bind_is_left_to_the_platform(work: Workload) -> None:
     old = work.pod("py-0")
     work.run("r")
     assert work.wait_for("r", placed)["assignedPodUID"] == old

@@ -60,7 +60,7 @@ def test_a_pod_without_the_label_keeps_its_run(work: Workload) -> None:
 
 
 @pytest.mark.parametrize("pod", ["gone", "a,b=c\\ d/../&e"])
-def test_a_run_without_the_uid_of_its_pod_goes_by_name(work: Workload, pod: str) -> None:
+def test_a_run_without_a_pod_uid_is_placed_again_if_no_pod_has_the_name(work: Workload, pod: str) -> None:
     work.run("r")
     work.write("r", phase="Scheduled", assignedPod=pod)
     work.pod("py-0")

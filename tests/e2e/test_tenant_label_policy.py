@@ -96,7 +96,7 @@ def test_an_update_is_judged_by_the_labels_that_it_changes(guarded, server, befo
     assert refused_label(user.patch(RUNS, name, {"metadata": {"labels": change}}, namespace)) == refused
 
 
-def test_who_may_use_no_tenant_still_writes_the_status_and_cancels(guarded, cluster, server):
+def test_an_account_without_a_tenant_can_still_write_the_status_and_cancel(guarded, cluster, server):
     namespace, _ = guarded
     name = create(server, namespace, {"tenant": "ci"}).body["metadata"]["name"]
     scheduler = account(cluster, namespace, RULES)
@@ -111,7 +111,7 @@ def test_who_may_use_no_tenant_still_writes_the_status_and_cancels(guarded, clus
     assert controller.patch(RUNS, name, {"spec": {"cancelRequested": True}}, namespace).status == 200
 
 
-def test_who_may_use_every_tenant_may_leave_the_label_out(guarded, cluster):
+def test_an_account_that_may_use_every_tenant_may_omit_the_label(guarded, cluster):
     namespace, _ = guarded
     assert create(account(cluster, namespace, [WRITE, ANY_TENANT]), namespace, None).status == 201
 

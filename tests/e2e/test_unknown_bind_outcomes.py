@@ -75,7 +75,9 @@ def test_a_refused_bind_frees_its_capacity_at_once(
     assert proxy.count("get", "runs", "r1") == 0
 
 
-def test_many_runs_on_few_slots_of_a_slow_server(work: Workload, proxy: FaultProxy, start: Start) -> None:
+def test_a_slow_server_causes_no_overcommit_when_many_runs_share_few_slots(
+    work: Workload, proxy: FaultProxy, start: Start
+) -> None:
     work.pod("py-0", runs=4)
     for number in range(40):
         work.run(f"r{number:02}")

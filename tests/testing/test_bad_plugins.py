@@ -1,4 +1,4 @@
-"""Plugins with one realistic mistake each, which `check` names with its line; and honest ones, which pass."""
+"""`check` reports the line of one realistic mistake in each plugin, and passes correct plugins."""
 
 import gc
 import sys
@@ -814,7 +814,7 @@ HONEST = {
 
 
 @pytest.mark.parametrize(("expected", "body"), BAD.values(), ids=BAD)
-def test_a_mistake_is_named_once_with_its_line(
+def test_a_mistake_is_reported_once_with_its_line(
     checked: Checked, expected: str, body: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if "(speed)" in expected:
@@ -830,7 +830,7 @@ def test_a_mistake_is_named_once_with_its_line(
 
 
 @pytest.mark.parametrize("body", HONEST.values(), ids=HONEST)
-def test_an_honest_plugin_raises_no_alarm(checked: Checked, body: str) -> None:
+def test_a_correct_plugin_gets_no_finding(checked: Checked, body: str) -> None:
     report = checked(body)
     assert report.findings() == []
     assert report.outcome(Check.THREADS)[0] is CheckStatus.OK
@@ -849,7 +849,7 @@ def test_an_honest_plugin_raises_no_alarm(checked: Checked, body: str) -> None:
         ("hook postfilter(self, candidates): list(candidates)", "1 call,", "reads 1000 candidates"),
     ],
 )
-def test_the_cost_of_naming_run_or_snapshot_is_counted(
+def test_the_check_counts_the_extra_calls_of_a_hook_that_takes_run_or_snapshot(
     checked: Checked, body: str, calls: str, why: str
 ) -> None:
     _, detail = checked(body).outcome(Check.REUSE)
@@ -865,7 +865,7 @@ def test_the_cost_of_naming_run_or_snapshot_is_counted(
         ("trial._PATIENCE_SECONDS", "failed (speed): 1 call of its hooks took"),
     ],
 )
-def test_what_takes_longer_than_its_limit(
+def test_an_import_or_a_hook_that_exceeds_its_time_limit_is_reported(
     checked: Checked, limit: str, expected: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(f"{CONFORMANCE}.{limit}", 0)
@@ -937,12 +937,14 @@ def test_a_module_is_called_from_two_threads(
         ("InvalidRun('NoTeam', 'add the label')", "raise it, so that the Run fails"),
     ],
 )
-def test_a_prefilter_that_tries_to_reject_is_told_how(checked: Checked, result: str, advice: str) -> None:
+def test_a_prefilter_that_tries_to_reject_is_told_how_to_do_it_correctly(
+    checked: Checked, result: str, advice: str
+) -> None:
     (finding,) = checked(f"hook prefilter(self): return {result}").findings(Check.ANSWERS)
     assert finding.advice.endswith(advice)
 
 
-def test_a_thread_that_would_delay_the_end_is_named(checked: Checked) -> None:
+def test_a_thread_that_would_delay_the_process_exit_is_reported(checked: Checked) -> None:
     body = """
         stop = threading.Event()
         threading.Thread(target=stop.wait, name="refresh").start()
@@ -971,7 +973,7 @@ def test_a_thread_that_refreshes_data_needs_stateful(checked: Checked, stateful:
     assert found == ([] if stateful else [(Check.DETERMINISM, f"rule.py:{line}")])
 
 
-def test_a_service_is_not_called_again_and_what_was_not_run_is_not_ok(checked: Checked) -> None:
+def test_a_hook_that_opens_a_socket_is_called_once_and_later_checks_are_skipped(checked: Checked) -> None:
     report = checked("hook filter(self): SEEN[len(SEEN)] = socket.socket().close()")
     assert len(sys.modules["plugin_Rule"].SEEN) == 1
     assert report.outcome(Check.OBJECTS)[0] is CheckStatus.SKIPPED

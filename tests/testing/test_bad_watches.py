@@ -1,4 +1,4 @@
-"""Plugins that watch, with one mistake each, which `check` names with its line; and honest ones."""
+"""`check` reports the line of a mistake in a plugin with watches, and passes correct plugins."""
 
 import pytest
 
@@ -251,7 +251,7 @@ HONEST = {
 
 
 @pytest.mark.parametrize(("expected", "body"), BAD.values(), ids=BAD)
-def test_a_mistake_is_named_once_with_its_line(checked, expected, body):
+def test_a_mistake_is_reported_once_with_its_line(checked, expected, body):
     (finding,) = checked(body).findings()
     assert expected in "\n".join(finding.lines)
     if HERE in body:
@@ -259,7 +259,7 @@ def test_a_mistake_is_named_once_with_its_line(checked, expected, body):
 
 
 @pytest.mark.parametrize("body", HONEST.values(), ids=HONEST)
-def test_an_honest_plugin_raises_no_alarm(checked, body):
+def test_a_correct_plugin_gets_no_finding(checked, body):
     report = checked(body)
     assert report.findings() == []
     assert report.outcome(Check.THREADS)[0] is CheckStatus.OK

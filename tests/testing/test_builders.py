@@ -23,7 +23,7 @@ from kruntimes_core.testing import (
 from kruntimes_core.testing.objects import time_text
 
 
-def test_a_selector_wants_all_of_its_labels() -> None:
+def test_a_selector_requires_all_of_its_labels() -> None:
     selector = matching({"app.kubernetes.io/name": "x"}, tier="gold")
     assert selector.requirements == {
         Requirement("app.kubernetes.io/name", Operator.IN, frozenset({"x"})),
@@ -33,13 +33,13 @@ def test_a_selector_wants_all_of_its_labels() -> None:
     assert not selector.matches({"tier": "gold"})
 
 
-def test_a_run_always_asks_for_a_place() -> None:
+def test_a_run_requests_one_slot_by_default() -> None:
     assert make_run().request == Request({"runs": 1})
     assert make_run(request={"gpu": 2}).request == Request({"runs": 1, "gpu": 2})
     assert make_run(request={"runs": 3}).request == Request({"runs": 3})
 
 
-def test_equal_descriptions_make_equal_values_and_names_make_uids() -> None:
+def test_equal_arguments_build_equal_values_and_the_uid_depends_on_the_name() -> None:
     assert make_run("r") == make_run("r")
     assert make_run("r").uid != make_run("s").uid
     assert make_pod("py-0", targets=[{"app": "a"}]) == make_pod("py-0", targets=[{"app": "a"}])
@@ -60,7 +60,7 @@ def test_affinity_keeps_weights_and_order() -> None:
     assert [(term.weight, term.term.selector) for term in affinity.preferred_anti] == [(7, b)]
 
 
-def test_a_pod_counts_its_targets_and_bears_its_runtime() -> None:
+def test_a_pod_counts_its_targets_and_has_the_runtime_label() -> None:
     pod = make_pod(runtime="js", labels={"zone": "z"}, targets=[{"app": "a"}, {"app": "a"}, {}])
     assert dict(pod.targets) == {LabelSet({"app": "a"}): 2, LabelSet(): 1}
     assert dict(pod.labels) == {"runtime": "js", "zone": "z"}
@@ -109,7 +109,7 @@ def test_an_object_leaves_out_what_is_not_given() -> None:
     assert "boundPod" not in workspace_object(phase="Pending", bound_pod=None)["status"]
 
 
-def test_further_fields_win() -> None:
+def test_extra_spec_status_and_metadata_fields_are_merged_into_a_run_object() -> None:
     run = run_object(
         spec={"cancelRequested": True},
         status={"attempt": 2},
@@ -139,7 +139,7 @@ def test_affinity_objects_use_the_long_names_of_the_api() -> None:
     }
 
 
-def test_a_pod_object_advertises_and_beats() -> None:
+def test_a_pod_object_has_capacity_annotations_and_a_heartbeat() -> None:
     beat = datetime(2026, 1, 2, 3, 4, 9, tzinfo=UTC)
     pod = pod_object(capacity={"runs": "4"}, ready=False, probed_at=beat)
     assert pod["metadata"]["annotations"] == {"kruntimes.io/capacity.runs": "4"}

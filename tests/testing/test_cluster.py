@@ -55,7 +55,7 @@ def test_a_run_waits_for_capacity_on_a_ready_pod(supplied: bool, monkeypatch: py
     assert cluster.run("c").pod == "py-1"
 
 
-def test_a_class_decides_with_its_arguments(cluster: Cluster) -> None:
+def test_a_plugin_class_is_enabled_with_its_arguments(cluster: Cluster) -> None:
     cluster.enable(InZone, arguments={"zone": "west"})
     cluster.pods("py-0", labels={"zone": "east"})
     run = cluster.place("a")
@@ -64,7 +64,7 @@ def test_a_class_decides_with_its_arguments(cluster: Cluster) -> None:
     assert cluster.run("a").pod == "py-0"
 
 
-def test_scores_weights_and_disabling(cluster: Cluster) -> None:
+def test_a_weighted_scorer_decides_until_it_is_disabled(cluster: Cluster) -> None:
     class Busiest:
         @hookimpl
         def score(self, pod: RuntimePod) -> int:
@@ -79,7 +79,7 @@ def test_scores_weights_and_disabling(cluster: Cluster) -> None:
     assert cluster.place("b").pod == "py-0"
 
 
-def test_submitted_runs_meet_in_the_queue(cluster: Cluster) -> None:
+def test_submitted_runs_are_ordered_together_by_the_one_queue_plugin(cluster: Cluster) -> None:
     cluster.enable(fake_plugin("ByName", queue_key=lambda run: run.name))
     cluster.pods("py-0", runs=3)
     cluster.submit("c", "a")
@@ -90,7 +90,9 @@ def test_submitted_runs_meet_in_the_queue(cluster: Cluster) -> None:
 
 
 @pytest.mark.parametrize(("hook", "does"), [("group_key", "orders groups"), ("postfilter", "holds Pods")])
-def test_only_one_plugin_has_a_single_hook(cluster: Cluster, hook: str, does: str) -> None:
+def test_a_second_plugin_with_group_key_or_postfilter_is_refused(
+    cluster: Cluster, hook: str, does: str
+) -> None:
     for _ in range(2):
         cluster.enable(fake_plugin("First", group_label="team", **{hook: lambda: None}))
     with pytest.raises(ValueError, match=f"First already {does}"):
@@ -104,7 +106,7 @@ def test_a_timeout_that_the_scheduler_would_ignore_is_refused(cluster: Cluster, 
             make("a", timeout=timeout)
 
 
-def test_made_usage_is_what_admit_gets(cluster: Cluster) -> None:
+def test_make_usage_builds_the_same_usage_that_admit_gets(cluster: Cluster) -> None:
     seen = []
     cluster.enable(fake_plugin(admit=lambda usage: seen.append(usage)))
     cluster.pods("py-0", runs=8)
@@ -116,7 +118,7 @@ def test_made_usage_is_what_admit_gets(cluster: Cluster) -> None:
         assert [usage.of("team", team) for team in ("red", "", "blue")] == [{"runs": 2}, {"runs": 1}, {}]
 
 
-def test_hooks_get_all_that_the_test_said(cluster: Cluster) -> None:
+def test_hooks_get_the_pod_and_run_fields_that_the_test_set(cluster: Cluster) -> None:
     seen = []
     cluster.enable(fake_plugin(reserve=lambda pod, run: seen.append((pod, run))))
     cluster.pods("go-0", runtime="go", namespace="b", capacity={"gpu": 2}, annotations={"x": "y"}, node="n")
@@ -167,7 +169,7 @@ def test_a_refused_bind_is_unreserved_and_tried_again(cluster: Cluster) -> None:
     assert (cluster.placed, ends) == (["a"], [False, True])
 
 
-def test_a_new_pod_of_an_old_name_is_empty(cluster: Cluster) -> None:
+def test_a_pod_that_is_recreated_under_the_same_name_has_no_usage(cluster: Cluster) -> None:
     cluster.pods("py-0")
     cluster.place("a")
     cluster.delete_pod("py-0")
@@ -184,7 +186,7 @@ def test_a_plugin_error_fails_the_test_with_its_cause(cluster: Cluster, hook: st
     assert isinstance(raised.value.__cause__, ZeroDivisionError)
 
 
-def test_mistakes_of_the_test_are_named(cluster: Cluster) -> None:
+def test_misuse_of_the_cluster_raises_an_error_that_explains_it(cluster: Cluster) -> None:
     cluster.submit("train")
     with pytest.raises(LookupError, match="no Run 'trian': did you mean train"):
         cluster.end("trian")

@@ -36,14 +36,14 @@ def test_a_node_comes_and_goes():
     assert cluster.place("b").reason == "Absent"
 
 
-def test_a_plugin_gets_the_objects_from_before_it_was_enabled_whatever_another_did_to_them():
+def test_a_plugin_enabled_later_gets_existing_objects_unchanged_by_other_plugins():
     cluster = cluster_with(needs(Watch("configmaps", keep=lambda obj: obj.clear())))
     cluster.config_map("open", {"on": "yes"}, namespace="ops")
     cluster.enable(needs(Watch("configmaps", namespace="ops", keep=lambda obj: obj["data"]), "ops/open"))
     assert cluster.place("a").pod == "py-0"
 
 
-def test_an_object_that_leaves_the_selector_is_gone_and_another_kind_of_its_name_changes_nothing():
+def test_a_watch_drops_an_object_that_leaves_its_selector_and_ignores_other_kinds():
     cluster = cluster_with(needs(Watch("racks.example.com", selector="open", keep=lambda _: True), "r1"))
     rack = {"apiVersion": "example.com/v1", "kind": "Rack"}
     cluster.apply(rack | {"metadata": {"name": "r1", "labels": {"open": ""}}})
@@ -54,7 +54,7 @@ def test_an_object_that_leaves_the_selector_is_gone_and_another_kind_of_its_name
     assert cluster.place("b").reason == "Absent"
 
 
-def test_a_config_map_that_names_no_namespace_is_in_that_of_the_runs():
+def test_a_config_map_defaults_to_the_namespace_of_the_runs():
     cluster = cluster_with(needs(Watch("configmaps", keep=lambda _: True), "team-a/open"))
     cluster.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "open"}})
     assert cluster.place("a").pod == "py-0"
@@ -76,7 +76,7 @@ def test_a_keep_that_fails_raises_where_its_value_is_read():
         (lambda cluster: cluster.delete("Node", "n"), LookupError, "no Node 'n'"),
     ],
 )
-def test_a_mistake_is_named(call, error, text):
+def test_misuse_of_the_object_methods_raises_an_error_that_explains_it(call, error, text):
     with pytest.raises(error, match=text):
         call(Cluster())
 
@@ -85,7 +85,7 @@ def phase_of(run):
     return run["status"].pop("phase")
 
 
-def test_watches_see_the_runs_of_the_cluster_also_ended_ones_and_those_from_before():
+def test_watches_see_ended_runs_and_runs_created_before_the_plugin_was_enabled():
     cluster = Cluster()
     cluster.pods("py-0", runs=9)
     cluster.running("build", on="py-0")

@@ -51,7 +51,7 @@ def test_a_plugin_that_cannot_be_loaded_passes_no_check(plugin: object) -> None:
 
 
 @pytest.mark.parametrize("version", ["0.9", "1.99", "2.0"])
-def test_a_kit_of_another_contract_fails(version: str) -> None:
+def test_the_contract_fails_for_a_host_api_that_the_kit_does_not_support(version: str) -> None:
     assert f"are for host API {version}" in failures(plugin=object, host_api=version)["test_host_api"]
 
 

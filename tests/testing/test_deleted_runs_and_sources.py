@@ -27,7 +27,7 @@ def test_a_deleted_run_frees_its_capacity(cluster, started):
     assert cluster.placed == ["a", "b"]
 
 
-def test_a_deleted_run_waits_no_more_and_is_unknown(cluster):
+def test_a_deleted_run_leaves_the_queue_and_cannot_be_deleted_again(cluster):
     cluster.submit("a", "b", "c")
     assert cluster.waiting == ["b", "c"]
     cluster.delete_run("b")
@@ -36,7 +36,7 @@ def test_a_deleted_run_waits_no_more_and_is_unknown(cluster):
         cluster.delete_run("b")
 
 
-def test_a_new_run_with_the_name_inherits_no_decision(cluster):
+def test_a_new_run_with_the_name_of_a_deleted_one_inherits_no_decision(cluster):
     cluster.place("a")
     cluster.delete_run("a")
     cluster.running("a", on="py-0")
@@ -84,6 +84,6 @@ def test_a_source_that_the_api_refuses_adds_no_run(cluster, source, function, ca
     assert cluster.place("a", source=REPO, function=function).pod == "py-0"
 
 
-def test_a_url_is_no_source(cluster):
+def test_a_bare_url_is_refused_as_a_source(cluster):
     with pytest.raises(TypeError, match="source"):
         cluster.place("a", source=REPO["repoURL"])

@@ -31,7 +31,7 @@ def test_a_run_ends_in_the_given_phase_and_frees_its_capacity(phase):
     assert (cluster.run("a").phase, cluster.run("b").pod) == (phase, "py-0")
 
 
-def test_a_watch_tells_a_failure_from_the_default():
+def test_a_watch_distinguishes_a_failed_run_from_a_succeeded_one():
     cluster = Cluster()
     cluster.enable(AvoidFailures)
     cluster.pods("py-0", "py-1")
@@ -44,7 +44,7 @@ def test_a_watch_tells_a_failure_from_the_default():
 
 
 @pytest.mark.parametrize(("phase", "hint"), [("failed", "write Failed"), ("Running", "Cancelled, Failed")])
-def test_a_phase_that_ends_no_run_is_refused(phase, hint):
+def test_ending_a_run_in_a_phase_that_is_not_terminal_is_refused(phase, hint):
     cluster = Cluster()
     cluster.pods("py-0")
     cluster.place("a")

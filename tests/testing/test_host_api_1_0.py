@@ -12,7 +12,7 @@ from kruntimes_core.testing import Cluster, PluginContract
 from tests.testing.host_api_1_0 import Veteran
 
 
-def test_the_plugin_was_not_adapted_to_the_host() -> None:
+def test_the_frozen_plugin_file_is_unchanged() -> None:
     text = Path(__file__).with_name("host_api_1_0.py").read_bytes()
     assert hashlib.sha256(text).hexdigest().startswith("f38ad23b0a6f8146")
 
@@ -22,7 +22,7 @@ class TestContract(PluginContract):
     host_api = "1.0"
 
 
-def test_it_decides_alone() -> None:
+def test_the_frozen_plugin_places_runs_without_the_supplied_plugins() -> None:
     cluster = Cluster()
     for name in SUPPLIED:
         cluster.disable(name)
@@ -41,7 +41,7 @@ def test_it_decides_alone() -> None:
 
 
 @pytest.mark.parametrize("declared", [None, ">=1,<2", "==1.0", "<1.1", "~=1.0.0"])
-def test_the_names_of_newer_hooks_stay_its_own(declared: str | None) -> None:
+def test_an_older_plugin_may_use_the_names_of_newer_hooks_for_other_purposes(declared: str | None) -> None:
     class Older:
         host_api = declared
         group_label = 7

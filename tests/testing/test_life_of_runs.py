@@ -1,4 +1,4 @@
-"""Runs in the kit and in the samples of `plugins check` have the life that they have on the platform."""
+"""Runs in the kit and in the samples of `plugins check` go through the platform's statuses."""
 
 from datetime import datetime, timedelta
 from typing import ClassVar
@@ -46,7 +46,7 @@ def text(time):
 
 
 @pytest.mark.parametrize("story", PLAYABLE, ids=lambda story: story.name)
-def test_a_run_in_the_kit_has_its_life_on_the_platform(story):
+def test_a_run_in_the_kit_goes_through_the_same_statuses_as_on_the_platform(story):
     cluster = Cluster()
     statuses = statuses_of(cluster)
     cluster.pods("py-0", "py-1")

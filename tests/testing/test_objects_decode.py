@@ -17,7 +17,7 @@ from kruntimes_core.testing import (
 from kruntimes_core.testing.builders import NOW
 
 
-def test_runs() -> None:
+def test_run_object_decodes_to_the_result_of_make_run() -> None:
     term = term_object({"app": "a"})
     observed = Decoder().run(
         run_object(
@@ -43,13 +43,13 @@ def test_runs() -> None:
     )
 
 
-def test_active_runs() -> None:
+def test_a_run_object_with_a_pod_decodes_as_active() -> None:
     observed = Decoder().run(run_object(pod="py-0"))
     assert observed.active
     assert (observed.assigned_pod, observed.assigned_pod_uid) == ("py-0", make_pod("py-0").uid)
 
 
-def test_pods() -> None:
+def test_pod_object_decodes_to_the_result_of_make_pod() -> None:
     observed = Decoder().pod(pod_object("py-1", labels={"zone": "z"}, capacity={"runs": "4"}))
     assert observed is not None
     assert observed.probed_at == NOW
@@ -62,13 +62,13 @@ def test_pods() -> None:
     )
 
 
-def test_pods_that_are_not_available() -> None:
+def test_a_pod_object_that_is_not_ready_or_has_failed_decodes_as_unavailable() -> None:
     for broken in (pod_object(ready=False), pod_object(runtimed_ready=False), pod_object(phase="Failed")):
         observed = Decoder().pod(broken)
         assert observed is not None
         assert not observed.pod.available
 
 
-def test_workspaces() -> None:
+def test_workspace_object_decodes_to_the_result_of_make_workspace() -> None:
     observed = Decoder().workspace(workspace_object("ws", version="3"))
     assert (observed.workspace, observed.version) == (make_workspace("ws"), "3")

@@ -52,6 +52,6 @@ def finds_capacity(run: Run, snapshot: Snapshot) -> bool:
         lambda run, snapshot: any(snapshot.targets.any(term.selector) for term in run.affinity.required),
     ],
 )
-def test_objects_reach(situation: Callable[[Run, Snapshot], bool]) -> None:
+def test_the_strategies_generate_each_important_situation(situation: Callable[[Run, Snapshot], bool]) -> None:
     pairs = st.tuples(runs(labels=label_sets(["team"], ["ml"])), snapshots())
     assert find(pairs, lambda pair: situation(*pair), settings=FIRST_FOUND)

@@ -58,6 +58,6 @@ def test_a_slow_call_is_not_repeated_with_more_objects(checked, monkeypatch):
     assert "with 10 of them" in warning(checked(rule(NAME, LOOP, '"pods"'))).problem
 
 
-def test_a_loop_in_the_order_of_the_queue_is_found_too(checked):
+def test_a_loop_in_queue_key_is_found_too(checked):
     body = rule(NAME, "pass", '"pods"', 'hook queue_key(self, watched): return len([*watched["it"]])')
     assert re.match("queue_key loops .* with 200 of them", warning(checked(body)).problem)

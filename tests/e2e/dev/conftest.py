@@ -55,7 +55,7 @@ class Client:
         return done.stdout
 
     def following(self, *arguments: str) -> tuple[subprocess.Popen[bytes], Stream]:
-        """One that goes on, and what it prints."""
+        """Start a long-running kubectl, and return the process and its output."""
         process = subprocess.Popen([self._program, *arguments], stdout=subprocess.PIPE, env=self._environment)
         assert process.stdout is not None
         stream = Stream(os.dup(process.stdout.fileno()))

@@ -35,7 +35,7 @@ def test_runs_are_applied_followed_described_and_deleted(kubectl: Client) -> Non
     assert "NotFound" in kubectl("get", "run", "embed", code=1)
 
 
-def test_a_watch_tells_each_phase(kubectl: Client) -> None:
+def test_kubectl_watch_shows_the_phases_of_a_run(kubectl: Client) -> None:
     process, told = kubectl.following("get", "runs", "-w", "--output-watch-events")
     try:
         kubectl("apply", "-f", "-", given=RUNS.partition("---")[0])
@@ -90,7 +90,7 @@ def test_the_advice_to_raise_the_capacity_starts_the_run(
     wait(kubectl, "embed", "Succeeded")
 
 
-def test_what_the_api_refuses_is_refused(kubectl: Client) -> None:
+def test_applying_an_invalid_run_fails_and_reports_the_field(kubectl: Client) -> None:
     wrong = RUNS.partition("---")[0].replace("task: {entrypoint: embed.py}", "task: {entrypoint: [embed.py]}")
     assert "spec.mode.task.entrypoint" in kubectl("apply", "-f", "-", given=wrong, code=1)
 

@@ -1,4 +1,4 @@
-"""On a terminal there is a picture, whatever its size; on a poor one there are lines."""
+"""`dev` draws a live view on a terminal of any size, and prints lines if the terminal cannot draw."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from devcluster import colours, on_terminal, plain
 
 
 @pytest.mark.parametrize("columns", [20, 40, 80, 200])
-def test_a_picture_is_drawn_and_left_in_order(tmp_path: Path, columns: int) -> None:
+def test_the_live_view_is_drawn_and_the_cursor_is_restored_on_exit(tmp_path: Path, columns: int) -> None:
     with on_terminal(tmp_path, "--demo", columns=columns) as dev:
         screen = dev.out.wait(lambda text: "LATEST" in text and "placed" in text and "█" in text)
         assert colours(screen)
@@ -64,20 +64,20 @@ def test_lines_can_be_asked_for(tmp_path: Path) -> None:
         assert "\x1b" not in dev.out.whole()
 
 
-def test_a_terminal_without_unicode_gets_a_picture_all_the_same(tmp_path: Path) -> None:
+def test_a_terminal_without_unicode_still_gets_the_live_view(tmp_path: Path) -> None:
     with on_terminal(tmp_path, "--demo", LANG="C", PYTHONIOENCODING="ascii", PYTHONUTF8="0") as dev:
         dev.out.wait(lambda text: "###" in text and "-> " in text)
         assert dev.end() == 0
         assert dev.out.whole().isascii()
 
 
-def test_more_pods_than_lines_are_counted(tmp_path: Path) -> None:
+def test_pods_that_do_not_fit_on_the_screen_are_shown_as_a_count(tmp_path: Path) -> None:
     with on_terminal(tmp_path, "--pods", "60", rows=24) as dev:
         dev.out.wait(lambda text: re.search(r"and 4\d more", text) is not None)
         assert dev.end() == 0
 
 
-def test_it_ends_with_its_terminal(tmp_path: Path) -> None:
+def test_dev_exits_and_cleans_up_when_its_terminal_closes(tmp_path: Path) -> None:
     with on_terminal(tmp_path, "--demo") as dev:
         dev.out.wait(lambda text: "█" in text)
         dev.out.close()
