@@ -29,7 +29,7 @@ WAITS = {"phase": "Pending", "message": "waiting for Full"}
 
 
 class Moody:
-    """A plugin that fails for Runs of one class, while it does; the class is that of so many GPUs."""
+    """A plugin that calls `failure` in `hook` for the Runs that request `fails_for` GPUs."""
 
     def __init__(self) -> None:
         self.fails_for: int | None = None
@@ -84,7 +84,7 @@ class Scene:
         return profiles_of(self.moody.plugin(), room())
 
     def fail(self, gpus: int, hook: str, failure: Callable[[], object]) -> None:
-        """Let one plugin do something else in a hook when it is called for Runs that want so many GPUs."""
+        """Make the plugin call `failure` in this hook for the Runs that request this many GPUs."""
         self.moody.fails_for, self.moody.hook, self.moody.failure = gpus, hook, failure
 
     def gpus(self, number: int) -> None:
@@ -96,7 +96,7 @@ class Scene:
         self.scheduler.server.change(PODS, NAMESPACE, "py-0", {"metadata": {"annotations": annotations}})
 
     def offered(self) -> BatchRetryWork:
-        """What is seen is offered to all classes that wait."""
+        """Deliver the pending events, and take the batch that retries the waiting classes."""
         self.scheduler.observe()
         work = self.scheduler.take()
         assert isinstance(work, BatchRetryWork)
@@ -122,7 +122,7 @@ class Scene:
         return sum(write.body["status"]["phase"] == "Pending" for write in self.scheduler.server.accepted)
 
     def with_outcome(self, outcome: Outcome) -> list[str]:
-        """The Runs whose last decision came to that, in order of creation."""
+        """Return the Runs whose last decision has this outcome, in order of creation."""
         later = sorted({run["metadata"]["name"] for run in self.scheduler.server.all(RUNS)} - set(self.names))
         entries = {name: self.scheduler.engine.find(NAMESPACE, name) for name in [*self.names, *later]}
         decisions = {name: entry.decision for name, entry in entries.items() if entry is not None}
@@ -136,7 +136,7 @@ class Scene:
     # A worker that may not come back
 
     def finish(self, work: Work) -> bool:
-        """Execute work; when a plugin hangs, the call is abandoned. Whether it came back."""
+        """Execute the work, and abandon it if the plugin hangs. Return whether it finished."""
         hung: list[str] = []
         self.moody.failure = lambda: hung.append(self.moody.hook)
         result: WorkResult = work.execute(self._runners)

@@ -79,14 +79,14 @@ class Scheduler:
         labels: dict[str, str] | None = None,
         change: Callable[[ObjectDict], None] = lambda _: None,
     ) -> None:
-        """A Run is created, and observed. change: what its object has beside; made anew for each version."""
+        """Create and observe a Run. change: edits the object of each of its versions."""
         self._affinities[name] = affinity
         self._labels[name] = labels or {"cohort": name}
         self._changes[name] = change
         self._observe(name, {"phase": "Pending"})
 
     def _observe(self, name: str, status: dict[str, Any]) -> None:
-        """Each version is decoded from an object of its own, which is not kept, as of a watch."""
+        """Decode each version from a new object that is then dropped, as a watch does."""
         obj = run_object(
             name,
             namespace=NAMESPACE,

@@ -75,7 +75,7 @@ def test_a_plugin_error_is_an_attempt() -> None:
     assert attempts(scheduler, "r") == 2
 
 
-def test_a_run_that_is_pending_again_begins_again(scheduler: SteppedScheduler) -> None:
+def test_the_attempt_count_restarts_when_a_run_is_pending_again(scheduler: SteppedScheduler) -> None:
     scheduler.run("r")
     waits_for_a_pod(scheduler)
     scheduler.settle()
@@ -123,7 +123,9 @@ def test_an_invalid_run_is_counted_by_its_reason(
     ("declared", "labels"),
     [(["TenantMissing"], {"TenantMissing": 3}), (["Other"], {"_other": 3}), ([], {"_other": 3})],
 )
-def test_a_reason_that_no_plugin_declares_is_no_label(declared: list[str], labels: dict[str, int]) -> None:
+def test_an_undeclared_failure_reason_is_counted_as_other(
+    declared: list[str], labels: dict[str, int]
+) -> None:
     def prefilter(run: Any) -> None:
         raise InvalidRun("TenantMissing" if declared == ["TenantMissing"] else f"No{run.name.title()}", "no")
 
@@ -135,7 +137,9 @@ def test_a_reason_that_no_plugin_declares_is_no_label(declared: list[str], label
 
 
 @pytest.mark.parametrize("fault", [refuse(409), refuse(500), lose_request], ids=["409", "500", "lost"])
-def test_an_end_that_is_written_again_is_one_end(scheduler: SteppedScheduler, fault: Any) -> None:
+def test_a_failed_run_is_counted_once_although_its_status_write_is_repeated(
+    scheduler: SteppedScheduler, fault: Any
+) -> None:
     scheduler.disturb("r", fault)
     scheduler.run("r", requests={"gpu": "-1"})
     scheduler.advance(10)
@@ -144,14 +148,14 @@ def test_an_end_that_is_written_again_is_one_end(scheduler: SteppedScheduler, fa
     assert scheduler.engine.counters.failed_runs == {"InvalidResources": 1}
 
 
-def test_a_cancelled_run_has_not_failed(scheduler: SteppedScheduler) -> None:
+def test_a_cancelled_run_is_not_counted_as_failed(scheduler: SteppedScheduler) -> None:
     scheduler.run("r", spec={"cancelRequested": True})
     scheduler.settle()
     assert scheduler.status("r")["phase"] == "Cancelled"
     assert scheduler.engine.counters.failed_runs == {}
 
 
-def test_the_next_attempt_of_a_run_fails_by_itself(scheduler: SteppedScheduler) -> None:
+def test_a_run_that_fails_again_in_its_next_attempt_is_counted_again(scheduler: SteppedScheduler) -> None:
     scheduler.run("r", requests={"gpu": "-1"})
     scheduler.settle()
     scheduler.change(

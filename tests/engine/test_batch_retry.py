@@ -1,4 +1,7 @@
-"""Batched retry: what came of each class, whatever happened to the batch."""
+"""A batch retry plans the first Run of several waiting classes at once.
+
+It may also include the plan of the next queued Run. These tests disturb a batch while it is under way.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,7 @@ def scene() -> Scene:
     return scene
 
 
-# Pods and Runs that go, or change, between an offer and what follows from it.
+# Pods and Runs that change or are deleted during a batch.
 
 
 def replaced(scene: Scene) -> None:
@@ -50,7 +53,7 @@ def terminating(scene: Scene) -> None:
 
 
 @pytest.mark.parametrize("change", [gone, replaced, not_ready, terminating])
-def test_a_pod_that_is_of_no_use_any_more_is_not_bound_to(
+def test_no_run_is_bound_to_a_pod_that_became_unusable_during_the_batch(
     scene: Scene, change: Callable[[Scene], None]
 ) -> None:
     scene.gpus(1)
@@ -63,7 +66,7 @@ def test_a_pod_that_is_of_no_use_any_more_is_not_bound_to(
 
 
 @pytest.mark.parametrize("change", [gone, replaced, not_ready, terminating])
-def test_a_bind_that_was_not_sent_before_its_pod_went_is_not_sent(
+def test_a_queued_bind_is_dropped_if_its_pod_becomes_unusable(
     scene: Scene, change: Callable[[Scene], None]
 ) -> None:
     scene.gpus(1)
@@ -99,8 +102,8 @@ def test_capacity_that_came_meanwhile_is_found(scene: Scene) -> None:
     assert scene.scheduler.engine.counters.rescues == 0
 
 
-def test_two_rounds_at_once_do_not_give_the_same_capacity_twice(scene: Scene) -> None:
-    """The second round is for classes that came meanwhile."""
+def test_a_batch_and_a_concurrent_plan_do_not_use_the_same_capacity_twice(scene: Scene) -> None:
+    """The second plan is for a Run that arrived during the batch."""
     scene.gpus(1)
     first = scene.offered()
     scene.scheduler.run("late", requests={"gpu": "1"}, labels={"app": "a"})
@@ -118,11 +121,11 @@ NEXT = {
     "c2-0": ["c1-0", "c1-1"],
     "c1-0": ["c1-1"],
 }
-"""Who gets the GPUs that were for a Run, by order of arrival."""
+"""For each deleted Run, the Runs that get its GPUs instead, in order of arrival."""
 
 
 @pytest.mark.parametrize("name", FIRST)
-def test_a_run_that_is_deleted_while_it_is_offered_hands_the_offer_on(scene: Scene, name: str) -> None:
+def test_if_a_run_is_deleted_during_the_batch_the_next_runs_get_the_capacity(scene: Scene, name: str) -> None:
     scene.gpus(int(name[1]))
     work = scene.offered()
     scene.scheduler.delete(name)
@@ -133,7 +136,7 @@ def test_a_run_that_is_deleted_while_it_is_offered_hands_the_offer_on(scene: Sce
     assert scene.scheduler.engine.counters.rescues == 0
 
 
-def test_a_class_whose_last_run_is_deleted_while_it_is_offered_is_forgotten(scene: Scene) -> None:
+def test_a_class_whose_runs_are_all_deleted_during_the_batch_is_forgotten(scene: Scene) -> None:
     scene.gpus(1)
     work = scene.offered()
     for name in ALL:
@@ -168,7 +171,7 @@ def test_a_run_that_is_deleted_while_its_bind_is_under_way_gives_its_capacity_to
 
 
 @pytest.mark.parametrize("how", ["cancelled", "relabelled", "bound"])
-def test_a_run_that_became_another_while_it_is_offered_is_not_bound_by_it(scene: Scene, how: str) -> None:
+def test_the_batch_result_is_discarded_for_a_run_that_changed_meanwhile(scene: Scene, how: str) -> None:
     scene.gpus(1)
     work = scene.offered()
     if how == "cancelled":
@@ -184,7 +187,7 @@ def test_a_run_that_became_another_while_it_is_offered_is_not_bound_by_it(scene:
     assert scene.placed == {"cancelled": ["c1-1"], "relabelled": ["c1-0"], "bound": []}[how]
 
 
-def test_the_run_behind_the_offers_may_go_too(scene: Scene) -> None:
+def test_a_queued_run_that_is_deleted_during_its_batch_is_not_placed(scene: Scene) -> None:
     scene.scheduler.run("late")
     scene.annotate({"note": "of no use to anybody"})
     work = scene.offered()
@@ -198,7 +201,7 @@ def test_the_run_behind_the_offers_may_go_too(scene: Scene) -> None:
     assert scene.waiting == ALL
 
 
-# A plugin that raises while changed Pods are offered fails the Run that met it, and no other.
+# A plugin that raises during a batch delays only the Run for which it was called.
 
 
 def fail() -> None:
@@ -206,7 +209,7 @@ def fail() -> None:
 
 
 @pytest.mark.parametrize("failure", [fail, lambda: exit(3)], ids=["raises", "exits"])
-def test_the_first_run_that_met_it_is_tried_later_and_the_round_goes_on(
+def test_runs_whose_filter_raises_back_off_and_the_batch_continues(
     scene: Scene, failure: Callable[[], object]
 ) -> None:
     scene.fail(2, "filter", failure)
@@ -218,8 +221,8 @@ def test_the_first_run_that_met_it_is_tried_later_and_the_round_goes_on(
     assert scene.with_outcome(Outcome.WAITING) == [n for n in ALL if n[1] != "2" and n != "c1-0"]
 
 
-def test_a_raise_is_no_rejection(scene: Scene) -> None:
-    """What is said of a Run that met it stays, and nothing is counted but the error."""
+def test_a_filter_error_is_not_counted_as_a_rejection(scene: Scene) -> None:
+    """The Run keeps its waiting message, and only the error is counted."""
     scene.fail(4, "filter", fail)
     rejections = dict(scene.scheduler.engine.counters.filter_rejections)
     scene.annotate({"note": "of no use to anybody"})
@@ -232,7 +235,7 @@ def test_a_raise_is_no_rejection(scene: Scene) -> None:
     assert scene.messages_written == len(ALL)
 
 
-def test_a_scorer_that_raises_for_the_run_that_passed_passes_the_capacity_on(scene: Scene) -> None:
+def test_if_a_scorer_raises_for_one_run_other_runs_get_the_capacity(scene: Scene) -> None:
     scene.fail(2, "score", fail)
     scene.gpus(2)
     scene.scheduler.settle()
@@ -240,8 +243,8 @@ def test_a_scorer_that_raises_for_the_run_that_passed_passes_the_capacity_on(sce
     assert scene.errors == {("Moody", "score"): 1}
 
 
-def test_the_others_of_the_class_are_tried_when_only_one_met_it(scene: Scene) -> None:
-    """A failure that is over at the next question costs one Run its turn, not its class."""
+def test_after_a_single_filter_error_the_next_run_of_the_class_is_tried(scene: Scene) -> None:
+    """A transient error delays one Run, and not its whole class."""
     once = [fail]
     scene.fail(1, "filter", lambda: once.pop()() if once else None)
     scene.gpus(1)
@@ -253,7 +256,7 @@ def test_the_others_of_the_class_are_tried_when_only_one_met_it(scene: Scene) ->
     assert scene.placed == ["c1-1", "c1-2"]
 
 
-def test_all_are_placed_when_it_is_well_again(scene: Scene) -> None:
+def test_all_runs_are_placed_once_the_plugin_stops_raising(scene: Scene) -> None:
     scene.fail(3, "filter", fail)
     scene.gpus(100)
     scene.scheduler.settle()
@@ -263,7 +266,7 @@ def test_all_are_placed_when_it_is_well_again(scene: Scene) -> None:
     assert sorted(scene.placed) == sorted(ALL)
 
 
-def test_a_raise_in_the_plan_behind_the_offers_leaves_the_offers_as_they_are(scene: Scene) -> None:
+def test_an_error_for_the_queued_run_of_a_batch_does_not_affect_the_waiting_classes(scene: Scene) -> None:
     scene.fail(7, "filter", fail)
     scene.scheduler.run("late", requests={"gpu": "7"})
     scene.annotate({"note": "of no use to anybody"})
@@ -276,10 +279,10 @@ def test_a_raise_in_the_plan_behind_the_offers_leaves_the_offers_as_they_are(sce
     assert scene.errors == {("Moody", "filter"): 1}
 
 
-# A plugin that hangs while changed Pods are offered: it is named, and no class pays for another's Run.
+# A plugin that hangs during a batch is reported, and only the Runs that cause the hang back off.
 
 
-def test_a_call_that_never_came_back_names_the_plugin_and_binds_nobody(scene: Scene) -> None:
+def test_a_hung_batch_counts_an_error_for_the_plugin_and_binds_no_run(scene: Scene) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
     assert not scene.finish(scene.offered())
@@ -288,8 +291,8 @@ def test_a_call_that_never_came_back_names_the_plugin_and_binds_nobody(scene: Sc
     assert scene.waiting == ALL
 
 
-def test_each_class_of_a_round_that_hung_is_tried_by_itself(scene: Scene) -> None:
-    """Nobody knows in whose offer it was, so the others must not meet it a second time."""
+def test_each_class_of_a_hung_batch_is_retried_separately(scene: Scene) -> None:
+    """It is unknown which class caused the hang, so another batch could hang for all of them again."""
     scene.moody.fails_for = 2
     scene.gpus(1)
     # The round, and each Run of the class once.
@@ -301,7 +304,7 @@ def test_each_class_of_a_round_that_hung_is_tried_by_itself(scene: Scene) -> Non
     assert scene.messages_written == len(ALL)
 
 
-def test_a_later_change_is_offered_to_all_together_again(scene: Scene) -> None:
+def test_classes_are_batched_again_at_the_next_change_after_a_hang(scene: Scene) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
     scene.settle()
@@ -310,7 +313,7 @@ def test_a_later_change_is_offered_to_all_together_again(scene: Scene) -> None:
     assert [offer.run.name for offer in scene.offered().retries] == ["c4-0", "c3-0", "c1-1"]
 
 
-def test_those_that_met_the_hang_are_placed_when_the_plugin_is_well_again(scene: Scene) -> None:
+def test_all_runs_are_placed_once_the_plugin_stops_hanging(scene: Scene) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
     scene.settle()
@@ -320,8 +323,8 @@ def test_those_that_met_the_hang_are_placed_when_the_plugin_is_well_again(scene:
     assert sorted(scene.placed) == sorted(ALL)
 
 
-def test_the_run_behind_the_offers_goes_back_to_its_place(scene: Scene) -> None:
-    """What hung may have been its own plan: it is made again, and the classes are offered nothing with it."""
+def test_the_queued_run_of_a_hung_batch_is_planned_again_separately(scene: Scene) -> None:
+    """Its own plan may have caused the hang, so no waiting class is planned with it."""
     scene.moody.fails_for = 7
     scene.scheduler.run("late", requests={"gpu": "7"})
     scene.annotate({"note": "of no use to anybody"})
@@ -334,7 +337,7 @@ def test_the_run_behind_the_offers_goes_back_to_its_place(scene: Scene) -> None:
     assert scene.with_outcome(Outcome.WAITING) == ALL
 
 
-def test_runs_that_went_away_while_their_round_hung_leave_nothing(scene: Scene) -> None:
+def test_runs_deleted_during_a_hung_batch_leave_no_class_behind(scene: Scene) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
     work = scene.offered()
@@ -346,7 +349,7 @@ def test_runs_that_went_away_while_their_round_hung_leave_nothing(scene: Scene) 
     assert scene.scheduler.engine.sizes["classes"] == 3
 
 
-def test_what_is_freed_while_a_round_hangs_is_not_lost(scene: Scene) -> None:
+def test_capacity_added_during_a_hung_batch_is_used(scene: Scene) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
     work = scene.offered()
@@ -357,7 +360,7 @@ def test_what_is_freed_while_a_round_hangs_is_not_lost(scene: Scene) -> None:
     assert scene.placed == ["c4-0"]
 
 
-def test_a_call_that_never_came_back_to_a_scheduler_that_leads_no_more(scene: Scene) -> None:
+def test_a_batch_that_hangs_as_leadership_is_lost_is_retried_only_when_it_returns(scene: Scene) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
     work = scene.offered()
@@ -371,8 +374,8 @@ def test_a_call_that_never_came_back_to_a_scheduler_that_leads_no_more(scene: Sc
     assert scene.placed == ["c1-0"]
 
 
-def test_an_offer_to_one_class_with_nothing_behind_it_blames_the_run_of_that_offer() -> None:
-    """There is no other whose call it could have been: the Run backs off at once."""
+def test_a_hung_batch_of_a_single_run_puts_that_run_in_backoff() -> None:
+    """No other Run can have caused the hang."""
     scene = Scene(["c2-0"])
     scene.moody.fails_for = 2
     scene.annotate({"note": "of no use to anybody"})
@@ -384,8 +387,8 @@ def test_an_offer_to_one_class_with_nothing_behind_it_blames_the_run_of_that_off
     assert scene.errors == {("Moody", "filter"): 1}
 
 
-def test_an_offer_to_one_class_with_a_run_behind_it_blames_neither() -> None:
-    """It may have been the call of either, so each is tried by itself, and who hangs again is named."""
+def test_a_hung_batch_of_one_class_and_a_queued_run_retries_both_before_any_backoff() -> None:
+    """Either may have caused the hang. The one that hangs again when it is planned alone backs off."""
     scene = Scene(["c2-0"])
     scene.moody.fails_for = 2
     scene.scheduler.run("late")
@@ -401,7 +404,7 @@ def test_an_offer_to_one_class_with_a_run_behind_it_blames_neither() -> None:
     assert scene.errors == {("Moody", "filter"): 2}
 
 
-def test_offers_to_two_classes_blame_neither() -> None:
+def test_a_hung_batch_of_two_classes_retries_both_before_any_backoff() -> None:
     scene = Scene(["c2-0", "c1-0"])
     scene.moody.fails_for = 2
     scene.gpus(1)
@@ -418,8 +421,8 @@ def interrupt() -> None:
     raise InterruptedCallError
 
 
-def test_a_plugin_that_is_interrupted_in_the_time_of_others_is_not_blamed(scene: Scene) -> None:
-    """The limit is for a plan, and a round may be of 64: the one that it struck gets a time of its own."""
+def test_a_timeout_later_in_a_batch_is_retried_alone_and_is_no_plugin_error(scene: Scene) -> None:
+    """The time limit is meant for one plan, but the earlier plans of the batch have used some of it."""
     once = [interrupt]
     scene.fail(2, "filter", lambda: once.pop()() if once else None)
     scene.gpus(2)
@@ -433,7 +436,7 @@ def test_a_plugin_that_is_interrupted_in_the_time_of_others_is_not_blamed(scene:
     assert scene.errors == {}
 
 
-def test_a_plugin_that_is_interrupted_in_its_own_time_is(scene: Scene) -> None:
+def test_a_timeout_that_recurs_when_the_run_is_planned_alone_is_a_plugin_error(scene: Scene) -> None:
     scene.fail(2, "filter", interrupt)
     scene.gpus(1)
     scene.scheduler.settle()
@@ -442,7 +445,7 @@ def test_a_plugin_that_is_interrupted_in_its_own_time_is(scene: Scene) -> None:
     assert scene.with_outcome(Outcome.BACKOFF) == ["c2-0", "c2-1", "c2-2"]
 
 
-def test_the_first_of_a_round_had_all_of_the_time(scene: Scene) -> None:
+def test_a_timeout_in_the_first_plan_of_a_batch_is_a_plugin_error_at_once(scene: Scene) -> None:
     scene.fail(4, "filter", interrupt)
     scene.gpus(1)
     scene.scheduler.finish(scene.offered())
@@ -450,7 +453,7 @@ def test_the_first_of_a_round_had_all_of_the_time(scene: Scene) -> None:
     assert scene.with_outcome(Outcome.BACKOFF) == ["c4-0"]
 
 
-def test_the_run_behind_the_offers_gets_a_time_of_its_own_too(scene: Scene) -> None:
+def test_a_timeout_for_the_queued_run_of_a_batch_is_retried_without_an_error(scene: Scene) -> None:
     once = [interrupt]
     scene.fail(0, "filter", lambda: once.pop()() if once else None)
     scene.scheduler.run("late")
@@ -462,10 +465,10 @@ def test_the_run_behind_the_offers_gets_a_time_of_its_own_too(scene: Scene) -> N
     assert scene.errors == {}
 
 
-# Who leads no more when its offers come back decides nothing by them.
+# A scheduler that loses leadership during a batch discards its results.
 
 
-def test_offers_that_come_back_after_the_lease_was_lost_bind_nobody(scene: Scene) -> None:
+def test_a_batch_that_finishes_after_leadership_was_lost_binds_no_run(scene: Scene) -> None:
     scene.gpus(1)
     work = scene.offered()
     scene.scheduler.engine.stand_down(scene.scheduler.now)
@@ -476,7 +479,7 @@ def test_offers_that_come_back_after_the_lease_was_lost_bind_nobody(scene: Scene
     assert scene.waiting == ALL
 
 
-def test_they_are_made_again_when_it_leads_again(scene: Scene) -> None:
+def test_a_discarded_batch_is_planned_again_when_leadership_returns(scene: Scene) -> None:
     scene.gpus(1)
     work = scene.offered()
     scene.scheduler.engine.stand_down(scene.scheduler.now)
@@ -487,7 +490,7 @@ def test_they_are_made_again_when_it_leads_again(scene: Scene) -> None:
     assert scene.scheduler.engine.counters.rescues == 0
 
 
-def test_they_count_if_it_leads_again_before_they_come_back(scene: Scene) -> None:
+def test_a_batch_from_an_earlier_leadership_term_does_not_overcommit_the_pod(scene: Scene) -> None:
     """Capacity that another leader gave away meanwhile is seen, and not given again."""
     scene.gpus(1)
     work = scene.offered()
@@ -502,7 +505,7 @@ def test_they_count_if_it_leads_again_before_they_come_back(scene: Scene) -> Non
     assert scene.scheduler.usage()["gpu"] == 4
 
 
-def test_the_run_behind_the_offers_is_not_lost(scene: Scene) -> None:
+def test_the_queued_run_of_a_discarded_batch_is_placed_when_leadership_returns(scene: Scene) -> None:
     scene.scheduler.run("late")
     scene.annotate({"note": "of no use to anybody"})
     work = scene.offered()
@@ -517,7 +520,7 @@ def test_the_run_behind_the_offers_is_not_lost(scene: Scene) -> None:
 
 
 def test_two_leaders_one_after_the_other_bind_each_run_once(scene: Scene) -> None:
-    """The former one's offers come back when the next one has placed everybody."""
+    """The former leader's batch finishes after its successor has placed all Runs."""
     scene.gpus(100)
     work = scene.offered()
     scene.scheduler.engine.stand_down(scene.scheduler.now)
@@ -530,15 +533,15 @@ def test_two_leaders_one_after_the_other_bind_each_run_once(scene: Scene) -> Non
     assert len(scene.placed) == len(ALL)
 
 
-# Profiles that are loaded while offers are under way: nothing is decided by the former ones.
+# A reload during a batch discards the results of the former profiles.
 
 
 def closed() -> Profiles:
-    """Profiles by which no Run goes anywhere."""
+    """Return profiles that reject every Pod."""
     return profiles_of(fake_plugin("Closed", filter=lambda pod: Reject("Shut"), reasons=["Shut"]))
 
 
-def test_who_passed_by_the_former_profile_is_not_bound_by_it(scene: Scene) -> None:
+def test_a_run_accepted_by_a_batch_from_before_a_reload_is_not_bound(scene: Scene) -> None:
     scene.gpus(1)
     work = scene.offered()
     scene.scheduler.engine.reload(closed(), scene.scheduler.now)
@@ -549,7 +552,7 @@ def test_who_passed_by_the_former_profile_is_not_bound_by_it(scene: Scene) -> No
     assert {scene.scheduler.status(name)["message"] for name in ALL} == {"waiting for Shut"}
 
 
-def test_who_did_not_pass_by_the_former_profile_is_tried_by_the_new_one(scene: Scene) -> None:
+def test_a_run_rejected_by_a_batch_from_before_a_reload_is_planned_again(scene: Scene) -> None:
     scene.annotate({"note": "of no use to anybody"})
     work = scene.offered()
     scene.scheduler.engine.reload(
@@ -589,7 +592,7 @@ def test_classes_of_the_former_profile_leave_nothing_behind(scene: Scene) -> Non
     assert scene.placed == ["c1-0"]
 
 
-def test_a_reload_while_a_round_hangs_ends_the_hang_for_its_runs(scene: Scene) -> None:
+def test_a_reload_that_removes_a_hanging_plugin_lets_the_runs_of_its_batch_be_placed(scene: Scene) -> None:
     scene.moody.fails_for = 2
     scene.gpus(2)
     work = scene.offered()

@@ -69,7 +69,7 @@ def test_a_bind_clears_a_waiting_message_and_leaves_the_message_of_somebody_else
     assert scheduler.status("theirs")["message"] == "runtimed wrote this"
 
 
-def test_a_status_edit_between_take_and_write_is_never_overwritten(contested: SteppedScheduler) -> None:
+def test_a_status_edit_between_the_plan_and_the_bind_is_not_overwritten(contested: SteppedScheduler) -> None:
     contested.work()
     contested.watches.pause(RUNS)
     contested.change("r1", status={"conditions": [condition_object("Painted")], "outputs": {"k": "v"}})
@@ -88,10 +88,10 @@ def test_a_status_edit_between_take_and_write_is_never_overwritten(contested: St
     [{"spec": {"cancelRequested": True}}, {"metadata": {"labels": {"a": "b"}}}],
     ids=["cancel", "labels"],
 )
-def test_a_bind_that_is_not_wanted_any_more_gives_its_capacity_before_its_turn_comes(
+def test_an_obsolete_queued_bind_frees_its_capacity_at_once(
     contested: SteppedScheduler, patch: dict[str, Any]
 ) -> None:
-    """The way to the API server may be crowded; who waits for the capacity need not wait for that too."""
+    """The queue of API calls may be long, and Runs that need the capacity should not wait for it."""
     scheduler = contested
     scheduler.work()
     scheduler.change("r1", **patch)
@@ -198,7 +198,7 @@ def test_a_heartbeat_that_runs_out_while_a_bind_waits_drops_it(scheduler: Steppe
     assert not [w for w in scheduler.writes("r") if "assignedPod" in w.body["status"]]
 
 
-def test_a_beat_while_a_bind_waits_does_not_drop_it(contested: SteppedScheduler) -> None:
+def test_a_heartbeat_does_not_drop_a_queued_bind(contested: SteppedScheduler) -> None:
     scheduler = contested
     scheduler.pod("py-0", runs=3)
     scheduler.observe()

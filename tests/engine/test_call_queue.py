@@ -129,7 +129,7 @@ def test_a_read_is_urgent_if_a_placement_waits_for_it(calls, stage, observed, as
 
 
 @pytest.mark.parametrize("priority", CallPriority)
-def test_a_read_that_is_queued_twice_takes_one_place(calls, entry, priority):
+def test_a_read_that_is_requested_twice_is_queued_once(calls, entry, priority):
     entry.assume(ASSUMPTION if priority is PLACEMENT else None)
     calls.read(entry)
     calls.read(entry)

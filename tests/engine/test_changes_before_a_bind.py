@@ -69,7 +69,7 @@ def test_other_runs_on_the_pod_do_not_drop_a_queued_bind(scheduler):
     assert (scheduler.pod_of("r"), scheduler.cycles) == ("py-0", 1)
 
 
-def test_a_repeat_whose_pod_changed_while_it_waited_is_withdrawn_and_frees_nothing_before(contested):
+def test_a_lost_bind_is_withdrawn_if_its_pod_changes_and_keeps_its_capacity_until_then(contested):
     scheduler = contested
     scheduler.disturb("r1", lose_request, defer_request)
     scheduler.settle()

@@ -1,4 +1,4 @@
-"""What a Run itself asks for while it is Pending: labels, cancellation, deletion."""
+"""A Pending Run is relabelled, cancelled or deleted."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def near(app: str) -> dict[str, Any]:
     return affinity_object(required=[term_object({"app": app})])
 
 
-def test_its_own_labels_wake_a_run(scheduler: SteppedScheduler) -> None:
+def test_a_change_of_its_own_labels_wakes_a_waiting_run(scheduler: SteppedScheduler) -> None:
     scheduler.pod("py-0", runs=2)
     scheduler.run("r", affinity=near("a"))
     scheduler.settle()
@@ -28,7 +28,7 @@ def test_its_own_labels_wake_a_run(scheduler: SteppedScheduler) -> None:
 @pytest.mark.parametrize(
     "when", ["waiting", "in its delay", "in backoff", "with an invalid request", "queued"]
 )
-def test_a_cancelled_run_ends_at_once_and_first_of_all(scheduler: SteppedScheduler, when: str) -> None:
+def test_a_cancelled_pending_run_ends_at_once_in_any_state(scheduler: SteppedScheduler, when: str) -> None:
     if when == "in its delay":
         stopped = condition_object("Running", False, since=NOW)
         scheduler.run("r", status={"attempt": 5, "conditions": [stopped]})
@@ -53,7 +53,7 @@ def test_a_cancelled_run_ends_at_once_and_first_of_all(scheduler: SteppedSchedul
     assert scheduler.pod_of("r") is None
 
 
-def test_a_cancellation_after_the_accepted_bind_is_left_to_others(scheduler: SteppedScheduler) -> None:
+def test_the_scheduler_does_not_cancel_a_run_that_is_already_bound(scheduler: SteppedScheduler) -> None:
     scheduler.pod("py-0")
     scheduler.run("r")
     scheduler.settle()

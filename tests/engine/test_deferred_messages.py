@@ -38,7 +38,7 @@ def fire(timers: Timers, until: int) -> None:
         action()
 
 
-def test_a_run_that_waits_on_is_told_why_after_a_second(patient: SteppedScheduler) -> None:
+def test_a_waiting_run_gets_its_message_after_a_second(patient: SteppedScheduler) -> None:
     patient.run("r")
     patient.advance(0.999)
     assert kinds(patient, "r") == {}
@@ -70,8 +70,8 @@ def test_a_burst_that_is_placed_in_time_costs_a_write_for_each_run(patient: Step
     assert sum((kinds(patient, name) for name in names), Counter()) == {WriteKind.BIND: 8}
 
 
-def test_a_message_that_keeps_changing_is_said_at_last(patient: SteppedScheduler) -> None:
-    """Another reason every fifth of a second: the one that is true when the time comes is said."""
+def test_a_message_that_keeps_changing_is_still_written_after_a_second(patient: SteppedScheduler) -> None:
+    """The reason changes every 0.2 seconds. The one that is current after a second is written."""
     patient.end("x")
     patient.run("r", workspace="ws")
     for phase in ("Pending", "Lost", "Pending", "Lost"):
@@ -93,7 +93,7 @@ def test_a_run_that_is_gone_or_cancelled_meanwhile_gets_no_message(patient: Step
     assert kinds(patient, "cancelled") == {WriteKind.TERMINAL: 1}
 
 
-def test_a_message_whose_time_comes_while_another_write_is_in_flight_waits_for_its_response() -> None:
+def test_the_response_to_an_earlier_write_does_not_release_a_deferred_message_early() -> None:
     timers = Timers()
     queue = CallQueue(Runs(), timers)
     entry = RunEntry(RunObservation(run=make_run("r"), version="1"), floor="1")
@@ -128,7 +128,7 @@ def test_a_message_whose_time_has_come_waits_until_the_write_in_flight_has_its_r
     assert timers.next is None
 
 
-def test_nothing_wakes_a_scheduler_whose_deferred_messages_are_not_due_any_more(
+def test_the_timer_of_a_deferred_message_is_dropped_when_its_run_is_placed(
     patient: SteppedScheduler,
 ) -> None:
     patient.run("r")
@@ -140,18 +140,18 @@ def test_nothing_wakes_a_scheduler_whose_deferred_messages_are_not_due_any_more(
     assert patient.engine.wake_at != patient.now.ticks + SECOND
 
 
-def test_without_a_delay_messages_are_said_at_once(scheduler: SteppedScheduler) -> None:
+def test_without_a_delay_messages_are_written_at_once(scheduler: SteppedScheduler) -> None:
     scheduler.run("r")
     scheduler.settle()
     assert scheduler.status("r")["message"] == NO_PODS_MESSAGE
 
 
-def test_a_scheduler_defers_messages_for_a_second() -> None:
+def test_the_default_message_delay_is_one_second() -> None:
     assert Settings.of(Configuration()).message_delay == SECOND
 
 
-def test_a_message_whose_time_has_come_gives_its_turn_to_a_newer_one(patient: SteppedScheduler) -> None:
-    """Its place among the writes is kept, what it says is not: the newer message waits for no second more."""
+def test_a_newer_message_replaces_one_that_is_already_queued(patient: SteppedScheduler) -> None:
+    """The newer message is written without another delay."""
     patient.end("x")
     patient.workspace("ws", phase="Pending", bound_pod=None)
     patient.run("r", workspace="ws")

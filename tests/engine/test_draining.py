@@ -11,14 +11,14 @@ from tests.explanation.asking import ask, helps
 DRAINED = {UNSCHEDULABLE: "true"}
 
 
-def test_no_other_annotation_pushes_the_drain_out(scheduler: SteppedScheduler) -> None:
+def test_the_drain_annotation_is_seen_beside_very_large_annotations(scheduler: SteppedScheduler) -> None:
     scheduler.pod(annotations={"a": "x" * 4_090, "b": "x" * 5_000, **DRAINED})
     scheduler.run("r")
     scheduler.settle()
     assert scheduler.status("r")["message"].endswith(": the ready ones are drained")
 
 
-def test_help_is_a_pod_that_is_not_drained(scheduler: SteppedScheduler) -> None:
+def test_why_advises_a_new_pod_or_ending_the_drain(scheduler: SteppedScheduler) -> None:
     scheduler.pod(runs=2, annotations=DRAINED)
     scheduler.run("old", pod="py-0")
     scheduler.run("r")
@@ -54,7 +54,7 @@ def test_the_size_of_a_drained_pod_does_not_count_beside_other_pods(scheduler: S
     ]
 
 
-def test_the_count_of_missing_pods_copies_the_pod_that_stays(scheduler: SteppedScheduler) -> None:
+def test_missing_pods_are_counted_as_copies_of_a_pod_that_is_not_drained(scheduler: SteppedScheduler) -> None:
     for name in ("py-0", "py-1"):
         scheduler.pod(name, runs=1, annotations=DRAINED)
     scheduler.pod("py-2", runs=2)

@@ -1,4 +1,4 @@
-"""What a plugin returns is looked at, compared and printed by the scheduler: there too it fails alone."""
+"""A plugin's value may fail when the scheduler compares, hashes or prints it. The scheduler goes on."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
 
 class Rude(BaseException):
-    """Not what a handler of exceptions expects."""
+    """An error that `except Exception` does not catch."""
 
 
 class Raising:
-    """Does nothing that it is asked for."""
+    """Raises when it is compared, hashed, tested or printed."""
 
     def __eq__(self, other: object) -> bool:
         raise Rude("no comparison")
@@ -54,7 +54,7 @@ class Nowhere(tzinfo):
 
 
 class Silent(InvalidRun):
-    """Forgets to hand on its reason and its message."""
+    """An `InvalidRun` without a reason or a message."""
 
     def __init__(self) -> None:
         Exception.__init__(self)
@@ -104,7 +104,7 @@ BROKEN: list[Any] = [
 
 
 @pytest.mark.parametrize(("hooks", "said"), BROKEN)
-def test_a_value_out_of_contract_is_the_plugins_error(hooks: dict[str, Any], said: str) -> None:
+def test_a_value_that_breaks_the_hook_contract_is_a_plugin_error(hooks: dict[str, Any], said: str) -> None:
     scheduler = SteppedScheduler(profiles_of(fake_plugin("Odd", reasons=["No"], **hooks)))
     scheduler.pod("py-0")
     scheduler.run("r1")
@@ -133,7 +133,7 @@ class Equal:
 @pytest.mark.parametrize(
     "answer", [failing(ValueError("no")), failing(Rude()), Raising], ids=["raises", "rude", "no truth"]
 )
-def test_states_that_cannot_be_compared_belong_to_their_runs(answer: Callable[[], object]) -> None:
+def test_runs_whose_states_cannot_be_compared_are_still_placed(answer: Callable[[], object]) -> None:
     closed = fake_plugin(
         "Odd",
         reasons=["No"],
@@ -171,12 +171,12 @@ def test_the_hash_of_a_state_is_taken_once() -> None:
 
 
 class Word(str, Enum):  # noqa: UP042 - its `str()` is not its message, unlike a StrEnum's
-    """How many authors keep their reasons."""
+    """A string enum, which many plugin authors use for their reasons."""
 
     NO = "No"
 
 
-def test_the_parts_of_a_rejection_are_plain_from_the_door_on() -> None:
+def test_an_enum_reason_is_converted_to_a_plain_string() -> None:
     later = (NOW + timedelta(minutes=1)).astimezone(timezone(timedelta(hours=5)))
     scheduler = SteppedScheduler(
         profiles_of(fake_plugin("Odd", reasons=["No"], filter=lambda pod: Reject(Word.NO, retry_at=later)))
@@ -246,7 +246,7 @@ def test_keys_that_cannot_be_ordered_against_all_others_stop_nothing() -> None:
 @pytest.mark.parametrize(
     "raw", [Raising, lambda: 10**6000], ids=["no text", "more digits than Python writes"]
 )
-def test_a_raw_score_that_cannot_be_written_is_named_in_the_record(raw: Callable[[], Any]) -> None:
+def test_an_unprintable_raw_score_is_shown_by_its_type(raw: Callable[[], Any]) -> None:
     class Mute(int):
         def __str__(self) -> str:
             return str(raw())
@@ -279,7 +279,7 @@ def test_a_state_may_contain_the_targets_and_ask_them_in_the_filter() -> None:
     assert scheduler.pod_of("r1") == "py-0"
 
 
-def test_reserve_returns_reasons_that_a_reload_took_away() -> None:
+def test_a_run_gets_a_message_although_a_reload_removed_the_reason_that_reserve_returned() -> None:
     def full(reason: str) -> ActivePlugin:
         return fake_plugin("Odd", reasons=[reason], reserve=lambda pod: Reject(reason))
 
@@ -316,5 +316,5 @@ def test_retry_at_counts_in_whatever_zone_it_is_given() -> None:
     assert opens.tzinfo is UTC
 
 
-def test_an_error_is_named_though_its_type_hides_the_name() -> None:
+def test_an_error_is_described_although_reading_its_type_name_raises() -> None:
     assert describe(NamelessError("odd")) == "NamelessError: odd"

@@ -121,7 +121,7 @@ def test_equal_large_runs_share_one_state() -> None:
     ],
     ids=["labels", "resources"],
 )
-def test_other_large_parts_of_a_run_go_with_it_too(large: dict[str, Any]) -> None:
+def test_large_labels_and_requests_are_freed_with_their_run(large: dict[str, Any]) -> None:
     scheduler = Scheduler(pods=3)
 
     def bring(number: int) -> None:
@@ -146,7 +146,7 @@ def test_other_large_parts_of_a_run_go_with_it_too(large: dict[str, Any]) -> Non
     assert megabytes(scheduler) - before < 0.3
 
 
-def test_the_groups_that_readers_share_do_not_keep_deleted_runs(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cached_pending_groups_do_not_keep_deleted_runs_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kruntimes_core.engine.pending_runs.MANY_CLASSES", 1)
     scheduler = Scheduler(pods=3)
     scheduler.create("large", partial(one_large, 0, VALUES))

@@ -1,4 +1,4 @@
-"""A waiting message that has become false is corrected: late, slowly, and once."""
+"""An outdated waiting message is corrected once, after a delay and at a limited rate."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_messages_are_corrected_half_a_minute_after_heartbeats_recover(scheduler
     assert [scheduler.texts(name) for name in names] == [[STALE_MESSAGE, BASE_MESSAGE]] * 3
 
 
-def test_a_pod_that_is_large_enough_but_full_ends_larger_than_any(scheduler):
+def test_the_too_large_message_is_corrected_when_a_large_but_full_pod_appears(scheduler):
     scheduler.pod("py-0", capacity={"runs": 1, "cpu": 1})
     names = waiting(scheduler, 3, requests={"cpu": 4})
     full_pod(scheduler, "py-1", cpu=8)
@@ -48,7 +48,7 @@ def test_a_pod_that_is_large_enough_but_full_ends_larger_than_any(scheduler):
     ] * 3
 
 
-def test_a_message_that_is_true_now_and_then_stays_and_one_that_is_never_true_goes(scheduler):
+def test_a_message_is_corrected_once_although_its_pod_keeps_changing_readiness(scheduler):
     waiting(scheduler, 3)
     full_pod(scheduler)
     for _ in range(10):
@@ -113,7 +113,7 @@ def test_corrections_keep_the_order_of_the_queue(scheduler):
     assert [scheduler.pod_of(name) for name in ("r0", "r1", "r2")] == ["py-0", None, None]
 
 
-def test_without_a_delay_nothing_is_corrected(profiles):
+def test_a_correction_delay_of_none_turns_corrections_off(profiles):
     scheduler = SteppedScheduler(profiles, settings=Settings(correction_delay=None))
     waiting(scheduler, 3)
     full_pod(scheduler)

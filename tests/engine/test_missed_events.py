@@ -1,4 +1,4 @@
-"""What happened while a watch was down, and objects that came again under their names."""
+"""Changes that a watch missed, and objects that were recreated with the same name."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_a_pod_that_a_list_does_not_have_is_never_chosen(scheduler: SteppedSched
 def test_a_run_that_is_created_again_under_its_name_is_another_run(
     scheduler: SteppedScheduler, deleted_first: bool
 ) -> None:
-    """The late deletion of the first does not take what the second uses, and its write changes nothing."""
+    """The late deletion of the first Run frees no capacity, and its late bind changes nothing."""
     scheduler.pod("py-0", runs=1)
     scheduler.run("r1", uid="U1")
     scheduler.disturb("r1", defer_request)

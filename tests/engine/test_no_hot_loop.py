@@ -1,4 +1,4 @@
-"""A server that goes on to refuse, or never to respond, is asked less and less often."""
+"""Writes that the API server keeps refusing or losing are retried with backoff."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def test_a_write_that_never_succeeds_is_sent_with_backoff(
 
 
 @pytest.mark.parametrize("run", [{}, CANCELLED, WAITING], ids=["bind", "ending", "text"])
-def test_a_server_that_asks_for_time_gets_it(scheduler: SteppedScheduler, run: dict[str, Any]) -> None:
+def test_a_write_waits_for_the_retry_after_of_a_429(scheduler: SteppedScheduler, run: dict[str, Any]) -> None:
     scheduler.transport = refuse(429, retry_after=30)
     scheduler.pod("py-0")
     scheduler.run("r1", **run)

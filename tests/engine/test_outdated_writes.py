@@ -42,7 +42,7 @@ def test_a_deleted_run_leaves_no_call_and_no_decision(scheduler):
     ],
     ids=["cancelled", "invalid"],
 )
-def test_a_run_that_is_corrected_before_its_end_is_sent_does_not_end(scheduler, spec, correction):
+def test_a_queued_terminal_status_is_dropped_if_the_run_is_corrected(scheduler, spec, correction):
     queue_write(scheduler, spec=spec)
     scheduler.change("r", spec=correction)
     scheduler.observe()
@@ -75,14 +75,14 @@ def test_a_late_response_does_not_replace_a_newer_version(scheduler):
     assert entry.observation is seen
 
 
-def test_an_applied_end_counts_before_the_watch_shows_it(scheduler):
+def test_an_applied_terminal_status_takes_effect_before_the_watch_shows_it(scheduler):
     entry = queue_write(scheduler, spec={"cancelRequested": True})
     scheduler.watches.pause(RUNS)
     scheduler.settle()
     assert (entry.observation.phase.value, entry.stage) == ("Cancelled", Stage.IDLE)
 
 
-def test_an_end_that_a_restore_has_undone_is_written_again(scheduler):
+def test_a_terminal_status_that_a_restore_has_undone_is_written_again(scheduler):
     entry = queue_write(scheduler, spec={"cancelRequested": True})
     write = scheduler.engine.next_api_call(scheduler.now)
     scheduler.tell(events.RunsListed(observations=(entry.observation,), version="100"))

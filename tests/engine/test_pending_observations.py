@@ -1,4 +1,4 @@
-"""A Pending observation of an assumed Run: an echo from before, or the end of its placement."""
+"""An assumed Run is seen as Pending: either the event predates the bind, or the placement has ended."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import RUNS
 
 
-def test_a_pending_echo_from_before_the_bind_keeps_the_reservation(contested: SteppedScheduler) -> None:
+def test_a_pending_event_from_before_the_bind_keeps_the_reservation(contested: SteppedScheduler) -> None:
     scheduler = contested
     scheduler.watches.pause(RUNS)
     scheduler.change("r1", metadata={"annotations": {"a": "b"}})
@@ -26,7 +26,7 @@ def test_a_pending_echo_from_before_the_bind_keeps_the_reservation(contested: St
 
 
 def test_a_newer_pending_observation_releases_the_reservation(contested: SteppedScheduler) -> None:
-    """Bound, ran, lost its Pod, and Pending again while the watch was down: nothing else would tell."""
+    """While the watch was down, the Run was bound, lost its Pod and became Pending again."""
     scheduler = contested
     scheduler.watches.pause(RUNS)
     scheduler.settle()
@@ -48,7 +48,7 @@ def test_a_newer_pending_observation_releases_the_reservation(contested: Stepped
     assert scheduler.pod_of("r2") == "py-0"
 
 
-def test_in_doubt_a_pending_observation_newer_than_the_guard_releases(contested: SteppedScheduler) -> None:
+def test_a_newer_pending_version_releases_a_bind_with_an_unknown_outcome(contested: SteppedScheduler) -> None:
     scheduler = contested
     scheduler.disturb("r1", lose_request)
     scheduler.read_faults.extend([lambda scheduler, read: OutcomeUnknown()] * 20)
@@ -59,7 +59,7 @@ def test_in_doubt_a_pending_observation_newer_than_the_guard_releases(contested:
     assert scheduler.status("r1")["phase"] == "Cancelled"
 
 
-def test_a_pending_observation_that_overtakes_the_response_is_looked_at_then(
+def test_a_pending_event_during_a_bind_takes_effect_after_the_response(
     contested: SteppedScheduler,
 ) -> None:
     scheduler = contested

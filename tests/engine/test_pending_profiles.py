@@ -1,4 +1,4 @@
-"""The engine knows which profiles have Runs to place, by what changed and without a look at all Runs."""
+"""The engine tracks which profiles have Pending Runs, without scanning all Runs."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def pending(scheduler: SteppedScheduler) -> list[str]:
     return sorted(profile.name for profile in scheduler.engine.pending_profiles)
 
 
-def test_a_profile_is_one_of_them_from_the_first_run_to_the_last(scheduler: SteppedScheduler) -> None:
+def test_a_profile_is_pending_as_long_as_it_has_a_pending_run(scheduler: SteppedScheduler) -> None:
     assert pending(scheduler) == []
     for name, runtime in (("r1", "py"), ("r2", "rb"), ("g1", "go")):
         scheduler.run(name, runtime=runtime)
@@ -69,7 +69,7 @@ def test_a_run_that_is_being_deleted_is_not_to_be_placed(scheduler: SteppedSched
     assert pending(scheduler) == []
 
 
-def test_a_list_and_a_reload_leave_nothing_behind(scheduler: SteppedScheduler) -> None:
+def test_pending_profiles_stay_correct_after_a_reload_and_a_list(scheduler: SteppedScheduler) -> None:
     scheduler.run("r1", runtime="go")
     scheduler.settle()
     scheduler.engine.reload(

@@ -1,4 +1,4 @@
-"""The groups of Pending Runs say what is true now, and cost no look at each Run."""
+"""The summary of Pending Runs by cause is up to date, and does not need to visit each Run."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def test_it_is_an_outage_when_all_pods_have_ended(scheduler: SteppedScheduler) -
     assert not groups(scheduler)[0].outage
 
 
-def test_a_large_pod_that_is_stale_beside_a_small_one_is_neither_never_nor_an_outage(
+def test_a_stale_large_pod_beside_a_small_one_gives_the_tier_now_and_no_outage(
     scheduler: SteppedScheduler,
 ) -> None:
     scheduler.pod("small")
@@ -101,7 +101,7 @@ def test_the_oldest_is_by_creation_and_the_order_by_queue_key() -> None:
 
 
 @pytest.mark.parametrize(("hooks", "order"), [({}, "dbeac"), ({"queue_key": lambda run: run.name}, "abcde")])
-def test_runs_of_all_groups_are_listed_as_they_are_placed_later(hooks: dict[str, Any], order: str) -> None:
+def test_runs_are_listed_in_the_order_in_which_they_will_be_placed(hooks: dict[str, Any], order: str) -> None:
     scheduler = SteppedScheduler(
         profiles_of(fake_plugin(prefilter=lambda request: request, filter=lambda state: None, **hooks))
     )
@@ -163,7 +163,7 @@ def test_runs_with_a_class_each_are_one_group_if_they_need_the_same() -> None:
     assert groups(scheduler, namespace="another") == []
 
 
-def test_a_look_at_many_runs_costs_as_many_calls_as_one_at_few(scheduler: SteppedScheduler) -> None:
+def test_summarizing_many_runs_costs_no_more_calls_than_a_few(scheduler: SteppedScheduler) -> None:
     def calls(runs: int) -> int:
         for number in range(runs):
             scheduler.run(f"r{runs}-{number}", requests={"cpu": 1 + number % 3})
@@ -175,7 +175,9 @@ def test_a_look_at_many_runs_costs_as_many_calls_as_one_at_few(scheduler: Steppe
     assert calls(3) >= calls(300)
 
 
-def test_needs_are_request_required_affinity_and_workspace(scheduler: SteppedScheduler) -> None:
+def test_the_needs_text_shows_the_request_required_affinity_and_workspace(
+    scheduler: SteppedScheduler,
+) -> None:
     affinity = affinity_object(required=[term_object({"app": "db"})], required_anti=[term_object({"a": "b"})])
     scheduler.run("r", requests={"gpu": 2, "memory": "4Gi"}, affinity=affinity, workspace="ws")
     scheduler.settle()

@@ -65,7 +65,7 @@ def scheduler_with(broken: ActivePlugin) -> SteppedScheduler:
 
 
 def held_back(scheduler: SteppedScheduler, hook: str) -> None:
-    """One Run meets the plugin: nothing is reserved or written, it is retried, others go on."""
+    """Assert that the Run with the broken plugin backs off without a write, and that another is placed."""
     scheduler.pod("py-0", runs=9)
     scheduler.pod("js-0", runtime="js", runs=9)
     scheduler.run("r")
@@ -112,7 +112,7 @@ def test_whatever_a_prefilter_raises_but_invalid_run_is_its_plugins_error(
     ("reason", "message"),
     [("not camel case", "text"), ("", "text"), ("X" * 2_000, "text"), (7, "text"), ("Good", None)],
 )
-def test_an_invalid_run_out_of_contract_is_an_error(reason: Any, message: Any) -> None:
+def test_invalid_run_with_a_malformed_reason_or_message_is_a_plugin_error(reason: Any, message: Any) -> None:
     held_back(scheduler_with(fake_plugin("Broken", prefilter=raising_named(reason, message))), "prefilter")
 
 
@@ -128,12 +128,12 @@ def raising_named(reason: Any, message: Any) -> Callable[..., Any]:
     [True, False, "no", Reject, Reject("Undeclared"), Reject("Known", retry_at="soon"), 0, ()],  # type: ignore[arg-type]
     ids=repr,
 )
-def test_a_filter_returns_none_or_a_declared_rejection(answer: Any) -> None:
+def test_a_filter_result_other_than_none_or_a_valid_rejection_is_a_plugin_error(answer: Any) -> None:
     held_back(scheduler_with(fake_plugin("Broken", filter=lambda pod: answer, reasons=["Known"])), "filter")
 
 
 @pytest.mark.parametrize("score", [-1, 101, 50.5, float("nan"), None, True, "7", [], float("inf")], ids=repr)
-def test_a_score_is_a_plain_int_from_0_to_100(score: Any) -> None:
+def test_a_score_that_is_not_an_int_from_0_to_100_is_a_plugin_error(score: Any) -> None:
     held_back(scheduler_with(fake_plugin("Broken", score=lambda pod: score)), "score")
 
 
@@ -147,7 +147,7 @@ def test_plain_scores_in_range_pass(score: int) -> None:
 
 
 @pytest.mark.parametrize("raw", [None, float("nan")], ids=repr)
-def test_a_raw_score_can_be_ordered(raw: Any) -> None:
+def test_a_raw_score_of_none_or_nan_is_a_plugin_error(raw: Any) -> None:
     broken = fake_plugin("Broken", score=lambda pod: raw, normalize=lambda scores: [0] * len(scores))
     held_back(scheduler_with(broken), "score")
 
@@ -157,12 +157,12 @@ def test_a_raw_score_can_be_ordered(raw: Any) -> None:
     [[-1], [101], [1.0], [True], [None], ["7"], [], [1, 2], None, 7, "7", {"py-0": 7}, {7}],
     ids=repr,
 )
-def test_normalize_gives_one_plain_int_for_each_score(answer: Any) -> None:
+def test_normalize_must_return_one_int_from_0_to_100_for_each_score(answer: Any) -> None:
     broken = fake_plugin("Broken", score=lambda pod: 1, normalize=lambda scores: answer)
     held_back(scheduler_with(broken), "normalize")
 
 
-def test_raw_scores_of_two_kinds_blame_the_scorer() -> None:
+def test_raw_scores_of_incomparable_types_are_an_error_of_the_scorer() -> None:
     raws = {"py-0": 1, "py-1": "one"}
     broken = fake_plugin(
         "Broken",
@@ -175,7 +175,7 @@ def test_raw_scores_of_two_kinds_blame_the_scorer() -> None:
     held_back(scheduler, "score")
 
 
-def test_an_error_on_one_pod_blocks_the_runs_that_meet_it_and_no_others() -> None:
+def test_a_filter_error_on_one_pod_blocks_only_the_runs_for_which_it_is_raised() -> None:
     def judge(pod: Any, state: Any) -> Reject | None:
         if state and pod.name == "py-1":
             raise RuntimeError("no")
@@ -206,7 +206,7 @@ def test_a_plugin_that_recovers_lets_the_run_go_on() -> None:
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_an_interrupt_is_the_operators() -> None:
+def test_a_keyboard_interrupt_in_a_hook_is_not_caught() -> None:
     scheduler = SteppedScheduler(profiles_of(fake_plugin(filter=lambda pod: raising(KeyboardInterrupt())())))
     scheduler.pod("py-0")
     scheduler.run("r")

@@ -26,7 +26,7 @@ from tests.engine.random_histories.watching import READERS, WatchHistory
 HISTORIES = 20
 
 
-def test_they_place_runs(profiles: Profiles) -> None:
+def test_the_generated_histories_place_enough_runs(profiles: Profiles) -> None:
     binds: list[int] = []
 
     @settings(max_examples=HISTORIES, derandomize=True, database=None)
@@ -42,12 +42,12 @@ def test_they_place_runs(profiles: Profiles) -> None:
     assert sum(binds) >= 1.5 * HISTORIES
 
 
-# Results that are kept decide as results that are asked for each time.
+# Cached results give the same decisions as calling the hooks each time.
 
 
 @settings(max_examples=examples(60))
 @given(histories())
-def test_decisions_with_reuse_equal_those_without(profiles: Profiles, history: list[Step]) -> None:
+def test_the_result_cache_changes_no_decision(profiles: Profiles, history: list[Step]) -> None:
     assert_reuse_changes_nothing(lambda: profiles, history)
 
 
@@ -65,7 +65,9 @@ FEASIBLE_LATER = [
 @example(history=FEASIBLE_LATER)
 @settings(max_examples=examples(15))
 @given(histories())
-def test_so_they_do_with_unusual_plugins(profiles: Profiles, kind: str, history: list[Step]) -> None:
+def test_the_result_cache_changes_no_decision_with_unusual_plugins(
+    profiles: Profiles, kind: str, history: list[Step]
+) -> None:
     assert_reuse_changes_nothing(
         lambda: with_plugin(profiles, UNUSUAL[kind]()), history, unhashable=kind == "late_filter"
     )
@@ -89,7 +91,9 @@ HELD_AND_LIMITED = [
 @example(history=HELD_AND_LIMITED)
 @settings(max_examples=examples(8))
 @given(histories())
-def test_so_they_do_with_holds_shares_and_limits(profiles: Profiles, kind: str, history: list[Step]) -> None:
+def test_the_result_cache_changes_no_decision_with_holds_shares_and_limits(
+    profiles: Profiles, kind: str, history: list[Step]
+) -> None:
     assert_reuse_changes_nothing(
         lambda: with_plugin(profiles, *COMPETITION[kind]()), history, unhashable="late" in kind
     )
@@ -113,7 +117,9 @@ NODES_COME_AND_GO = [
 @example(history=NODES_COME_AND_GO)
 @settings(max_examples=examples(6))
 @given(histories(watch_steps))
-def test_so_they_do_with_watched_objects(profiles: Profiles, kind: str, history: list[Step]) -> None:
+def test_the_result_cache_changes_no_decision_with_watched_objects(
+    profiles: Profiles, kind: str, history: list[Step]
+) -> None:
     assert_reuse_changes_nothing(lambda: profiles, history, partial(WatchHistory, kind=kind))
 
 
@@ -192,7 +198,9 @@ def test_waking_by_classes_places_what_trying_every_run_after_each_change_would(
 @example(history=NODES_COME_AND_GO)
 @settings(max_examples=examples(3))
 @given(histories(watch_steps))
-def test_so_it_does_with_watched_objects(profiles: Profiles, kind: str, history: list[Step]) -> None:
+def test_waking_by_classes_misses_no_placement_with_watched_objects(
+    profiles: Profiles, kind: str, history: list[Step]
+) -> None:
     """Without a `keep` that fails: after an error a Run backs off, and when that began differs."""
     history = [step for step in history if step[0] != "node" or "bad" not in (step[2] or {}).values()]
     by_classes, by_trying = (

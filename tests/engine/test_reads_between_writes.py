@@ -39,14 +39,14 @@ def test_a_run_whose_read_fails_after_a_conflict_is_shown_in_backoff(scheduler):
     assert (group.state, group.reason) == ("backoff", "FailedUpdateStatus")
 
 
-def test_a_second_read_does_not_add_a_repeat_to_the_one_in_flight(scheduler):
+def test_a_second_read_does_not_resend_a_bind_that_is_in_flight(scheduler):
     repeat_in_flight(scheduler, read_after_seconds=None)
     assert scheduler.reads("r") == 2
     apply_the_repeat(scheduler)
     assert kinds(scheduler) == [WriteKind.MESSAGE, WriteKind.BIND, WriteKind.BIND]
 
 
-def test_a_read_does_not_withdraw_a_repeat_that_is_in_flight(scheduler):
+def test_a_read_does_not_withdraw_a_repeated_bind_that_is_in_flight(scheduler):
     repeat_in_flight(scheduler, read_after_seconds=5)
     scheduler.server.change(PODS, "team-a", "py-0", {"metadata": {"labels": {"edit": "1"}}})
     scheduler.advance(2)

@@ -27,7 +27,7 @@ def test_a_refused_bind_frees_its_capacity_at_once_for_the_next(
 
 
 def test_a_conflict_keeps_the_runs_place_in_the_queue(contested: SteppedScheduler) -> None:
-    """Put back, it is older than all that came later."""
+    """After the conflict, the Run still goes before Runs that arrived later."""
     scheduler = contested
     scheduler.disturb("r1", refuse(409))
     scheduler.settle()

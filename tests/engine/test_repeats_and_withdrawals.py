@@ -27,7 +27,7 @@ def earlier_version(scheduler, uid="uid-r", **fields):
     return scheduler.server.decoder.run(run_object("r", uid=uid, version="1", **fields))
 
 
-def test_the_timer_for_a_repeat_does_not_replace_a_later_bind(scheduler):
+def test_the_retry_timer_of_a_lost_bind_does_not_replace_a_later_bind(scheduler):
     bind(scheduler, lose_request)
     scheduler.change("r", metadata={"labels": {"a": "b"}})
     scheduler.observe()

@@ -1,4 +1,4 @@
-"""Reserve: each plugin that kept something hears once how it ended."""
+"""Each plugin whose `reserve` was called gets exactly one call of `unreserve`."""
 
 from __future__ import annotations
 
@@ -107,7 +107,7 @@ def test_capacity_that_a_turned_down_reservation_used_is_offered_to_others() -> 
 # A `reserve` or `unreserve` that raises, hangs or returns a result out of contract.
 
 
-def test_a_reserve_that_raises_is_given_back_too_with_those_before_it(log: Log) -> None:
+def test_if_reserve_raises_that_plugin_and_the_earlier_ones_are_unreserved(log: Log) -> None:
     def reserve(pod: RuntimePod) -> None:
         log.append(("reserve", "Broken", pod.name))
         raise SystemExit(3)
@@ -134,7 +134,7 @@ def test_a_reserve_that_raises_is_given_back_too_with_those_before_it(log: Log) 
     assert not scheduler.usage()
 
 
-def test_a_reserve_that_never_came_back_is_given_back_up_to_the_plugin_that_hangs(log: Log) -> None:
+def test_if_reserve_hangs_that_plugin_and_the_earlier_ones_are_unreserved(log: Log) -> None:
     """The driver abandons the work during the call of B. C is never asked, although that call returns."""
     results = []
 
@@ -206,9 +206,7 @@ def test_a_plan_that_comes_back_after_leadership_was_lost_reserves_nothing(log: 
     assert not scheduler.usage()
 
 
-def test_a_reserve_under_way_when_leadership_is_lost_is_given_back(
-    scheduler: SteppedScheduler, log: Log
-) -> None:
+def test_losing_leadership_during_reserve_calls_unreserve(scheduler: SteppedScheduler, log: Log) -> None:
     scheduler.observe()
     scheduler.finish(scheduler.take())
     work = scheduler.take()
@@ -219,9 +217,7 @@ def test_a_reserve_under_way_when_leadership_is_lost_is_given_back(
     assert log == RESERVED + unreserved(bound=False)
 
 
-def test_a_run_deleted_while_its_reserve_is_under_way_is_given_back(
-    scheduler: SteppedScheduler, log: Log
-) -> None:
+def test_deleting_a_run_during_reserve_calls_unreserve(scheduler: SteppedScheduler, log: Log) -> None:
     scheduler.observe()
     scheduler.finish(scheduler.take())
     work = scheduler.take()
@@ -233,7 +229,7 @@ def test_a_run_deleted_while_its_reserve_is_under_way_is_given_back(
     assert not scheduler.usage()
 
 
-def test_a_reserve_that_was_not_begun_is_not_asked_for_a_run_that_is_gone(
+def test_reserve_is_not_called_for_a_run_that_was_deleted_after_its_plan(
     scheduler: SteppedScheduler, log: Log
 ) -> None:
     scheduler.observe()
@@ -243,7 +239,7 @@ def test_a_reserve_that_was_not_begun_is_not_asked_for_a_run_that_is_gone(
     assert log == []
 
 
-def test_a_run_that_changed_while_its_reserve_is_under_way_is_given_back_and_tried_again(
+def test_a_run_that_changes_during_reserve_is_unreserved_and_planned_again(
     scheduler: SteppedScheduler, log: Log
 ) -> None:
     scheduler.observe()
@@ -258,7 +254,7 @@ def test_a_run_that_changed_while_its_reserve_is_under_way_is_given_back_and_tri
 
 
 @pytest.mark.parametrize("how", ["cancelled", "deleting"])
-def test_a_run_that_is_to_end_while_its_reserve_is_under_way_is_not_bound(
+def test_a_run_that_is_cancelled_or_being_deleted_during_reserve_is_not_bound(
     scheduler: SteppedScheduler, log: Log, how: str
 ) -> None:
     scheduler.observe()
@@ -276,7 +272,7 @@ def test_a_run_that_is_to_end_while_its_reserve_is_under_way_is_not_bound(
     assert scheduler.status("r")["phase"] == ("Cancelled" if how == "cancelled" else "Pending")
 
 
-# Each ending of a reservation is told once, in reverse order.
+# However a reservation ends, `unreserve` is called once for each plugin, in reverse order.
 
 
 def test_unreserve_is_asked_when_the_assignment_is_seen_and_not_before(
@@ -358,7 +354,7 @@ def test_a_bind_that_waits_behind_a_message_is_dropped_when_leadership_is_lost(l
 @pytest.mark.parametrize(
     ("fault", "bound"), [(lose_response, True), (lose_request, True)], ids=["applied", "not applied"]
 )
-def test_a_bind_in_doubt_keeps_its_reservation_and_asks_once(
+def test_a_bind_with_an_unknown_outcome_calls_reserve_and_unreserve_once(
     scheduler: SteppedScheduler, log: Log, fault: Any, bound: bool
 ) -> None:
     scheduler.disturb("r", fault)
@@ -367,7 +363,7 @@ def test_a_bind_in_doubt_keeps_its_reservation_and_asks_once(
     assert log == RESERVED + unreserved(bound=bound)
 
 
-def test_an_assignment_to_another_pod_by_somebody_else_ends_it_as_not_bound(
+def test_an_assignment_to_another_pod_by_another_client_unreserves_as_not_bound(
     scheduler: SteppedScheduler, log: Log
 ) -> None:
     scheduler.disturb("r", defer_request)
@@ -381,7 +377,9 @@ def test_an_assignment_to_another_pod_by_somebody_else_ends_it_as_not_bound(
     assert scheduler.pod_of("r") == "py-9"
 
 
-def test_the_echo_may_come_before_the_response(scheduler: SteppedScheduler, log: Log) -> None:
+def test_unreserve_is_called_once_if_the_watch_shows_the_bind_before_its_response(
+    scheduler: SteppedScheduler, log: Log
+) -> None:
     scheduler.disturb("r", defer_response)
     scheduler.settle()
     assert log == RESERVED + unreserved(bound=True)

@@ -77,7 +77,7 @@ def test_a_write_is_made_again_if_its_response_comes_after_a_list_that_does_not_
 
 
 @pytest.mark.parametrize("pods", [0, 1], ids=["message", "bind"])
-def test_a_write_that_is_newer_than_the_list_stands(scheduler, pods):
+def test_a_write_that_is_newer_than_the_list_is_not_repeated(scheduler, pods):
     if pods:
         scheduler.pod("py-0")
     write = next_api_call(scheduler)

@@ -1,4 +1,4 @@
-"""The runner by itself: which states are one state, and the choice among feasible Pods."""
+"""The plugin runner alone: which prefilter states share cached results, and which Pod is chosen."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class ByIdentity:
 
 
 class Careless:
-    """Equal and hashable, but its hash cannot be had."""
+    """Equal to everything, but its `__hash__` raises."""
 
     def __eq__(self, other: object) -> bool:
         return True
@@ -101,11 +101,11 @@ def test_equal_values_of_equal_types_are_one_state(one: Any, other: Any) -> None
         (float("nan"), "nan"),
     ],
 )
-def test_what_a_plugin_could_tell_apart_or_change_is_no_shared_state(one: Any, other: Any) -> None:
+def test_states_that_are_distinguishable_or_mutable_are_not_shared(one: Any, other: Any) -> None:
     assert share_key(one) != share_key(other)
 
 
-def test_runs_whose_states_are_equal_by_python_alone_get_their_own_results() -> None:
+def test_the_states_true_and_1_do_not_share_filter_results() -> None:
     def judge(pod: RuntimePod, state: object) -> Reject | None:
         return Reject("IsTrue") if state is True else None
 
@@ -157,7 +157,7 @@ scorers = st.lists(
 def test_the_highest_total_wins_and_equal_totals_go_to_the_smallest_name(
     chosen: list[tuple[str, int, dict[str, int]]], changes: list[tuple[str, bool]], excluded: set[str]
 ) -> None:
-    """By one runner that follows the changes, as by a plain calculation for each picture anew."""
+    """A runner that caches across Pod changes agrees with a plain calculation for each snapshot."""
     plugins = [
         fake_plugin(f"S{place}", weight=weight, score=by_table(table), **SHAPES[shape])
         for place, (shape, weight, table) in enumerate(chosen)
@@ -204,7 +204,7 @@ def test_raw_scores_that_cannot_be_hashed_are_ranked_too() -> None:
         assert outcome.pod.name == "py-5"
 
 
-def test_a_table_that_an_error_left_half_followed_is_not_used_again() -> None:
+def test_a_plugin_error_leaves_no_partial_results_in_the_cache() -> None:
     broken = {"py-1"}
 
     def judge(pod: RuntimePod) -> Reject | None:

@@ -14,7 +14,7 @@ PENDING = {"phase": "Pending", "assignedPod": None, "assignedPodUID": None}
 
 @pytest.mark.parametrize("status", [PENDING, {"phase": "Failed"}, None], ids=["Pending", "ended", "deleted"])
 @pytest.mark.parametrize("was", ["active", "assumed"])
-def test_a_run_that_leaves_its_pod_wakes_the_next_with_what_it_had_as_the_source(scheduler, was, status):
+def test_the_wakeup_source_says_whether_the_run_that_left_was_active_or_assumed(scheduler, was, status):
     scheduler.pod("py-0")
     scheduler.run("leaves")
     scheduler.run("next")

@@ -1,4 +1,4 @@
-"""The scheduling cycle: what is taken, what is checked again, and what changed since the snapshot."""
+"""The scheduling cycle: which Run is planned next, and what is checked again before a Pod is reserved."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def test_a_scheduler_that_does_not_lead_decides_and_writes_nothing(
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_runs_of_one_list_leave_in_order_of_creation_then_by_name(scheduler: SteppedScheduler) -> None:
+def test_runs_of_one_list_are_placed_in_order_of_creation_then_by_name(scheduler: SteppedScheduler) -> None:
     scheduler.watches.pause(RUNS)
     scheduler.pod("py-0", runs=2)
     for name, second in (("c", 1), ("b", 2), ("a", 2), ("d", 0)):
@@ -66,7 +66,9 @@ def test_runs_of_one_list_leave_in_order_of_creation_then_by_name(scheduler: Ste
     assert scheduler.pod_of("a") == "py-0"
 
 
-def test_runs_leave_the_queue_as_they_were_first_seen_pending(scheduler: SteppedScheduler) -> None:
+def test_runs_from_the_watch_are_placed_in_the_order_in_which_they_were_seen(
+    scheduler: SteppedScheduler,
+) -> None:
     scheduler.pod("py-0", runs=1)
     scheduler.run("late", metadata={"creationTimestamp": "2026-01-02T03:04:09Z"})
     scheduler.run("early", metadata={"creationTimestamp": "2026-01-02T03:04:01Z"})
@@ -74,8 +76,8 @@ def test_runs_leave_the_queue_as_they_were_first_seen_pending(scheduler: Stepped
     assert (scheduler.pod_of("late"), scheduler.pod_of("early")) == ("py-0", None)
 
 
-def test_an_ending_that_was_not_sent_before_the_lead_was_lost_is_decided_anew() -> None:
-    """The Run may be valid by now, and is not ended when the lead comes back before that is known."""
+def test_an_unsent_failed_status_is_decided_again_after_leadership_returns() -> None:
+    """The Run may have become valid meanwhile, so the old write must not be sent."""
     shut = [True]
 
     def prefilter() -> None:
@@ -96,7 +98,7 @@ def test_an_ending_that_was_not_sent_before_the_lead_was_lost_is_decided_anew() 
     assert len(scheduler.writes("r")) == 1
 
 
-# A Run ends as invalid only by what is so at the commit.
+# A Run fails as invalid only if it is still invalid when its plan is committed.
 
 
 def test_a_run_that_turns_invalid_by_a_prefilter_during_its_plan_ends_as_failed() -> None:
@@ -114,8 +116,8 @@ def test_a_run_that_turns_invalid_by_a_prefilter_during_its_plan_ends_as_failed(
     assert scheduler.pod_of("r") is None
 
 
-def test_a_verdict_of_invalid_from_what_changed_meanwhile_is_asked_for_again() -> None:
-    """Failed is for ever, so it must be true when it is written, and not only when it was thought."""
+def test_a_run_is_not_failed_if_what_made_it_invalid_changed_during_the_plan() -> None:
+    """Failed is final, so the result of the prefilter must still be valid after the plan."""
 
     def prefilter(targets: Targets) -> None:
         if targets.any(matching(app="other")):
@@ -134,7 +136,7 @@ def test_a_verdict_of_invalid_from_what_changed_meanwhile_is_asked_for_again() -
 # The chosen Pod is asked about again if a result may be old by the time of the commit.
 
 
-def test_the_check_asks_the_chosen_pod_alone(scheduler: SteppedScheduler) -> None:
+def test_a_change_of_the_chosen_pod_costs_a_recheck_and_no_new_plan(scheduler: SteppedScheduler) -> None:
     scheduler.pod("py-0", runs=4)
     for number in range(1, 5):
         scheduler.pod(f"py-{number}", runs=1)
@@ -146,8 +148,8 @@ def test_the_check_asks_the_chosen_pod_alone(scheduler: SteppedScheduler) -> Non
     assert (scheduler.works["PlanWork"], scheduler.works["CheckWork"]) == (1, 1)
 
 
-def test_what_a_snapshot_naming_filter_saw_is_asked_again_before_reserving() -> None:
-    """It may look at everything, so any change of its namespace makes its result old, elsewhere too."""
+def test_a_filter_that_takes_the_snapshot_is_called_again_before_reserving() -> None:
+    """It can read everything, so any change in the namespace outdates its result, even on another Pod."""
 
     def alone(pod: RuntimePod, snapshot: Snapshot) -> Reject | None:
         return Reject("Busy") if sum(snapshot.targets.values()) else None
@@ -173,10 +175,10 @@ def test_what_a_snapshot_naming_filter_saw_is_asked_again_before_reserving() -> 
     assert scheduler.pod_of("r1") == "py-1"
 
 
-def test_what_changes_while_the_chosen_pod_is_asked_about_again_is_looked_at_too(
+def test_a_change_during_the_recheck_of_the_chosen_pod_is_noticed(
     scheduler: SteppedScheduler,
 ) -> None:
-    """A Run that would seed its cohort: the first target appears between check and commit."""
+    """The Run has affinity to its own labels, and the first target appears during the recheck."""
     scheduler.pod("py-0", runs=4)
     scheduler.pod("py-1", runs=2)
     scheduler.run("r", **COHORT)
@@ -213,7 +215,7 @@ def test_a_runs_own_reservation_is_never_seen_by_a_plugin(scheduler: SteppedSche
 
 
 def test_a_capacity_conflict_at_reserve_is_counted_and_the_next_best_is_taken() -> None:
-    """Nobody filters by capacity here, so the scheduler's own check is all that keeps the promise."""
+    """No plugin filters by capacity here, so only the scheduler's own check prevents overcommitment."""
     scheduler = SteppedScheduler(profiles_of(fake_plugin(filter=lambda pod: None)))
     scheduler.pod("py-0", runs=1)
     scheduler.pod("py-1", runs=1)
@@ -228,7 +230,7 @@ def test_a_capacity_conflict_at_reserve_is_counted_and_the_next_best_is_taken() 
 
 
 @pytest.mark.parametrize("full", [3, 40])
-def test_where_nobody_filters_by_capacity_two_full_pods_are_tried_and_no_other(full: int) -> None:
+def test_without_a_capacity_filter_only_two_unsuitable_pods_are_tried(full: int) -> None:
     plans: list[str] = []
     scheduler = SteppedScheduler(
         profiles_of(fake_plugin(prefilter=lambda snapshot: plans.append(""), filter=lambda pod: None))
@@ -259,10 +261,10 @@ COHORT: dict[str, Any] = {
 }
 
 
-def test_two_runs_that_both_saw_no_target_do_not_seed_one_cohort_on_two_pods(
+def test_two_runs_with_self_affinity_that_are_planned_together_go_to_one_pod(
     scheduler: SteppedScheduler,
 ) -> None:
-    """Both plans say "seed it", the second one on the emptier Pod; its result is no longer valid."""
+    """Both plans see no target. The first placement makes the second plan outdated."""
     scheduler.pod("py-0", runs=4)
     scheduler.pod("py-1", runs=4)
     scheduler.run("r1", **COHORT)
@@ -276,7 +278,7 @@ def test_two_runs_that_both_saw_no_target_do_not_seed_one_cohort_on_two_pods(
 
 
 def test_a_target_that_appears_during_a_plan_is_seen_at_the_commit(scheduler: SteppedScheduler) -> None:
-    """Anti-affinity is a rule of the Pod: the chosen one is asked about again, and turned down."""
+    """The chosen Pod is filtered again, and anti-affinity now rejects it."""
     scheduler.pod("py-0", runs=4)
     scheduler.pod("py-1", runs=4)
     scheduler.run("r", affinity=affinity_object(required_anti=[term_object({"app": "a"})]))
@@ -301,7 +303,7 @@ def test_several_plans_under_way_do_not_overcommit(scheduler: SteppedScheduler) 
 
 
 def test_plans_of_one_worker_may_be_done_in_any_order(scheduler: SteppedScheduler) -> None:
-    """A plan on an older picture, made after one on a newer, decides from its own picture."""
+    """A plan uses its own snapshot, even if it is executed after a plan with a newer one."""
     scheduler.pod("py-0", runs=4)
     scheduler.run("r1")
     scheduler.observe()
@@ -316,7 +318,7 @@ def test_plans_of_one_worker_may_be_done_in_any_order(scheduler: SteppedSchedule
     assert scheduler.pod_of("r1") == "py-0"
 
 
-def test_capacity_that_was_freed_while_a_run_was_in_work_is_not_lost(scheduler: SteppedScheduler) -> None:
+def test_capacity_that_is_freed_during_a_plan_is_not_missed(scheduler: SteppedScheduler) -> None:
     scheduler.pod("py-0", runs=1)
     scheduler.run("x", pod="py-0")
     scheduler.run("r")
@@ -335,7 +337,7 @@ def test_capacity_that_was_freed_while_a_run_was_in_work_is_not_lost(scheduler: 
     ],
     ids=["workspace", "target"],
 )
-def test_a_workspace_or_target_that_came_while_a_run_was_in_work_is_not_lost(
+def test_a_workspace_or_target_that_appears_during_a_plan_is_not_missed(
     scheduler: SteppedScheduler, cause: Callable[[SteppedScheduler], object]
 ) -> None:
     scheduler.pod("py-0", runs=3)

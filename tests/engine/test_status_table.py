@@ -124,7 +124,7 @@ def test_a_preference_that_cannot_be_met_is_no_constraint(scheduler: SteppedSche
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_a_pod_that_turns_unhealthy_after_the_bind_is_the_platforms_affair(
+def test_a_bound_run_is_not_moved_when_its_pod_becomes_unready(
     scheduler: SteppedScheduler,
 ) -> None:
     scheduler.pod("py-0")

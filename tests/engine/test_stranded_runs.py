@@ -1,4 +1,4 @@
-"""A Scheduled Run whose Pod is gone is taken back: on evidence only, and never from a living Pod."""
+"""A Scheduled Run is taken back (made Pending again) only when a lookup proves that its Pod is gone."""
 
 from __future__ import annotations
 
@@ -112,7 +112,9 @@ def test_a_run_whose_pod_went_away_is_placed_again(bound: LookingScheduler, fate
     assert (bound.lookups, bound.reads("r"), len(bound.take_backs()), bound.counted) == (["py-0"], 1, 1, 1)
 
 
-def test_a_pod_that_is_replaced_while_the_watch_is_down_strands_its_runs(bound: LookingScheduler) -> None:
+def test_a_run_is_placed_again_if_its_pod_was_replaced_while_the_watch_was_down(
+    bound: LookingScheduler,
+) -> None:
     bound.pod("py-0", uid="new")
     bound.relist(PODS)
     bound.settle()
@@ -246,7 +248,9 @@ def test_without_a_response_to_the_lookup_nothing_is_taken_back(bound: LookingSc
 
 
 @pytest.mark.parametrize("fate", FATES)
-def test_without_a_uid_the_name_decides(scheduler: LookingScheduler, fate: str) -> None:
+def test_a_run_without_a_pod_uid_is_taken_back_unless_a_living_pod_has_the_name(
+    scheduler: LookingScheduler, fate: str
+) -> None:
     scheduler.pod("py-0", uid="old")
     scheduler.scheduled("r", "py-0", None)
     scheduler.settle()
@@ -255,7 +259,9 @@ def test_without_a_uid_the_name_decides(scheduler: LookingScheduler, fate: str) 
     assert scheduler.phase() == ("Scheduled" if fate == "replaced" else "Pending")
 
 
-def test_a_lookup_is_no_evidence_about_a_later_bind(scheduler: LookingScheduler) -> None:
+def test_a_slow_lookup_does_not_take_back_runs_that_were_bound_after_it_began(
+    scheduler: LookingScheduler,
+) -> None:
     scheduler.lookup_seconds = 2
     scheduler.watches.pause(PODS)
     scheduler.scheduled("r", "py-0", None)
@@ -334,7 +340,7 @@ def test_a_standby_takes_nothing_back_until_it_leads(profiles: Profiles) -> None
     assert (scheduler.pod_of("r"), scheduler.lookups) == ("py-1", ["py-0"])
 
 
-def test_evidence_does_not_outlast_a_term(scheduler: LookingScheduler) -> None:
+def test_a_lookup_from_an_earlier_leadership_term_takes_no_run_back(scheduler: LookingScheduler) -> None:
     scheduler.watches.pause(PODS)
     scheduler.scheduled("r", "py-0", None)
     while not scheduler.reads("r"):
@@ -346,7 +352,7 @@ def test_evidence_does_not_outlast_a_term(scheduler: LookingScheduler) -> None:
     assert scheduler.writes("r") == []
 
 
-def test_the_setting_turns_it_off(profiles: Profiles) -> None:
+def test_taking_back_stranded_runs_is_on_by_default_and_can_be_turned_off(profiles: Profiles) -> None:
     assert Settings.of(Configuration()).take_back
     off = Settings.of(Configuration.model_validate({"takeBackStrandedRuns": False}))
     scheduler = LookingScheduler(profiles, settings=off)
@@ -397,7 +403,7 @@ def test_reads_that_always_fail_back_off(bound: LookingScheduler) -> None:
     assert bound.phase() == "Pending"
 
 
-def test_a_run_that_was_claimed_at_the_last_moment_stays(bound: LookingScheduler) -> None:
+def test_a_run_that_starts_while_its_take_back_is_in_flight_keeps_running(bound: LookingScheduler) -> None:
     bound.disturb("r", defer_request)
     bound.delete("py-0", kind=PODS)
     bound.settle()
@@ -407,7 +413,7 @@ def test_a_run_that_was_claimed_at_the_last_moment_stays(bound: LookingScheduler
     assert (bound.phase(), len(bound.take_backs()), bound.counted) == ("Running", 1, 0)
 
 
-def test_the_read_shows_a_claim_that_the_watch_has_not_shown(bound: LookingScheduler) -> None:
+def test_a_run_is_not_taken_back_if_the_read_shows_that_it_has_started(bound: LookingScheduler) -> None:
     bound.watches.pause(RUNS)
     bound.change("r", status={"phase": "Running"})
     bound.delete("py-0", kind=PODS)

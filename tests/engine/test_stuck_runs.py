@@ -1,4 +1,4 @@
-"""A Run that stands still in a passing stage is read again and recovered; one that waits its turn is not."""
+"""A Run that is stuck in a transient stage is read again and recovered. A queued Run is left alone."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def test_a_plan_whose_result_is_lost_is_made_again(scheduler: SteppedScheduler) 
     assert scheduler.engine.sizes["passing"] == 0
 
 
-def test_the_class_of_a_lost_plan_goes_on(profiles: Profiles) -> None:
+def test_all_runs_of_a_class_are_placed_after_its_plan_was_lost(profiles: Profiles) -> None:
     scheduler = SteppedScheduler(
         profiles_of(*profiles.all[0].plugins, fake_plugin(filter=lambda snapshot: None))
     )
@@ -141,7 +141,7 @@ def test_a_suspended_process_makes_no_run_stuck(scheduler: SteppedScheduler) -> 
     assert not scheduler.engine.counters.recoveries
 
 
-def test_runs_that_wait_or_are_active_are_not_visited(scheduler: SteppedScheduler) -> None:
+def test_waiting_and_active_runs_are_not_tracked_as_possibly_stuck(scheduler: SteppedScheduler) -> None:
     scheduler.pod("py-0", runs=5)
     for number in range(20):
         scheduler.run(f"r{number}")

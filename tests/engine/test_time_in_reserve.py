@@ -20,7 +20,9 @@ from tests.engine.reserving_plugin import scheduler_of
     ],
     ids=["the earliest", "only one has a time", "too soon", "not in the future", "after the backoff"],
 )
-def test_when_a_run_is_tried_again(delays: dict[str, float | None], expected: float) -> None:
+def test_the_earliest_future_retry_at_from_reserve_shortens_the_backoff(
+    delays: dict[str, float | None], expected: float
+) -> None:
     times = []
 
     def reserve(pod: RuntimePod, now: datetime) -> Reject:

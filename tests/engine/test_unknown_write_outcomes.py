@@ -69,7 +69,7 @@ def test_nothing_is_freed_while_the_outcome_is_unknown(contested: SteppedSchedul
     assert scheduler.pod_of("r1") == "py-0"
 
 
-def test_the_guarded_version_unchanged_repeats_the_same_guarded_patch_with_backoff(
+def test_a_lost_bind_is_repeated_with_backoff_and_the_same_resource_version(
     contested: SteppedScheduler,
 ) -> None:
     scheduler = contested
@@ -115,7 +115,7 @@ def test_a_failed_repeat_of_an_applied_bind_frees_nothing(contested: SteppedSche
 
 
 def test_a_request_that_lands_after_it_was_given_up_is_counted_once(contested: SteppedScheduler) -> None:
-    """The repeat gets a 409 for its own first one: that proves nothing, a read does."""
+    """The repeat gets a 409 because the first request was applied. Only a read can show that."""
     scheduler = contested
     scheduler.disturb("r1", land_late(1))
     scheduler.advance(20)
@@ -125,7 +125,7 @@ def test_a_request_that_lands_after_it_was_given_up_is_counted_once(contested: S
 
 
 @pytest.mark.parametrize("status", [403, 422, 429])
-def test_any_refusal_of_a_repeat_frees_nothing(contested: SteppedScheduler, status: int) -> None:
+def test_a_refused_repeat_of_a_bind_frees_no_capacity(contested: SteppedScheduler, status: int) -> None:
     scheduler = contested
     scheduler.disturb("r1", land_late(20), refuse(status), refuse(status))
     scheduler.advance(60)
@@ -133,7 +133,7 @@ def test_any_refusal_of_a_repeat_frees_nothing(contested: SteppedScheduler, stat
 
 
 @pytest.mark.parametrize("status", [403, 409, 422, 429])
-def test_after_a_refused_repeat_the_first_patch_is_as_much_in_doubt_as_before(
+def test_a_refused_repeat_leaves_the_outcome_of_the_first_bind_unknown(
     contested: SteppedScheduler, status: int
 ) -> None:
     """It is repeated until something proves what became of it; no capacity is given away meanwhile."""
@@ -148,7 +148,7 @@ def test_after_a_refused_repeat_the_first_patch_is_as_much_in_doubt_as_before(
 
 
 @pytest.mark.parametrize("status", [403, 409, 422, 429])
-def test_a_pod_that_goes_after_a_refused_repeat_moves_the_version_on_too(
+def test_a_bind_is_withdrawn_if_its_pod_becomes_unready_after_a_refused_repeat(
     contested: SteppedScheduler, status: int
 ) -> None:
     """The first patch may still land: the capacity is free when another write has made that impossible."""
@@ -190,8 +190,8 @@ def test_a_read_that_shows_that_the_bind_can_never_be_applied_frees_the_capacity
     assert (entry and (entry.run.uid, scheduler.status("r1")["phase"])) == becomes
 
 
-def test_a_read_that_was_under_way_before_the_doubt_is_no_evidence(scheduler: SteppedScheduler) -> None:
-    """It shows an older version than the guarded one, not another one."""
+def test_a_read_that_began_before_the_bind_does_not_free_its_capacity(scheduler: SteppedScheduler) -> None:
+    """Its version differs from the bind's precondition only because it is older."""
     scheduler.run("r1")
     scheduler.disturb("r1", defer_request)
     scheduler.settle()
@@ -219,8 +219,10 @@ def test_a_read_that_was_under_way_before_the_doubt_is_no_evidence(scheduler: St
     assert (scheduler.pod_of("r1"), scheduler.pod_of("r2")) == ("py-0", None)
 
 
-def test_a_pod_that_goes_while_its_bind_is_in_doubt_moves_the_version_on(contested: SteppedScheduler) -> None:
-    """Nothing frees the Run but a write that makes the old one impossible."""
+def test_a_bind_with_an_unknown_outcome_is_withdrawn_if_its_pod_is_deleted(
+    contested: SteppedScheduler,
+) -> None:
+    """The withdrawal changes the Run's version, so that the old bind can no longer be applied."""
     scheduler = contested
     scheduler.disturb("r1", land_late(20))
     scheduler.read_faults.append(lambda scheduler, read: OutcomeUnknown())
@@ -248,7 +250,9 @@ def test_a_withdrawal_that_comes_too_late_finds_the_assignment(contested: Steppe
     assert not scheduler.texts("r1")
 
 
-def test_a_withdrawal_in_doubt_is_repeated_and_changes_the_message(contested: SteppedScheduler) -> None:
+def test_a_run_is_placed_again_although_its_withdrawal_was_lost_and_then_refused(
+    contested: SteppedScheduler,
+) -> None:
     scheduler = contested
     scheduler.disturb("r1", lose_request, lose_request, refuse(422))
     scheduler.settle()
@@ -259,7 +263,7 @@ def test_a_withdrawal_in_doubt_is_repeated_and_changes_the_message(contested: St
     assert scheduler.pod_of("r1") == "py-1"
 
 
-def test_a_message_under_way_does_not_confuse_a_cancellation(scheduler: SteppedScheduler) -> None:
+def test_a_run_is_cancelled_although_its_message_is_in_flight(scheduler: SteppedScheduler) -> None:
     scheduler.run("r")
     scheduler.disturb("r", defer_request)
     scheduler.settle()
@@ -286,7 +290,7 @@ def test_a_write_gets_through_once_whatever_happens_to_the_first(
     assert len([write for write in scheduler.server.accepted if write.name == "r"]) == 1
 
 
-def test_a_message_that_met_an_edit_is_written_if_it_is_still_true(scheduler: SteppedScheduler) -> None:
+def test_a_message_is_written_again_after_a_conflict_with_an_edit(scheduler: SteppedScheduler) -> None:
     scheduler.run("r")
     scheduler.observe()
     scheduler.work()
@@ -299,7 +303,7 @@ def test_a_message_that_met_an_edit_is_written_if_it_is_still_true(scheduler: St
 def test_a_message_that_changed_back_while_another_was_under_way_is_corrected(
     scheduler: SteppedScheduler,
 ) -> None:
-    """It waits for A, then B is under way, then it waits for A again: A has to stand there in the end."""
+    """The reason changes from A to B, and back while B is being written. The final message must be A."""
     scheduler.workspace("ws", phase="Pending", bound_pod=None)
     scheduler.pod("py-0", runs=4)
     scheduler.run("r", workspace="ws")

@@ -23,7 +23,7 @@ ANTI_MESSAGE = "waiting for a runtime pod without the runs that required run ant
 
 
 def decision(scheduler: SteppedScheduler, name: str = "r") -> Decision:
-    """The last one on this Run."""
+    """Return the last decision for this Run."""
     entry = scheduler.engine.find(NAMESPACE, name)
     assert entry is not None
     assert entry.decision is not None
@@ -47,7 +47,7 @@ def headline(first: dict[str, Reject], second: dict[str, Reject]) -> str:
     return decision(scheduler).reason
 
 
-def test_the_headline_is_that_of_the_pods_that_got_furthest() -> None:
+def test_the_reason_comes_from_the_pods_that_passed_the_most_filters() -> None:
     many = {f"py-{number}": Reject("AFirst") for number in range(5)}
     assert headline(many, {"py-9": Reject("BSecond")}) == "BSecond"
 
@@ -57,13 +57,15 @@ def test_among_the_reasons_of_one_plugin_the_first_declared_wins_whatever_the_nu
     assert headline(first, {}) == "AFirst"
 
 
-def test_pods_elsewhere_make_the_headline_only_when_there_are_no_others() -> None:
+def test_a_pinned_elsewhere_rejection_is_the_reason_only_if_there_is_no_other() -> None:
     elsewhere = {pod: Reject("BFirst", pinned_elsewhere=True) for pod in ("py-0", "py-1")}
     assert headline({"py-2": Reject("AFirst")}, elsewhere) == "AFirst"
     assert headline({}, elsewhere) == "BFirst"
 
 
-def test_the_headline_of_a_run_tied_to_a_full_pod_is_that_pods(scheduler: SteppedScheduler) -> None:
+def test_a_run_whose_workspace_is_on_a_full_pod_reports_a_lack_of_capacity(
+    scheduler: SteppedScheduler,
+) -> None:
     scheduler.pod("py-0", runs=1)
     scheduler.run("x", pod="py-0")
     scheduler.pod("py-1", runs=4)
@@ -73,7 +75,7 @@ def test_the_headline_of_a_run_tied_to_a_full_pod_is_that_pods(scheduler: Steppe
     assert scheduler.texts("r") == [BASE_MESSAGE]
 
 
-def test_both_kinds_of_affinity_show_that_which_is_still_missing(scheduler: SteppedScheduler) -> None:
+def test_a_run_reports_anti_affinity_if_its_affinity_is_met(scheduler: SteppedScheduler) -> None:
     """Affinity is met where anti-affinity rejects, so anti-affinity is what the Run waits for."""
     scheduler.pod("py-0", runs=4)
     scheduler.run("x", labels={"app": "a"}, pod="py-0")
@@ -93,7 +95,7 @@ def test_both_kinds_of_affinity_show_that_which_is_still_missing(scheduler: Step
         ([{"runs": 4}, {"runs": 5}], "5", False),
     ],
 )
-def test_never_says_that_it_would_fit_on_no_pod_even_if_idle(
+def test_never_fits_is_true_only_if_all_pods_are_too_small_even_when_idle(
     scheduler: SteppedScheduler, pods: list[dict[str, Any]], request_: str, never: bool
 ) -> None:
     for number, fields in enumerate(pods):
@@ -126,8 +128,10 @@ def test_a_message_of_somebody_else_is_replaced_by_a_waiting_message(scheduler: 
     assert scheduler.status("r")["message"] == NO_PODS_MESSAGE
 
 
-def test_the_messages_of_hopeless_runs_do_not_follow_the_others(scheduler: SteppedScheduler) -> None:
-    """Others come and go, and the Pod is full and not full: the reason that got furthest stands."""
+def test_the_message_of_a_blocked_run_is_not_rewritten_as_other_runs_come_and_go(
+    scheduler: SteppedScheduler,
+) -> None:
+    """The Pod alternates between full and free, but the message keeps reporting anti-affinity."""
     scheduler.pod("py-0", runs=2)
     scheduler.run("x", labels={"app": "a"}, pod="py-0")
     for number in range(3):

@@ -23,8 +23,7 @@ FAILED_ONCE = {
     "test_a_bind_that_was_read_twice_is_not_repeated_once_it_is_applied",
     21: "cluster/scheduler/test_scheduler.py::test_a_former_profile_with_a_call_under_way_is_ended_later",
     946: "engine/test_message_corrections.py::test_a_former_leader_forgets_the_corrections_of_deleted_runs",
-    11: "engine/scheduling_queue/wakeups/test_watches.py::"
-    "test_keep_is_called_again_after_a_timeout_ever_more_seldom",
+    11: "engine/scheduling_queue/wakeups/test_watches.py::test_keep_is_retried_with_backoff_after_a_timeout",
     823972203: "plugin_execution/test_deferred_unreserves.py::"
     "test_a_constructor_that_returns_after_its_call_was_abandoned_leads_to_no_further_call",
     823974250: "engine/test_unknown_write_outcomes.py::"

@@ -43,7 +43,7 @@ def annotate(scheduler, key, value):
     scheduler.server.change(PODS, NAMESPACE, "py-0", {"metadata": {"annotations": {key: value}}})
 
 
-def test_counting_begins_with_what_exists_and_counts_nothing_twice(scheduler, totals):
+def test_usage_counting_includes_existing_runs_and_pods_once(scheduler, totals):
     assert (totals.capacity, totals.used) == ({(NAMESPACE, "py"): 4}, {"a": 1})
     assert used(scheduler, "a") == {"runs": 1}
     scheduler.engine.cache.count_usage(Totals())

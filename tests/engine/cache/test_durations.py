@@ -38,7 +38,7 @@ def test_durations_are_in_the_order_of_the_ends_for_each_runtime_and_namespace(s
 @pytest.mark.parametrize(
     ("start", "end", "recorded"), [(-5, -5, [0]), (-5, -6, []), (-5, None, []), (None, -5, [])]
 )
-def test_a_run_that_was_never_seen_active_needs_a_start_and_an_end_in_that_order(
+def test_a_run_never_seen_active_gives_a_duration_only_with_valid_start_and_end_times(
     scheduler, start, end, recorded
 ):
     scheduler.run("listed", phase="Failed", status=times(start, end))

@@ -1,4 +1,4 @@
-"""What the cache keeps for heartbeats: their ages, one timer for each Pod, and those of Pods that left."""
+"""What the cache keeps for heartbeats: their ages, one timer per Pod, and those of removed Pods."""
 
 from datetime import timedelta
 
@@ -17,7 +17,7 @@ def test_the_age_of_a_heartbeat_counts_from_its_probe_time(scheduler):
     assert pods.lookup(scheduler.now)(NAMESPACE, "py-0").heartbeat_age == 5 * SECOND
 
 
-def test_only_the_heartbeats_of_the_pods_that_left_last_are_kept():
+def test_heartbeats_are_kept_only_for_the_most_recently_removed_pods():
     last, heartbeat = LastHeartbeats(kept=2), Heartbeat(NOW, 0)
     for uid in "abc":
         last.keep((NAMESPACE, uid), heartbeat)

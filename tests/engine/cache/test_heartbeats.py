@@ -22,7 +22,7 @@ def pod_event(scheduler: SteppedScheduler, **fields: object) -> events.PodObserv
     return events.PodObserved(observation)
 
 
-def test_a_heartbeat_or_another_version_makes_no_new_value(scheduler: SteppedScheduler) -> None:
+def test_a_heartbeat_or_an_irrelevant_edit_keeps_the_same_pod_object(scheduler: SteppedScheduler) -> None:
     scheduler.pod("py-0")
     scheduler.settle()
     before = scheduler.pods()["py-0"]
@@ -33,7 +33,7 @@ def test_a_heartbeat_or_another_version_makes_no_new_value(scheduler: SteppedSch
     assert scheduler.pods()["py-0"] is before
 
 
-def test_a_heartbeat_of_exactly_the_limit_is_fresh_and_just_past_it_the_pod_is_not(
+def test_a_heartbeat_is_fresh_at_exactly_15_seconds_and_stale_just_after(
     scheduler: SteppedScheduler,
 ) -> None:
     scheduler.pod("py-0", beating=False)
@@ -43,7 +43,9 @@ def test_a_heartbeat_of_exactly_the_limit_is_fresh_and_just_past_it_the_pod_is_n
     assert scheduler.pods()["py-0"].unavailable is Unavailability.HEARTBEAT_STALE
 
 
-def test_an_age_of_exactly_the_limit_at_first_sight_is_fresh(scheduler: SteppedScheduler) -> None:
+def test_a_heartbeat_that_is_exactly_15_seconds_old_when_first_seen_is_fresh(
+    scheduler: SteppedScheduler,
+) -> None:
     scheduler.pod("py-0", beating=False, probed_at=NOW - timedelta(seconds=15))
     scheduler.pod("py-1", beating=False, probed_at=NOW - timedelta(seconds=16))
     scheduler.settle()
@@ -51,7 +53,7 @@ def test_an_age_of_exactly_the_limit_at_first_sight_is_fresh(scheduler: SteppedS
     assert not scheduler.pods()["py-1"].available
 
 
-def test_the_engine_asks_to_be_woken_just_past_the_limit(scheduler: SteppedScheduler) -> None:
+def test_the_engine_sets_a_timer_for_when_a_heartbeat_becomes_stale(scheduler: SteppedScheduler) -> None:
     scheduler.pod("py-0", beating=False)
     scheduler.settle()
     assert scheduler.engine.wake_at == 15_000_001
@@ -85,7 +87,7 @@ def test_a_probe_time_in_the_future_counts_from_when_it_was_first_seen_and_no_ed
 
 
 @pytest.mark.parametrize("meanwhile", ["go", None], ids=["another Runtime", "no Runtime"])
-def test_a_pod_that_changes_its_runtime_and_comes_back_buys_no_new_trust(
+def test_changing_the_runtime_label_and_back_does_not_renew_a_heartbeat(
     scheduler: SteppedScheduler, meanwhile: str | None
 ) -> None:
     scheduler.pod("py-0", beating=False, probed_at=NOW + timedelta(hours=1))
@@ -99,7 +101,7 @@ def test_a_pod_that_changes_its_runtime_and_comes_back_buys_no_new_trust(
     assert not scheduler.pods()["py-0"].available
 
 
-def test_a_pod_of_another_uid_gets_its_own_first_sight(scheduler: SteppedScheduler) -> None:
+def test_a_future_probe_time_counts_afresh_for_a_recreated_pod(scheduler: SteppedScheduler) -> None:
     future = NOW + timedelta(hours=1)
     scheduler.pod("py-0", beating=False, probed_at=future)
     scheduler.advance(10)
@@ -114,7 +116,7 @@ def test_a_pod_of_another_uid_gets_its_own_first_sight(scheduler: SteppedSchedul
 def test_a_heartbeat_that_runs_out_earlier_than_the_one_before_is_noticed_in_time(
     scheduler: SteppedScheduler, uid: str
 ) -> None:
-    """By an edit of the same Pod, or by its successor: what was armed for the former is too late."""
+    """After an edit or a replacement of the Pod, the timer of the earlier heartbeat would fire too late."""
     scheduler.pod("py-0", beating=False, probed_at=NOW + timedelta(hours=1))
     scheduler.advance(1)
     scheduler.tell(pod_event(scheduler, uid=uid, version="1000", probed_at=NOW - timedelta(seconds=9)))
@@ -124,7 +126,9 @@ def test_a_heartbeat_that_runs_out_earlier_than_the_one_before_is_noticed_in_tim
     assert not scheduler.pods()["py-0"].available
 
 
-def test_the_age_is_taken_once_and_goes_on_by_the_monotonic_clock(scheduler: SteppedScheduler) -> None:
+def test_a_jump_of_the_wall_clock_does_not_change_the_age_of_a_known_heartbeat(
+    scheduler: SteppedScheduler,
+) -> None:
     scheduler.pod("py-0", beating=False)
     scheduler.settle()
     scheduler.jump(3_600)
@@ -135,7 +139,7 @@ def test_the_age_is_taken_once_and_goes_on_by_the_monotonic_clock(scheduler: Ste
     assert not scheduler.pods()["py-0"].available
 
 
-def test_a_wall_clock_that_jumped_ahead_recovers_with_the_next_heartbeat_after_it_is_back(
+def test_a_pod_made_stale_by_a_clock_jump_recovers_with_a_heartbeat_after_the_clock_is_fixed(
     scheduler: SteppedScheduler,
 ) -> None:
     scheduler.pod("py-0")

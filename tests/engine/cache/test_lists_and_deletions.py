@@ -68,14 +68,14 @@ def kind(request, scheduler):
 
 @pytest.mark.parametrize("uid", ["uid-x", "uid-other"])
 @pytest.mark.parametrize(("version", "value"), [("49", "known"), ("51", "seen")])
-def test_an_event_counts_unless_it_is_older(kind, uid, version, value):
+def test_an_event_is_ignored_if_its_version_is_older(kind, uid, version, value):
     kind.observe("seen", version, uid=uid)
     assert kind.value() == value
 
 
 @pytest.mark.parametrize("uid", ["uid-x", "uid-other"])
 @pytest.mark.parametrize(("version", "value"), [("49", "known"), ("50", "restored"), ("60", "restored")])
-def test_a_list_that_was_read_later_overrules_with_an_older_version(kind, uid, version, value):
+def test_a_newer_list_replaces_an_object_even_with_an_older_version_of_it(kind, uid, version, value):
     kind.list(version, kind.observation("restored", version="40", uid=uid))
     assert kind.value() == value
 
@@ -84,7 +84,9 @@ def test_a_list_that_was_read_later_overrules_with_an_older_version(kind, uid, v
     ("version", "namespace", "value"),
     [("49", None, "known"), ("50", None, None), ("60", NAMESPACE, None), ("60", "team-b", "known")],
 )
-def test_a_list_removes_what_it_lacks_unless_that_is_newer_or_elsewhere(kind, version, namespace, value):
+def test_a_list_removes_an_absent_object_unless_it_is_newer_or_in_another_namespace(
+    kind, version, namespace, value
+):
     kind.list(version, namespace=namespace)
     assert kind.value() == value
 
@@ -93,14 +95,14 @@ def test_a_list_removes_what_it_lacks_unless_that_is_newer_or_elsewhere(kind, ve
     ("name", "uid", "value"),
     [("x", "uid-x", None), ("x", "", None), ("x", "uid-former", "known"), ("y", "uid-y", "known")],
 )
-def test_a_deletion_goes_by_the_uid_or_else_by_the_name(kind, name, uid, value):
+def test_a_deletion_matches_by_uid_or_by_name_if_it_has_no_uid(kind, name, uid, value):
     kind.delete(uid, name=name)
     assert kind.value() == value
 
 
 @pytest.mark.parametrize("kind", [Pods, Workspaces], indirect=True)
 @pytest.mark.parametrize(("version", "value"), [("49", "known"), ("50", None), ("51", None)])
-def test_a_deletion_counts_unless_it_is_older(kind, version, value):
+def test_a_deletion_is_ignored_if_its_version_is_older(kind, version, value):
     kind.delete("uid-x", version)
     assert kind.value() == value
 

@@ -1,4 +1,4 @@
-"""A Pod with its load is the observed Pod in all but what its Runs give it."""
+"""Adding the usage, targets and Runs to an observed Pod changes none of its other fields."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from kruntimes_core.testing import make_pod, make_run, make_targets
 from kruntimes_core.testing.builders import NOW
 
 
-def test_carrying_a_load_keeps_every_other_field() -> None:
+def test_adding_allocations_to_a_pod_keeps_every_other_field() -> None:
     pod = make_pod(
         "py-7",
         namespace="team-b",

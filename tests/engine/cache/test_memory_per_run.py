@@ -38,7 +38,7 @@ def listed(site: EngineDriver, place: int) -> None:
 
 
 def kept(site: EngineDriver, happens: Callable[[EngineDriver, int], None]) -> float:
-    """Bytes for each of some Runs."""
+    """Return the bytes that stay allocated for each call of `happens`."""
     gc.collect()
     before = tracemalloc.get_traced_memory()[0]
     for place in range(SHAPE.runs):
@@ -47,7 +47,7 @@ def kept(site: EngineDriver, happens: Callable[[EngineDriver, int], None]) -> fl
     return (tracemalloc.get_traced_memory()[0] - before) / SHAPE.runs
 
 
-def test_a_run_that_was_placed_and_has_ended_takes_as_much_as_any(profiles: Profiles) -> None:
+def test_an_ended_run_takes_little_more_memory_if_this_scheduler_placed_it(profiles: Profiles) -> None:
     site = prepared(SHAPE, EngineSetup(profiles, Settings()))
     site.engine.journal.most = 8
     tracemalloc.start()

@@ -1,4 +1,4 @@
-"""What a hook sees of the active Runs is true without other plugins, and costs nothing unless it is read."""
+"""Hooks see a Pod's active Runs without the help of other plugins. They are built only when read."""
 
 from datetime import timedelta
 from operator import attrgetter

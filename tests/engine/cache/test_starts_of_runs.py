@@ -36,7 +36,9 @@ def test_starts_are_kept_even_if_no_plugin_holds_capacity(scheduler):
 
 @pytest.mark.parametrize("spec", [{}, TIMEOUT])
 @pytest.mark.parametrize(("status", "start"), [(started(-10), -10), (started(10), 0), ({}, 0)])
-def test_a_start_that_is_missing_or_in_the_future_is_the_first_sight(holding, spec, status, start):
+def test_a_missing_or_future_start_time_is_replaced_by_when_the_run_was_first_seen(
+    holding, spec, status, start
+):
     holding.run("r", pod="py-0", spec=spec, status=status)
     holding.advance(3)
     holding.change("r", metadata={"labels": {"a": "b"}})
@@ -53,7 +55,7 @@ def test_the_real_start_replaces_the_placement_only_for_a_run_with_a_timeout(hol
     assert holding.engine.cache.targets(NAMESPACE) is targets
 
 
-def test_a_run_that_is_seen_on_another_pod_starts_again(holding):
+def test_a_run_that_is_seen_on_another_pod_gets_a_new_start_time(holding):
     holding.pod("py-1")
     holding.run("r", pod="py-0")
     holding.advance(3)

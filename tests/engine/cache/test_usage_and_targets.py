@@ -70,7 +70,7 @@ def test_an_active_or_unknown_phase_with_a_pod_uses_capacity(scheduler: SteppedS
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_an_active_run_whose_request_cannot_be_read_uses_what_can_be(scheduler: SteppedScheduler) -> None:
+def test_an_active_run_with_a_partly_invalid_request_uses_the_valid_part(scheduler: SteppedScheduler) -> None:
     scheduler.pod("py-0", runs=4, capacity={"gpu": "2"})
     scheduler.run("holder", pod="py-0", requests={"gpu": "2", "disk": "1K"})
     scheduler.settle()

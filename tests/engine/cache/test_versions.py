@@ -23,7 +23,7 @@ def pod_event(scheduler: SteppedScheduler, **fields: object) -> events.PodObserv
 @pytest.mark.parametrize(
     ("first", "then", "counts"), [("100", "99", False), ("100", "101", True), ("9", "10", True)]
 )
-def test_an_observation_of_a_pod_counts_unless_its_number_is_smaller(
+def test_a_pod_event_is_ignored_if_its_version_is_numerically_smaller(
     scheduler: SteppedScheduler, first: str, then: str, counts: bool
 ) -> None:
     scheduler.tell(pod_event(scheduler, version=first, ready=False))
@@ -42,7 +42,7 @@ def test_an_observation_of_a_pod_counts_unless_its_number_is_smaller(
         pytest.param("", "10", "9", True, id="no UID: the Pod that bears the name"),
     ],
 )
-def test_a_deletion_is_of_the_pod_that_it_names(
+def test_a_deletion_removes_a_pod_only_if_the_uid_matches_or_is_empty(
     scheduler: SteppedScheduler, uid: str, version: str, known: str, is_gone: bool
 ) -> None:
     scheduler.tell(pod_event(scheduler, uid="former", version=known.replace("9", "5")))
@@ -62,7 +62,7 @@ def test_a_pod_that_a_list_does_not_have_is_gone_unless_it_is_newer_than_the_lis
     assert scheduler.pods()["new"].name == "new"
 
 
-def test_the_list_of_one_namespace_says_nothing_of_another(scheduler: SteppedScheduler) -> None:
+def test_a_list_of_one_namespace_removes_no_pod_of_another(scheduler: SteppedScheduler) -> None:
     scheduler.tell(pod_event(scheduler, namespace="team-b", version="5"))
     scheduler.tell(events.PodsListed(observations=(), version="20", namespace=NAMESPACE))
     assert "py-0" in scheduler.pods("team-b")
@@ -99,7 +99,7 @@ def test_a_list_from_before_the_response_to_an_own_bind_does_not_undo_it(schedul
     assert scheduler.pod_of("r2") is None
 
 
-def test_versions_without_an_order_lead_to_reads_and_to_the_same_placements(
+def test_non_numeric_versions_still_give_correct_placements(
     make_scheduler: Callable[..., SteppedScheduler],
 ) -> None:
     scheduler = make_scheduler(server=ObjectTracker(spell=lambda number: f"v{number:x}q"))
@@ -114,10 +114,10 @@ def test_versions_without_an_order_lead_to_reads_and_to_the_same_placements(
     assert scheduler.pod_of("r2") == "py-0"
 
 
-def test_versions_without_an_order_do_not_end_a_reservation_before_its_echo(
+def test_with_non_numeric_versions_a_reservation_lasts_while_the_watch_lags(
     make_scheduler: Callable[..., SteppedScheduler],
 ) -> None:
-    """What stands there is the version that the bind replaced; being different makes it no newer."""
+    """The cache has the version from before the bind. That it differs does not make it newer."""
     scheduler = make_scheduler(server=ObjectTracker(spell=lambda number: f"v{number:x}q"))
     scheduler.pod("py-0", runs=1)
     scheduler.run("r1")
@@ -128,7 +128,7 @@ def test_versions_without_an_order_do_not_end_a_reservation_before_its_echo(
     assert (scheduler.pod_of("r1"), scheduler.pod_of("r2")) == ("py-0", None)
 
 
-def test_a_version_without_an_order_is_read_before_it_is_believed(
+def test_an_event_with_a_non_numeric_version_is_confirmed_by_a_read(
     make_scheduler: Callable[..., SteppedScheduler],
 ) -> None:
     """An event may be late as well as early; only what a read shows is known to be newer."""

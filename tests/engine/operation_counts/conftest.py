@@ -1,4 +1,4 @@
-"""A crowd on the five supplied plugins."""
+"""A scheduler with the five default plugins whose operations are counted."""
 
 from __future__ import annotations
 

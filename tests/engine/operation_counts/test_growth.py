@@ -41,7 +41,7 @@ def look_at_all_pods(snapshot: Snapshot) -> None:
 
 
 def copy_all_pods(snapshot: Snapshot) -> None:
-    """A prefilter with a loop that Python hides."""
+    """A prefilter whose loop is inside a builtin, so that it adds no executed lines."""
     assert sorted(snapshot.pods)
 
 
@@ -49,7 +49,9 @@ FEW_STATES = replace(BASE, pods=800, waiting=0, cohorts=1, requests=1)
 
 
 @pytest.mark.parametrize("prefilter", [look_at_all_pods, copy_all_pods])
-def test_a_loop_over_what_exists_is_seen(profiles: Profiles, prefilter: Callable[[Snapshot], None]) -> None:
+def test_the_measurement_detects_a_plugin_that_loops_over_all_pods(
+    profiles: Profiles, prefilter: Callable[[Snapshot], None]
+) -> None:
     slow = profiles_of(*profiles.all[0].plugins, fake_plugin(prefilter=prefilter))
     small, large = (
         measured(slow, placements, shape) for shape in (FEW_STATES, replace(FEW_STATES, pods=1_600))
@@ -65,7 +67,7 @@ NO_WAITING = replace(BASE, waiting=0, cohorts=1, requests=1)
 
 
 @pytest.mark.parametrize("kind", [placements, endings])
-def test_profiles_of_other_runtimes_are_not_looked_through(profiles: Profiles, kind: Kind) -> None:
+def test_profiles_of_other_runtimes_add_no_cost(profiles: Profiles, kind: Kind) -> None:
     (mine,) = profiles.all
     others = [replace(mine, name=f"p-{number}", runtimes=frozenset({f"rt-{number}"})) for number in range(20)]
     alone, beside = (measured(each, kind, NO_WAITING) for each in (profiles, Profiles((mine, *others))))
@@ -87,7 +89,7 @@ FEW = 2.0
     [one for one in WORKLOADS if isinstance(one, Timed) and one.places],
     ids=lambda workload: str(workload.name),
 )
-def test_no_hook_is_asked_more_often_than_in_proportion(profiles: Profiles, workload: Timed) -> None:
+def test_hook_calls_grow_at_most_linearly_with_the_cluster(profiles: Profiles, workload: Timed) -> None:
     bench = EngineBench([workload], SHAPE, EngineSetup(profiles, Settings()), 1, growth=True)
     assert len(list(bench.run())) == bench.steps
     grown = [(growth["with"], hook) for growth in bench.growth for hook in growth["hooks"]]
@@ -116,7 +118,7 @@ GROWS = {(affine_placements, "cohorts")}
 @pytest.mark.parametrize(
     ("kind", "dimension"), [pair for pair in product(ACTIONS, SIZES) if pair not in GROWS], ids=name_of
 )
-def test_costs_as_much_in_twice_the_size(
+def test_an_operation_costs_no_more_in_a_cluster_of_twice_the_size(
     efforts: Callable[[Kind, Shape], Effort], kind: Kind, dimension: str
 ) -> None:
     small, large = (efforts(kind, shape) for shape in SIZES[dimension])

@@ -1,4 +1,4 @@
-"""Void entries leave the timers and the queue, at a cost that does not grow with their length."""
+"""Obsolete entries leave the timers and the queue, at a cost that does not grow with their length."""
 
 from counting.effort import counted_lines
 
@@ -33,7 +33,7 @@ def test_setting_a_timer_looks_at_few_others():
     assert len(looks) <= 2 * len(timers)
 
 
-def test_void_timers_do_not_pile_up():
+def test_obsolete_timers_do_not_pile_up():
     timers = Timers()
     for at in range(20_000):
         timers.at(at, lambda at=at: at < 3_000, lambda: None)

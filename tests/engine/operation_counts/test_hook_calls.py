@@ -48,7 +48,7 @@ def waiting(runs: int, colours: int, sizes: int, pods: int = 10) -> Crowd:
 
 
 def change(crowd: Crowd, *pods: int, times: int = 1) -> None:
-    """See Pods in a newer version, as often as said."""
+    """Deliver `times` new versions of each of these Pods."""
     for turn in range(times):
         for pod in pods:
             crowd.see_pod(f"py-{pod:04}", annotations={"turn": str(turn)})
@@ -73,29 +73,29 @@ def once_each(colours: int, sizes: int, *pods: int) -> Counter[Question]:
 
 
 @pytest.mark.slow
-def test_one_change_beside_ten_thousand_runs_of_twenty_classes() -> None:
+def test_a_pod_change_calls_each_filter_once_per_state_with_ten_thousand_waiting_runs() -> None:
     crowd = waiting(10_000, colours=4, sizes=5)
     assert judged(crowd, lambda: change(crowd, 3)) == once_each(4, 5, 3)
 
 
-def test_many_changes_seen_together() -> None:
+def test_simultaneous_pod_changes_call_each_filter_once_per_pod_and_state() -> None:
     crowd = waiting(500, colours=4, sizes=5)
     assert judged(crowd, lambda: change(crowd, *range(10))) == once_each(4, 5, *range(10))
 
 
-def test_many_changes_of_one_pod_seen_together_are_one() -> None:
+def test_many_changes_of_one_pod_seen_together_are_filtered_once() -> None:
     crowd = waiting(500, colours=4, sizes=5)
     assert judged(crowd, lambda: change(crowd, 3, times=50)) == once_each(4, 5, 3)
 
 
-def test_many_changes_one_after_the_other() -> None:
+def test_consecutive_pod_changes_each_call_a_filter_once_per_state() -> None:
     crowd = waiting(500, colours=4, sizes=5)
     for pod in range(10):
         assert judged(crowd, partial(change, crowd, pod)) == once_each(4, 5, pod)
 
 
-def test_changes_that_come_while_others_are_offered() -> None:
-    """What is seen in the middle of a round is judged once too, after it."""
+def test_a_pod_that_changes_during_a_batch_retry_is_filtered_once() -> None:
+    """The change is handled after the batch."""
     crowd = waiting(500, colours=4, sizes=5)
     change(crowd, 1)
     work = crowd.scheduler.take()
@@ -107,8 +107,8 @@ def test_changes_that_come_while_others_are_offered() -> None:
     assert judged(crowd, go_on) == once_each(4, 5, 1, 2)
 
 
-def test_more_classes_than_a_round_takes() -> None:
-    """Two hundred classes are offered in several rounds, and their states are still asked once."""
+def test_filters_are_called_once_per_state_across_several_batches() -> None:
+    """Two hundred classes do not fit in one batch."""
     crowd = waiting(1_000, colours=10, sizes=20)
     assert judged(crowd, lambda: change(crowd, 3)) == once_each(10, 20, 3)
 
@@ -122,10 +122,10 @@ def test_more_classes_than_a_round_takes() -> None:
         pytest.param((500, 1, 12, 10), (500, 1, 24, 10), 25 / 13, id="states of one filter"),
     ],
 )
-def test_what_a_change_costs_in_twice_the_size(
+def test_filter_calls_for_a_pod_change_grow_only_with_the_number_of_states(
     small: tuple[int, int, int, int], large: tuple[int, int, int, int], factor: float
 ) -> None:
-    """It follows the states, not the Runs or Pods; twice the states are four times the classes."""
+    """Runs, Pods and classes do not matter: twice the states are four times the classes."""
     asked = []
     for runs, colours, sizes, pods in (small, large):
         crowd = waiting(runs, colours, sizes, pods)
@@ -133,7 +133,7 @@ def test_what_a_change_costs_in_twice_the_size(
     assert asked[1] == asked[0] * factor
 
 
-def test_twice_the_changes_cost_twice_as_much() -> None:
+def test_twice_the_changed_pods_cost_twice_the_filter_calls() -> None:
     crowd = waiting(500, colours=4, sizes=5, pods=20)
     few = judged(crowd, lambda: change(crowd, *range(10))).total()
     assert judged(crowd, lambda: change(crowd, *range(20), times=2)).total() == 2 * few
@@ -214,7 +214,7 @@ def test_a_new_affinity_state_with_a_known_request_does_not_ask_for_availability
     assert crowd.calls.count("filter", "RunAffinity") == 100
 
 
-def test_a_state_that_is_the_same_as_before_asks_no_filter_again(crowd: Crowd) -> None:
+def test_an_equal_state_reuses_the_cached_filter_results(crowd: Crowd) -> None:
     """A prefilter may be asked again and give an equal state: the results from that state stay valid."""
     tied: Affinity = make_affinity(required=[matching(app="a")])
     crowd.make_pods(50, runs=100)
@@ -226,7 +226,7 @@ def test_a_state_that_is_the_same_as_before_asks_no_filter_again(crowd: Crowd) -
         assert crowd.decide()["filter"] <= 3
 
 
-def test_a_run_of_a_cohort_asks_about_the_pods_that_changed_since_the_last_one(crowd: Crowd) -> None:
+def test_a_run_with_self_affinity_filters_only_pods_that_changed_since_its_last_peer(crowd: Crowd) -> None:
     cohorts = [f"c{number}" for number in range(5)]
     crowd.make_pods(50, runs=100)
     asked = []
@@ -255,7 +255,9 @@ def test_prefilters_are_asked_once_for_equal_inputs(crowd: Crowd) -> None:
     assert crowd.decide()["prefilter"] == 0
 
 
-def test_a_prefilter_that_read_a_target_is_asked_again_only_when_that_result_turns(crowd: Crowd) -> None:
+def test_a_prefilter_is_called_again_only_when_its_query_of_the_targets_has_a_new_result(
+    crowd: Crowd,
+) -> None:
     tied: Affinity = make_affinity(required=[matching(app="a")])
     crowd.make_pods(2, runs=100)
     crowd.see_run("r", affinity=tied)

@@ -49,7 +49,7 @@ def test_namespaces_that_come_and_go_leave_nothing_behind(scheduler: SteppedSche
     assert scheduler.engine.cache.namespaces == 0
 
 
-def test_runtimes_that_runs_only_name_leave_nothing_behind(profiles: Profiles) -> None:
+def test_runtimes_without_pods_share_one_empty_set_of_pods(profiles: Profiles) -> None:
     scheduler = SteppedScheduler(profiles)
     pods = {id(scheduler.engine.cache.snapshot(NAMESPACE, f"rt-{number}", NOW).pods) for number in range(100)}
     assert len(pods) == 1
@@ -100,7 +100,7 @@ def test_pods_and_runs_that_come_and_go_leave_no_objects_behind(scheduler: Stepp
 
 
 @pytest.mark.slow
-def test_states_of_runtimes_without_pods_are_forgotten_in_time() -> None:
+def test_the_result_cache_is_bounded_for_a_runtime_without_pods() -> None:
     plugin = fake_plugin(filter=lambda pod, state: None, prefilter=lambda request: request)
     profile = Profile(plugins=(plugin,))
     answers = HookCache(profile, plugin, "filter", CachedVerdicts)
@@ -134,7 +134,7 @@ def test_the_tables_shrink_back_when_all_runs_are_gone(crowd: Crowd) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("leading", [True, False], ids=["leader", "standby"])
 def test_runs_that_come_and_go_leave_nothing_behind(profiles: Profiles, leading: bool) -> None:
-    """A standby takes no work, so what waits there for its turn must go by itself."""
+    """A standby takes no work from its queue, so deleted Runs must leave the queue in another way."""
     scheduler = SteppedScheduler(profiles, leading=leading)
     scheduler.relist("Pod", "PersistentWorkspace", "Run")
     before = scheduler.engine.sizes
@@ -170,7 +170,7 @@ def test_delays_of_runs_that_are_gone_leave_nothing_behind(profiles: Profiles) -
     assert scheduler.engine.sizes == before
 
 
-def test_delays_that_still_count_end_in_order_after_void_ones_were_cleared_away(profiles: Profiles) -> None:
+def test_retry_delays_end_in_order_after_obsolete_timers_were_removed(profiles: Profiles) -> None:
     scheduler, random = SteppedScheduler(profiles), Random(7)
     left: dict[str, int] = {}
     for number in range(1_100):
@@ -192,7 +192,7 @@ def test_delays_that_still_count_end_in_order_after_void_ones_were_cleared_away(
 
 
 @pytest.mark.slow
-def test_delays_that_still_count_outlive_those_of_runs_that_are_gone(profiles: Profiles) -> None:
+def test_cleaning_up_the_timers_keeps_every_valid_retry_delay(profiles: Profiles) -> None:
     scheduler = SteppedScheduler(profiles)
     for number in range(1_500):
         run = make_run(f"r{number}", attempt=9)
@@ -207,7 +207,7 @@ def test_delays_that_still_count_outlive_those_of_runs_that_are_gone(profiles: P
 
 
 @pytest.mark.slow
-def test_runs_that_are_gone_leave_the_class_in_which_another_waits_on(profiles: Profiles) -> None:
+def test_deleted_runs_are_freed_although_another_run_of_their_class_still_waits(profiles: Profiles) -> None:
     scheduler = SteppedScheduler(profiles)
     scheduler.run("first")
     scheduler.settle()
@@ -231,7 +231,7 @@ def test_runs_that_are_gone_leave_the_class_in_which_another_waits_on(profiles: 
 # Rejections are counted as the rule says, whatever was asked anew for them.
 
 
-def test_rejections_are_counted_logically_whether_reused_or_not(crowd: Crowd) -> None:
+def test_cached_rejections_are_counted_like_new_ones(crowd: Crowd) -> None:
     crowd.make_pods(10, runs=1)
     for number in range(10):
         crowd.see_run(f"x{number}", pod=f"py-{number:04}")
@@ -242,7 +242,7 @@ def test_rejections_are_counted_logically_whether_reused_or_not(crowd: Crowd) ->
     assert rejections == {("RuntimePodAvailability", "InsufficientCapacity"): 50}
 
 
-def test_a_pod_that_is_rejected_as_before_leaves_no_trace_of_its_former_verdict(crowd: Crowd) -> None:
+def test_a_pod_that_changed_many_times_counts_as_one_rejection(crowd: Crowd) -> None:
     """Counts of rejections follow the Pods, however often they change."""
     crowd.make_pods(3, runs=1)
     for number in range(3):

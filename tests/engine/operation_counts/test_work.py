@@ -1,4 +1,4 @@
-"""What is done and sent for what happens."""
+"""How many cycles, hook calls and API requests each kind of event costs."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_a_burst_asks_about_all_pods_once_and_then_about_the_one_that_changed(cr
     assert asked["normalize"] == 0
 
 
-def test_a_later_run_with_the_same_wishes_asks_about_one_pod(crowd: Crowd) -> None:
+def test_a_later_equal_run_calls_hooks_only_for_the_pod_that_changed(crowd: Crowd) -> None:
     crowd.make_pods(50)
     crowd.count(lambda: crowd.see_run("before"))
     done = crowd.count(lambda: crowd.see_run("r"))
@@ -50,7 +50,7 @@ def test_a_later_run_with_the_same_wishes_asks_about_one_pod(crowd: Crowd) -> No
     assert (done.cycles, done.kinds) == (1, {WriteKind.BIND: 1})
 
 
-def test_a_run_that_was_placed_is_confirmed_without_a_question(crowd: Crowd) -> None:
+def test_the_watch_event_that_confirms_a_bind_costs_no_work(crowd: Crowd) -> None:
     crowd.make_pods(50)
     crowd.see_run("r")
     crowd.scheduler.work()
@@ -60,7 +60,7 @@ def test_a_run_that_was_placed_is_confirmed_without_a_question(crowd: Crowd) -> 
     assert crowd.placed("r") == "py-0000"
 
 
-def test_a_run_ends_and_nobody_waits(crowd: Crowd) -> None:
+def test_the_end_of_a_run_costs_no_work_if_no_run_waits(crowd: Crowd) -> None:
     crowd.make_pods(50)
     crowd.make_runs(50, "r")
     crowd.settle()
@@ -84,7 +84,7 @@ def busy(crowd: Crowd) -> Crowd:
     return crowd
 
 
-def test_a_round_of_heartbeats(busy: Crowd) -> None:
+def test_a_round_of_heartbeats_costs_no_work(busy: Crowd) -> None:
     busy.scheduler.jump(5)
     assert busy.count(busy.beat).nothing
 
@@ -108,37 +108,37 @@ def everything(crowd: Crowd) -> None:
 
 
 @pytest.mark.parametrize("listed", [Crowd.list_pods, Crowd.list_runs, everything])
-def test_a_list_of_what_is_known(busy: Crowd, listed: Callable[[Crowd], None]) -> None:
+def test_a_list_without_changes_costs_no_work(busy: Crowd, listed: Callable[[Crowd], None]) -> None:
     assert busy.count(lambda: listed(busy)).nothing
 
 
-def test_the_echo_of_an_own_message(busy: Crowd) -> None:
+def test_the_watch_event_for_the_schedulers_own_message_costs_no_work(busy: Crowd) -> None:
     waiting = busy.runs[NAMESPACE, "plain-00003"]
     assert waiting.message.startswith("waiting for")
     assert busy.count(lambda: busy.scheduler.tell(RunObserved(waiting))).nothing
 
 
-def test_a_newer_version_of_a_run_that_asks_for_the_same(busy: Crowd) -> None:
+def test_a_new_version_of_an_otherwise_unchanged_run_costs_no_work(busy: Crowd) -> None:
     """As when somebody adds an output, or a controller renews a condition."""
     waiting = busy.runs[NAMESPACE, "plain-00003"]
     newer = replace(waiting, version="2000000")
     assert busy.count(lambda: busy.scheduler.tell(RunObserved(newer))).nothing
 
 
-def test_a_label_of_a_run_that_has_ended(busy: Crowd) -> None:
+def test_relabelling_an_ended_run_costs_no_work(busy: Crowd) -> None:
     ended = {"pod": "py-0000", "phase": Phase.SUCCEEDED}
     assert busy.count(lambda: busy.see_run("ended-00003", labels={"a": "b"}, **ended)).nothing
 
 
-def test_an_ended_run_is_deleted(busy: Crowd) -> None:
+def test_deleting_an_ended_run_costs_no_work(busy: Crowd) -> None:
     assert busy.count(lambda: busy.forget("ended-00003")).nothing
 
 
-def test_a_tick_before_anything_is_due(busy: Crowd) -> None:
+def test_a_tick_before_anything_is_due_costs_no_work(busy: Crowd) -> None:
     assert busy.count(lambda: busy.scheduler.engine.tick(busy.scheduler.now)).nothing
 
 
-def test_a_heartbeat_that_changes_nothing_asks_nobody_and_starts_no_cycle(crowd: Crowd) -> None:
+def test_a_heartbeat_that_changes_nothing_calls_no_hook_and_starts_no_cycle(crowd: Crowd) -> None:
     crowd.make_pods(50, runs=1)
     for number in range(50):
         crowd.see_run(f"x{number}", pod=f"py-{number:04}")
@@ -171,7 +171,7 @@ def former(crowd: Crowd) -> Crowd:
 
 
 def successor(former: Crowd, profiles: Profiles) -> Crowd:
-    """Another scheduler on what the former one left."""
+    """Return a new scheduler for the same Runs and Pods."""
     scheduler = Crowd(profiles)
     scheduler.runs, scheduler.pods = dict(former.runs), dict(former.pods)
     return scheduler
@@ -183,9 +183,7 @@ def start(crowd: Crowd) -> None:
 
 
 @pytest.mark.slow
-def test_thousands_of_runs_that_say_what_is_true_are_not_written_to(
-    former: Crowd, profiles: Profiles
-) -> None:
+def test_a_new_leader_does_not_rewrite_correct_waiting_messages(former: Crowd, profiles: Profiles) -> None:
     scheduler = successor(former, profiles)
     done = scheduler.count(lambda: start(scheduler))
     assert (done.writes, done.reads) == ((), 0)
@@ -193,7 +191,9 @@ def test_thousands_of_runs_that_say_what_is_true_are_not_written_to(
 
 
 @pytest.mark.slow
-def test_all_that_wait_for_the_same_ask_once_about_each_pod(former: Crowd, profiles: Profiles) -> None:
+def test_a_new_leader_filters_each_pod_once_for_all_equal_waiting_runs(
+    former: Crowd, profiles: Profiles
+) -> None:
     scheduler = successor(former, profiles)
     asked = scheduler.count(lambda: start(scheduler)).asked
     assert asked["prefilter"] == 5
@@ -202,7 +202,7 @@ def test_all_that_wait_for_the_same_ask_once_about_each_pod(former: Crowd, profi
 
 
 @pytest.mark.slow
-def test_only_what_is_not_true_any_more_is_written(former: Crowd, profiles: Profiles) -> None:
+def test_a_new_leader_rewrites_only_outdated_messages(former: Crowd, profiles: Profiles) -> None:
     scheduler = successor(former, profiles)
     for number in range(7):
         scheduler.observation(f"r-{number:05}", message="waiting for something else")
@@ -211,7 +211,9 @@ def test_only_what_is_not_true_any_more_is_written(former: Crowd, profiles: Prof
 
 
 @pytest.mark.slow
-def test_capacity_that_is_found_at_the_start_is_given_to_the_first(former: Crowd, profiles: Profiles) -> None:
+def test_a_new_leader_gives_free_capacity_to_the_first_waiting_runs(
+    former: Crowd, profiles: Profiles
+) -> None:
     scheduler = successor(former, profiles)
     scheduler.see_pod("py-0020", runs=3)
     done = scheduler.count(lambda: start(scheduler))
@@ -238,13 +240,13 @@ def fill(crowd: Crowd, waiting: int) -> None:
 
 @pytest.fixture
 def full(crowd: Crowd) -> Crowd:
-    """A scheduler that has said to many that they wait."""
+    """A scheduler with full Pods that has written the messages of many waiting Runs."""
     fill(crowd, MANY)
     crowd.settle()
     return crowd
 
 
-def test_each_run_that_waits_says_so_once(crowd: Crowd) -> None:
+def test_each_waiting_run_costs_one_message_write(crowd: Crowd) -> None:
     done = crowd.count(lambda: fill(crowd, 500))
     assert done.kinds == {WriteKind.MESSAGE: 500}
     assert done.written_bytes <= 500 * TEXT_BYTES
@@ -265,21 +267,21 @@ def test_a_freed_slot_is_one_decision_and_one_patch(crowd: Crowd, waiting: int) 
     assert done.asked["filter"] <= 2 * FILTERS
 
 
-def test_a_larger_pod_takes_as_many_as_it_has_capacity_for(full: Crowd) -> None:
+def test_an_enlarged_pod_costs_one_bind_per_new_slot_and_one_extra_cycle(full: Crowd) -> None:
     done = full.count(lambda: full.see_pod("py-0004", runs=9))
     assert done.kinds == {WriteKind.BIND: 8}
     assert done.cycles == 9
     assert done.pods == {"py-0004"}
 
 
-def test_a_new_pod_is_offered_once(full: Crowd) -> None:
+def test_a_new_pod_with_one_slot_costs_one_bind_and_two_cycles(full: Crowd) -> None:
     done = full.count(lambda: full.see_pod("py-0010", runs=1))
     assert done.kinds == {WriteKind.BIND: 1}
     assert done.cycles == 2
     assert done.pods == {"py-0010"}
 
 
-def test_a_pod_that_has_no_capacity_after_its_change_either_is_one_evaluation(full: Crowd) -> None:
+def test_a_change_of_a_pod_that_stays_full_costs_one_cycle(full: Crowd) -> None:
     done = full.count(lambda: full.see_pod("py-0004", runs=1, annotations={"a": "b"}))
     assert done.writes == ()
     assert done.cycles == 1
@@ -292,19 +294,19 @@ def test_one_more_run_that_waits_is_one_cycle_and_one_message(full: Crowd) -> No
     assert done.asked == {}
 
 
-def test_a_label_of_one_that_waits_is_one_cycle_and_no_message(full: Crowd) -> None:
+def test_relabelling_a_waiting_run_costs_one_cycle_and_no_write(full: Crowd) -> None:
     message = full.runs["team-a", "r-00777"].message
     done = full.count(lambda: full.see_run("r-00777", labels={"a": "b"}, message=message))
     assert (done.cycles, done.writes) == (1, ())
     assert done.asked["filter"] == 0
 
 
-def test_a_label_of_a_run_that_runs_on_a_full_pod_costs_no_evaluation(full: Crowd) -> None:
+def test_relabelling_an_active_run_on_a_full_pod_costs_no_cycle(full: Crowd) -> None:
     done = full.count(lambda: full.see_run("x-4", pod="py-0004", labels={"a": "b"}))
     assert (done.writes, done.reads, done.cycles) == ((), 0, 0)
 
 
-def test_one_of_those_that_wait_is_deleted(full: Crowd) -> None:
+def test_deleting_a_waiting_run_costs_no_work(full: Crowd) -> None:
     assert full.count(lambda: full.forget("r-00777")).nothing
 
 
@@ -322,7 +324,7 @@ def placed_here(crowd: Crowd) -> None:
 
 @pytest.mark.parametrize("change", [freed_here, changed_here, placed_here])
 @pytest.mark.parametrize("elsewhere", [{"runtime": "node"}, {"namespace": "team-b"}], ids=["runtime", "ns"])
-def test_those_that_wait_for_something_else_cost_nothing(
+def test_waiting_runs_of_another_runtime_or_namespace_add_no_work(
     crowd: Crowd, elsewhere: dict[str, Any], change: Callable[[Crowd], None]
 ) -> None:
     crowd.see_pod("py-0000", runs=2)

@@ -1,4 +1,4 @@
-"""Playing a history on a scheduler, and what one may look at then."""
+"""Plays a generated history on a scheduler, and reads the resulting placements."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ class History:
 
 
 def placements(scheduler: SteppedScheduler) -> dict[str, tuple[str, str | None]]:
-    """Run name to phase and Pod, by the server's truth."""
+    """Return the phase and the Pod of each Run, as the API server has them."""
     found = {}
     for run in scheduler.server.all(RUNS):
         status = run["status"]

@@ -50,7 +50,7 @@ def test_a_run_without_a_label_is_in_the_flow_of_the_declared_value():
     assert seen["8"] == (1, (2, 3, 4))
 
 
-def test_only_the_first_overtaken_runs_are_given(monkeypatch):
+def test_the_number_of_overtaken_runs_passed_to_queue_key_is_limited(monkeypatch):
     monkeypatch.setattr(flows, "MOST_OVERTAKEN", 2)
     cluster, seen = overtaking()
     cluster.place("7", request={"cpu": 3})
@@ -58,6 +58,6 @@ def test_only_the_first_overtaken_runs_are_given(monkeypatch):
 
 
 @pytest.mark.parametrize("labels", ["team", ["team"], {"a b": ""}, {1: ""}, {"team": 0}])
-def test_flow_labels_that_are_no_keys_of_labels_are_refused(labels):
+def test_invalid_flow_labels_are_refused(labels):
     with pytest.raises(InputError, match="flow_labels is"):
         overtaking(flow_labels=labels)

@@ -108,7 +108,7 @@ def test_classes_and_groups_are_dropped_while_another_run_of_the_runtime_waits_o
     assert {one.name for one in kept if isinstance(one, Group)}.isdisjoint({"t0", "t1"})
 
 
-def test_a_class_is_not_kept_under_a_usage_that_admit_read_only_at_first():
+def test_a_class_is_freed_although_admit_read_different_usage_in_an_earlier_plan():
     def admit(usage):
         if usage.of("tenant", "a"):
             usage.of("tenant", "b")

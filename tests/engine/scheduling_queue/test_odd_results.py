@@ -53,7 +53,7 @@ def one_after_another(scheduler, *names):
 
 @pytest.mark.parametrize("deleted", [False, True])
 @pytest.mark.parametrize("key", KEYS)
-def test_an_odd_key_of_the_first_run_blocks_no_later_run(key, deleted):
+def test_an_incomparable_key_of_the_first_run_blocks_no_later_run(key, deleted):
     scheduler = scheduler_with(fake_plugin("Order", queue_key=KEYS[key]))
     one_after_another(scheduler, "odd")
     if deleted:
@@ -65,7 +65,7 @@ def test_an_odd_key_of_the_first_run_blocks_no_later_run(key, deleted):
 
 @pytest.mark.parametrize("position", range(8))
 @pytest.mark.parametrize("key", KEYS)
-def test_the_others_keep_their_order_and_one_error_has_a_run_of_each_kind(key, position):
+def test_an_incomparable_key_reorders_no_other_run_and_its_error_reports_two_runs(key, position):
     scheduler, names = (
         scheduler_with(fake_plugin("Order", queue_key=KEYS[key])),
         [f"r{day}" for day in "5274163"],
@@ -90,7 +90,7 @@ def test_keys_whose_types_differ_only_in_parts_that_are_never_compared_are_no_er
     assert not scheduler.engine.counters.plugin_errors
 
 
-def test_the_keys_of_a_former_plugin_are_no_error():
+def test_a_reload_to_a_plugin_with_another_key_type_is_no_error():
     scheduler = scheduler_with(fake_plugin(queue_key=lambda: 1))
     submit(scheduler, "a", 1)
     scheduler.observe()
@@ -111,7 +111,7 @@ def test_a_first_key_without_any_order_stops_only_its_run(key):
     ("names", "day"),
     [("odd r2 r1", 2), ("r2 odd r1", 2), ("r2 odd-1 r1 odd-2", 2), ("odd-1 odd-2 r1 r3 r2", 3)],
 )
-def test_last_follows_the_kind_of_key_that_is_usual(names, day):
+def test_last_ignores_keys_of_a_minority_type(names, day):
     seen = {}
 
     def queue_key(run, last, last_of_runtime, last_of_group):
@@ -123,7 +123,7 @@ def test_last_follows_the_kind_of_key_that_is_usual(names, day):
 
 
 @pytest.mark.parametrize("odd", [NAIVE, datetime.max.replace(tzinfo=UTC)], ids=["naive", "too large"])
-def test_a_last_on_which_the_plugin_fails_blocks_no_run_and_is_replaced(odd):
+def test_a_value_of_last_that_makes_queue_key_fail_is_replaced_and_blocks_no_run(odd):
     def queue_key(run, last_of_group):
         return odd if run.name == "odd" else max(last_of_group or AWARE, AWARE) + timedelta(days=1)
 

@@ -12,7 +12,7 @@ def paces_in_memory():
     return sum(type(one) is Pace for one in gc.get_objects())
 
 
-def test_only_the_latest_empty_queues_are_remembered():
+def test_pace_records_of_dropped_classes_are_bounded_and_the_latest_are_kept():
     before, paces = paces_in_memory(), Paces(EngineClock(Now(NOW, 0)))
     for key in range(10_000):
         pace = paces.class_created(key)

@@ -1,4 +1,4 @@
-"""`queue_key`: asked once for a Run and attempt, in order of arrival, and kept through everything."""
+"""`queue_key` is called in order of arrival, and again only for a new attempt, labels or plugin."""
 
 from __future__ import annotations
 
@@ -62,8 +62,8 @@ def test_the_smallest_key_leaves_first_and_equal_keys_in_order_of_arrival(asked:
     assert [name for name, _ in asked] == names
 
 
-def test_the_order_stays_when_rows_of_runs_that_are_gone_are_cleared_away() -> None:
-    """That happens each 1,024th time; here 1,100 Runs have keys, and two of three of them are deleted."""
+def test_the_queue_keeps_its_order_when_entries_of_deleted_runs_are_cleaned_up() -> None:
+    """The cleanup needs 1,024 entries. Here 1,100 Runs get keys, and two thirds are deleted."""
     tried: list[int] = []
 
     def room(pod: RuntimePod, run: Run) -> Reject:
@@ -104,7 +104,7 @@ def test_a_key_survives_waiting_wakeups_conflicts_and_errors(asked: Asked) -> No
     assert [name for name, _ in asked] == ["r"]
 
 
-def test_it_is_asked_again_for_another_attempt_and_for_other_labels_only(asked: Asked) -> None:
+def test_queue_key_is_called_again_only_for_a_new_attempt_or_new_labels(asked: Asked) -> None:
     scheduler = scheduler_of(by_priority(asked))
     scheduler.run("r")
     scheduler.settle()
@@ -131,7 +131,7 @@ def test_a_run_whose_key_grew_while_it_waits_goes_behind_the_others_of_its_class
     assert placed_one_by_one(scheduler, names) == ["b", "a"]
 
 
-def test_it_is_asked_when_the_run_is_first_eligible(asked: Asked) -> None:
+def test_queue_key_is_first_called_when_the_run_can_be_scheduled(asked: Asked) -> None:
     """Not in its retry delay, and never for one that is cancelled, invalid or being deleted."""
     scheduler = scheduler_of(by_priority(asked))
     stopped = condition_object("Running", False, since=NOW)
@@ -165,7 +165,7 @@ def test_last_is_the_greatest_key_placed_so_far(asked: Asked) -> None:
     assert asked[-1] == ("d", -2)
 
 
-def test_now_is_the_time_of_the_question() -> None:
+def test_queue_key_gets_the_current_time_as_now() -> None:
     times = []
 
     def queue_key(now: Any) -> int:
@@ -179,7 +179,7 @@ def test_now_is_the_time_of_the_question() -> None:
     assert times == [NOW + timedelta(seconds=7)]
 
 
-def test_labels_that_change_while_the_key_is_asked_are_asked_about_too(asked: Asked) -> None:
+def test_queue_key_is_called_again_if_the_labels_change_during_the_call(asked: Asked) -> None:
     scheduler = scheduler_of(by_priority(asked))
     scheduler.run("high", labels={"priority": "1"})
     scheduler.run("r", labels={"priority": "0"})
@@ -214,7 +214,7 @@ def test_a_key_that_cannot_be_ordered_is_a_plugin_error(key: Any) -> None:
 
 
 class ArrayBool:
-    """A truth value as libraries of arrays have them: no `bool`."""
+    """A truth value that is not a `bool`, like NumPy's."""
 
     def __init__(self, value: bool) -> None:
         self._value = value
@@ -229,7 +229,7 @@ class ArrayBool:
 
 
 class ArrayInteger:
-    """An integer of which comparisons give such truth values."""
+    """An integer whose comparisons return `ArrayBool`."""
 
     def __init__(self, value: int) -> None:
         self._value = value
@@ -246,7 +246,7 @@ class ArrayInteger:
     __hash__ = None  # type: ignore[assignment]
 
 
-def test_integers_of_a_library_of_arrays_are_keys() -> None:
+def test_numpy_style_integers_are_valid_keys() -> None:
     scheduler = scheduler_of(lambda run: ArrayInteger(-int(run.labels.get("priority", "0"))))
     for name, priority in zip(("a", "b", "c"), ("0", "5", "9"), strict=True):
         scheduler.run(name, labels={"priority": priority})
@@ -281,7 +281,7 @@ def test_a_queue_key_that_raises_blocks_its_own_run_alone() -> None:
 
 
 def test_a_run_that_is_back_after_its_pod_was_lost_queues_behind_those_before_it(asked: Asked) -> None:
-    """In order of arrival, a new attempt arrives anew."""
+    """A new attempt counts as a new arrival."""
     scheduler = scheduler_of(by_priority(asked))
     scheduler.pod("py-0", runs=1)
     scheduler.run("r")
@@ -297,7 +297,7 @@ def test_a_run_that_is_back_after_its_pod_was_lost_queues_behind_those_before_it
     assert (scheduler.pod_of("other"), scheduler.pod_of("r")) == ("py-0", None)
 
 
-def test_another_plugin_for_the_queue_is_asked_about_all_that_wait(asked: Asked) -> None:
+def test_a_new_queue_plugin_is_called_for_all_waiting_runs(asked: Asked) -> None:
     """Its keys cannot be ordered against the former's, and `last` starts anew."""
     scheduler = scheduler_of(by_priority(asked))
     names = ["a", "b", "c"]
@@ -317,7 +317,7 @@ def test_another_plugin_for_the_queue_is_asked_about_all_that_wait(asked: Asked)
     assert placed_one_by_one(scheduler, names) == ["a", "b", "c"]
 
 
-def test_without_a_plugin_for_the_queue_any_more_the_order_is_that_of_arrival(asked: Asked) -> None:
+def test_removing_the_queue_plugin_restores_the_order_of_arrival(asked: Asked) -> None:
     scheduler = scheduler_of(by_priority(asked))
     names = ["a", "b", "c"]
     for name, priority in zip(names, ("1", "2", "3"), strict=True):
@@ -330,7 +330,7 @@ def test_without_a_plugin_for_the_queue_any_more_the_order_is_that_of_arrival(as
     assert placed_one_by_one(scheduler, names) == names
 
 
-def test_a_run_that_waits_for_its_key_is_asked_about_once_after_a_reload(asked: Asked) -> None:
+def test_a_run_without_a_key_gets_one_queue_key_call_after_several_reloads(asked: Asked) -> None:
     scheduler = scheduler_of(by_priority([]))
     scheduler.run("a")
     scheduler.run("b")

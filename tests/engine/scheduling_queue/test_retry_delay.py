@@ -107,7 +107,7 @@ def test_each_attempt_has_a_delay_of_its_own(scheduler: SteppedScheduler) -> Non
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_no_timer_makes_a_busy_loop(scheduler: SteppedScheduler) -> None:
+def test_each_retry_delay_costs_one_cycle(scheduler: SteppedScheduler) -> None:
     """Delays end at their moment, each wakes once, and nothing polls."""
     for number in range(20):
         scheduler.run(f"r{number}", **requeued(2, backoff="10s"))
@@ -120,7 +120,7 @@ def test_the_backoff_doubles_up_to_its_cap_however_many_failures(failures: int, 
     assert RunBackoff(EngineClock(Now(NOW, 0)), SECOND, 60 * SECOND).until(failures) == seconds * SECOND
 
 
-def test_a_run_value_keeps_what_a_pod_advertises_exactly(scheduler: SteppedScheduler) -> None:
+def test_fractional_pod_capacity_is_not_rounded_up(scheduler: SteppedScheduler) -> None:
     """`2500m` fits two, `999m` fits none: no rounding decides."""
     scheduler.pod("py-0", runs=9, capacity={"half": "2500m", "almost": "999m"})
     for number in range(3):
@@ -131,7 +131,7 @@ def test_a_run_value_keeps_what_a_pod_advertises_exactly(scheduler: SteppedSched
     assert scheduler.pod_of("almost") is None
 
 
-def test_an_available_pod_is_what_its_value_says(scheduler: SteppedScheduler) -> None:
+def test_the_snapshot_shows_the_availability_usage_and_capacity_of_a_pod(scheduler: SteppedScheduler) -> None:
     scheduler.pod("py-0", runs=3)
     scheduler.run("r", labels={"app": "a"})
     scheduler.settle()
@@ -155,7 +155,7 @@ def test_a_standby_counts_the_delay_from_when_it_first_saw_the_run(
     assert standby.pod_of("r") == "py-0"
 
 
-def test_a_delay_may_end_after_the_last_time_that_can_be_written(scheduler: SteppedScheduler) -> None:
+def test_a_retry_delay_beyond_the_year_9999_ends_at_the_maximum_time(scheduler: SteppedScheduler) -> None:
     """As in a plan with `--now 9999-12-31T23:59:59Z`."""
     last = datetime.max.replace(tzinfo=UTC, microsecond=0) - timedelta(seconds=10)
     scheduler.jump((last - NOW).total_seconds())

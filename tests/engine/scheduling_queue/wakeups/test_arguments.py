@@ -1,4 +1,4 @@
-"""Who is tried again follows from the inputs of its results."""
+"""The arguments that a hook takes and reads decide which changes wake a waiting Run."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
 @pytest.fixture
 def asking() -> Callable[[Callable[[Targets], Any]], SteppedScheduler]:
-    """A scheduler whose one plugin has a prefilter that reads the targets, and rejects while it says so."""
+    """Makes schedulers whose only plugin rejects every Pod until `read(targets)` is true."""
 
     def make(read: Callable[[Targets], Any]) -> SteppedScheduler:
         def prefilter(targets: Targets) -> bool:
@@ -45,7 +45,9 @@ def asking() -> Callable[[Callable[[Targets], Any]], SteppedScheduler]:
 APP_A: LabelSelector = matching(app="a")
 
 
-def test_of_a_prefilter_that_asked_any_only_flips_wake(asking: Callable[..., SteppedScheduler]) -> None:
+def test_after_targets_any_a_run_is_woken_only_when_the_result_changes(
+    asking: Callable[..., SteppedScheduler],
+) -> None:
     scheduler = asking(lambda targets: targets.any(APP_A) and False)
     cycles = []
     for number in range(3):
@@ -58,7 +60,7 @@ def test_of_a_prefilter_that_asked_any_only_flips_wake(asking: Callable[..., Ste
     assert cycles == [2, 2, 2, 2]
 
 
-def test_of_a_prefilter_that_asked_how_many_each_change_wakes(
+def test_after_targets_count_a_run_is_woken_by_each_matching_target(
     asking: Callable[..., SteppedScheduler],
 ) -> None:
     scheduler = asking(lambda targets: targets.count(APP_A) >= 3)
@@ -75,7 +77,7 @@ def test_of_a_prefilter_that_asked_how_many_each_change_wakes(
     [lambda t: sum(t.values()) >= 2, lambda t: len(t) >= 2, lambda t: any(k.get("app") == "b" for k in t)],
     ids=["values", "len", "iteration"],
 )
-def test_of_a_prefilter_that_looked_at_all_targets_any_change_wakes(
+def test_after_reading_all_targets_a_run_is_woken_by_any_new_target(
     asking: Callable[..., SteppedScheduler], read: Callable[[Targets], bool]
 ) -> None:
     scheduler = asking(read)
@@ -87,7 +89,7 @@ def test_of_a_prefilter_that_looked_at_all_targets_any_change_wakes(
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_a_prefilter_that_did_not_look_is_not_woken_by_targets(
+def test_a_run_whose_prefilter_read_no_targets_is_not_woken_by_them(
     asking: Callable[..., SteppedScheduler],
 ) -> None:
     scheduler = asking(lambda targets: False)
@@ -113,7 +115,7 @@ def waits_for_a_workspace() -> SteppedScheduler:
     return scheduler
 
 
-def test_a_change_during_the_plan_of_a_run_whose_prefilter_named_the_snapshot_is_not_lost() -> None:
+def test_a_change_during_a_plan_is_not_lost_if_the_prefilter_takes_the_snapshot() -> None:
     scheduler = waits_for_a_workspace()
     with in_work(scheduler):
         scheduler.workspace("ws")
@@ -153,7 +155,7 @@ ANY_CHANGE: dict[str, Callable[..., object]] = {
 
 @pytest.mark.parametrize("change", ANY_CHANGE)
 @pytest.mark.parametrize("door", DOORS)
-def test_what_may_depend_on_anything_of_the_namespace_is_called_again_at_any_change_of_it(
+def test_a_hook_that_is_stateful_or_takes_the_snapshot_is_retried_at_any_change_in_its_namespace(
     door: str, change: str
 ) -> None:
     shut = [True]
@@ -175,7 +177,7 @@ def test_what_may_depend_on_anything_of_the_namespace_is_called_again_at_any_cha
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_runs_of_a_run_naming_filter_are_classes_of_their_own() -> None:
+def test_a_filter_that_takes_the_run_decides_for_each_waiting_run_separately() -> None:
     def odd_only(pod: RuntimePod, run: Any) -> Reject | None:
         return None if run.labels.get("odd") else Reject("Even")
 
@@ -230,7 +232,7 @@ def test_retry_at_in_the_past_makes_no_loop() -> None:
     assert scheduler.cycles == 1
 
 
-def test_the_earliest_of_several_times_counts() -> None:
+def test_a_run_is_woken_at_the_earliest_retry_at_of_its_rejections() -> None:
     def closed(pod: RuntimePod, snapshot: Snapshot) -> Reject | None:
         opens = NOW + timedelta(seconds=10 if pod.name == "py-1" else 20)
         if pod.usage:

@@ -1,4 +1,4 @@
-"""The steps of a capacity offer: whom each one wakes, and when the offer waits, begins again and ends."""
+"""Freed capacity is offered to waiting classes in steps: which classes each step wakes, and when."""
 
 import pytest
 
@@ -81,7 +81,7 @@ def test_a_second_pod_restarts_the_offer_with_a_single_class():
     assert woken(scheduler) == ["r5", "r6"]
 
 
-def test_an_offer_counts_under_the_change_that_began_it():
+def test_the_wakeup_source_of_an_offer_is_the_change_that_began_it():
     scheduler = filled(cpus=(4,))
     scheduler.disturb("assumed", defer_request)
     submit(scheduler, "assumed", 4)
@@ -126,7 +126,7 @@ def test_a_gap_is_offered_to_a_task_without_a_timeout_that_is_expected_to_end_in
     assert placed(scheduler) == ["task"]
 
 
-def test_the_offer_waits_for_a_run_that_is_tried_alone_and_goes_on_when_that_is_gone():
+def test_the_offer_wakes_one_backfill_run_at_a_time_and_moves_on_if_it_is_deleted():
     scheduler = behind_a_hold()
     submit(scheduler, "next-to-hold", 6)
     submit(scheduler, "long", 4, timeout=900)

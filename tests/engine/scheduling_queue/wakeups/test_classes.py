@@ -43,7 +43,7 @@ def test_changed_pods_are_offered_to_the_classes_in_the_order_of_their_first_run
         assert scheduler.pod_of(expected) == f"py-{number}"
 
 
-def test_runs_that_differ_in_what_only_scores_wait_in_one_class(scheduler: SteppedScheduler) -> None:
+def test_runs_that_differ_only_in_preferences_wait_in_one_class(scheduler: SteppedScheduler) -> None:
     """A preference makes no Pod feasible, so one result is valid for all of them."""
     scheduler.pod("py-0", runs=1)
     scheduler.run("x", pod="py-0")
@@ -67,7 +67,7 @@ def test_a_smaller_later_run_may_pass_a_larger_one(scheduler: SteppedScheduler) 
     assert (scheduler.pod_of("large"), scheduler.pod_of("small")) == (None, "py-0")
 
 
-def test_a_pod_with_64_free_slots_places_64(scheduler: SteppedScheduler) -> None:
+def test_a_pod_with_64_free_slots_gets_the_first_64_runs_in_65_cycles(scheduler: SteppedScheduler) -> None:
     for number in range(100):
         scheduler.run(f"r{number:02}")
     scheduler.settle()
@@ -80,7 +80,7 @@ def test_a_pod_with_64_free_slots_places_64(scheduler: SteppedScheduler) -> None
 
 
 @pytest.mark.parametrize("first", ["cancelled", "gone", "refused", "deleting", "broken", "elsewhere"])
-def test_a_first_run_that_does_not_take_the_capacity_hands_it_on(first: str) -> None:
+def test_if_the_first_run_of_a_class_cannot_take_the_capacity_the_second_gets_it(first: str) -> None:
     def picky(pod: RuntimePod, run: Any) -> Reject | None:
         if first == "broken" and run.name == "r1" and pod.name == "py-0":
             raise RuntimeError("no")
@@ -119,7 +119,7 @@ def test_a_first_run_that_does_not_take_the_capacity_hands_it_on(first: str) -> 
     assert (scheduler.pod_of("r2"), scheduler.pod_of("r3")) == ("py-0", None)
 
 
-def test_another_namespace_is_never_touched(scheduler: SteppedScheduler) -> None:
+def test_changes_in_another_namespace_start_no_cycle(scheduler: SteppedScheduler) -> None:
     scheduler.pod("py-0", runs=1)
     scheduler.run("x", pod="py-0")
     scheduler.run("r", affinity=near("a"), labels={"app": "a"})
@@ -134,7 +134,7 @@ def test_another_namespace_is_never_touched(scheduler: SteppedScheduler) -> None
     assert scheduler.cycles == cycles
 
 
-def test_one_run_of_a_class_is_in_work_at_a_time(scheduler: SteppedScheduler) -> None:
+def test_only_one_run_of_a_class_is_planned_at_a_time(scheduler: SteppedScheduler) -> None:
     """Its result is the result of all of them."""
     for name in ("r1", "r2", "r3"):
         scheduler.run(name)
@@ -148,7 +148,9 @@ def test_one_run_of_a_class_is_in_work_at_a_time(scheduler: SteppedScheduler) ->
     assert [scheduler.pod_of(name) for name in ("r1", "r2", "r3")] == ["py-0", None, None]
 
 
-def test_no_second_run_of_a_class_is_tried_while_its_first_one_is(scheduler: SteppedScheduler) -> None:
+def test_a_new_pod_starts_no_second_plan_for_a_class_that_is_being_planned(
+    scheduler: SteppedScheduler,
+) -> None:
     scheduler.run("r1")
     scheduler.run("r2")
     scheduler.settle()

@@ -176,7 +176,7 @@ def test_a_change_asks_a_filter_again_only_for_the_pods_that_read_its_row():
     [("bad", "ValueError: a bad label"), (7, "return None, or a dict with a string under the index 'gpu'")],
 )
 @pytest.mark.parametrize("read", [len, list, lambda rows: rows.get("a")], ids=["len", "list", "get"])
-def test_an_object_without_a_row_fails_every_read_until_it_is_gone(gpu, problem, read):
+def test_an_object_that_cannot_be_indexed_fails_every_read_until_it_is_gone(gpu, problem, read):
     """It may belong to any row, and a filter that missed it could let a Run through."""
     scheduler = scheduler_with(plugin_with(prefilter=lambda watched: read(watched["nodes"])), nodes=[])
     scheduler.run("cached")
@@ -192,7 +192,7 @@ def test_an_object_without_a_row_fails_every_read_until_it_is_gone(gpu, problem,
     assert scheduler.pod_of("r") is not None
 
 
-def test_a_dumped_value_that_was_kept_without_the_index_is_named_as_the_cause():
+def test_the_error_reports_a_dumped_value_that_lacks_the_index_field():
     plugin = plugin_with(prefilter=lambda watched: watched["nodes"].get("a"))
     scheduler = scheduler_with(plugin)
     profile = scheduler.engine.profiles.all[0].name

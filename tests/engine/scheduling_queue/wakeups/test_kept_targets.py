@@ -56,7 +56,9 @@ def behind_a_full_pod(scheduler: SteppedScheduler) -> None:
 
 
 @pytest.mark.parametrize("state", STATES)
-def test_a_target_wakes_the_runs_whose_filter_asked_for_it_late(profiles: Profiles, state: str) -> None:
+def test_a_new_target_wakes_runs_whose_filter_reads_the_targets_through_its_state(
+    profiles: Profiles, state: str
+) -> None:
     scheduler = scheduler_with(profiles, state, filter=near_db)
     behind_a_full_pod(scheduler)
     scheduler.end("x")
@@ -72,7 +74,7 @@ def test_a_target_wakes_the_runs_whose_filter_asked_for_it_late(profiles: Profil
 
 @pytest.mark.parametrize("hook", ["filter", "reserve"])
 @pytest.mark.parametrize("state", STATES)
-def test_the_first_read_does_not_find_a_target_that_has_ended(
+def test_targets_kept_in_a_state_do_not_include_a_run_that_has_since_ended(
     profiles: Profiles, state: str, hook: str
 ) -> None:
     scheduler = scheduler_with(profiles, state, **{hook: near_db})

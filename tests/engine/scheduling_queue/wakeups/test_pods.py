@@ -1,4 +1,4 @@
-"""A Pod that is new, changed or emptier wakes those that wait for its Runtime."""
+"""A Pod that is new, changed or emptier wakes the Runs that wait for its Runtime."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from kruntimes_core.testing.harness import PODS
     ],
     ids=["new", "more capacity"],
 )
-def test_a_new_or_changed_pod_wakes_by_runtime_pod(
+def test_a_new_or_changed_pod_wakes_a_run_with_the_source_runtime_pod(
     scheduler: SteppedScheduler, change: Callable[[SteppedScheduler], Any]
 ) -> None:
     full(scheduler)
@@ -34,7 +34,7 @@ def test_a_new_or_changed_pod_wakes_by_runtime_pod(
     assert scheduler.wakeups == {WakeupSource.RUNTIME_POD: 1}
 
 
-def test_a_pod_that_gets_ready_wakes(scheduler: SteppedScheduler) -> None:
+def test_a_pod_that_becomes_ready_wakes_a_waiting_run(scheduler: SteppedScheduler) -> None:
     scheduler.pod("py-0", ready=False)
     scheduler.run("r")
     scheduler.settle()
@@ -45,7 +45,9 @@ def test_a_pod_that_gets_ready_wakes(scheduler: SteppedScheduler) -> None:
 
 
 @pytest.mark.parametrize("how", ["succeeded", "failed", "deleted", "pending again"])
-def test_released_capacity_wakes_by_capacity_released(scheduler: SteppedScheduler, how: str) -> None:
+def test_freed_capacity_wakes_a_run_with_the_source_capacity_released(
+    scheduler: SteppedScheduler, how: str
+) -> None:
     full(scheduler)
     if how == "deleted":
         scheduler.delete("x")
@@ -59,14 +61,16 @@ def test_released_capacity_wakes_by_capacity_released(scheduler: SteppedSchedule
     assert scheduler.wakeups == {WakeupSource.CAPACITY_RELEASED: 1}
 
 
-def test_an_active_run_that_moves_its_claim_frees_its_former_pod(scheduler: SteppedScheduler) -> None:
+def test_an_active_run_that_is_reassigned_frees_its_former_pod(scheduler: SteppedScheduler) -> None:
     full(scheduler)
     scheduler.change("x", status={"assignedPod": "py-7", "assignedPodUID": "uid-py-7"})
     scheduler.settle()
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_a_reservation_that_is_released_wakes_by_reservation_released(scheduler: SteppedScheduler) -> None:
+def test_a_released_reservation_wakes_a_run_with_the_source_reservation_released(
+    scheduler: SteppedScheduler,
+) -> None:
     scheduler.pod("py-0", runs=1)
     scheduler.disturb("r1", defer_request)
     scheduler.run("r1")

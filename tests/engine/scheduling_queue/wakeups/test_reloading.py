@@ -1,4 +1,4 @@
-"""Profiles that are loaded wake everybody, once, and nothing of the former ones stays."""
+"""A reload wakes each waiting Run once, and no result of the former profiles is used afterwards."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
 
-def test_a_reload_happens_at_the_time_that_it_is_given(scheduler: SteppedScheduler) -> None:
+def test_a_reload_advances_the_engines_clock(scheduler: SteppedScheduler) -> None:
     now = scheduler.now
     later = Now(ticks=now.ticks + SECOND, wall=now.wall + timedelta(seconds=1))
     scheduler.engine.reload(scheduler.engine.profiles, later)
     assert scheduler.engine.now == later
 
 
-def test_reload_wakes_all_and_counts_them(scheduler: SteppedScheduler) -> None:
+def test_a_reload_wakes_all_waiting_runs_and_counts_the_wakeups(scheduler: SteppedScheduler) -> None:
     def closed(pod: RuntimePod) -> Reject | None:
         return Reject("Closed")
 
@@ -63,7 +63,7 @@ def test_reload_ends_the_backoff_that_the_former_plugins_caused(former: ActivePl
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_reload_leaves_the_retry_delay_and_what_the_server_asked_for_alone() -> None:
+def test_a_reload_does_not_shorten_a_retry_delay_or_a_retry_after() -> None:
     scheduler = SteppedScheduler(profiles_of(fake_plugin(filter=lambda pod: None)))
     scheduler.pod("py-0", runs=3)
     stopped = condition_object("Running", False, since=NOW)
@@ -108,7 +108,7 @@ def reloaded_during_a_batched_retry(plugin: ActivePlugin) -> SteppedScheduler:
     return scheduler
 
 
-def test_a_reserve_that_comes_during_a_batched_retry_is_called() -> None:
+def test_a_reserve_hook_loaded_during_a_batch_retry_is_called() -> None:
     scheduler = reloaded_during_a_batched_retry(
         fake_plugin(reserve=lambda: Reject("Spent"), reasons=["Spent"])
     )
@@ -117,7 +117,7 @@ def test_a_reserve_that_comes_during_a_batched_retry_is_called() -> None:
     assert (scheduler.pod_of("r"), scheduler.pod_of("later")) == (None, None)
 
 
-def test_a_filter_that_comes_during_a_batched_retry_is_woken_by_what_it_names() -> None:
+def test_a_snapshot_filter_loaded_during_a_batch_retry_is_retried_when_a_target_appears() -> None:
     def by_snapshot(snapshot: Snapshot) -> Reject | None:
         return None if snapshot.targets else Reject("Alone")
 
@@ -132,7 +132,7 @@ def test_a_filter_that_comes_during_a_batched_retry_is_woken_by_what_it_names() 
     [(lambda: Reject("No"), None, "py-0"), (raising, None, "py-0"), (lambda: None, Reject("No"), None)],
     ids=["it rejects", "it fails", "it accepts"],
 )
-def test_a_reserve_of_a_former_profile_decides_nothing(
+def test_a_reserve_result_from_before_a_reload_is_discarded_and_unreserved(
     former: Any, new: Reject | None, pod: str | None
 ) -> None:
     given_back: list[bool] = []
@@ -152,7 +152,7 @@ def test_a_reserve_of_a_former_profile_decides_nothing(
     assert (scheduler.pod_of("r"), given_back) == (pod, [False])
 
 
-def test_a_pod_that_a_former_profile_turned_down_is_tried_again_in_the_same_cycle() -> None:
+def test_a_pod_that_reserve_rejected_before_a_reload_is_tried_again_at_once() -> None:
     scheduler = SteppedScheduler(profiles_of(fake_plugin(reserve=lambda: Reject("No"), reasons=["No"])))
     scheduler.pod("py-0")
     scheduler.pod("py-1")
@@ -165,8 +165,8 @@ def test_a_pod_that_a_former_profile_turned_down_is_tried_again_in_the_same_cycl
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_profiles_of_one_name_after_a_reload_have_needs_of_their_own() -> None:
-    """A profile that is gone may leave its place in memory to the next: nothing may be kept by that."""
+def test_a_reloaded_profile_of_the_same_name_gets_its_own_wakeup_conditions() -> None:
+    """A new profile may reuse the memory address of an old one, so nothing may be cached by `id`."""
 
     def by_snapshot(pod: RuntimePod, snapshot: Snapshot) -> Reject | None:
         return None if sum(snapshot.targets.values()) else Reject("Alone")
@@ -195,8 +195,8 @@ def test_profiles_of_one_name_after_a_reload_have_needs_of_their_own() -> None:
         scheduler.settle()
 
 
-def test_nobody_joins_a_class_of_a_former_profile_whose_first_run_is_still_in_work() -> None:
-    """What woke its Runs was read off other plugins."""
+def test_after_a_reload_no_run_joins_an_old_class_that_is_still_being_planned() -> None:
+    """The wakeup conditions of that class come from the former plugins."""
 
     def by_snapshot(pod: RuntimePod, snapshot: Snapshot) -> Reject | None:
         return None if sum(snapshot.targets.values()) else Reject("Alone")

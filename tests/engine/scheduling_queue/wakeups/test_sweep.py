@@ -1,4 +1,4 @@
-"""The sweep finds nothing, unless a wakeup is lost; crowds and storms."""
+"""The periodic sweep of waiting Runs places one (a rescue) only if a wakeup was lost, also under load."""
 
 from __future__ import annotations
 
@@ -77,7 +77,7 @@ def test_the_sweep_gets_its_turn_while_the_queue_is_never_empty(
     assert scheduler.engine.counters.rescues == 1
 
 
-def test_a_heartbeat_storm_moves_nothing_and_does_not_delay_a_run_that_fits(
+def test_many_heartbeats_wake_no_run_and_do_not_delay_one_that_fits(
     scheduler: SteppedScheduler,
 ) -> None:
     for number in range(20):
@@ -96,7 +96,7 @@ def test_a_heartbeat_storm_moves_nothing_and_does_not_delay_a_run_that_fits(
     assert scheduler.engine.counters.rescues == 0
 
 
-def test_many_runs_few_slots_and_a_slow_server(scheduler: SteppedScheduler) -> None:
+def test_each_run_is_bound_once_despite_slow_writes_and_a_lagging_watch(scheduler: SteppedScheduler) -> None:
     """Forty Runs, four slots, 200 ms a write, a watch that is 3 s late; each ends 1 s after its bind."""
     scheduler.transport = arrive_late(0.2)
     scheduler.pod("py-0", runs=4)
@@ -117,7 +117,7 @@ def test_many_runs_few_slots_and_a_slow_server(scheduler: SteppedScheduler) -> N
     assert set(scheduler.server.invariants.binds.values()) == {1}
 
 
-def test_of_sixteen_pieces_of_work_one_belongs_to_the_sweep(scheduler: SteppedScheduler) -> None:
+def test_a_busy_scheduler_gives_every_sixteenth_plan_to_the_sweep(scheduler: SteppedScheduler) -> None:
     waiting = [f"w{number}" for number in range(3)]
     for number, name in enumerate(waiting):
         scheduler.run(name, requests={f"gpu{number}": "1"})

@@ -1,4 +1,4 @@
-"""A target that comes or goes wakes those that asked for it."""
+"""A target that appears or ends wakes the Runs whose affinity matches it."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def near(app: str) -> dict[str, Any]:
     return affinity_object(required=[term_object({"app": app})])
 
 
-def test_a_target_wakes_those_that_asked_for_it(scheduler: SteppedScheduler) -> None:
+def test_a_new_target_wakes_a_run_with_affinity_to_it(scheduler: SteppedScheduler) -> None:
     scheduler.pod("py-0")
     scheduler.pod("py-1", runs=2)
     scheduler.run("r", affinity=near("a"))
@@ -27,7 +27,9 @@ def test_a_target_wakes_those_that_asked_for_it(scheduler: SteppedScheduler) -> 
 
 
 @pytest.mark.parametrize("runtime", ["py", "js"])
-def test_the_last_peer_that_leaves_makes_seeding_possible(scheduler: SteppedScheduler, runtime: str) -> None:
+def test_a_run_with_self_affinity_may_go_anywhere_once_its_last_peer_ends(
+    scheduler: SteppedScheduler, runtime: str
+) -> None:
     """Whatever Runtime it ran on: the freed Pod need not be a candidate."""
     scheduler.pod(f"{runtime}-x", runtime=runtime)
     scheduler.pod("py-1", runs=4)
@@ -51,7 +53,7 @@ def test_a_target_that_is_assumed_counts_before_it_is_written(scheduler: Stepped
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_a_target_on_a_pod_that_cannot_be_a_candidate_costs_one_try_and_no_storm(
+def test_a_target_in_another_runtime_costs_the_waiting_run_one_cycle(
     scheduler: SteppedScheduler,
 ) -> None:
     scheduler.pod("py-0", runs=2)
@@ -78,10 +80,10 @@ def test_relabelling_an_active_run_is_a_change_of_targets(scheduler: SteppedSche
     assert (scheduler.pod_of("near-a"), scheduler.pod_of("away-b")) == ("py-0", "py-0")
 
 
-def test_an_assumption_that_is_undone_is_a_change_of_targets_for_other_runtimes(
+def test_deleting_an_assumed_target_wakes_runs_of_other_runtimes(
     scheduler: SteppedScheduler,
 ) -> None:
-    """A cohort that cannot be seeded while a target is assumed elsewhere can be when that is undone."""
+    """A Run with affinity to its own labels may go anywhere once no other Run matches."""
     scheduler.pod("py-0", runs=4)
     scheduler.pod("js-0", runtime="js", runs=1)
     scheduler.disturb("t", defer_request)

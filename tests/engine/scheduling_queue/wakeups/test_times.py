@@ -1,4 +1,4 @@
-"""A time that comes wakes those that wait for it."""
+"""Timers wake Runs after a retry delay, a backoff or the `retry_at` of a rejection."""
 
 from __future__ import annotations
 
@@ -32,10 +32,10 @@ def test_a_retry_delay_and_a_backoff_wake_by_timer(scheduler: SteppedScheduler) 
     assert scheduler.wakeups == {WakeupSource.TIMER: 2}
 
 
-def test_a_heartbeat_that_runs_out_wakes_those_that_wait_for_fewer_targets_not_for_capacity(
+def test_an_expired_heartbeat_wakes_a_waiting_run_once(
     scheduler: SteppedScheduler,
 ) -> None:
-    """A Pod that became unavailable is offered once, and rejects."""
+    """The Run is planned again, and the Pod is rejected as unavailable."""
     full(scheduler)
     scheduler.silence("py-0")
     scheduler.advance(29)
@@ -43,7 +43,7 @@ def test_a_heartbeat_that_runs_out_wakes_those_that_wait_for_fewer_targets_not_f
     assert scheduler.wakeups[WakeupSource.TIMER] == 1
 
 
-def test_retry_at_is_not_forgotten_while_the_only_run_of_its_class_is_in_work() -> None:
+def test_retry_at_is_kept_while_the_only_run_of_its_class_is_being_planned() -> None:
     opens = NOW + timedelta(seconds=8)
 
     def nap(pod: RuntimePod, snapshot: Snapshot) -> Reject | None:
@@ -63,7 +63,7 @@ def test_retry_at_is_not_forgotten_while_the_only_run_of_its_class_is_in_work() 
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_a_scheduler_is_not_woken_for_a_run_that_is_gone(scheduler: SteppedScheduler) -> None:
+def test_the_retry_timer_of_a_deleted_run_is_dropped(scheduler: SteppedScheduler) -> None:
     stopped = condition_object("Running", False, since=NOW)
     policy = {"retryPolicy": {"maxAttempts": 9, "backoff": "10s"}}
     scheduler.run("r1", spec=policy, status={"attempt": 2, "conditions": [stopped]})
@@ -78,8 +78,8 @@ def test_a_scheduler_is_not_woken_for_a_run_that_is_gone(scheduler: SteppedSched
     assert scheduler.engine.wake_at == ticks(30)  # the sweep
 
 
-def test_a_time_that_is_past_wakes_nobody() -> None:
-    """The filter names no time, so its result stays valid; to try again and again would change nothing."""
+def test_a_cached_retry_at_wakes_its_run_only_once() -> None:
+    """The filter does not take the time, so its result stays valid and more retries would change nothing."""
     opens = NOW + timedelta(seconds=8)
     asleep = fake_plugin(filter=lambda pod: Reject("Naps", retry_at=opens), reasons=["Naps"])
     scheduler = SteppedScheduler(profiles_of(asleep))
@@ -92,7 +92,7 @@ def test_a_time_that_is_past_wakes_nobody() -> None:
     assert scheduler.cycles == 2 + 2  # the sweeps
 
 
-def test_a_time_in_the_past_from_the_first_wakes_nobody() -> None:
+def test_a_retry_at_that_is_already_past_wakes_no_run() -> None:
     past = NOW - timedelta(seconds=8)
     asleep = fake_plugin(filter=lambda pod, snapshot: Reject("Naps", retry_at=past), reasons=["Naps"])
     scheduler = SteppedScheduler(profiles_of(asleep))
@@ -102,7 +102,7 @@ def test_a_time_in_the_past_from_the_first_wakes_nobody() -> None:
     assert (scheduler.wakeups, scheduler.cycles) == ({}, 1)
 
 
-def test_a_filter_that_names_the_next_moment_each_time_does_not_keep_the_scheduler_busy() -> None:
+def test_an_immediate_retry_at_is_limited_to_ten_retries_a_second() -> None:
     def naps(pod: RuntimePod, snapshot: Snapshot) -> Reject:
         return Reject("Naps", retry_at=snapshot.now + timedelta(microseconds=1))
 
@@ -121,10 +121,10 @@ def test_a_filter_that_names_the_next_moment_each_time_does_not_keep_the_schedul
     [(timedelta(microseconds=1), 3), (timedelta(microseconds=99_999), 3), (PAUSE, 0)],
     ids=str,
 )
-def test_the_plugin_that_names_a_time_within_the_smallest_pause_is_counted(
+def test_a_retry_at_below_the_minimum_pause_is_counted_against_its_plugin(
     away: timedelta, early: int
 ) -> None:
-    """Of several rejections, it is the one that names the earliest time."""
+    """Of several rejections, the one with the earliest `retry_at` counts."""
     later = fake_plugin(
         "Later",
         filter=lambda pod: Reject("No", retry_at=NOW + timedelta(hours=1)) if pod.name == "py-0" else None,
@@ -142,7 +142,7 @@ def test_the_plugin_that_names_a_time_within_the_smallest_pause_is_counted(
     assert scheduler.engine.counters.early_retries == ({"Soon": early} if early else {})
 
 
-def test_runs_that_each_name_the_next_moment_wait_for_the_smallest_pause_each() -> None:
+def test_the_minimum_pause_between_retries_applies_to_each_class() -> None:
     """Each is a class of its own, by its state."""
     scheduler = SteppedScheduler(
         profiles_of(

@@ -70,7 +70,7 @@ def test_a_change_of_a_pod_is_acted_on_once():
     assert plans_for(scheduler, lambda: scheduler.end("py-0-1")) == 0
 
 
-def test_the_first_change_since_the_last_plan_names_the_wakeup():
+def test_a_wakeup_is_counted_under_one_source_even_after_several_changes():
     scheduler = scheduler_with(fake_plugin(reasons=["Closed"], filter=lambda pod: Reject("Closed")))
     for name in ("ends", "ends-too"):
         submit(scheduler, name, 1, pod="py-0")
@@ -205,7 +205,7 @@ def test_a_run_can_hold_a_new_pod_that_is_larger_than_all_earlier_ones():
 @pytest.mark.parametrize(
     ("renewed", "expected"), [(False, {WakeupSource.RESERVATION_RELEASED: 1}), (True, {})]
 )
-def test_a_hold_that_begins_or_ends_wakes_a_class_that_any_change_concerns(renewed, expected):
+def test_a_hold_change_other_than_a_renewal_wakes_a_class_that_a_filter_rejected(renewed, expected):
     scheduler = scheduler_with(fake_plugin(reasons=["Closed"], filter=lambda pod: Reject("Closed")))
     scheduler.pod("py-1", runs=0)
     submit(scheduler, "r", 1)
@@ -224,7 +224,7 @@ def test_a_runtime_in_which_nothing_has_changed_is_not_looked_at():
     assert looks == []
 
 
-def test_a_run_that_is_woken_by_itself_records_the_cause():
+def test_a_run_woken_by_its_workspace_records_the_source():
     scheduler = scheduler_with()
     scheduler.run("r", workspace="ws")
     scheduler.settle()
@@ -285,7 +285,7 @@ def test_a_class_that_is_gone_is_not_woken():
     assert scheduler.wakeups == {}
 
 
-def test_where_nobody_reads_the_reasons_only_enough_capacity_wakes_a_class():
+def test_if_reasons_need_not_stay_current_only_enough_capacity_wakes_a_class():
     scheduler = scheduler_with(fake_plugin(reasons=["Closed"], filter=lambda pod: Reject("Closed")))
     scheduler.engine.queue.unschedulable.keeps_reasons_current = False
     submit(scheduler, "r", 4)

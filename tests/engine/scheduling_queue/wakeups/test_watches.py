@@ -1,4 +1,4 @@
-"""Plugins that watch other objects: what is kept, who is asked again, and that nothing is decided blindly."""
+"""Plugins that watch other objects: what is kept, which hooks are called again, and when Runs must wait."""
 
 from dataclasses import replace
 
@@ -33,7 +33,7 @@ def decision(scheduler, name="r"):
     return scheduler.engine.find("team-a", name).decision
 
 
-def test_status_changes_cost_no_plan_and_a_label_asks_only_for_the_pods_of_its_node():
+def test_a_node_status_change_costs_no_plan_and_a_label_change_filters_only_its_pods():
     asked = []
     plugin = watching(filter=lambda pod, watched: asked.append(pod.name) or needs_gpu(pod, watched))
     scheduler = scheduler_with(plugin, nodes=[node(f"n{number}", "") for number in range(5_000)])
@@ -71,7 +71,7 @@ def gpu_on_n1(watched):
     ],
     ids=["filter", "all keys", "not cached", "prefilter", "length", "admit"],
 )
-def test_a_key_that_was_absent_wakes_its_readers_and_its_deletion_counts_too(hooks):
+def test_hooks_see_a_watched_object_appear_and_disappear(hooks):
     scheduler = scheduler_with(watching(**hooks), nodes=[node("n0")])
     for name in "ab":
         scheduler.run(name)
@@ -214,7 +214,7 @@ def test_only_the_object_on_which_keep_runs_out_of_time_fails():
 
 
 @pytest.mark.parametrize("changed", [False, True])
-def test_keep_is_called_again_after_a_timeout_ever_more_seldom(changed):
+def test_keep_is_retried_with_backoff_after_a_timeout(changed):
     calls = []
 
     def keep(obj):
@@ -233,7 +233,7 @@ def test_keep_is_called_again_after_a_timeout_ever_more_seldom(changed):
     assert (calls[3:], scheduler.pod_of("r")) == (([None], None) if changed else (["a100"], "py-1"))
 
 
-def test_objects_stay_due_while_their_profile_is_blocked():
+def test_keep_is_retried_after_another_plugin_of_its_profile_hung():
     scheduler = scheduler_with(watching(filter=needs_gpu), nodes=[])
     scheduler.run("r")
     scheduler.settle()

@@ -54,7 +54,7 @@ def test_queue_key_is_asked_once_and_not_before_the_first_list():
     assert (placed(scheduler), asked) == (["c", "b"], ["a", "b", "c"])
 
 
-def test_runs_of_every_profile_say_that_the_order_of_the_queue_lacks_its_objects():
+def test_runs_of_every_profile_report_that_the_queue_plugin_cannot_list_its_objects():
     other = Profile(name="other", plugins=tuple(supplied_plugins()), runtimes=frozenset({"js"}))
     scheduler = SteppedScheduler(Profiles((Profile(plugins=(*supplied_plugins(), by_number([]))), other)))
     scheduler.pod("js-0", runtime="js", runs=1)

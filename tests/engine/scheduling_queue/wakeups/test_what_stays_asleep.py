@@ -48,7 +48,7 @@ def test_a_target_wakes_its_readers_after_another_reader_is_gone(read, gone):
 
 
 @pytest.mark.parametrize("read", ["any", "count"])
-def test_a_target_does_not_wake_those_who_asked_for_other_labels(read):
+def test_a_target_does_not_wake_runs_that_wait_for_other_labels(read):
     scheduler = reading_targets(READS[read])
     scheduler.run("r", labels={"near": "db"})
     scheduler.settle()

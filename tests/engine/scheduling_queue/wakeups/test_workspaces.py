@@ -1,4 +1,4 @@
-"""A workspace wakes those that name it, whatever becomes of it."""
+"""Every change of a workspace wakes the Runs that use it."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import WORKSPACES
 
 
-def test_a_workspace_wakes_those_that_name_it_and_nobody_else(scheduler: SteppedScheduler) -> None:
+def test_a_workspace_wakes_only_the_runs_that_use_it(scheduler: SteppedScheduler) -> None:
     scheduler.pod("py-0", runs=2)
     scheduler.pod("py-1", runs=2, ready=False)
     scheduler.run("r", workspace="ws")
@@ -27,7 +27,7 @@ def test_a_workspace_wakes_those_that_name_it_and_nobody_else(scheduler: Stepped
     assert scheduler.cycles - cycles == 2
 
 
-def test_a_workspace_that_is_missing_then_pending_then_bound_then_lost_then_bound_elsewhere(
+def test_messages_and_placements_follow_a_workspace_through_its_phases(
     scheduler: SteppedScheduler,
 ) -> None:
     scheduler.pod("py-0", runs=4)
@@ -95,7 +95,9 @@ def test_the_bound_pod_of_a_workspace_is_the_one_that_bears_the_name_now(schedul
     assert scheduler.status("r")["assignedPodUID"] == "P0b"
 
 
-def test_a_right_that_is_granted_during_a_cycle_is_not_lost(scheduler: SteppedScheduler) -> None:
+def test_a_permission_to_list_workspaces_that_is_granted_during_a_cycle_is_noticed(
+    scheduler: SteppedScheduler,
+) -> None:
     scheduler.pod("py-0")
     scheduler.settle()
     scheduler.tell(WorkspacesListed(observations=(), forbidden=True))
