@@ -1,4 +1,4 @@
-"""Scenes as tests: an async test is played in virtual time, with a scheduler of the supplied plugins."""
+"""Decorators that run an async test in virtual time, with a scheduler that has the supplied plugins."""
 
 from __future__ import annotations
 

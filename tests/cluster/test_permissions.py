@@ -1,4 +1,4 @@
-"""A right that is refused is named with verb, resource and namespace, until it is seen to be given."""
+"""A missing permission is reported with verb, resource and namespace, until a response shows it granted."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ NAMED = "cannot patch runs/status.kruntimes.io in team-a: forbidden: grant the v
 
 
 class HandClock(Clock):
-    """Stands still until it is told to go on."""
+    """A clock that moves only when the test sets it."""
 
     seconds = 0
 
@@ -47,7 +47,7 @@ class HandClock(Clock):
 
 
 def denied(right: Permission) -> Response:
-    """As the API server words it."""
+    """A 403 from RBAC, in the API server's wording."""
     why = f'User "system:serviceaccount:a:b" cannot {right.verb} resource "{right.resource}" in API group "x"'
     return status(403, "Forbidden", f'{right.title} "r1" is forbidden: {why}')
 
@@ -108,12 +108,12 @@ def missing(rights: MissingPermissions) -> Mapping[tuple[str, ...], float]:
         ),
     ],
 )
-def test_a_request_needs_a_right(call: Call, right: Permission, namespace: str) -> None:
+def test_each_request_maps_to_its_required_permission(call: Call, right: Permission, namespace: str) -> None:
     assert required_permission(call) == (right, namespace)
     assert right in REQUIRED
 
 
-def test_a_status_that_may_not_be_written_is_named_once_and_until_it_may(
+def test_a_forbidden_status_write_is_logged_once_and_reported_until_it_is_allowed(
     rights: MissingPermissions, clock: HandClock, lines: io.StringIO
 ) -> None:
     for clock.seconds in (0, 10, 20):
@@ -131,7 +131,7 @@ def test_a_status_that_may_not_be_written_is_named_once_and_until_it_may(
     assert "can patch runs/status.kruntimes.io in team-a again" in lines.getvalue()
 
 
-def test_each_namespace_is_named(rights: MissingPermissions) -> None:
+def test_a_missing_permission_is_reported_for_each_namespace(rights: MissingPermissions) -> None:
     for namespace in ("team-b", "team-a"):
         call = Call(method="PATCH", path=RUNS.path(namespace, "r1", "status"), timeout_seconds=4)
         rights.note_response(call, denied(required_permission(call)[0]))
@@ -144,7 +144,7 @@ def test_each_namespace_is_named(rights: MissingPermissions) -> None:
     assert missing(rights)["patch", "runs/status.kruntimes.io"] == 2
 
 
-def test_what_lists_and_watches_say_themselves_is_counted_and_not_said_again(
+def test_forbidden_lists_and_watches_are_counted_but_not_reported_a_second_time(
     rights: MissingPermissions, lines: io.StringIO
 ) -> None:
     for call in (LIST, WATCH):
@@ -154,13 +154,13 @@ def test_what_lists_and_watches_say_themselves_is_counted_and_not_said_again(
     assert lines.getvalue() == ""
 
 
-def test_a_webhook_that_denies_one_run_is_no_missing_right(rights: MissingPermissions) -> None:
+def test_a_denial_by_a_webhook_is_not_a_missing_permission(rights: MissingPermissions) -> None:
     denial = 'admission webhook "policy.example.com" denied the request: cannot do that on a Friday'
     rights.note_response(STATUS, status(403, "Forbidden", denial))
     assert rights.check().passes
 
 
-def test_a_namespace_that_is_being_deleted_is_no_missing_right(
+def test_a_terminating_namespace_is_not_a_missing_permission(
     rights: MissingPermissions, lines: io.StringIO
 ) -> None:
     said = "cannot patch resource runs: unable to write in namespace team-a because it is being terminated"
@@ -171,7 +171,7 @@ def test_a_namespace_that_is_being_deleted_is_no_missing_right(
     assert lines.getvalue() == ""
 
 
-def test_a_right_that_is_not_asked_for_any_more_is_not_known_to_be_missing(
+def test_a_missing_permission_is_forgotten_when_no_request_has_needed_it_for_a_while(
     rights: MissingPermissions, clock: HandClock
 ) -> None:
     rights.note_response(READ, denied(required_permission(READ)[0]))
@@ -185,7 +185,9 @@ def test_a_right_that_is_not_asked_for_any_more_is_not_known_to_be_missing(
     assert rights.check().passes
 
 
-def test_requests_and_streams_are_heard_and_passed_on(rights: MissingPermissions) -> None:
+def test_the_transport_records_refused_requests_and_streams_and_passes_them_on(
+    rights: MissingPermissions,
+) -> None:
     below = Answering(denied(required_permission(WATCH)[0]))
     transport = PermissionTransport(below, rights)
 
@@ -203,7 +205,7 @@ def test_requests_and_streams_are_heard_and_passed_on(rights: MissingPermissions
 
 @pytest.mark.parametrize("verb", ["get", "patch"])
 @scheduler_scene()
-async def test_a_scheduler_that_may_not_write_or_read_a_run_is_not_ready_and_mends_itself(
+async def test_a_scheduler_that_may_not_write_or_read_a_run_is_not_ready_until_it_may(
     site: SchedulerCluster, verb: str
 ) -> None:
     lost = status(504, "Timeout")
@@ -234,8 +236,8 @@ WRITE = Permission("patch", "runs/status", "kruntimes.io")
 
 
 @pytest.mark.parametrize("code", [401, 403, 404, 410, 500])
-def test_no_probe_tells_the_name_of_a_namespace(profiles: Profiles, code: int) -> None:
-    """Whoever reaches the port of the probes reads counts and kinds; the debug address has the names."""
+def test_no_probe_reveals_the_name_of_a_namespace(profiles: Profiles, code: int) -> None:
+    """The probe port shows only counts and resources. The debug address also shows the names."""
     refusing = Answering(status(code, "No", "not in team-secret-1"))
 
     async def scene() -> None:
@@ -252,7 +254,7 @@ def test_no_probe_tells_the_name_of_a_namespace(profiles: Profiles, code: int) -
     run_virtual(scene())
 
 
-def test_a_refused_write_is_told_without_its_namespace(rights: MissingPermissions) -> None:
+def test_the_probe_reports_a_forbidden_write_without_its_namespace(rights: MissingPermissions) -> None:
     for namespace in SECRET:
         call = Call(method="PATCH", path=RUNS.path(namespace, "secret-run", "status"), timeout_seconds=4)
         rights.note_response(call, denied(WRITE))

@@ -1,4 +1,4 @@
-"""A whole scheduler in virtual time, whose writes are undone, changed or denied."""
+"""A whole scheduler in virtual time, whose writes an admission webhook undoes, changes or denies."""
 
 from __future__ import annotations
 
@@ -119,7 +119,7 @@ async def test_the_page_shows_a_bind_as_scheduled_only_if_it_took_effect(
 
 
 @scheduler_scene()
-async def test_a_run_that_was_put_on_another_pod_counts_there_before_the_watch_tells(
+async def test_a_run_that_a_webhook_moved_to_another_pod_counts_there_before_the_watch_shows_it(
     site: SchedulerCluster,
 ) -> None:
     site.pod("py-0", runs=1, uid="uid-0")
@@ -180,7 +180,7 @@ async def test_an_undone_withdrawal_keeps_the_capacity_of_a_bind_that_may_still_
 
 @pytest.mark.parametrize("read", [None, status(404, "NotFound"), Response(404, b"404 page not found")])
 @scheduler_scene()
-async def test_a_404_that_is_not_about_the_run_does_not_end_it(
+async def test_a_404_that_is_not_about_the_run_does_not_drop_it_from_the_queue(
     site: SchedulerCluster, read: Response | None
 ) -> None:
     site.pod("py-0", runs=1)
@@ -215,7 +215,7 @@ async def test_a_run_that_was_deleted_meanwhile_is_forgotten_without_a_warning(
 
 @pytest.mark.parametrize("code", [400, 403, 404, 409, 422, 500])
 @event_scene()
-async def test_the_servers_words_reach_log_event_and_why(
+async def test_the_servers_error_message_appears_in_log_event_and_why(
     site: SchedulerCluster, way: EventWay, code: int
 ) -> None:
     async def deny(call: Call) -> Response | None:

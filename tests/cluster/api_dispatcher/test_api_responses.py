@@ -73,7 +73,9 @@ MISSING = refusal(404, "NotFound", kind="runs", name="r")
         (WriteKind.TAKE_BACK, {"phase": "Pending", "assignedPod": None}, {"phase": "Pending"}),
     ],
 )
-def test_a_run_that_shows_the_write_proves_it(kind: WriteKind, written: object, stored: object) -> None:
+def test_a_write_is_applied_if_the_returned_run_shows_it(
+    kind: WriteKind, written: object, stored: object
+) -> None:
     assert answer_to(returned(stored), kind, written) == Applied("7")
 
 
@@ -89,7 +91,7 @@ def test_a_run_that_shows_the_write_proves_it(kind: WriteKind, written: object, 
         (WriteKind.TAKE_BACK, {"phase": "Pending", "assignedPod": None}, BOUND, "phase"),
     ],
 )
-def test_a_run_that_lacks_the_write_is_a_refusal(
+def test_a_write_is_refused_if_the_returned_run_lacks_it(
     kind: WriteKind, written: object, stored: object, field: str
 ) -> None:
     answer = answer_to(returned(stored), kind, written)
@@ -97,7 +99,7 @@ def test_a_run_that_lacks_the_write_is_a_refusal(
     assert f"another status.{field}" in answer.message
 
 
-def test_a_withdrawal_that_keeps_the_version_withdraws_nothing() -> None:
+def test_a_withdrawal_that_does_not_change_the_resource_version_is_refused() -> None:
     assert isinstance(answer_to(returned(WAITING, resourceVersion="6"), WriteKind.WITHDRAW, WAITING), Refused)
 
 
@@ -105,7 +107,7 @@ def test_a_withdrawal_that_keeps_the_version_withdraws_nothing() -> None:
     "response",
     [*OTHER_OBJECTS, returned(uid="other"), *(Response(code) for code in (101, 302, 408, 500, 504))],
 )
-def test_these_responses_prove_nothing_about_a_write(response: Response) -> None:
+def test_an_inconclusive_response_leaves_the_outcome_of_a_write_unknown(response: Response) -> None:
     assert isinstance(answer_to(response), OutcomeUnknown)
 
 
@@ -115,7 +117,7 @@ def test_a_4xx_is_a_refusal(response: Response) -> None:
     assert (type(answer), answer.status) == (Refused, response.status)
 
 
-def test_a_response_keeps_the_pause_and_a_bounded_line_of_the_servers_words() -> None:
+def test_a_result_has_the_retry_delay_and_the_servers_message_as_one_short_line() -> None:
     assert answer_to(Response(429, b"slow\ndown", {"retry-after": "9"})) == Refused(429, 9.0, "slow down")
     assert answer_to(Response(503, b"no", {"retry-after": "3"})) == OutcomeUnknown(3.0, "status 503 (no)")
     assert len(answer_to(refusal(403, "Forbidden", "x" * 100_000)).message) == 300
@@ -130,5 +132,5 @@ def test_a_response_keeps_the_pause_and_a_bounded_line_of_the_servers_words() ->
         *((one, OutcomeUnknown) for one in (*OTHER_OBJECTS, *OTHER_404S, Response(410), Response(503))),
     ],
 )
-def test_what_a_response_proves_about_a_run(response: Response, kind: type) -> None:
+def test_each_response_to_a_read_of_a_run_is_classified(response: Response, kind: type) -> None:
     assert isinstance(read_result(Read(**RUN, priority=CallPriority.OTHER), response, NOW, Decoder()), kind)

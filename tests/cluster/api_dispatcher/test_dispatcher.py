@@ -1,4 +1,4 @@
-"""What becomes of writes: applied, refused, or in doubt, and nothing overcommitted in any case."""
+"""A write is applied, is refused or has an unknown outcome. No Pod is overcommitted in any of these cases."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ Then = Callable[[SchedulerCluster, Call], Awaitable[Response | None]]
 
 
 def first(site: SchedulerCluster, verb: str, then: Then) -> Fault:
-    """What happens to the first call of a kind."""
+    """Return a fault that calls `then` for the first request with this verb."""
     left = [then]
 
     async def fault(call: Call) -> Response | None:
@@ -29,7 +29,7 @@ def first(site: SchedulerCluster, verb: str, then: Then) -> Fault:
 
 
 def _applied(site: SchedulerCluster, call: Call) -> None:
-    """The server takes it, and the watch does not tell before it was reopened."""
+    """Apply the write, and hide it from the watch of Runs until that watch is reopened."""
     for stream in site.api.streams:
         stream.silence(stream.plural == "runs")
     site.api.serve(call)
@@ -126,7 +126,7 @@ async def test_a_bind_keeps_its_capacity_while_its_outcome_cannot_be_read(site: 
 
 
 @scheduler_scene()
-async def test_an_overloaded_server_gets_the_bind_again_when_it_asked_for_it(site: SchedulerCluster) -> None:
+async def test_a_bind_that_gets_a_429_is_repeated_after_retry_after(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1)
     site.api.faults.append(first(site, "patch", refused(429, retry_after="5")))
     site.run("r1")
@@ -138,7 +138,7 @@ async def test_an_overloaded_server_gets_the_bind_again_when_it_asked_for_it(sit
 
 
 @scheduler_scene()
-async def test_a_refused_bind_passes_its_capacity_on(site: SchedulerCluster) -> None:
+async def test_a_refused_bind_frees_its_capacity_for_the_next_run(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1)
     site.api.faults.append(first(site, "patch", refused(422)))
     site.run("r1")
@@ -172,7 +172,9 @@ async def test_no_more_requests_are_in_flight_than_allowed(site: SchedulerCluste
 
 
 @scheduler_scene()
-async def test_every_write_is_small_and_limited_here_and_there(site: SchedulerCluster) -> None:
+async def test_a_bind_is_a_small_merge_patch_with_a_client_and_a_server_timeout(
+    site: SchedulerCluster,
+) -> None:
     site.pod("py-0", runs=1)
     site.run("r1", spec={"source": {"inline": "x" * 200_000}})
     site.start()
@@ -188,7 +190,9 @@ async def test_every_write_is_small_and_limited_here_and_there(site: SchedulerCl
 
 
 @scheduler_scene(in_flight=4)
-async def test_a_clean_stop_waits_for_responses_and_begins_nothing(site: SchedulerCluster) -> None:
+async def test_a_clean_stop_waits_for_requests_in_flight_and_sends_no_new_ones(
+    site: SchedulerCluster,
+) -> None:
     async def slow(call: Call) -> Response | None:
         if target(call).verb == "patch":
             await asyncio.sleep(1)

@@ -1,4 +1,4 @@
-"""Messages, endings and reads give way to binds, and are never starved by them."""
+"""Binds have priority over other status writes and reads, but never starve them."""
 
 from __future__ import annotations
 
@@ -96,7 +96,7 @@ async def test_a_bind_is_sent_at_once_beside_many_other_calls(site: SchedulerClu
 
 
 @pytest.mark.parametrize("in_flight", [1, 4, 32])
-def test_other_calls_get_a_fifth_beside_placements_without_end(in_flight: int) -> None:
+def test_other_calls_get_a_fifth_of_the_requests_during_constant_placements(in_flight: int) -> None:
     """A request takes 30 ms, and a call of each priority always waits."""
     shares = RequestShares(in_flight)
     under_way: list[tuple[CallPriority, int]] = []
@@ -112,7 +112,7 @@ def test_other_calls_get_a_fifth_beside_placements_without_end(in_flight: int) -
     assert expected * 0.95 <= sent.count(OTHER) <= expected * 1.05
 
 
-def test_placements_go_first_and_others_have_a_pace_while_runs_are_placed() -> None:
+def test_placements_go_first_and_other_calls_are_rate_limited_while_runs_are_placed() -> None:
     shares = RequestShares(32)
     assert shares.turns([OTHER] * 3, 0) == (PLACEMENT, OTHER)
     assert shares.turns([OTHER] * 4, 0) == (PLACEMENT,)
@@ -129,7 +129,7 @@ def test_placements_go_first_and_others_have_a_pace_while_runs_are_placed() -> N
 
 
 @pytest.mark.parametrize("slow", CallPriority)
-def test_others_wait_up_to_a_second_for_a_slow_request_and_then_catch_up(slow: CallPriority) -> None:
+def test_other_calls_wait_up_to_a_second_for_a_slow_request_and_then_catch_up(slow: CallPriority) -> None:
     shares = RequestShares(32)
     shares.sent(PLACEMENT, 0)
     shares.sent(PLACEMENT, 900 * MS)
@@ -141,7 +141,7 @@ def test_others_wait_up_to_a_second_for_a_slow_request_and_then_catch_up(slow: C
     assert shares.turns([], 1_800 * MS) == (PLACEMENT,)
 
 
-def test_after_four_placements_the_next_turn_is_of_the_others() -> None:
+def test_another_call_gets_a_turn_after_four_placements() -> None:
     shares = RequestShares(1)
     for number in range(4):
         assert shares.turns([], number * SECOND // 2 + SECOND)[0] is PLACEMENT
@@ -153,8 +153,10 @@ def test_after_four_placements_the_next_turn_is_of_the_others() -> None:
 
 @pytest.mark.parametrize("in_flight", [1, 8])
 @scheduler_scene(in_flight=2)
-async def test_messages_are_written_beside_binds_without_end(site: SchedulerCluster, in_flight: int) -> None:
-    """More Runs fit than the server takes binds for, all the time."""
+async def test_waiting_messages_are_written_during_constant_binds(
+    site: SchedulerCluster, in_flight: int
+) -> None:
+    """Throughout the test, more Runs fit than the server can bind."""
     site.pod("py-0", runs=1_000)
     traffic = Traffic(site, 0.1)
     for number in range(20):
@@ -170,8 +172,8 @@ async def test_messages_are_written_beside_binds_without_end(site: SchedulerClus
 
 
 @scheduler_scene()
-async def test_a_pace_that_gave_way_is_taken_up_without_any_event(site: SchedulerCluster) -> None:
-    """The loop wakes for the next turn of the others by itself."""
+async def test_rate_limited_calls_resume_without_any_event(site: SchedulerCluster) -> None:
+    """The loop wakes by itself when the next message may be written."""
     site.pod("py-0", runs=100)
     site.run("fits")
     for number in range(30):

@@ -50,7 +50,7 @@ def test_a_status_object_gives_the_reason_message_and_retry_delay() -> None:
 
 
 @pytest.mark.parametrize(("seconds", "found"), [(1, 1.0), (0, None), (-1, None), (True, None)])
-def test_retry_after_seconds_in_the_body_must_be_a_whole_number(seconds: object, found: float | None) -> None:
+def test_retry_after_seconds_in_the_body_must_be_positive(seconds: object, found: float | None) -> None:
     body = {"kind": "Status", "details": {"retryAfterSeconds": seconds}}
     assert status_of(Response(429, json.dumps(body).encode()), NOW).retry_after == found
 

@@ -1,4 +1,4 @@
-"""A dry run in virtual time; the running scheduler is scripted. The dry run may write in no scene."""
+"""A dry run in virtual time, beside another scheduler that the test scripts. The dry run must never write."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ NOTHING_PLACED: Mapping[str, str] = MappingProxyType({})
 
 
 class Beside:
-    """What the running scheduler does, and what the dry run makes of it."""
+    """Acts as the other scheduler, and gives access to the dry run's comparison."""
 
     def __init__(self, site: SchedulerCluster) -> None:
         self.site = site
@@ -39,10 +39,10 @@ class Beside:
         seconds: float = 1.0,
         **fields: Any,
     ) -> None:
-        """What is there when the dry run starts, and some time for it to decide.
+        """Create Pods and Runs, start the dry run, and give it time to decide.
 
-        runs: those that wait, in order. pods: how many Runs each takes. placed: Runs with their Pods.
-        fields: of all that wait, as of `run_object`.
+        `runs` are the Pending Runs in order, with `fields` as for `run_object`. `pods` gives the slots of
+        each Pod, and `placed` the Pod of each active Run.
         """
         for name, room in pods.items():
             self.site.pod(name, runs=room)
@@ -55,24 +55,24 @@ class Beside:
 
     @property
     def comparer(self) -> DryRunComparer:
-        """The dry run's."""
+        """The dry run's comparer."""
         found = self.site.scheduler.comparer
         assert found is not None
         return found
 
     @property
     def report(self) -> DryRunReport:
-        """What it has come to."""
+        """The dry run's report so far."""
         return self.comparer.report
 
     @property
     def differences(self) -> list[Difference]:
-        """All of them, the latest last."""
+        """The reported differences, oldest first."""
         return list(self.report.latest)
 
     @property
     def skipped(self) -> Mapping[str, int]:
-        """What was not compared, by why."""
+        """How many decisions were not compared, by cause."""
         return {why.value: number for why, number in self.report.not_compared.items() if number}
 
     def counts(self) -> tuple[int, int, Mapping[str, int]]:
@@ -80,22 +80,22 @@ class Beside:
         return self.report.agreed, self.report.differed, self.skipped
 
     def binds(self, name: str, pod: str, namespace: str = NAMESPACE) -> None:
-        """It places a Run."""
+        """The other scheduler binds a Run."""
         uid = self.site.server.get(PODS, namespace, pod)["metadata"]["uid"]
         placed = {"phase": "Scheduled", "assignedPod": pod, "assignedPodUID": uid, "message": ""}
         self.site.change(name, namespace, status=placed)
 
     def lets_wait(self, name: str, text: str = "waiting for room") -> None:
-        """It says why a Run waits."""
+        """The other scheduler writes a waiting message."""
         self.site.change(name, status={"phase": "Pending", "message": text})
 
     def ends(self, name: str, phase: str, message: str = "it cannot be placed") -> None:
-        """It fails or cancels a Run."""
+        """The other scheduler fails or cancels a Run."""
         completed = {"completionTime": time_text(self.site.clock.now().wall), "message": message}
         self.site.change(name, status={"phase": phase, **completed})
 
     async def sees(self, only: str = "") -> Difference:
-        """The one difference that there is, after a moment. only: the one of this Run."""
+        """Wait a second, and return the single difference. only: consider only the Run with this name."""
         await self.site.passes(1)
         (found,) = (one for one in self.differences if only in ("", one.run.name))
         return found
@@ -125,7 +125,7 @@ def play(profiles: Profiles, scene: Scene, **options: Any) -> None:
 
 
 def _gate(scheduler: Scheduler) -> ReadOnlyTransport:
-    """What lets the scheduler read and not write. Nothing in it should even have tried."""
+    """The scheduler's read-only transport, which counts the writes that it refused."""
     heard: Any = scheduler.transport
     gate = heard._transport
     assert isinstance(gate, ReadOnlyTransport)

@@ -1,4 +1,4 @@
-"""Which decision counts for a Run when the running scheduler's is seen."""
+"""Which of the dry run's decisions for a Run is compared with the other scheduler's."""
 
 from __future__ import annotations
 

@@ -20,7 +20,9 @@ from tests.cluster.played import dry_run_scene
     [({"requests": {"runs": "-1"}}, "Failed"), ({"spec": {"cancelRequested": True}}, "Cancelled")],
 )
 @dry_run_scene()
-async def test_both_end_it(site: SchedulerCluster, other: Beside, fields: dict[str, Any], phase: str) -> None:
+async def test_the_schedulers_agree_if_both_end_a_run_in_the_same_phase(
+    site: SchedulerCluster, other: Beside, fields: dict[str, Any], phase: str
+) -> None:
     await other.starts_with("r1", **fields)
     assert other.comparer.unsent == 1
     other.ends("r1", phase)
@@ -30,7 +32,9 @@ async def test_both_end_it(site: SchedulerCluster, other: Beside, fields: dict[s
 
 
 @dry_run_scene()
-async def test_it_fails_what_would_be_placed_here(site: SchedulerCluster, other: Beside) -> None:
+async def test_it_is_a_difference_if_the_other_scheduler_fails_a_run_that_fits(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", "r2", pods={"py-0": 1})
     other.ends("r1", "Failed", "too\tlarge")
     found = await other.sees()
@@ -43,7 +47,9 @@ async def test_it_fails_what_would_be_placed_here(site: SchedulerCluster, other:
 
 
 @dry_run_scene()
-async def test_it_fails_what_waits_here(site: SchedulerCluster, other: Beside) -> None:
+async def test_it_is_a_difference_if_the_other_scheduler_fails_a_waiting_run(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1")
     other.ends("r1", "Failed")
     found = await other.sees()
@@ -51,7 +57,9 @@ async def test_it_fails_what_waits_here(site: SchedulerCluster, other: Beside) -
 
 
 @dry_run_scene()
-async def test_it_cancels_what_is_invalid_here(site: SchedulerCluster, other: Beside) -> None:
+async def test_it_is_a_difference_if_the_other_scheduler_cancels_an_invalid_run(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", requests={"runs": "-1"})
     other.ends("r1", "Cancelled")
     found = await other.sees()
@@ -63,7 +71,7 @@ async def test_it_cancels_what_is_invalid_here(site: SchedulerCluster, other: Be
 
 
 @dry_run_scene()
-async def test_it_cancels_what_was_to_be_placed_until_somebody_asked_for_that(
+async def test_the_schedulers_agree_on_a_cancellation_that_was_requested_after_a_placement(
     site: SchedulerCluster, other: Beside
 ) -> None:
     await other.starts_with("r1", pods={"py-0": 1})
@@ -75,7 +83,7 @@ async def test_it_cancels_what_was_to_be_placed_until_somebody_asked_for_that(
 
 
 @dry_run_scene()
-async def test_it_cancels_faster_than_this_scheduler_hears_that_somebody_asked_for_it(
+async def test_a_cancellation_seen_together_with_its_request_is_not_compared(
     site: SchedulerCluster, other: Beside
 ) -> None:
     await other.starts_with("r1")
@@ -85,7 +93,9 @@ async def test_it_cancels_faster_than_this_scheduler_hears_that_somebody_asked_f
 
 
 @dry_run_scene()
-async def test_it_cancels_before_this_scheduler_has_decided_to(site: SchedulerCluster, other: Beside) -> None:
+async def test_a_cancellation_before_the_dry_run_has_decided_is_not_compared(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1")
     site.change("r1", spec={"cancelRequested": True})
     other.ends("r1", "Cancelled")
@@ -94,7 +104,9 @@ async def test_it_cancels_before_this_scheduler_has_decided_to(site: SchedulerCl
 
 
 @dry_run_scene()
-async def test_it_places_what_is_invalid_here(site: SchedulerCluster, other: Beside) -> None:
+async def test_it_is_a_difference_if_the_other_scheduler_places_an_invalid_run(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", pods={"py-0": 1}, requests={"cpu": "500m"})
     other.binds("r1", "py-0")
     found = await other.sees()
@@ -106,7 +118,7 @@ async def test_it_places_what_is_invalid_here(site: SchedulerCluster, other: Bes
     assert (found.ours, found.theirs) == ("failed", "py-0")
 
 
-def test_it_places_what_a_plugin_says_is_invalid() -> None:
+def test_it_is_a_difference_if_the_other_scheduler_places_a_run_that_a_plugin_finds_invalid() -> None:
     def prefilter(run: Run) -> None:
         raise InvalidRun("TooOdd", "make it even")
 
@@ -121,7 +133,9 @@ def test_it_places_what_a_plugin_says_is_invalid() -> None:
 
 
 @dry_run_scene()
-async def test_it_places_what_should_be_cancelled(site: SchedulerCluster, other: Beside) -> None:
+async def test_it_is_a_difference_if_the_other_scheduler_places_a_run_that_should_be_cancelled(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", pods={"py-0": 1}, spec={"cancelRequested": True})
     other.binds("r1", "py-0")
     found = await other.sees()
@@ -133,7 +147,9 @@ async def test_it_places_what_should_be_cancelled(site: SchedulerCluster, other:
 
 
 @dry_run_scene()
-async def test_it_leaves_what_should_be_ended(site: SchedulerCluster, other: Beside) -> None:
+async def test_it_is_a_difference_if_the_other_scheduler_leaves_an_invalid_run_pending(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", seconds=PATIENCE_SECONDS + 2, requests={"runs": "-1"})
     found = await other.sees()
     assert (found.kind, found.ours, found.theirs) == (DifferenceKind.LEFT_UNENDED, "failed", "pending")

@@ -1,4 +1,4 @@
-"""Whole histories beside a scheduler that does as it likes: no write, and nothing reserved for ever."""
+"""Beside a scheduler that acts at random, a dry run writes nothing and leaks no reservation."""
 
 from __future__ import annotations
 

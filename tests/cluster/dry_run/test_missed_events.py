@@ -1,4 +1,4 @@
-"""What happened while a dry run did not follow is not compared, and reserves nothing for ever."""
+"""Changes that a dry run's watches missed are not compared, and leak no reservation."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.cluster.played import dry_run_scene
 
 
 async def lists_anew(site: SchedulerCluster) -> None:
-    """All watches break, and are too old to go on from."""
+    """Break all watches and expire their versions, so that the dry run lists again."""
     site.api.oldest = int(site.server.list("Run").version) + 1
     for stream in site.api.streams:
         stream.cut()
@@ -26,7 +26,7 @@ async def lists_anew(site: SchedulerCluster) -> None:
 
 
 @dry_run_scene()
-async def test_what_a_list_shows_was_not_seen_to_happen(site: SchedulerCluster, other: Beside) -> None:
+async def test_changes_that_only_a_list_shows_are_not_compared(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", "r2", pods={"py-0": 2})
     for stream in site.api.streams:
         stream.silence()
@@ -40,7 +40,7 @@ async def test_what_a_list_shows_was_not_seen_to_happen(site: SchedulerCluster, 
 
 
 @dry_run_scene()
-async def test_what_was_left_is_forgotten_once_a_list_does_not_show_it(
+async def test_a_run_reported_as_left_waiting_is_forgotten_when_a_list_lacks_it(
     site: SchedulerCluster, other: Beside
 ) -> None:
     await other.starts_with("r1", pods={"py-0": 1}, seconds=PATIENCE_SECONDS + 2, uid="uid-1")
@@ -58,7 +58,9 @@ async def test_what_was_left_is_forgotten_once_a_list_does_not_show_it(
     assert other.counts() == (1, 1, {})
 
 
-def test_no_time_runs_out_while_nothing_is_decided(profiles: Profiles) -> None:
+def test_a_run_is_not_reported_as_left_waiting_while_the_dry_run_cannot_watch_pods(
+    profiles: Profiles,
+) -> None:
     async def no_pods(call: Call) -> Response | None:
         forbidden = target(call).plural == "pods"
         return status(403, "Forbidden", "pods is forbidden") if forbidden else None
@@ -80,7 +82,7 @@ def test_no_time_runs_out_while_nothing_is_decided(profiles: Profiles) -> None:
     play(profiles, scene)
 
 
-def test_what_is_placed_while_nothing_is_decided_is_not_compared(profiles: Profiles) -> None:
+def test_a_bind_is_not_compared_while_the_dry_run_cannot_watch_pods(profiles: Profiles) -> None:
     async def no_pods(call: Call) -> Response | None:
         return status(500) if target(call).plural == "pods" else None
 
@@ -99,7 +101,7 @@ def test_what_is_placed_while_nothing_is_decided_is_not_compared(profiles: Profi
 
 @pytest.mark.parametrize("pod", ["py-0", "py-1"])
 @dry_run_scene()
-async def test_what_only_a_read_shows_was_not_seen_to_happen(
+async def test_a_bind_that_only_a_read_shows_is_not_compared(
     site: SchedulerCluster, other: Beside, pod: str
 ) -> None:
     await other.starts_with("r1", pods={"py-0": 1, "py-1": 1})

@@ -1,4 +1,4 @@
-"""A Run that both schedulers place: the same, or not, and by which plugin."""
+"""Both schedulers place a Run: whether they choose the same Pod, and which plugin explains a difference."""
 
 from __future__ import annotations
 
@@ -15,7 +15,9 @@ from tests.cluster.played import dry_run_scene
 
 
 @dry_run_scene()
-async def test_the_same_pod(site: SchedulerCluster, other: Beside) -> None:
+async def test_the_schedulers_agree_if_they_choose_the_same_pod(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", pods=TWO_PODS)
     assert other.comparer.unsent == 1
     other.binds("r1", "py-0")
@@ -25,7 +27,9 @@ async def test_the_same_pod(site: SchedulerCluster, other: Beside) -> None:
 
 
 @dry_run_scene()
-async def test_a_pod_of_the_same_name_that_is_another(site: SchedulerCluster, other: Beside) -> None:
+async def test_a_bind_to_a_recreated_pod_with_the_same_name_is_reported_as_pod_unknown(
+    site: SchedulerCluster, other: Beside
+) -> None:
     site.pod("py-0", uid="old")
     await other.starts_with("r1")
     # It sees the Pod that took its place, and the dry run's watch of Pods is behind.
@@ -37,7 +41,9 @@ async def test_a_pod_of_the_same_name_that_is_another(site: SchedulerCluster, ot
 
 
 @dry_run_scene()
-async def test_a_pod_with_a_lower_total(site: SchedulerCluster, other: Beside) -> None:
+async def test_a_bind_to_a_pod_with_a_lower_score_is_reported_with_the_scores(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with(pods=TWO_PODS, placed={"before": "py-0"})
     site.run("r1")
     await site.passes(1)
@@ -51,7 +57,7 @@ async def test_a_pod_with_a_lower_total(site: SchedulerCluster, other: Beside) -
     assert "raw highest load 0.2500, sum 0.2500 to highest load 0.5000, sum 0.5000" in site.log
 
 
-def test_the_scorer_that_tells_most_is_to_blame() -> None:
+def test_a_difference_is_attributed_to_the_plugin_with_the_largest_weighted_lead() -> None:
     names = {"py-0": 10, "py-1": 0}
     profiles = profiles_of(
         fake_plugin("Little", score=lambda pod: names[pod.name]),
@@ -70,7 +76,9 @@ def test_the_scorer_that_tells_most_is_to_blame() -> None:
 
 
 @dry_run_scene()
-async def test_equal_totals_are_told_apart_by_name(site: SchedulerCluster, other: Beside) -> None:
+async def test_a_bind_to_another_pod_with_the_same_score_is_reported_as_a_tie(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", pods=TWO_PODS)
     other.binds("r1", "py-1")
     found = await other.sees()
@@ -83,7 +91,9 @@ async def test_equal_totals_are_told_apart_by_name(site: SchedulerCluster, other
 
 
 @dry_run_scene()
-async def test_a_pod_that_a_plugin_rejects(site: SchedulerCluster, other: Beside) -> None:
+async def test_a_bind_to_a_pod_that_a_filter_rejects_is_reported_with_the_reason(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", pods={"py-0": 1, "py-1": 1}, placed={"full": "py-1"})
     other.binds("r1", "py-1")
     found = await other.sees()
@@ -92,7 +102,7 @@ async def test_a_pod_that_a_plugin_rejects(site: SchedulerCluster, other: Beside
     assert found.clear
 
 
-def test_a_pod_that_a_reservation_was_refused_on() -> None:
+def test_a_bind_to_a_pod_that_reserve_rejects_is_reported_with_the_reason() -> None:
     refusing = fake_plugin(
         "Quota",
         reasons=["Spent"],
@@ -111,7 +121,9 @@ def test_a_pod_that_a_reservation_was_refused_on() -> None:
 
 
 @dry_run_scene()
-async def test_a_pod_that_was_not_known_yet(site: SchedulerCluster, other: Beside) -> None:
+async def test_a_bind_to_a_pod_created_after_the_decision_is_reported_as_pod_unknown(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", pods={"py-0": 1})
     site.pod("py-1", runs=9)
     other.binds("r1", "py-1")
@@ -120,7 +132,7 @@ async def test_a_pod_that_was_not_known_yet(site: SchedulerCluster, other: Besid
 
 
 @dry_run_scene()
-async def test_a_choice_that_would_be_made_here_too_by_now_is_hinted_at(
+async def test_a_difference_gets_the_timing_hint_if_the_dry_run_would_now_agree(
     site: SchedulerCluster, other: Beside
 ) -> None:
     await other.starts_with("r1", pods={"py-0": 1})
@@ -133,7 +145,7 @@ async def test_a_choice_that_would_be_made_here_too_by_now_is_hinted_at(
 
 
 @dry_run_scene()
-async def test_what_follows_from_an_earlier_difference_is_hinted_at(
+async def test_a_difference_caused_by_an_earlier_one_gets_the_follows_hint(
     site: SchedulerCluster, other: Beside
 ) -> None:
     await other.starts_with("r1", "r2", pods=TWO_PODS)
@@ -152,7 +164,7 @@ async def test_what_follows_from_an_earlier_difference_is_hinted_at(
 
 
 @dry_run_scene()
-async def test_capacity_that_came_free_and_is_reserved_here_for_another_is_hinted_at(
+async def test_a_bind_to_capacity_reserved_for_another_run_gets_the_follows_hint(
     site: SchedulerCluster, other: Beside
 ) -> None:
     full = {"before-0": "py-0", "before-1": "py-1"}
@@ -179,7 +191,7 @@ async def test_what_is_reserved_counts_for_later_decisions(site: SchedulerCluste
 
 
 class Moody:
-    """Responds until it is told not to."""
+    """A plugin that raises once `calm` is false."""
 
     def __init__(self) -> None:
         self.calm = True
@@ -194,7 +206,7 @@ class Moody:
 
 
 @pytest.mark.parametrize("hook", ["score", "filter"])
-def test_a_plugin_that_fails_when_it_is_asked_again(hook: str) -> None:
+def test_a_difference_is_unexplained_if_a_plugin_fails_when_called_again(hook: str) -> None:
     moody = Moody()
     plugin = fake_plugin("Moody", score=moody.score)
     if hook == "filter":
@@ -211,7 +223,7 @@ def test_a_plugin_that_fails_when_it_is_asked_again(hook: str) -> None:
     play(profiles_of(plugin), scene)
 
 
-def test_a_plugin_that_changes_its_mind_explains_nothing() -> None:
+def test_a_difference_is_unexplained_if_a_plugin_scores_differently_when_called_again() -> None:
     liked = ["py-0"]
 
     async def scene(site: SchedulerCluster, other: Beside) -> None:
@@ -239,7 +251,9 @@ def test_more_differences_than_can_be_explained_are_counted_all_the_same(
 
 
 @dry_run_scene()
-async def test_a_run_that_was_placed_before_it_was_decided(site: SchedulerCluster, other: Beside) -> None:
+async def test_a_run_that_is_bound_before_the_dry_run_decides_is_not_compared(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with(pods=TWO_PODS)
     site.run("r1")
     other.binds("r1", "py-1")

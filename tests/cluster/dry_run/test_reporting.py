@@ -1,4 +1,4 @@
-"""What is said of a comparison: metrics with closed labels, log lines, a probe, a table and a document."""
+"""How a dry run reports: metrics with fixed label values, log lines, a probe, a table and a JSON document."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ async def some_of_each(site: SchedulerCluster, other: Beside) -> None:
     await site.passes(1)
 
 
-def test_every_series_stands_from_the_beginning_and_none_is_added(profiles: Profiles) -> None:
+def test_all_series_exist_from_the_start_and_none_is_added_later(profiles: Profiles) -> None:
     async def scene(site: SchedulerCluster, other: Beside) -> None:
         before = samples(site)
         plugins = [plugin.name for plugin in profiles.all[0].plugins]
@@ -74,20 +74,24 @@ def test_every_series_stands_from_the_beginning_and_none_is_added(profiles: Prof
 
 
 @dry_run_scene(dry_run=None)
-async def test_a_live_scheduler_shows_no_such_metric(site: SchedulerCluster, other: Beside) -> None:
+async def test_a_real_scheduler_has_no_dry_run_metrics_or_probe_check(
+    site: SchedulerCluster, other: Beside
+) -> None:
     assert samples(site) == {}
     assert [check.name for check in site.scheduler.ready() if check.name == "dry-run"] == []
 
 
 @dry_run_scene()
-async def test_the_probe_says_how_it_goes(site: SchedulerCluster, other: Beside) -> None:
+async def test_the_readiness_probe_shows_the_counts_of_agreements_and_differences(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await some_of_each(site, other)
     (check,) = (one for one in site.scheduler.ready() if one.name == "dry-run")
     assert (check.passes, check.note) == (True, "nothing is written; 1 agreed, 2 differed")
 
 
 @dry_run_scene()
-async def test_pods_that_use_what_is_only_reserved_are_not_overcommitted(
+async def test_a_dry_runs_reservations_do_not_make_a_pod_count_as_overcommitted(
     site: SchedulerCluster, other: Beside
 ) -> None:
     await other.starts_with("r1", "r2", pods={"py-0": 1})
@@ -98,7 +102,7 @@ async def test_pods_that_use_what_is_only_reserved_are_not_overcommitted(
 
 
 @dry_run_scene()
-async def test_a_line_for_each_difference_with_what_others_wrote_escaped(
+async def test_each_difference_is_one_log_line_with_control_characters_escaped(
     site: SchedulerCluster, other: Beside
 ) -> None:
     await some_of_each(site, other)
@@ -108,7 +112,7 @@ async def test_a_line_for_each_difference_with_what_others_wrote_escaped(
     assert r'detail="waiting\u001b[31m for\n2026 ERROR fake"' in ended
 
 
-def test_json_lines_carry_the_same(profiles: Profiles) -> None:
+def test_a_json_log_line_has_the_fields_of_a_difference(profiles: Profiles) -> None:
     lines = io.StringIO()
 
     async def scene(site: SchedulerCluster, other: Beside) -> None:
@@ -125,7 +129,9 @@ def document(site: SchedulerCluster, other: Beside) -> dict[str, Any]:
 
 
 @dry_run_scene()
-async def test_the_document(site: SchedulerCluster, other: Beside) -> None:
+async def test_the_json_report_has_the_counts_and_the_latest_differences(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await some_of_each(site, other)
     site.run("r4")
     await site.passes(1)
@@ -160,7 +166,7 @@ async def test_the_table_counts_by_kind_plugin_and_reason_and_shows_the_last(
     ]  # fmt: skip
 
 
-def test_the_latest_hundred_are_kept() -> None:
+def test_the_latest_hundred_differences_are_kept() -> None:
     report = DryRunReport(began=NOW, log=Log(io.StringIO(), SystemClock()))
     for number in range(150):
         run = make_run(f"r{number}")
@@ -169,7 +175,7 @@ def test_the_latest_hundred_are_kept() -> None:
     assert [one.run.name for one in report.latest] == [f"r{number}" for number in range(50, 150)]
 
 
-def test_it_is_served_on_the_debug_address_while_it_runs(profiles: Profiles) -> None:
+def test_the_report_is_served_on_the_debug_address_as_text_and_json(profiles: Profiles) -> None:
     found: list[Page] = []
 
     async def scene(site: SchedulerCluster, other: Beside) -> None:

@@ -1,4 +1,4 @@
-"""What `reserve` and `unreserve` are told by a dry run and by a real scheduler, up to the stop."""
+"""The arguments of `reserve` and `unreserve` in a dry run and in a real scheduler, also at shutdown."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def told(calls: Calls) -> ActivePlugin:
     )
 
 
-def test_a_dry_run_says_so_and_pairs_the_calls() -> None:
+def test_hooks_get_the_dry_run_flag_and_each_reserve_gets_an_unreserve() -> None:
     calls: Calls = []
 
     async def scene(site: SchedulerCluster, other: Beside) -> None:
@@ -38,7 +38,7 @@ def test_a_dry_run_says_so_and_pairs_the_calls() -> None:
     ]
 
 
-def test_a_dry_run_skips_hooks_that_cannot_be_told_and_warns_once_for_each_plugin() -> None:
+def test_hooks_without_a_dry_run_parameter_are_skipped_with_one_warning_per_plugin() -> None:
     calls: Calls = []
     old = fake_plugin("Old", reserve=lambda: calls.append(("old",)), unreserve=lambda: calls.append(("old",)))
     half = fake_plugin("Half", reserve=lambda dry_run: None, unreserve=lambda: calls.append(("half",)))

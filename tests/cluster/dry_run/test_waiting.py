@@ -24,7 +24,9 @@ def cycles(site: SchedulerCluster) -> int:
 
 
 @dry_run_scene()
-async def test_it_placed_what_waits_here(site: SchedulerCluster, other: Beside) -> None:
+async def test_it_is_a_difference_if_the_other_scheduler_places_a_waiting_run(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", pods={"py-0": 1}, placed={"first": "py-0"})
     other.binds("r1", "py-0")
     found = await other.sees()
@@ -34,7 +36,7 @@ async def test_it_placed_what_waits_here(site: SchedulerCluster, other: Beside) 
 
 
 @dry_run_scene()
-async def test_it_placed_what_waits_here_on_a_pod_that_is_not_known(
+async def test_a_bind_of_a_waiting_run_to_an_unseen_pod_is_reported_as_pod_unknown(
     site: SchedulerCluster, other: Beside
 ) -> None:
     await other.starts_with("r1")
@@ -45,7 +47,9 @@ async def test_it_placed_what_waits_here_on_a_pod_that_is_not_known(
 
 
 @dry_run_scene()
-async def test_it_was_faster_to_use_capacity_that_came_free(site: SchedulerCluster, other: Beside) -> None:
+async def test_a_bind_is_not_compared_if_the_other_scheduler_uses_freed_capacity_first(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", pods={"py-0": 1}, placed={"first": "py-0"})
     site.end("first")
     other.binds("r1", "py-0")
@@ -53,7 +57,7 @@ async def test_it_was_faster_to_use_capacity_that_came_free(site: SchedulerClust
     assert other.counts() == (0, 0, {"before": 1})
 
 
-def test_a_reservation_that_is_refused_again_and_again() -> None:
+def test_a_bind_of_a_run_that_reserve_always_rejects_is_attributed_to_that_plugin() -> None:
     refusing = fake_plugin(
         "Quota", reasons=["Spent"], stateful=True, reserve=lambda dry_run: Reject("Spent", "none left")
     )
@@ -67,7 +71,7 @@ def test_a_reservation_that_is_refused_again_and_again() -> None:
     play(profiles_of(refusing), scene)
 
 
-def test_it_placed_what_is_left_alone_here_after_a_plugin_failed() -> None:
+def test_it_is_a_difference_if_the_other_scheduler_places_a_run_for_which_a_plugin_fails() -> None:
     def broken(pod: object) -> None:
         raise RuntimeError("no")
 
@@ -86,7 +90,9 @@ def test_it_placed_what_is_left_alone_here_after_a_plugin_failed() -> None:
 
 
 @dry_run_scene()
-async def test_it_placed_a_run_in_its_retry_delay(site: SchedulerCluster, other: Beside) -> None:
+async def test_it_is_a_difference_if_the_other_scheduler_places_a_run_in_its_retry_delay(
+    site: SchedulerCluster, other: Beside
+) -> None:
     stopped = {"type": "Running", "status": "False", "lastTransitionTime": time_text(NOW)}
     await other.starts_with(
         "r1", pods={"py-0": 1}, seconds=0.5, status={"attempt": 3, "conditions": [stopped]}
@@ -97,7 +103,9 @@ async def test_it_placed_a_run_in_its_retry_delay(site: SchedulerCluster, other:
 
 
 @dry_run_scene()
-async def test_it_left_waiting_what_would_be_placed_here(site: SchedulerCluster, other: Beside) -> None:
+async def test_it_is_a_difference_if_the_other_scheduler_leaves_a_run_waiting_that_fits(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", pods={"py-0": 1})
     other.lets_wait("r1", "waiting for a\nmiracle")
     await site.passes(PATIENCE_SECONDS - 3)
@@ -110,7 +118,9 @@ async def test_it_left_waiting_what_would_be_placed_here(site: SchedulerCluster,
 
 
 @dry_run_scene()
-async def test_what_it_left_waiting_keeps_nobody_out(site: SchedulerCluster, other: Beside) -> None:
+async def test_a_run_that_was_left_waiting_releases_its_reservation(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", "r2", pods={"py-0": 1}, seconds=PATIENCE_SECONDS + 2)
     assert [one.run.name for one in other.differences] == ["r1"]
     # Its capacity is free again: the next one would get it.
@@ -119,7 +129,7 @@ async def test_what_it_left_waiting_keeps_nobody_out(site: SchedulerCluster, oth
     assert other.counts() == (1, 1, {})
 
 
-def test_what_it_left_waiting_is_told_once_and_is_no_hot_loop(profiles: Profiles) -> None:
+def test_a_run_that_was_left_waiting_is_reported_once_and_retried_with_backoff(profiles: Profiles) -> None:
     longest_backoff = 60
 
     async def scene(site: SchedulerCluster, other: Beside) -> None:
@@ -133,7 +143,9 @@ def test_what_it_left_waiting_is_told_once_and_is_no_hot_loop(profiles: Profiles
 
 
 @dry_run_scene()
-async def test_what_it_places_later_after_all_is_not_compared(site: SchedulerCluster, other: Beside) -> None:
+async def test_a_late_bind_of_a_run_that_was_left_waiting_is_not_compared(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", pods={"py-0": 1}, seconds=PATIENCE_SECONDS + 2)
     other.binds("r1", "py-0")
     await site.passes(1)
@@ -147,7 +159,7 @@ async def test_what_it_places_later_after_all_is_not_compared(site: SchedulerClu
 
 
 @dry_run_scene()
-async def test_a_hint_that_it_may_be_left_for_an_earlier_difference(
+async def test_a_run_left_waiting_because_of_an_earlier_difference_gets_the_follows_hint(
     site: SchedulerCluster, other: Beside
 ) -> None:
     await other.starts_with("r1", "r2", pods={"py-0": 1, "py-1": 1})
@@ -168,7 +180,9 @@ async def test_a_run_that_changes_meanwhile_is_decided_anew(site: SchedulerClust
 
 
 @dry_run_scene()
-async def test_a_run_that_is_deleted_meanwhile(site: SchedulerCluster, other: Beside) -> None:
+async def test_a_deleted_run_is_not_compared_and_releases_its_reservation(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", pods={"py-0": 1})
     site.delete("r1")
     site.run("r2")
@@ -180,7 +194,7 @@ async def test_a_run_that_is_deleted_meanwhile(site: SchedulerCluster, other: Be
 
 
 @dry_run_scene()
-async def test_a_run_that_is_replaced_meanwhile(site: SchedulerCluster, other: Beside) -> None:
+async def test_a_recreated_run_is_compared_as_a_new_run(site: SchedulerCluster, other: Beside) -> None:
     await other.starts_with("r1", pods={"py-0": 1}, uid="old")
     site.run("r1", uid="new")
     await site.passes(1)
@@ -190,7 +204,9 @@ async def test_a_run_that_is_replaced_meanwhile(site: SchedulerCluster, other: B
 
 
 @dry_run_scene()
-async def test_what_was_reserved_at_a_stop(site: SchedulerCluster, other: Beside) -> None:
+async def test_decisions_that_are_open_at_shutdown_count_as_not_compared(
+    site: SchedulerCluster, other: Beside
+) -> None:
     await other.starts_with("r1", pods={"py-0": 1})
     await site.end_scheduler()
     assert other.counts() == (0, 0, {"stopped": 1})

@@ -1,4 +1,4 @@
-"""A way for Events that ends in the embedded API server, and whatever may go wrong on it."""
+"""A transport that sends Events to the embedded API server, with injectable faults."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ AFTER, REPEAT = 5.0, 20.0
 
 
 class EventWay:
-    """A `Transport` for Events alone. It says when each request was handed over."""
+    """A `Transport` only for Events. It records when each request was sent."""
 
     def __init__(self) -> None:
         self.faults: list[Fault] = []
@@ -40,12 +40,12 @@ class EventWay:
 
     @cached_property
     def server(self) -> ApiServer:
-        """The API server. It is made in the loop that it lives in."""
+        """The API server. It is created lazily, inside the event loop that uses it."""
         clock = VirtualClock(NOW)
         return ObjectTracker(now=lambda: clock.now().wall).api
 
     def sink(self, *, after: float = AFTER, repeat: float = REPEAT, **settings: Any) -> EventSink | None:
-        """What a scheduler needs to send over it; durations in seconds."""
+        """The Event sink with which a scheduler uses this transport. Durations are in seconds."""
         made = EventSettings(after=ticks(after), repeat=ticks(repeat), **settings)
         return events_to(self, INSTANCE, made)
 
@@ -55,7 +55,7 @@ class EventWay:
 
     @property
     def events(self) -> list[Object]:
-        """The Events that stand, oldest first."""
+        """The stored Events, oldest first."""
         found = self.server.list(self.server.resources.named("events", "events.k8s.io"))
         return sorted(found, key=lambda event: int(event["metadata"]["resourceVersion"]))
 
@@ -97,7 +97,7 @@ class EventWay:
             self._under_way -= 1
 
     async def arrives(self, call: Call) -> Response:
-        """What the server makes of a call."""
+        """Pass a call to the server, without faults, and return its response."""
         return DirectTransport(self.server).serve(call)
 
     def stream(self, call: Call) -> AsyncGenerator[bytes, None]:

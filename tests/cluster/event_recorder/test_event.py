@@ -30,7 +30,7 @@ texts = st.text(st.characters() | st.characters(categories=["Cs"]), max_size=2_0
 
 
 @given(texts, st.integers(3, 1_024))
-def test_a_bounded_text_can_be_sent_and_is_no_longer(text: str, length: int) -> None:
+def test_a_truncated_text_is_valid_utf8_within_the_byte_limit(text: str, length: int) -> None:
     cut = bounded(text, length).encode("utf-8")
     assert len(cut) <= length
 
@@ -51,7 +51,7 @@ def test_a_note_is_cut_between_characters(text: str, kept: str) -> None:
 
 
 @given(names, st.integers(0, 2**63))
-def test_a_name_is_one_of_the_api_and_begins_as_the_objects_does(name: str, number: int) -> None:
+def test_an_event_name_is_valid_and_starts_with_the_name_of_its_object(name: str, number: int) -> None:
     made = EventContent(EventReason.INVALID_RUN, reference_to_run("team-a", name, ""), "").name(number)
     assert len(made) <= 253
     assert NAME.fullmatch(made)
@@ -61,7 +61,7 @@ def test_a_name_is_one_of_the_api_and_begins_as_the_objects_does(name: str, numb
 
 
 @pytest.mark.parametrize("reason", EventReason)
-def test_an_api_server_takes_every_event_at_its_longest(reason: EventReason) -> None:
+def test_the_api_server_accepts_every_event_at_its_maximum_size(reason: EventReason) -> None:
     server = ApiServer(now=lambda: NOW, uid=lambda: "u")
     server.create(server.resources.named("namespaces"), None, namespace_body("team-a"))
     name = "a" * 250 + ".b1"

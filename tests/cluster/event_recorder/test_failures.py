@@ -1,4 +1,4 @@
-"""Events that are refused or lost: counted, and in nobody's way."""
+"""Events that are refused or lost are counted, and never delay scheduling."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ async def unreachable(call: Call) -> Response | None:
 
 
 def invalid_run(site: SchedulerCluster, name: str = "bad") -> None:
-    """A Run that is ended as Failed at once, and told of at once."""
+    """Create an invalid Run, which fails and gets an Event at once."""
     site.run(name, affinity=affinity_object(required=[term_object()]))
 
 
@@ -63,8 +63,8 @@ FAULTS: dict[str, tuple[Fault, EventOutcome, int]] = {
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-def test_binds_go_on_while_events_do_not(announced: Play, fault: str) -> None:
-    """With and without the fault the same binds are sent at the same times, to the tick."""
+def test_failing_events_do_not_delay_binds(announced: Play, fault: str) -> None:
+    """All binds are sent within 10 ms of the creation of their Runs."""
     fails, outcome, times = FAULTS[fault]
 
     async def scene(site: SchedulerCluster, way: EventWay) -> None:
@@ -94,7 +94,7 @@ def test_binds_go_on_while_events_do_not(announced: Play, fault: str) -> None:
 
 
 @event_scene()
-async def test_a_refused_event_is_not_tried_again_and_a_lost_one_five_times(
+async def test_a_refused_event_is_tried_once_and_one_that_gets_a_503_five_times(
     site: SchedulerCluster, way: EventWay
 ) -> None:
     site.start()
@@ -132,7 +132,7 @@ async def test_an_event_whose_response_was_lost_is_not_made_twice(
 
 
 @event_scene()
-async def test_nothing_is_said_of_a_namespace_that_is_being_deleted(
+async def test_events_for_a_terminating_namespace_are_dropped_without_a_warning(
     site: SchedulerCluster, way: EventWay
 ) -> None:
     ends = "unable to create new content in namespace team-a because it is being terminated"
@@ -165,7 +165,7 @@ async def test_nothing_is_said_of_a_namespace_that_is_being_deleted(
 
 
 @event_scene()
-async def test_what_the_server_says_of_a_namespace_that_is_being_deleted_is_understood(
+async def test_the_embedded_servers_refusal_for_a_terminating_namespace_is_recognized(
     site: SchedulerCluster, way: EventWay
 ) -> None:
     way.namespace("team-b")
@@ -187,7 +187,7 @@ async def test_what_the_server_says_of_a_namespace_that_is_being_deleted_is_unde
 
 @pytest.mark.slow
 @event_scene(after=2.0)
-async def test_while_nothing_gets_through_it_is_tried_ever_more_seldom(
+async def test_the_recorder_backs_off_while_all_events_are_forbidden(
     site: SchedulerCluster, way: EventWay
 ) -> None:
     way.faults.append(answering(403, FORBIDDEN))
@@ -208,7 +208,7 @@ async def test_while_nothing_gets_through_it_is_tried_ever_more_seldom(
 
 @pytest.mark.parametrize(("seconds", "lines"), [(59.9, 1), (60.0, 2)])
 @event_scene()
-async def test_what_comes_and_goes_is_logged_once_a_minute(
+async def test_an_intermittent_failure_is_logged_once_a_minute(
     site: SchedulerCluster, way: EventWay, seconds: float, lines: int
 ) -> None:
     def sends(*faults: Fault) -> None:
@@ -245,7 +245,7 @@ async def test_a_missing_permission_is_logged_right_after_an_outage(
 
 
 @event_scene()
-async def test_the_server_may_ask_for_a_pause(site: SchedulerCluster, way: EventWay) -> None:
+async def test_the_recorder_honours_retry_after(site: SchedulerCluster, way: EventWay) -> None:
     way.faults.append(answering(429, retry_after="7"))
     site.start()
     invalid_run(site)
@@ -259,7 +259,9 @@ async def test_the_server_may_ask_for_a_pause(site: SchedulerCluster, way: Event
 
 
 @event_scene()
-async def test_what_lasts_is_reported_when_events_work_again(site: SchedulerCluster, way: EventWay) -> None:
+async def test_a_run_that_still_waits_gets_its_event_when_the_server_recovers(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     way.faults.append(answering(503))
     site.start()
     site.run("r1")
@@ -270,7 +272,9 @@ async def test_what_lasts_is_reported_when_events_work_again(site: SchedulerClus
 
 
 @event_scene()
-async def test_one_that_was_placed_meanwhile_is_not_reported(site: SchedulerCluster, way: EventWay) -> None:
+async def test_a_run_placed_before_the_server_recovers_gets_no_event(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     way.faults.append(answering(503))
     site.start()
     site.run("r1")
@@ -300,10 +304,10 @@ async def test_a_clean_stop_does_not_wait_for_events(
 
 
 @event_scene()
-async def test_a_defect_of_the_server_in_the_series_leads_to_no_loop(
+async def test_a_404_for_every_series_update_causes_no_request_loop(
     site: SchedulerCluster, way: EventWay
 ) -> None:
-    """It forgets each Event at once, and says so each time."""
+    """The server responds as if it forgot each Event at once."""
 
     async def gone(call: Call) -> Response | None:
         return status(404, "NotFound") if call.method == "PATCH" else None

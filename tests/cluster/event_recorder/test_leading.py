@@ -1,4 +1,4 @@
-"""Only the scheduler that decides tells of anything, and not a moment longer than it may write."""
+"""Only the leader sends Events, and only during its term."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ async def refuse_renewals(call: Call) -> Response | None:
 
 
 async def two(site: ReplicatedCluster) -> tuple[EventWay, EventWay]:
-    """The ways of a leader and of a standby."""
+    """Start a leader and a standby, and return their transports for Events."""
     first, second = EventWay(), EventWay()
     site.replica("first", events=first.sink())
     await site.passes(5)
@@ -36,7 +36,7 @@ async def two(site: ReplicatedCluster) -> tuple[EventWay, EventWay]:
 
 
 @election_scene()
-async def test_a_standby_tells_of_nothing_and_of_all_that_lasts_once_it_leads(
+async def test_a_standby_sends_no_events_and_reports_waiting_runs_once_it_leads(
     site: ReplicatedCluster,
 ) -> None:
     first, second = await two(site)
@@ -88,7 +88,7 @@ async def test_nothing_is_sent_after_the_renew_deadline(site: ReplicatedCluster)
 
 
 @election_scene()
-async def test_a_leader_that_slept_past_the_deadline_hands_nothing_over(site: ReplicatedCluster) -> None:
+async def test_a_leader_that_was_suspended_past_the_deadline_sends_no_event(site: ReplicatedCluster) -> None:
     first, _ = await two(site)
     for number in range(200):
         site.run(f"r{number:03}", runtime=f"rt-{number}")
@@ -104,7 +104,7 @@ async def test_a_leader_that_slept_past_the_deadline_hands_nothing_over(site: Re
     ("arrives", "outcome"), [(True, EventOutcome.CREATED), (False, EventOutcome.DROPPED)]
 )
 @election_scene()
-async def test_what_was_under_way_at_the_end_of_a_lead_is_no_failure(
+async def test_an_event_in_flight_at_the_end_of_a_term_does_not_count_as_failed(
     site: ReplicatedCluster, arrives: bool, outcome: EventOutcome
 ) -> None:
     first, _ = await two(site)
@@ -125,7 +125,7 @@ async def test_what_was_under_way_at_the_end_of_a_lead_is_no_failure(
 
 
 @election_scene()
-async def test_what_was_queued_is_dropped_with_the_lead_and_what_lasts_is_not(
+async def test_losing_the_lease_drops_queued_events_but_keeps_the_series_of_a_waiting_run(
     site: ReplicatedCluster,
 ) -> None:
     first, _ = await two(site)
@@ -149,7 +149,7 @@ async def test_what_was_queued_is_dropped_with_the_lead_and_what_lasts_is_not(
 
 
 @pytest.mark.parametrize("dry", [True, False])
-def test_a_dry_run_tells_of_nothing(profiles: Profiles, dry: bool) -> None:
+def test_a_dry_run_sends_no_events(profiles: Profiles, dry: bool) -> None:
     way = EventWay()
 
     async def scene(site: SchedulerCluster) -> None:

@@ -1,4 +1,4 @@
-"""However much there is to say, so many Events a second are sent, and no more is looked at than is said."""
+"""Events are rate limited, and the recorder's queues and memory are bounded."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def most_in_a_second(way: EventWay) -> int:
 
 
 @event_scene()
-async def test_a_crowd_is_reported_at_the_pace_and_after_a_burst(
+async def test_many_events_are_sent_as_one_burst_and_then_at_the_rate_limit(
     site: SchedulerCluster, way: EventWay
 ) -> None:
     site.start()
@@ -55,8 +55,10 @@ async def test_a_crowd_is_reported_at_the_pace_and_after_a_burst(
 
 @pytest.mark.slow
 @event_scene()
-async def test_a_crowd_beside_which_others_are_reported_too(site: SchedulerCluster, way: EventWay) -> None:
-    """What lasts is told of for minutes, and an invalid Run does not wait for that."""
+async def test_a_backlog_of_events_about_waiting_does_not_delay_that_of_an_invalid_run(
+    site: SchedulerCluster, way: EventWay
+) -> None:
+    """At the rate limit, the Events of the 300 waiting Runs take about a minute."""
     site.start()
     for number in range(300):
         site.run(f"r{number:03}", runtime=f"rt-{number}")
@@ -67,7 +69,9 @@ async def test_a_crowd_beside_which_others_are_reported_too(site: SchedulerClust
 
 
 @event_scene()
-async def test_what_is_beyond_the_queue_is_dropped_and_counted(site: SchedulerCluster, way: EventWay) -> None:
+async def test_events_that_overflow_the_queue_are_dropped_and_counted(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     site.start()
     await site.passes(1)
     recorder = recorder_of(site)
@@ -82,7 +86,7 @@ async def test_what_is_beyond_the_queue_is_dropped_and_counted(site: SchedulerCl
     assert under_way in (0, 1)
 
 
-def test_no_more_runs_are_watched_than_can_be_reported() -> None:
+def test_the_number_of_tracked_runs_is_limited() -> None:
     conditions = PendingConditions(SECOND, SECOND, lambda now: (), most=3)
     noted = [conditions.observe(("a", str(number)), "r", ConditionKind.BROKEN, 0) for number in range(5)]
     assert noted == [True, True, True, False, False]
@@ -90,7 +94,7 @@ def test_no_more_runs_are_watched_than_can_be_reported() -> None:
     assert conditions.observe(("a", "9"), "r", ConditionKind.BROKEN, 0)
 
 
-def test_runs_that_came_and_went_leave_nothing() -> None:
+def test_a_run_whose_condition_has_ended_is_no_longer_tracked() -> None:
     conditions = PendingConditions(60 * SECOND, SECOND, lambda now: ())
     for number in range(CROWD):
         conditions.observe(("a", str(number)), "r", ConditionKind.BROKEN, 0)
@@ -110,7 +114,7 @@ def test_events_that_were_written_longest_ago_are_forgotten_first() -> None:
     assert len(correlator) == 2
 
 
-def test_so_many_events_are_remembered_and_no_more() -> None:
+def test_the_correlator_remembers_at_most_20000_events() -> None:
     correlator = EventCorrelator()
     for number in range(20_001):
         correlator.of(EventContent(EventReason.INVALID_RUN, reference_to_run("a", str(number), ""), ""), 0, 7)
@@ -121,7 +125,7 @@ def test_so_many_events_are_remembered_and_no_more() -> None:
     st.sampled_from([0.1, 0.5, 1.0, 5.0, 7.3, 100.0]),
     st.lists(st.integers(0, 3 * SECOND), min_size=1, max_size=60),
 )
-def test_a_bucket_never_gives_more_than_its_depth_and_its_rate(per_second: float, waits: list[int]) -> None:
+def test_the_token_bucket_never_exceeds_its_burst_and_its_rate(per_second: float, waits: list[int]) -> None:
     bucket, now = TokenBucket(per_second), 0
     taken: list[int] = []
     for wait in waits:
@@ -136,7 +140,7 @@ def test_a_bucket_never_gives_more_than_its_depth_and_its_rate(per_second: float
 
 
 @pytest.mark.parametrize("per_second", [0.5, 1.0, 20.0])
-def test_the_pace_is_what_was_asked_for(announced: Play, per_second: float) -> None:
+def test_events_are_sent_at_the_configured_rate(announced: Play, per_second: float) -> None:
     async def scene(site: SchedulerCluster, way: EventWay) -> None:
         site.start()
         for number in range(220):
@@ -155,7 +159,7 @@ def test_the_pace_is_what_was_asked_for(announced: Play, per_second: float) -> N
 async def test_an_event_does_not_change_with_every_try_of_its_run(
     site: SchedulerCluster, way: EventWay
 ) -> None:
-    """Other Runs come and go every second; the one that waits is tried each time, and told of once."""
+    """Other Runs start and end every second. The waiting Run is retried each time, but has only one Event."""
     site.pod("py-0", runs=2)
     site.start()
     site.run("small")

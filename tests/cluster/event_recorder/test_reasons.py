@@ -1,4 +1,4 @@
-"""Every other reason: what must be so for its Event, what the Event says, and what it never says."""
+"""Events about errors, invalid Runs, overcommitted Pods and binds: when they are sent, and their content."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ SECRET = "hunter2"  # noqa: S105 - it is what must not be told
 
 
 def failing(broken: Callable[[], bool]) -> Callable[..., None]:
-    """A filter that raises while `broken`, with what nobody may read."""
+    """A filter that, while `broken`, raises an error that contains a secret."""
 
     def ask(pod: object) -> None:
         if broken():
@@ -34,7 +34,7 @@ def failing(broken: Callable[[], bool]) -> Callable[..., None]:
 # PluginError
 
 
-def test_a_plugin_that_fails_for_long_is_named_with_its_hook_and_without_its_words(announced: Play) -> None:
+def test_a_lasting_plugin_failure_gets_an_event_with_the_hook_but_not_the_error_text(announced: Play) -> None:
     profiles = profiles_of(fake_plugin("Fickle", filter=failing(lambda: True)))
 
     async def scene(site: SchedulerCluster, way: EventWay) -> None:
@@ -53,7 +53,7 @@ def test_a_plugin_that_fails_for_long_is_named_with_its_hook_and_without_its_wor
     announced(scene, of=profiles)
 
 
-def test_a_plugin_that_fails_once_makes_none(announced: Play) -> None:
+def test_a_plugin_that_fails_once_causes_no_event(announced: Play) -> None:
     fails = [True]
     profiles = profiles_of(fake_plugin("Fickle", filter=failing(lambda: bool(fails) and fails.pop())))
 
@@ -68,7 +68,7 @@ def test_a_plugin_that_fails_once_makes_none(announced: Play) -> None:
     announced(scene, of=profiles)
 
 
-def test_a_long_wait_is_no_reason_to_tell_of_one_failure(announced: Play) -> None:
+def test_a_plugin_failure_must_last_to_get_an_event_even_if_the_run_has_waited_long(announced: Play) -> None:
     broken = [False]
     profiles = profiles_of(fake_plugin("Fickle", filter=failing(lambda: broken[0])))
 
@@ -99,7 +99,7 @@ def test_a_long_wait_is_no_reason_to_tell_of_one_failure(announced: Play) -> Non
         (504, "no clear response: status 504 (not today)"),
     ],
 )
-def test_what_cannot_be_written_for_long_is_said(announced: Play, code: int, says: str) -> None:
+def test_a_status_write_that_keeps_failing_gets_an_event(announced: Play, code: int, says: str) -> None:
     async def refuse(call: Call) -> Response | None:
         return status(code, "No", "not today") if target(call).verb == "patch" else None
 
@@ -122,7 +122,7 @@ def test_what_cannot_be_written_for_long_is_said(announced: Play, code: int, say
     announced(scene)
 
 
-def test_one_conflict_of_a_run_that_then_queues_for_long_makes_none(announced: Play) -> None:
+def test_a_single_conflict_causes_no_event(announced: Play) -> None:
     left = [True]
 
     async def conflict_once(call: Call) -> Response | None:
@@ -165,7 +165,7 @@ async def test_a_run_that_is_ended_as_failed_is_reported_at_once_without_its_sel
     assert way.said() == [("r1", "InvalidRun", 1)]
 
 
-def test_what_a_plugin_says_of_an_invalid_run_stays_in_its_status(announced: Play) -> None:
+def test_a_plugins_message_about_an_invalid_run_is_in_the_status_but_not_the_event(announced: Play) -> None:
     def prefilter(run: object) -> None:
         raise InvalidRun("OwnerMissing", f"not with {SECRET}")
 
@@ -182,7 +182,7 @@ def test_what_a_plugin_says_of_an_invalid_run_stays_in_its_status(announced: Pla
     announced(scene, of=profiles_of(fake_plugin("Owners", prefilter=prefilter)))
 
 
-def test_a_lost_response_does_not_keep_an_invalid_run_from_its_event(announced: Play) -> None:
+def test_an_invalid_run_gets_its_event_even_if_the_response_to_the_write_is_lost(announced: Play) -> None:
     lost = [True]
 
     async def lose_once(call: Call) -> Response | None:
@@ -206,7 +206,7 @@ def test_a_lost_response_does_not_keep_an_invalid_run_from_its_event(announced: 
 
 
 @event_scene()
-async def test_a_run_that_is_cancelled_makes_none(site: SchedulerCluster, way: EventWay) -> None:
+async def test_a_cancelled_run_gets_no_event(site: SchedulerCluster, way: EventWay) -> None:
     site.start()
     site.run("r1")
     await site.passes(1)
@@ -237,7 +237,7 @@ async def test_an_overcommitted_pod_is_reported_with_the_run(site: SchedulerClus
 
 
 @event_scene()
-async def test_a_pod_that_advertises_less_than_it_uses_is_reported_when_that_is_seen(
+async def test_a_pod_whose_capacity_drops_below_its_usage_gets_one_event(
     site: SchedulerCluster, way: EventWay
 ) -> None:
     site.pod("py-0", runs=2)
@@ -260,7 +260,7 @@ async def test_a_pod_that_advertises_less_than_it_uses_is_reported_when_that_is_
 
 
 @pytest.mark.parametrize("placements", [True, False])
-def test_a_bind_makes_an_event_only_where_that_is_asked_for(announced: Play, placements: bool) -> None:
+def test_a_bind_gets_an_event_only_if_placement_events_are_enabled(announced: Play, placements: bool) -> None:
     async def scene(site: SchedulerCluster, way: EventWay) -> None:
         site.pod("py-0")
         site.start()
@@ -276,7 +276,7 @@ def test_a_bind_makes_an_event_only_where_that_is_asked_for(announced: Play, pla
     announced(scene, placements=placements)
 
 
-def test_these_are_all_reasons() -> None:
+def test_the_list_of_event_reasons_is_fixed() -> None:
     assert [reason.value for reason in EventReason] == [
         "FailedScheduling",
         "NeverFits",

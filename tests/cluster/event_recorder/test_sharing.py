@@ -1,4 +1,4 @@
-"""Runs of one Runtime that one cause blocks share an Event, and what somebody must see to comes first."""
+"""Runs of one Runtime with the same cause share an Event, and Events that need action are sent first."""
 
 from __future__ import annotations
 
@@ -132,7 +132,9 @@ async def test_runs_that_have_not_waited_for_long_are_counted_and_make_no_event_
 
 
 @event_scene()
-async def test_runtimes_and_namespaces_do_not_share(site: SchedulerCluster, way: EventWay) -> None:
+async def test_runs_of_different_runtimes_or_namespaces_share_no_event(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     way.namespace("team-b")
     site.start()
     for number in range(2):
@@ -144,10 +146,10 @@ async def test_runtimes_and_namespaces_do_not_share(site: SchedulerCluster, way:
 
 
 @event_scene()
-async def test_an_outage_is_reported_at_once_whatever_the_runs_waited_for_before(
+async def test_an_outage_is_one_event_whatever_the_runs_waited_for_before(
     site: SchedulerCluster, way: EventWay
 ) -> None:
-    """Their messages are those of their own cycles; the Event is about the Pods of now."""
+    """A Run's message is from its last cycle, but the Event describes the current state of the Pods."""
     site.pod("py-0", runs=1)
     site.pod("py-1", ready=False)
     site.run("held", pod="py-0")
@@ -171,7 +173,7 @@ async def test_an_outage_is_reported_at_once_whatever_the_runs_waited_for_before
 
 
 @event_scene()
-async def test_runs_that_waited_for_this_and_that_share_an_event_when_no_pod_is_ready(
+async def test_runs_that_waited_for_different_reasons_share_an_event_when_no_pod_is_ready(
     site: SchedulerCluster, way: EventWay
 ) -> None:
     site.pod("py-0", runs=1)
@@ -188,7 +190,7 @@ async def test_runs_that_waited_for_this_and_that_share_an_event_when_no_pod_is_
 
 @pytest.mark.parametrize("beats", ["one of two", "none is ready"])
 @event_scene()
-async def test_no_outage_is_reported_while_a_pod_beats_or_where_none_is_ready(
+async def test_no_outage_is_reported_if_one_heartbeat_is_fresh_or_no_pod_is_ready(
     site: SchedulerCluster, way: EventWay, beats: str
 ) -> None:
     site.pod("py-0", runs=1, beating=False, ready=beats == "one of two")
@@ -217,7 +219,7 @@ async def test_a_cause_that_comes_and_goes_is_not_recorded_each_time(
     assert [call.method for _, call in way.calls] == ["POST", "POST"]
 
 
-def test_what_fails_in_a_plugin_is_one_event_too(announced: Play) -> None:
+def test_runs_for_which_one_plugin_fails_share_an_event(announced: Play) -> None:
     def breaks(pod: object) -> None:
         raise RuntimeError("no")
 
@@ -235,7 +237,9 @@ def test_what_fails_in_a_plugin_is_one_event_too(announced: Play) -> None:
 
 
 @event_scene()
-async def test_what_cannot_be_written_is_one_event_too(site: SchedulerCluster, way: EventWay) -> None:
+async def test_runs_whose_status_writes_are_refused_share_an_event(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     async def refuse(call: Call) -> Response | None:
         return status(422, "Invalid", "no") if target(call).verb == "patch" else None
 
@@ -302,7 +306,7 @@ def observe(conditions: PendingConditions, *names: str, at: int = 0) -> None:
         conditions.observe(("a", name), name, ConditionKind.BROKEN, at)
 
 
-def test_each_is_looked_at_once_in_a_while_and_before_any_event_is_sent() -> None:
+def test_all_tracked_runs_are_scanned_periodically_and_before_their_event_is_sent() -> None:
     conditions = PendingConditions(60 * SECOND, 1_800 * SECOND, lambda now: ())
     names = [f"r{number}" for number in range(1_000)]
     causes = {name: held(EventReason.FAILED_SCHEDULING, -place) for place, name in enumerate(names)}
@@ -328,7 +332,7 @@ def test_each_is_looked_at_once_in_a_while_and_before_any_event_is_sent() -> Non
     assert queue.pop() is not None
 
 
-def test_rounds_come_when_a_cause_is_due_and_never_too_close_together() -> None:
+def test_scans_start_when_an_event_is_due_but_keep_a_minimum_interval() -> None:
     conditions = PendingConditions(60 * SECOND, 1_800 * SECOND, lambda now: ())
     queue, _ = queue_of(
         conditions, {"r": held(EventReason.FAILED_SCHEDULING), "s": held(EventReason.NEVER_FITS)}
@@ -356,7 +360,7 @@ def test_an_event_that_could_not_be_written_is_due_again_after_a_while() -> None
         assert (queue.pop() is not None) is due
 
 
-def test_what_was_not_sent_in_time_is_queued_anew_behind_what_is_urgent() -> None:
+def test_unsent_events_are_queued_again_behind_urgent_ones() -> None:
     conditions = PendingConditions(60 * SECOND, 1_800 * SECOND, lambda now: ())
     causes: dict[str, BlockedRun | EventContent | NoEvent] = {
         name: held(EventReason.FAILED_SCHEDULING, runtime=name) for name in ("r0", "r1", "r2")
@@ -369,7 +373,7 @@ def test_what_was_not_sent_in_time_is_queued_anew_behind_what_is_urgent() -> Non
     assert [event.content.regarding.name for event in iter(queue.pop, None)] == ["r2", "r0", "r1"]
 
 
-def test_a_cause_that_is_over_before_its_event_is_sent_makes_none() -> None:
+def test_a_cause_that_ends_before_its_event_is_sent_gets_no_event() -> None:
     conditions = PendingConditions(60 * SECOND, 1_800 * SECOND, lambda now: ())
     causes: dict[str, BlockedRun | EventContent | NoEvent] = {
         name: held(EventReason.FAILED_SCHEDULING, runtime=name) for name in ("gone", "over", "early", "other")
@@ -385,7 +389,7 @@ def test_a_cause_that_is_over_before_its_event_is_sent_makes_none() -> None:
     assert len(conditions) == 2
 
 
-def test_urgent_ones_come_first_and_take_turns_with_those_that_are_sent_at_once() -> None:
+def test_urgent_and_immediate_events_alternate_and_precede_all_others() -> None:
     conditions = PendingConditions(SECOND, SECOND, lambda now: ())
     causes: dict[str, BlockedRun | EventContent | NoEvent] = {}
     for number in range(2):
@@ -406,7 +410,7 @@ def test_urgent_ones_come_first_and_take_turns_with_those_that_are_sent_at_once(
 
 
 @pytest.mark.parametrize("note", ["x" * 5_000, "ü" * 1_023])
-def test_a_long_note_still_ends_with_the_number(note: str) -> None:
+def test_a_truncated_note_still_ends_with_the_number_of_other_runs(note: str) -> None:
     said = shared_note(note, 12)
     assert said.endswith("..." + more(12))
     assert len(said.encode()) <= 1_024
@@ -414,7 +418,9 @@ def test_a_long_note_still_ends_with_the_number(note: str) -> None:
 
 
 @event_scene()
-async def test_runs_that_are_placed_leave_no_cause(site: SchedulerCluster, way: EventWay) -> None:
+async def test_the_recorder_forgets_a_cause_when_its_runs_are_placed(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     site.start()
     for number in range(30):
         site.run(f"r{number}", runtime=f"rt-{number % 3}")

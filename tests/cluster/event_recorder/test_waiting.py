@@ -1,4 +1,4 @@
-"""Runs that wait: told of when that lasts, as a series while it does, and not when it is over."""
+"""A Run that waits for long gets an Event, whose series grows until the wait ends."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.cluster.played import event_scene
 
 
 @event_scene()
-async def test_a_run_that_waits_for_long_has_an_event_with_the_words_of_its_status(
+async def test_a_run_that_waits_for_long_gets_an_event_with_its_status_message(
     site: SchedulerCluster, way: EventWay
 ) -> None:
     site.start()
@@ -40,7 +40,7 @@ async def test_a_run_that_waits_for_long_has_an_event_with_the_words_of_its_stat
 
 
 @event_scene()
-async def test_while_it_waits_its_event_is_counted_on_and_no_other_made(
+async def test_a_continued_wait_increases_the_series_count_of_the_same_event(
     site: SchedulerCluster, way: EventWay
 ) -> None:
     site.start()
@@ -53,7 +53,7 @@ async def test_while_it_waits_its_event_is_counted_on_and_no_other_made(
 
 
 @event_scene()
-async def test_one_that_is_placed_in_time_makes_none(site: SchedulerCluster, way: EventWay) -> None:
+async def test_a_run_that_is_placed_soon_gets_no_event(site: SchedulerCluster, way: EventWay) -> None:
     site.start()
     site.run("r1")
     await site.passes(AFTER - 1)
@@ -64,7 +64,7 @@ async def test_one_that_is_placed_in_time_makes_none(site: SchedulerCluster, way
 
 
 @event_scene()
-async def test_one_that_is_placed_at_once_is_never_watched(site: SchedulerCluster, way: EventWay) -> None:
+async def test_a_run_that_is_placed_at_once_is_not_tracked(site: SchedulerCluster, way: EventWay) -> None:
     site.pod("py-0", runs=50)
     site.start()
     for number in range(50):
@@ -77,7 +77,7 @@ async def test_one_that_is_placed_at_once_is_never_watched(site: SchedulerCluste
 
 @pytest.mark.parametrize("seen", [True, False])
 @event_scene()
-async def test_one_that_is_gone_makes_none(site: SchedulerCluster, way: EventWay, seen: bool) -> None:
+async def test_a_deleted_run_gets_no_event(site: SchedulerCluster, way: EventWay, seen: bool) -> None:
     site.start()
     site.run("r1")
     await site.passes(1)
@@ -97,7 +97,7 @@ async def test_one_that_is_gone_makes_none(site: SchedulerCluster, way: EventWay
 
 
 @event_scene()
-async def test_a_successor_of_the_same_name_begins_anew(site: SchedulerCluster, way: EventWay) -> None:
+async def test_the_event_delay_restarts_for_a_recreated_run(site: SchedulerCluster, way: EventWay) -> None:
     site.start()
     site.run("r1", uid="one")
     await site.passes(AFTER - 1)
@@ -110,7 +110,7 @@ async def test_a_successor_of_the_same_name_begins_anew(site: SchedulerCluster, 
 
 
 @event_scene()
-async def test_one_that_waits_again_for_the_same_goes_on_with_its_event(
+async def test_a_run_that_waits_again_for_the_same_reason_continues_its_series(
     site: SchedulerCluster, way: EventWay
 ) -> None:
     site.start()
@@ -125,7 +125,7 @@ async def test_one_that_waits_again_for_the_same_goes_on_with_its_event(
 
 
 @event_scene()
-async def test_another_message_is_another_event(site: SchedulerCluster, way: EventWay) -> None:
+async def test_a_changed_message_gets_a_new_event(site: SchedulerCluster, way: EventWay) -> None:
     site.start()
     site.run("r1", affinity=affinity_object(required=[term_object({"app": "db"})]))
     await site.passes(AFTER + 1)
@@ -137,7 +137,9 @@ async def test_another_message_is_another_event(site: SchedulerCluster, way: Eve
 
 
 @event_scene()
-async def test_one_that_could_never_fit_on_any_pod_says_so(site: SchedulerCluster, way: EventWay) -> None:
+async def test_a_run_that_is_too_large_for_every_pod_gets_a_never_fits_event(
+    site: SchedulerCluster, way: EventWay
+) -> None:
     site.pod("py-0", runs=4)
     site.start()
     site.run("r1", requests={"runs": 5})
@@ -174,7 +176,7 @@ async def test_two_namespaces_have_their_own_events(site: SchedulerCluster, way:
 
 
 @event_scene(per_second=0)
-async def test_without_a_wish_for_events_there_is_nothing_of_them(
+async def test_with_events_disabled_none_is_sent_and_their_metric_is_absent(
     site: SchedulerCluster, way: EventWay
 ) -> None:
     site.start()

@@ -31,7 +31,7 @@ def test_released_buckets_stay_and_no_bucket_is_wide(name):
 
 
 @pytest.mark.parametrize("name", [name for name in RELEASED if "queue" in name])
-def test_a_wait_between_five_minutes_and_a_day_is_known_to_within_a_half(name):
+def test_buckets_between_five_minutes_and_a_day_grow_by_at_most_half(name):
     found = [bound for bound in bounds(name) if bound >= 300]
     assert (found[0], found[-1]) == (300, 86_400)
     assert max(upper / lower for lower, upper in pairwise(found)) <= 1.5

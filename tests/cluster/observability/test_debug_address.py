@@ -59,7 +59,9 @@ async def get(path: str, headers: Mapping[str, str]) -> tuple[int, str, str]:
     ("path", "expected"),
     [("/", (200, "secret")), ("/?missing", (404, "no such Run\n")), ("/?bad", (400, "not a name\n"))],
 )
-def test_a_page_chooses_its_status_and_always_has_the_policy(path: str, expected: tuple[int, str]) -> None:
+def test_a_page_sets_its_status_code_and_always_has_the_content_security_policy(
+    path: str, expected: tuple[int, str]
+) -> None:
     status, text, policy = asyncio.run(get(path, {}))
     assert (status, text) == expected
     assert {"default-src 'none'", "frame-ancestors 'none'"} <= set(policy.split("; "))
@@ -80,7 +82,7 @@ def test_a_page_chooses_its_status_and_always_has_the_policy(path: str, expected
     ],
     ids=str,
 )
-def test_another_site_may_only_link_to_it(headers: dict[str, str], allowed: bool) -> None:
+def test_cross_site_requests_are_refused_except_for_links(headers: dict[str, str], allowed: bool) -> None:
     status, text, _ = asyncio.run(get("/", headers))
     assert (status, "secret" in text) == (200 if allowed else 403, allowed)
 

@@ -1,4 +1,4 @@
-"""Ports that anybody may reach: what is sent to them costs a connection and a line of the log at most."""
+"""On the open ports, a bad request costs at most one connection and one log line."""
 
 from __future__ import annotations
 
@@ -94,7 +94,7 @@ async def shut(writer: asyncio.StreamWriter) -> None:
 
 
 @pytest.mark.parametrize("data", MALFORMED.values(), ids=MALFORMED)
-def test_malformed_requests_get_a_response_and_one_line_in_all(
+def test_malformed_requests_get_a_response_and_at_most_one_log_line_in_total(
     data: bytes, capfd: pytest.CaptureFixture[str]
 ) -> None:
     async def client(port: int) -> None:
@@ -110,7 +110,7 @@ def test_malformed_requests_get_a_response_and_one_line_in_all(
     assert capfd.readouterr() == ("", "")
 
 
-def test_a_defect_in_a_response_is_one_line_with_its_name() -> None:
+def test_an_exception_in_a_handler_gives_a_500_and_one_log_line() -> None:
     async def broken(request: web.BaseRequest) -> web.Response:
         raise ZeroDivisionError("by zero\nforged")
 
@@ -143,7 +143,7 @@ async def gone(connection: Connection) -> bool:
         return True
 
 
-def test_with_too_many_connections_the_oldest_go_and_a_probe_gets_a_response() -> None:
+def test_too_many_connections_close_the_oldest_so_that_a_probe_gets_a_response() -> None:
     async def client(port: int) -> None:
         connections = await silent(port, 12)
         assert b"hello" in await said_to(port, GET)
@@ -154,7 +154,7 @@ def test_with_too_many_connections_the_oldest_go_and_a_probe_gets_a_response() -
     assert served(client, connections=8) == ""
 
 
-def test_a_client_that_does_not_read_is_dropped_as_well() -> None:
+def test_clients_that_do_not_read_do_not_block_a_new_client() -> None:
     async def large(request: web.BaseRequest) -> web.Response:
         return web.Response(body=b"x" * 20_000_000)
 
@@ -174,7 +174,7 @@ def test_a_client_that_does_not_read_is_dropped_as_well() -> None:
 
 
 @pytest.mark.parametrize("sent", [b"", b"GET / HTTP/1.1\r\nHo", GET], ids=["nothing", "half", "one"])
-def test_a_connection_may_be_silent_for_so_long(sent: bytes) -> None:
+def test_a_silent_connection_is_closed_after_a_timeout(sent: bytes) -> None:
     async def client(port: int) -> None:
         reader, writer = await asyncio.open_connection("127.0.0.1", port)
         writer.write(sent)
@@ -212,7 +212,7 @@ OUT_OF_DESCRIPTORS = textwrap.dedent("""
 
 
 @pytest.mark.slow
-def test_without_descriptors_nothing_spins_and_one_line_says_so() -> None:
+def test_running_out_of_file_descriptors_is_logged_once_and_causes_no_busy_loop() -> None:
     child = subprocess.Popen(
         [sys.executable, "-c", OUT_OF_DESCRIPTORS],
         stdin=subprocess.PIPE,
@@ -252,7 +252,7 @@ class Sent:
 
 @pytest.mark.parametrize("host", ["localhost", "localhost:8082", "127.0.0.1:1", "127.9.9.9", "[::1]:8082"])
 @pytest.mark.parametrize("origin", [None, "http://localhost:3000", "https://127.0.0.1", "http://[::1]:1"])
-def test_loopback_may_ask(host: str, origin: str | None) -> None:
+def test_a_request_with_a_loopback_host_and_origin_is_allowed(host: str, origin: str | None) -> None:
     headers = {"Host": host} | ({"Origin": origin} if origin is not None else {})
     assert foreign_page(Sent(headers)) == ""  # type: ignore[arg-type]
 
@@ -273,5 +273,5 @@ def test_loopback_may_ask(host: str, origin: str | None) -> None:
         {"Host": "localhost", "Origin": ""},
     ],
 )
-def test_a_page_of_others_may_not(headers: dict[str, str]) -> None:
+def test_a_request_with_a_foreign_host_or_origin_is_refused(headers: dict[str, str]) -> None:
     assert foreign_page(Sent(headers)) != ""  # type: ignore[arg-type]

@@ -1,4 +1,4 @@
-"""Lines of the log: one for each thing, and none that others can forge, whatever they write."""
+"""Each log record is one line, and no untrusted text can forge a line or a field."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def fields_of(shown: str) -> dict[str, str]:
 
 
 def sound(text: str) -> str:
-    """A text as it can be shown: whole characters."""
+    """The text with its lone surrogates replaced."""
     return text.encode("utf-16", "surrogatepass").decode("utf-16", "replace")
 
 
@@ -96,7 +96,7 @@ def test_a_line_of_json_is_an_object() -> None:
 
 
 @pytest.mark.parametrize(("level", "said"), [(-1, 1), (0, 2), (1, 3), (2, 4), (9, 4)])
-def test_a_level_says_everything_up_to_it(level: int, said: int) -> None:
+def test_a_log_level_includes_all_more_severe_levels(level: int, said: int) -> None:
     def write(log: Log) -> None:
         log.warning("w")
         log.info("i")
@@ -111,7 +111,7 @@ def test_a_level_says_everything_up_to_it(level: int, said: int) -> None:
 
 @pytest.mark.parametrize("form", list(Format))
 @pytest.mark.parametrize("text", HOSTILE.values(), ids=HOSTILE)
-def test_what_others_wrote_cannot_forge_a_line(text: str, form: Format) -> None:
+def test_untrusted_text_cannot_forge_a_line(text: str, form: Format) -> None:
     shown = lines(lambda log: log.info(f"said {text}", by=text), form=form)
     assert shown.count("\n") == 1
     assert shown.rstrip("\n").isprintable()
@@ -120,13 +120,13 @@ def test_what_others_wrote_cannot_forge_a_line(text: str, form: Format) -> None:
 
 @pytest.mark.slow
 @given(texts, texts)
-def test_a_line_of_text_gives_back_its_fields_and_no_others(message: str, value: str) -> None:
+def test_a_text_line_parses_back_to_exactly_its_fields(message: str, value: str) -> None:
     shown = lines(lambda log: log.info(f"said {message}", by=value, other="o"))
     assert fields_of(shown) == {"by": sound(value), "other": "o"}
 
 
 @given(texts, texts)
-def test_a_line_of_json_can_be_read_by_any_reader(message: str, value: str) -> None:
+def test_a_json_line_is_printable_ascii_and_parses_back_to_its_fields(message: str, value: str) -> None:
     shown = lines(lambda log: log.info(message, by=value), form=Format.JSON)
     read = json.loads(shown)
     assert (read["message"], read["by"]) == (sound(message), sound(value))
@@ -138,7 +138,7 @@ def test_a_line_of_json_can_be_read_by_any_reader(message: str, value: str) -> N
 
 
 @pytest.mark.parametrize("number", [float("nan"), float("inf"), float("-inf")])
-def test_what_is_no_finite_number_is_a_text_in_json(number: float) -> None:
+def test_nan_and_infinity_are_strings_in_json(number: float) -> None:
     def refused(word: str) -> Any:
         raise AssertionError(f"{word} is not JSON")
 
@@ -177,7 +177,7 @@ def test_a_decision_is_one_line_whatever_a_plugin_says(text: str, form: Format) 
 
 @pytest.mark.parametrize(("level", "decisions"), [(Level.INFO, 0), (Level.DEBUG, 3)])
 def test_each_decision_is_a_line_at_debug(profiles: Profiles, level: Level, decisions: int) -> None:
-    """Two waits and a bind: what is tried again with the same result is no new decision."""
+    """Two waits and a bind are logged. A retry with the same result is not logged again."""
     out = io.StringIO()
     log = Log(out, VirtualClock(NOW), level, Format.JSON)
 
@@ -218,7 +218,7 @@ def failed(error: PluginError) -> Decision:
     [(["filter"], 5, 5), (["filter", "score"], 3, 6)],
     ids=["one hook", "each hook of its own"],
 )
-def test_what_plugins_raise_is_in_the_log_once_a_minute_with_how_often(
+def test_plugin_errors_are_logged_once_a_minute_with_a_count(
     hooks: list[str], minutes: int, said: int
 ) -> None:
     out = io.StringIO()

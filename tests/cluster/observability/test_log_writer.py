@@ -1,4 +1,4 @@
-"""Where lines of the log go: a reader that stops, a full disk or a closed stream costs lines and no more."""
+"""A stalled reader, a full disk or a closed stream loses log lines, but does not stop the scheduler."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def shrink(descriptor: int) -> None:
 
 
 def read_all(descriptor: int, count: int) -> bytes:
-    """So many bytes of a pipe."""
+    """Read `count` bytes from a pipe, or until it ends."""
     data = b""
     while len(data) < count and (more := os.read(descriptor, count - len(data))):
         data += more
@@ -63,7 +63,7 @@ def until_lost(writer: BackgroundWriter, lost: int) -> None:
 
 @needs.PIPE_SIZE
 @pytest.mark.parametrize("blocking", [True, False], ids=["blocking", "non-blocking"])
-def test_a_reader_that_stops_costs_lines_and_they_are_counted(pipe: tuple[int, int], blocking: bool) -> None:
+def test_lines_are_dropped_and_counted_while_the_reader_stalls(pipe: tuple[int, int], blocking: bool) -> None:
     reading, writing = pipe
     shrink(writing)
     os.set_blocking(writing, blocking)
@@ -88,7 +88,7 @@ def test_a_reader_that_stops_costs_lines_and_they_are_counted(pipe: tuple[int, i
     writer.close(10)
 
 
-def test_what_was_lost_is_said_once_in_the_form_of_the_log(pipe: tuple[int, int]) -> None:
+def test_lost_lines_are_reported_once_in_the_format_of_the_log(pipe: tuple[int, int]) -> None:
     reading, writing = pipe
     writer = BackgroundWriter(writing, buffer_bytes=300)
     log = Log(writer, HandSetClock(), form=Format.JSON)
@@ -101,7 +101,7 @@ def test_what_was_lost_is_said_once_in_the_form_of_the_log(pipe: tuple[int, int]
 
 
 @pytest.mark.parametrize("broken", ["no reader", pytest.param("full disk", marks=needs.DEV_FULL), "closed"])
-def test_a_stream_that_takes_nothing_ends_nothing(pipe: tuple[int, int], broken: str) -> None:
+def test_a_broken_stream_loses_lines_without_raising(pipe: tuple[int, int], broken: str) -> None:
     reading, writing = pipe
     if broken == "no reader":
         os.close(reading)
@@ -144,7 +144,7 @@ def test_a_stream_that_was_closed_loses_lines() -> None:
     assert writer.lost == 1
 
 
-def test_a_rare_warning_is_said_once_a_minute_with_its_count() -> None:
+def test_a_rate_limited_warning_is_logged_once_a_minute_with_a_count() -> None:
     stream, clock = io.StringIO(), HandSetClock()
     warn = RareWarning(Log(stream, clock), clock)
     for second in (0, 1, 59, 60, 61, 200):

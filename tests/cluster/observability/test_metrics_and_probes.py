@@ -1,4 +1,4 @@
-"""What others see: metrics of one scheduler alone, and probes that say why."""
+"""Metrics, which each scheduler keeps separately, and probes, which say why they fail."""
 
 from __future__ import annotations
 
@@ -66,12 +66,12 @@ def series(metrics: Metrics) -> int:
 
 
 @pytest.mark.parametrize("name", CONTRACT)
-def test_every_name_of_the_contract_is_there_from_the_beginning(profiles: Profiles, name: str) -> None:
+def test_every_metric_of_the_contract_exists_from_the_start(profiles: Profiles, name: str) -> None:
     assert name in Metrics(Counters(), profiles).exposition().decode()
 
 
 def elector_of(site: SchedulerCluster) -> LeaderElector:
-    """One that is never asked to lead."""
+    """An elector that is never started."""
     return LeaderElector(
         transport=site.api,
         clock=site.clock,
@@ -83,7 +83,7 @@ def elector_of(site: SchedulerCluster) -> LeaderElector:
 
 
 def comparer_of(site: SchedulerCluster) -> DryRunComparer:
-    """A dry run's, that never hears of anything."""
+    """A dry run's comparer that gets no events."""
     return DryRunComparer(
         settings=DryRunSettings(),
         engine=site.scheduler.engine,
@@ -94,7 +94,7 @@ def comparer_of(site: SchedulerCluster) -> DryRunComparer:
     )
 
 
-def test_the_reference_names_all_metrics_of_a_scheduler(profiles: Profiles) -> None:
+def test_the_reference_page_lists_all_metrics_of_a_scheduler(profiles: Profiles) -> None:
     """The page calls each function that registers metrics, so it must learn of a new one."""
     text = page("docs/reference/metrics-and-events.md").text
 
@@ -137,7 +137,9 @@ OPEN_METRICS = "application/openmetrics-text; version=1.0.0; charset=utf-8"
         ('text/plain;version="1.0.0"', PLAIN),
     ],
 )
-def test_the_format_is_the_one_that_is_asked_for(profiles: Profiles, accept: str, content_type: str) -> None:
+def test_the_metrics_format_follows_the_accept_header(
+    profiles: Profiles, accept: str, content_type: str
+) -> None:
     metrics = Metrics(Counters(), profiles)
     metrics.bound(1_000_000, 1)
     metrics.register_process()
@@ -154,7 +156,7 @@ def test_the_format_is_the_one_that_is_asked_for(profiles: Profiles, accept: str
     assert not [name for name in names if name.endswith("_created")]
 
 
-def test_the_active_plugins_are_shown_with_what_they_came_from(profiles: Profiles) -> None:
+def test_plugin_info_shows_the_distribution_and_version_of_each_active_plugin(profiles: Profiles) -> None:
     def shown(metrics: Metrics) -> list[dict[str, str]]:
         families = text_format(metrics.exposition().decode())
         return [one.labels for family in families for one in family.samples if "plugin_info" in one.name]
@@ -170,7 +172,7 @@ def test_the_active_plugins_are_shown_with_what_they_came_from(profiles: Profile
     assert shown(metrics) == described(other)
 
 
-def test_two_schedulers_in_one_process_share_no_number(profiles: Profiles) -> None:
+def test_two_schedulers_in_one_process_share_no_metrics(profiles: Profiles) -> None:
     one, other = Counters(), Counters()
     shown = [Metrics(tally, profiles) for tally in (one, other)]
     one.syncs[SyncResult.SCHEDULED] += 3
@@ -180,7 +182,7 @@ def test_two_schedulers_in_one_process_share_no_number(profiles: Profiles) -> No
     assert "run_queue_duration_seconds_sum 0.0" in shown[1].exposition().decode()
 
 
-def test_a_metric_that_cannot_be_read_leaves_the_others(profiles: Profiles) -> None:
+def test_a_metric_that_raises_does_not_break_the_scrape(profiles: Profiles) -> None:
     def raising() -> Samples:
         raise RuntimeError("no")
 
@@ -191,7 +193,7 @@ def test_a_metric_that_cannot_be_read_leaves_the_others(profiles: Profiles) -> N
     assert "kruntimes_scheduler_metrics_errors_total 1.0" in text
 
 
-def test_a_scrape_while_others_count_loses_nothing(profiles: Profiles) -> None:
+def test_concurrent_scrapes_lose_no_observation(profiles: Profiles) -> None:
     metrics = Metrics(Counters(), profiles)
 
     def count() -> None:
@@ -210,7 +212,7 @@ def test_a_scrape_while_others_count_loses_nothing(profiles: Profiles) -> None:
 
 @pytest.mark.slow
 @scheduler_scene()
-async def test_the_number_of_series_does_not_follow_the_users(site: SchedulerCluster) -> None:
+async def test_the_number_of_series_does_not_grow_with_runs_and_runtimes(site: SchedulerCluster) -> None:
     site.start()
     await site.passes(1)
     counts = []
@@ -224,7 +226,7 @@ async def test_the_number_of_series_does_not_follow_the_users(site: SchedulerClu
     assert "rt-r" not in site.scheduler.metrics.exposition().decode()
 
 
-def test_what_a_plugin_raises_is_no_label() -> None:
+def test_the_text_of_a_plugin_error_never_becomes_a_label() -> None:
     numbers = iter(range(10_000))
 
     def score(pod: object) -> int:
@@ -268,7 +270,7 @@ async def test_durations_are_never_negative(site: SchedulerCluster) -> None:
 # Probes
 
 
-def test_a_report_says_why_and_in_detail_when_asked() -> None:
+def test_a_probe_lists_failed_checks_and_with_verbose_all_checks() -> None:
     checks = [HealthCheck("runs"), HealthCheck("pods", "forbidden")]
     assert probe_text(checks, verbose=False) == "[-]pods failed: forbidden\nnot ok\n"
     assert probe_text(checks, verbose=True) == "[+]runs ok\n[-]pods failed: forbidden\nnot ok\n"
@@ -354,7 +356,7 @@ def test_an_endpoint_may_be_switched_off() -> None:
     assert [status for status, _ in answers] == [200, 0]
 
 
-def test_a_port_in_use_is_one_line(unused_port: int) -> None:
+def test_a_port_in_use_is_an_input_error_with_the_option_to_change(unused_port: int) -> None:
     async def main() -> None:
         endpoints, other = (
             Endpoints(alive=list, ready=list, metrics=no_metrics, problems=no_problems()) for _ in range(2)
@@ -379,20 +381,20 @@ def test_a_port_in_use_is_one_line(unused_port: int) -> None:
         ("localhost:0", "localhost", 0),
     ],
 )
-def test_addresses_are_written_as_go_writes_them(text: str, host: str | None, port: int) -> None:
+def test_listen_addresses_are_parsed_and_printed_as_in_go(text: str, host: str | None, port: int) -> None:
     made = parse_address(text, "--x")
     assert made == ListenAddress(host, port, "--x")
     assert str(made) == text
 
 
 @pytest.mark.parametrize("text", ["8080", "", ":", ":65536", "a b:1", "::1:80", ":-1", "http://x:1"])
-def test_what_is_no_address_is_refused_with_its_option(text: str) -> None:
+def test_the_error_for_an_invalid_address_gives_its_option(text: str) -> None:
     with pytest.raises(InputError, match=r"--x .* is not a valid address"):
         parse_address(text, "--x")
 
 
 @pytest.mark.parametrize("text", ["0", "false"])
-def test_an_endpoint_is_off_as_in_go(text: str) -> None:
+def test_the_addresses_that_disable_an_endpoint_in_go_disable_it_here(text: str) -> None:
     assert parse_address(text, "--x") is None
 
 

@@ -115,7 +115,7 @@ class Command(Client):
         return asyncio.create_task(self.scaler.scale(timeout))
 
     async def crash_before_write(self, number):
-        """To the cluster, a command whose requests no longer arrive has crashed."""
+        """Simulate a crash of the command: from this write on, none of its requests arrives."""
 
         async def fault(_: Call) -> None:
             if self.writes >= number:

@@ -41,7 +41,7 @@ async def refusal(command, *, dry_run=False):
     return str(stopped.value)
 
 
-def test_each_call_adds_with_one_write_even_right_after_another():
+def test_each_add_is_one_write_even_right_after_another():
     async def scene(site):
         for add, line in ((2, "from 4 to 6"), (1, "from 6 to 7")):
             command = Command(site, add=add).seeing(Deployment(site))
@@ -84,7 +84,7 @@ def lose_the_first_write(command, seconds, *, applied):
 
 
 @pytest.mark.parametrize("applied", [False, True], ids=["the write is lost", "its response is lost"])
-def test_it_adds_once_whatever_became_of_its_write(applied):
+def test_pods_are_added_once_whether_or_not_a_write_without_a_response_was_applied(applied):
     async def scene(site):
         with_quota(site, 4)  # so that its own write makes Pods go missing
         command = Command(site, add=2)
@@ -116,7 +116,7 @@ def test_at_the_timeout_it_says_whether_the_pods_were_added(seconds, applied, li
 
 
 @pytest.mark.parametrize(("write", "then"), [(2, 5), (3, 5), (6, 5), (7, 3)])
-def test_after_a_crashed_scale_it_adds_to_what_replicas_is(write, then):
+def test_after_a_crashed_scale_it_adds_to_the_current_replicas(write, then):
     """The sixth write of the crashed command lowers `replicas` to 2."""
 
     async def scene(site):
@@ -140,7 +140,7 @@ def test_it_stops_a_scale_that_is_still_draining():
 # Missing Pods
 
 
-def test_under_a_full_quota_it_adds_nothing_and_replicas_warns():
+def test_under_a_full_quota_add_refuses_and_raising_replicas_warns():
     async def scene(site):
         with_quota(site, 4)
         resize(site, 8)
@@ -158,7 +158,7 @@ def test_under_a_full_quota_it_adds_nothing_and_replicas_warns():
     on_four_pods(scene)
 
 
-def test_an_outdated_refusal_does_not_stop_it():
+def test_an_outdated_replica_failure_does_not_stop_add():
     async def scene(site):
         await Command(site, add=1).seeing(Deployment(site, refused=True)).start()
         await passes(2)
@@ -167,7 +167,7 @@ def test_an_outdated_refusal_does_not_stop_it():
     on_four_pods(scene)
 
 
-def test_a_retired_pod_does_not_count_and_is_named_as_a_user_of_the_quota():
+def test_a_retired_pod_is_not_a_replica_but_is_reported_as_using_quota():
     async def scene(site):
         with_quota(site, 4)
         site.change("pods", "py-0", metadata={"labels": {RETIRED: "true"}})
@@ -186,7 +186,7 @@ def test_a_retired_pod_does_not_count_and_is_named_as_a_user_of_the_quota():
         ("silent", "its Deployment runtime-py gives no reason"),
     ],
 )
-def test_without_a_reason_it_first_gives_the_controllers_15_seconds(seen, reason):
+def test_add_waits_15_seconds_for_pods_that_are_missing_without_a_known_reason(seen, reason):
     async def scene(site):
         with_quota(site, 4)
         resize(site, 5)
@@ -209,7 +209,7 @@ def test_it_needs_no_permission_to_list_deployments():
     under_load(scene, 6)
 
 
-def test_in_a_rollout_it_adds_nothing_and_says_what_holds_that_up():
+def test_during_a_rollout_add_refuses_and_says_what_blocks_the_rollout():
     async def scene(site):
         said = await refusal(Command(site, add=1).seeing(Deployment(site, rolling=True, refused=True)))
         assert said.startswith("a rollout is in progress")

@@ -35,7 +35,7 @@ def test_a_busy_pod_does_not_go_first_for_being_unready():
     assert chosen(state(pod("a", rank=PENDING_RANK), B), 0, run_on("a")) == ["b", "a"]
 
 
-def test_a_spared_pod_and_that_of_a_function_stay_unless_it_is_named():
+def test_spared_pods_stay_and_a_pod_with_a_function_is_chosen_only_if_named():
     assert chosen(state(A, B, C), 2) == ["c"]
     assert chosen(state(A, B, C), 2, spared=["uid-c"]) == ["b"]
     assert chosen(state(A, B), 1, function_on("b"), run_on("a"), run_on("a")) == ["a"]
@@ -57,7 +57,7 @@ def test_no_pod_goes_if_a_quota_has_kept_their_number_below_the_goal():
 
 
 @pytest.mark.parametrize("status", [{"rolling": True}, {"refused": True}])
-def test_only_a_rollout_whose_pods_are_refused_waits_for_a_quota(status):
+def test_a_rollout_alone_or_refused_pods_alone_do_not_count_as_a_rollout_waiting_for_quota(status):
     assert chosen(state(A, B, deployment=deployment(**status)), 1) == ["b"]
 
 
@@ -87,7 +87,7 @@ def test_an_unready_pod_may_stay_only_if_it_is_idle_and_every_chosen_one_is_unre
         chosen(found, 1, named=["b", "c"])
 
 
-def test_the_lowest_cost_is_no_obstacle_on_a_chosen_pod_or_from_an_earlier_scale():
+def test_the_lowest_deletion_cost_is_allowed_on_a_chosen_pod_or_from_an_earlier_scale():
     assert chosen(state(A, pod("b", LOWEST)), 1) == ["b"]
     assert chosen(state(pod("a", LOWEST | {SCALE_MARK: json.dumps({"id": "x"})}), B), 1) == ["b"]
 
@@ -101,7 +101,7 @@ def test_the_lowest_cost_is_no_obstacle_on_a_chosen_pod_or_from_an_earlier_scale
         (5, 2, ["a"], "from 2 to 2 replicas removes 0"),
     ],
 )
-def test_named_pods_must_exist_and_be_no_more_than_go(replicas, goal, named, message):
+def test_named_pods_must_exist_and_not_outnumber_the_pods_to_remove(replicas, goal, named, message):
     with pytest.raises(InputError, match=message):
         check_named(state(A, B, replicas=replicas), Goal("py", goal, named))
     check_named(state(A, B), Goal("py", 1, ["a"]))

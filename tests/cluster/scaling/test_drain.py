@@ -63,7 +63,7 @@ def rolling_out(site, **options):
     return Drain(site).seeing(rollout.deployment), rollout
 
 
-def test_the_same_rollout_without_the_command_ends_runs():
+def test_the_same_rollout_without_drain_ends_runs():
     async def scene(site):
         rollout = Rollout(site)
         await rollout.run()
@@ -320,7 +320,7 @@ def serve(site, **spec):
         ),
     ],
 )
-def test_it_refuses_what_never_ends_before_any_write_unless_the_pod_is_named(prepare, message):
+def test_drain_refuses_a_pod_that_never_becomes_empty_unless_the_pod_is_named(prepare, message):
     async def scene(site):
         prepare(site)
         await passes(2)
@@ -525,7 +525,7 @@ def test_scale_and_drain_refuse_while_the_other_is_at_work():
     under_load(scene, 3)
 
 
-def test_a_pod_that_scale_of_an_earlier_release_has_taken_over_is_left_to_it():
+def test_a_pod_that_scale_of_an_earlier_release_has_marked_stays_drained_until_scale_reopens_it():
     async def scene(site):
         mark = json.dumps({"id": "old", UNSCHEDULABLE: "true"})
         await Drain(site, pods=["py-1"]).start(Change(lambda: annotate(site, "py-1", {SCALE_MARK: mark})))

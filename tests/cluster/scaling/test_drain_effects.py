@@ -40,7 +40,7 @@ def test_a_revert_reopens_the_pods_of_a_drain_that_has_given_up():
     on_four_pods(scene)
 
 
-def test_a_drain_that_sees_no_rollout_end_leaves_them_drained_and_fails():
+def test_pods_of_an_abandoned_drain_stay_drained_until_a_drain_sees_the_rollout_end():
     async def scene(site):
         stuck = await give_up(site)
         command = Drain(site, pods=["py-1"])
@@ -127,7 +127,7 @@ def test_a_deletion_that_follows_the_command_late_ends_no_run(selection):
     under_load(scene, 4)
 
 
-def test_a_stuck_runtime_pauses_no_other():
+def test_a_stuck_rollout_does_not_keep_the_pods_of_another_runtime_drained():
     async def scene(site):
         site.runtime("js")
         stuck, other = Deployment(site, rolling=True), Deployment(site, "js")
@@ -178,7 +178,7 @@ def test_it_says_why_a_rollout_is_stuck(status, cause):
 
 
 @pytest.mark.parametrize("status", [UNSCHEDULABLE, BAD_IMAGE], ids=["no node", "a bad image"])
-def test_no_command_frees_a_node_for_a_rollout_of_another_runtime(status):
+def test_scale_and_drain_refuse_to_free_a_node_that_another_rollout_waits_for(status):
     async def scene(site):
         site.runtime("js")
         await passes(2)

@@ -56,7 +56,7 @@ def test_a_dry_run_names_the_runs_and_makes_the_same_checks():
     on_four_pods(scene)
 
 
-def test_what_concerns_only_other_pods_does_not_stop_it():
+def test_problems_of_pods_that_are_not_selected_do_not_stop_drain():
     async def scene(site):
         site.runtime("js")
         await passes(1)

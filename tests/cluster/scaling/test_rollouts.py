@@ -37,7 +37,7 @@ def test_the_controller_gets_30_seconds_from_the_change_of_the_runtime():
 
 
 @pytest.mark.parametrize("runtime_changes_at", [None, 105, 110])
-def test_it_is_over_three_seconds_after_the_deployment_has_reacted(runtime_changes_at):
+def test_the_wait_ends_three_seconds_after_the_deployment_has_reacted(runtime_changes_at):
     one = Following()
     reaction = {"deployments": {PY: deployment(generation=2)}}
     if runtime_changes_at:
@@ -47,7 +47,7 @@ def test_it_is_over_three_seconds_after_the_deployment_has_reacted(runtime_chang
     assert (one.rollouts.unchanged, one.rollouts.without_reaction) == ([], [])
 
 
-def test_a_second_change_of_the_runtime_needs_its_own_reaction():
+def test_a_second_change_of_the_runtime_restarts_the_wait_for_the_deployment():
     one = Following()
     one.at(101, runtimes={PY: runtime(generation=2)}, deployments={PY: deployment(generation=2)})
     one.at(102, runtimes={PY: runtime(generation=3)})
@@ -55,7 +55,7 @@ def test_a_second_change_of_the_runtime_needs_its_own_reaction():
 
 
 @pytest.mark.parametrize(("reactions", "later"), [(1, "under way"), (2, "over")])
-def test_two_changes_that_one_list_shows_need_two_reactions(reactions, later):
+def test_two_runtime_changes_in_one_list_need_two_deployment_updates(reactions, later):
     one = Following()
     one.at(100, runtimes={PY: runtime(generation=3)}, deployments={PY: deployment(generation=1 + reactions)})
     assert [one.at(129), one.at(130)] == [later, "over"]
@@ -76,12 +76,12 @@ def test_an_outage_after_the_reaction_prolongs_the_wait():
         {"runtimes": {}},
     ],
 )
-def test_it_lasts_for_as_long_as_pods_have_yet_to_be_deleted(change):
+def test_the_wait_lasts_while_pods_have_yet_to_be_deleted(change):
     one = Following()
     assert [one.at(200, **change), one.at(1000)] == ["under way", "under way"]
 
 
-def test_a_pod_outside_the_deployment_is_no_surplus():
+def test_a_pod_outside_the_deployment_does_not_prolong_the_wait():
     assert Following().at(130, pods=(*PODS, pod("own", is_replica=False))) == "over"
 
 

@@ -105,7 +105,7 @@ async def test_a_refused_write_is_an_error():
 
 
 @in_virtual_time
-async def test_reads_are_repeated_after_the_first_write_and_the_others_get_time_to_reconnect():
+async def test_after_the_first_write_failed_reads_are_retried_and_controllers_get_time_to_reconnect():
     server = Server(runs=[Response(503)] * 2)
     await server.api.update(runtime(), None)
     await server.api.usage()
@@ -121,7 +121,7 @@ async def test_deployments_that_are_forbidden_from_the_start_are_listed_only_onc
 
 @pytest.mark.parametrize(("status", "has_written"), [(500, False), (403, True)])
 @in_virtual_time
-async def test_a_failure_or_a_withdrawn_permission_does_not_hide_the_deployments(status, has_written):
+async def test_a_failed_list_of_deployments_is_an_error_not_an_empty_list(status, has_written):
     server = Server(deployments=[Response(status)] * 100)
     if has_written:
         await server.api.update(runtime(), None)

@@ -38,7 +38,7 @@ WRITES = 7
 """From four Pods to two: the claim, two drains, two costs, `replicas`, and the end of the claim."""
 
 
-def test_lowering_replicas_without_the_command_ends_runs() -> None:
+def test_lowering_replicas_without_scale_ends_runs() -> None:
     async def scene(site: RuntimeCluster) -> None:
         site.change("runtimes", "py", spec={"replicas": 2})
 
@@ -58,7 +58,7 @@ def test_it_scales_down_and_up_and_every_run_succeeds() -> None:
 
 @pytest.mark.parametrize("then", [2, 3, 4])
 @pytest.mark.parametrize("write", range(1, WRITES + 1))
-def test_after_a_crash_before_any_write_the_next_command_gets_its_size(write: int, then: int) -> None:
+def test_after_a_crash_at_any_write_the_next_scale_reaches_its_size(write: int, then: int) -> None:
     async def scene(site: RuntimeCluster) -> None:
         await Command(site, 2).crash_before_write(write)
         await Command(site, then).start()
@@ -85,7 +85,7 @@ def test_ctrl_c_during_any_write_undoes_all_unless_replicas_is_lowered(write: in
     under_load(scene, 4 if write < WRITES - 1 else 2)
 
 
-def test_a_lowering_that_arrives_after_the_undoing_is_refused() -> None:
+def test_a_delayed_write_of_replicas_gets_a_conflict_after_scale_was_undone() -> None:
     async def scene(site: RuntimeCluster) -> None:
         delayed: list[Call] = []
 
@@ -174,7 +174,7 @@ def test_it_takes_the_emptiest_pod_and_says_what_it_waits_for() -> None:
 
 
 @pytest.mark.parametrize("seconds", [2.5, 5.5], ids=["before the cost", "after the cost"])
-def test_a_late_bind_is_waited_for_without_the_cost(seconds: float) -> None:
+def test_after_a_late_bind_scale_removes_the_deletion_cost_and_waits_for_the_run(seconds: float) -> None:
     async def scene(site: RuntimeCluster) -> None:
         task = Command(site, 3, "py-1").start()
         await passes(seconds)
@@ -310,7 +310,9 @@ def test_pods_that_kubernetes_keeps_are_reopened() -> None:
         ),
     ],
 )
-def test_a_missing_permission_is_reported_and_nothing_stays(method: str, plural: str, message: str) -> None:
+def test_a_missing_permission_is_reported_and_leaves_no_annotation(
+    method: str, plural: str, message: str
+) -> None:
     async def scene(site: RuntimeCluster) -> None:
         command = Command(site, 3).forbidding(method, plural)
         with pytest.raises(ApiFailure, match=message):
@@ -391,7 +393,7 @@ def test_the_refusals_of_a_server_that_is_starting_are_part_of_the_outage():
 
 
 @pytest.mark.parametrize("seconds", [5, 100], ids=["a restart", "a withdrawn permission"])
-def test_a_refusal_may_be_the_first_sign_of_a_restart(seconds):
+def test_a_brief_403_is_waited_out_and_a_lasting_one_is_an_error(seconds):
     async def scene(site):
         command = Command(site, 3)
         task = command.start()

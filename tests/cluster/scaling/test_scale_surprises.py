@@ -240,7 +240,7 @@ def test_partial_takes_another_pod_in_place_of_one_to_which_a_run_is_tied():
 
 
 @pytest.mark.parametrize("stage", ["draining", "removing"])
-def test_its_undoing_leaves_the_claim_and_the_pod_of_another_command(stage):
+def test_undoing_a_scale_keeps_the_claim_and_the_drained_pod_of_another_command(stage):
     async def scene(site):
         command = Command(site, 3)
         task = command.start()

@@ -66,7 +66,7 @@ def test_a_pod_that_has_ended_or_is_being_deleted_does_not_count():
     assert read_pod(deletionTimestamp="2026-01-02T03:04:05Z") is None
 
 
-def test_a_pod_is_called_with_its_namespace_only_on_request():
+def test_the_title_of_a_pod_includes_its_namespace_only_on_request():
     assert (read_pod().title, read_pod(with_namespace=True).title) == ("a", f"{NAMESPACE}/a")
 
 
@@ -106,7 +106,7 @@ def test_either_the_pods_or_the_deployment_show_a_rollout():
     assert state(pod("a"), deployment=deployment(rolling=True)).rolling
 
 
-def test_only_the_pods_of_a_scale_without_the_claim_are_abandoned():
+def test_a_pod_is_abandoned_if_the_scale_that_marked_it_no_longer_claims_the_runtime():
     plain = pod("a")
     first, second = (patched(plain, plain.with_scale(one, goes_first=False)) for one in ("first", "second"))
     claimed, unclaimed = (state(plain, first, second, claimed_by=one) for one in ("second", ""))
@@ -115,7 +115,7 @@ def test_only_the_pods_of_a_scale_without_the_claim_are_abandoned():
 
 
 @pytest.mark.parametrize("earlier", [{}, DRAINED, {UNSCHEDULABLE: "false", DELETION_COST: "7"}])
-def test_the_annotations_from_before_the_first_scale_come_back(earlier):
+def test_undoing_restores_the_annotations_from_before_the_first_scale(earlier):
     one = pod("a", earlier)
     one = patched(one, one.with_scale("first", goes_first=True))
     assert (one.drained, one.goes_first, one.annotations[DELETION_COST]) == (True, True, LOWEST_COST)
@@ -130,7 +130,7 @@ def test_undoing_a_scale_does_not_drain_a_pod_that_an_operator_has_reopened():
 
 
 @pytest.mark.parametrize("earlier", [{}, DRAINED])
-def test_the_last_drain_that_leaves_restores_the_pod(earlier):
+def test_a_pod_is_restored_when_its_last_drain_is_undone(earlier):
     one = pod("a", earlier)
     for command in ("first", "second"):
         one = patched(one, one.with_drain(command))
@@ -145,7 +145,7 @@ def test_reopening_with_kubectl_ends_every_drain():
     assert patched(one, one.without_drains(["first"])).annotations == {}
 
 
-def test_a_drain_leaves_the_pod_of_a_scale_drained_and_lets_that_reopen_it():
+def test_undoing_a_drain_leaves_a_pod_drained_until_its_scale_is_undone_too():
     mark = {SCALE_MARK: json.dumps({"id": "old", **DRAINED})}
     one = patched(pod("a"), pod("a").with_drain("x") | mark)
     one = patched(one, one.without_drains(["x"]))
@@ -159,6 +159,6 @@ def test_a_drain_that_was_reopened_does_not_change_what_a_scale_restores():
     assert patched(one, one.without_drains(["x"])).annotations == mark
 
 
-def test_a_mark_that_no_command_wrote_is_ignored():
+def test_a_malformed_mark_is_ignored():
     one = pod("a", {SCALE_MARK: "{", DRAIN_MARK: "[]", **DRAINED})
     assert (one.scaled_by, one.drained_by) == ("", [])

@@ -68,7 +68,7 @@ async def test_all_pods_must_be_drained_and_empty_for_three_seconds(before, afte
 
 
 @in_virtual_time
-async def test_a_late_run_ends_the_quiet_and_is_named_once():
+async def test_a_late_run_ends_the_quiet_period_and_is_reported_once():
     waiting = Waiting()
     await waiting.rounds(4)
     assert "waiting for a to stay empty: raise --timeout" in str(waiting.progress.timed_out(5))
@@ -77,7 +77,7 @@ async def test_a_late_run_ends_the_quiet_and_is_named_once():
 
 
 @in_virtual_time
-async def test_a_slow_list_shows_only_the_time_at_which_it_began():
+async def test_a_slow_list_proves_a_pod_empty_only_for_the_time_at_which_it_began():
     waiting = Waiting()
     await waiting.rounds(1)
     await asyncio.sleep(10)
@@ -129,7 +129,7 @@ async def test_a_short_outage_does_not_shorten_the_wait_after_a_long_one():
 
 @pytest.mark.parametrize("code", [0, 400, 403, 408, 409, 410, 422, 429, 500, 503])
 @in_virtual_time
-async def test_only_failures_that_pass_by_themselves_are_waited_out(code):
+async def test_only_transient_failures_are_waited_out(code):
     passing = code not in (400, 403, 409, 422)
     with nullcontext() if passing else pytest.raises(ApiFailure):
         await Waiting().outages.sit_out(failure(code))
@@ -137,7 +137,7 @@ async def test_only_failures_that_pass_by_themselves_are_waited_out(code):
 
 
 @in_virtual_time
-async def test_no_outage_is_waited_out_until_it_is_tolerated():
+async def test_an_outage_is_an_error_unless_outages_are_set_to_be_tolerated():
     with pytest.raises(ApiFailure):
         await Outages(Progress(print)).sit_out(failure(503))
 
@@ -156,7 +156,7 @@ async def test_a_refusal_counts_as_part_of_an_outage_for_ten_seconds():
 
 @pytest.mark.parametrize(("round_seconds", "pause"), [(0, 1), (4, 4), (60, 10)])
 @in_virtual_time
-async def test_the_pause_is_as_long_as_the_round_within_limits(round_seconds, pause):
+async def test_the_pause_between_polls_is_as_long_as_the_last_poll_within_limits(round_seconds, pause):
     await asyncio.sleep(100)
     await pause_after(loop_time() - round_seconds)
     assert loop_time() == 100 + pause

@@ -32,7 +32,7 @@ def with_filter(profiles: Profiles, rule: Callable[[Run], None]) -> Profiles:
 
 
 async def too_large(site: SchedulerCluster) -> None:
-    """No plan of the Run `r` gets as far as the last filter; only its explanation does."""
+    """Start with a Run `r` that fits on no Pod, so that only its explanation reaches the last filter."""
     for number in range(3):
         site.pod(f"py-{number}", runs=100)
     site.run("r", requests={"gpu": 1})
@@ -84,7 +84,7 @@ def test_an_explanation_begins_again_after_a_reload_and_ends_with_its_request(pr
     play(with_filter(profiles, lambda run: calls.append(run)), scene)
 
 
-def test_an_explanation_that_takes_too_long_says_what_the_engine_knows(profiles: Profiles) -> None:
+def test_an_explanation_that_times_out_falls_back_to_what_the_engine_knows(profiles: Profiles) -> None:
     async def scene(site: SchedulerCluster) -> None:
         await too_large(site)
         await site.end_scheduler()
@@ -97,7 +97,9 @@ def test_an_explanation_that_takes_too_long_says_what_the_engine_knows(profiles:
 
 
 @pytest.mark.parametrize("interruptible", [True, False])
-def test_a_call_that_hangs_is_named_and_not_repeated(profiles: Profiles, interruptible: bool) -> None:
+def test_a_plugin_call_that_hangs_in_an_explanation_is_reported_and_not_repeated(
+    profiles: Profiles, interruptible: bool
+) -> None:
     released = threading.Event()
     calls: list[Run] = []
 

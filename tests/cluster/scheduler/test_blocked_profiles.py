@@ -1,4 +1,4 @@
-"""Calls that do not return: the scheduler leads while one profile can place Runs, and a minute longer."""
+"""Plugin calls that hang: liveness fails only after a minute in which no profile can place Runs."""
 
 from __future__ import annotations
 
@@ -83,7 +83,9 @@ def scene_of(
     play(two_profiles(profiles), started, plugin_worker=worker)
 
 
-def test_while_one_profile_can_place_the_scheduler_is_alive_and_names_the_plugin(profiles: Profiles) -> None:
+def test_the_scheduler_stays_alive_and_reports_the_hung_plugin_while_one_profile_works(
+    profiles: Profiles,
+) -> None:
     async def scene(site: SchedulerCluster) -> None:
         site.run("held")
         site.run("waits", runtime="go", requests={"gpu": 1})
@@ -100,7 +102,7 @@ def test_while_one_profile_can_place_the_scheduler_is_alive_and_names_the_plugin
 
 
 def test_a_profile_that_places_its_runs_at_once_keeps_the_scheduler_alive(profiles: Profiles) -> None:
-    """It has no pending Run whenever somebody looks."""
+    """The working profile has no Pending Run at any of the liveness checks."""
 
     async def scene(site: SchedulerCluster) -> None:
         site.run("held")
@@ -114,7 +116,7 @@ def test_a_profile_that_places_its_runs_at_once_keeps_the_scheduler_alive(profil
     scene_of(profiles, HangingWorker("default"), scene)
 
 
-def test_after_a_minute_without_a_profile_that_can_place_it_is_not_alive(profiles: Profiles) -> None:
+def test_liveness_fails_after_a_minute_in_which_no_profile_can_place_runs(profiles: Profiles) -> None:
     worker = HangingWorker("default", "go")
 
     async def scene(site: SchedulerCluster) -> None:
@@ -135,7 +137,7 @@ def test_after_a_minute_without_a_profile_that_can_place_it_is_not_alive(profile
     scene_of(profiles, worker, scene)
 
 
-def test_a_blocked_profile_without_pending_runs_harms_nothing(profiles: Profiles) -> None:
+def test_a_blocked_profile_without_pending_runs_does_not_fail_liveness(profiles: Profiles) -> None:
     async def scene(site: SchedulerCluster) -> None:
         site.run("held")
         await site.passes(1)
@@ -146,7 +148,7 @@ def test_a_blocked_profile_without_pending_runs_harms_nothing(profiles: Profiles
     scene_of(profiles, HangingWorker("default"), scene)
 
 
-def test_what_another_leader_places_makes_it_no_fitter(profiles: Profiles) -> None:
+def test_liveness_keeps_failing_when_another_leader_places_the_blocked_run(profiles: Profiles) -> None:
     worker = HangingWorker("default")
 
     async def scene(site: SchedulerCluster) -> None:
@@ -163,7 +165,7 @@ def test_what_another_leader_places_makes_it_no_fitter(profiles: Profiles) -> No
     scene_of(profiles, worker, scene)
 
 
-def test_a_reload_that_replaces_the_profile_ends_it(profiles: Profiles) -> None:
+def test_a_reload_that_replaces_the_blocked_profile_restores_liveness(profiles: Profiles) -> None:
     worker = HangingWorker("default")
 
     async def scene(site: SchedulerCluster) -> None:
@@ -200,7 +202,7 @@ def test_a_queue_key_that_hangs_blocks_the_profile_of_its_run(profiles: Profiles
 
 @pytest.mark.parametrize("returns", [True, False])
 @election_scene()
-async def test_another_leads_and_this_one_does_not_stand_until_the_call_returns(
+async def test_a_blocked_leader_gives_up_the_lease_and_does_not_campaign_until_the_call_returns(
     site: ReplicatedCluster, returns: bool
 ) -> None:
     site.pod("py-0", runs=50)

@@ -1,4 +1,4 @@
-"""The work of a whole scheduler for one change does not grow with what it knows, API calls included."""
+"""The scheduler's work for one change, including API calls, does not grow with the size of the cluster."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def nothing(site: SchedulerCluster) -> None:
 
 
 def place(site: SchedulerCluster) -> None:
-    """A Run comes that has capacity."""
+    """Create a Run that fits."""
     site.run("new")
 
 
@@ -60,7 +60,9 @@ def end(site: SchedulerCluster) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("act", [nothing, place, end])
 @pytest.mark.parametrize("dimension", ["pods", "ended", "waiting"])
-def test_twice_as_much_known_costs_no_more(profiles: Profiles, act: Act, dimension: str) -> None:
+def test_the_work_for_one_change_does_not_grow_when_pods_or_runs_double(
+    profiles: Profiles, act: Act, dimension: str
+) -> None:
     sizes = {"pods": SIZE, "ended": SIZE, "waiting": SIZE}
     small = lines(profiles, act, **sizes)
     large = lines(profiles, act, **sizes | {dimension: 2 * SIZE})

@@ -1,4 +1,4 @@
-"""What a scheduler does with what the API server sends: each object is read once, and nobody else's comes."""
+"""The scheduler decodes each object that it receives once, and requests only Runtime Pods."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def read(monkeypatch: pytest.MonkeyPatch) -> Counter[str]:
     counts: Counter[str] = Counter()
 
     class Counted(Decoder):
-        """The scheduler's own: the server of the test has another one."""
+        """Counts only the scheduler's decoding. The test's server has its own decoder."""
 
         def __init__(self) -> None:
             super().__init__()
@@ -52,7 +52,7 @@ async def started(site: SchedulerCluster, counts: Counter[str]) -> None:
 
 
 @scheduler_scene()
-async def test_a_start_reads_each_object_once(site: SchedulerCluster, read: Counter[str]) -> None:
+async def test_startup_decodes_each_object_once(site: SchedulerCluster, read: Counter[str]) -> None:
     for number in range(PODS):
         site.pod(f"py-{number}")
     for number in range(RUNS):
@@ -64,7 +64,7 @@ async def test_a_start_reads_each_object_once(site: SchedulerCluster, read: Coun
 
 
 @scheduler_scene()
-async def test_a_placement_is_read_as_it_comes_and_as_it_is_bound(
+async def test_a_placed_run_is_decoded_once_when_created_and_once_when_bound(
     site: SchedulerCluster, read: Counter[str]
 ) -> None:
     site.pod("py-0", runs=RUNS)
@@ -78,7 +78,7 @@ async def test_a_placement_is_read_as_it_comes_and_as_it_is_bound(
 
 
 @scheduler_scene()
-async def test_a_heartbeat_is_read_once(site: SchedulerCluster, read: Counter[str]) -> None:
+async def test_a_heartbeat_is_decoded_once(site: SchedulerCluster, read: Counter[str]) -> None:
     for number in range(PODS):
         site.pod(f"py-{number}")
     await started(site, read)
@@ -87,7 +87,9 @@ async def test_a_heartbeat_is_read_once(site: SchedulerCluster, read: Counter[st
 
 
 @scheduler_scene()
-async def test_a_watch_that_breaks_brings_nothing_again(site: SchedulerCluster, read: Counter[str]) -> None:
+async def test_a_resumed_watch_lists_and_decodes_no_object_again(
+    site: SchedulerCluster, read: Counter[str]
+) -> None:
     for number in range(PODS):
         site.pod(f"py-{number}")
         site.run(f"r{number}", pod=f"py-{number}")
@@ -105,7 +107,7 @@ async def test_a_watch_that_breaks_brings_nothing_again(site: SchedulerCluster, 
 
 @scheduler_scene()
 async def test_watches_ask_only_for_runtime_pods_and_for_bookmarks(site: SchedulerCluster) -> None:
-    """A cluster has many Pods without Runtime; and bookmarks save the list after a quiet time."""
+    """Most Pods of a cluster belong to no Runtime. Bookmarks avoid a new list after a quiet period."""
     site.start()
     await site.passes(1)
     asked: dict[tuple[str, str], Call] = {(to.verb, to.plural): call for _, to, call in site.api.calls}

@@ -18,7 +18,7 @@ BIND_BYTES, TEXT_BYTES = 330, 160
 
 
 class Meter:
-    """What was asked since the last look; watches are opened again now and then, and do not count."""
+    """Gives the requests since it was last read, apart from those that renew watches."""
 
     def __init__(self, site: SchedulerCluster) -> None:
         self._site = site
@@ -85,7 +85,7 @@ async def test_a_burst_is_a_patch_for_each_run(site: SchedulerCluster, runs: int
 
 
 @scheduler_scene()
-async def test_a_run_that_waits_is_told_so_in_one_small_patch(site: SchedulerCluster) -> None:
+async def test_a_waiting_message_is_one_small_patch(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1)
     site.run("x", pod="py-0")
     meter = await started(site)
@@ -99,10 +99,10 @@ async def test_a_run_that_waits_is_told_so_in_one_small_patch(site: SchedulerClu
 
 
 @scheduler_scene(settings=Settings.of(Configuration()))
-async def test_a_crowd_that_is_placed_within_a_moment_costs_a_patch_for_each_run(
+async def test_runs_that_wait_only_briefly_cost_one_patch_each(
     site: SchedulerCluster,
 ) -> None:
-    """A message for a Run that waits for half a second is a write too many where writes are short."""
+    """A Run that waits for half a second gets no waiting message, which would waste a write."""
     site.pod("py-0", runs=10)
     meter = await started(site)
     for number in range(50):
@@ -130,7 +130,7 @@ async def test_heartbeats_cost_no_request(site: SchedulerCluster) -> None:
 
 
 @scheduler_scene()
-async def test_what_others_do_costs_no_request(site: SchedulerCluster) -> None:
+async def test_changes_to_an_active_run_cost_no_request(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=2)
     site.run("x", pod="py-0")
     meter = await started(site)
@@ -144,7 +144,7 @@ async def test_what_others_do_costs_no_request(site: SchedulerCluster) -> None:
 
 
 @scheduler_scene()
-async def test_a_take_over_writes_nothing_that_is_said_already(site: SchedulerCluster) -> None:
+async def test_a_new_leader_does_not_rewrite_correct_waiting_messages(site: SchedulerCluster) -> None:
     """The first scheduler says why Runs wait and stops; the second one has nothing to add."""
     site.pod("py-0", runs=1)
     site.run("x", pod="py-0")

@@ -30,7 +30,7 @@ class CountedClock:
 
 
 def counted(profiles: Profiles, runs: int, act: Callable[[SchedulerCluster, int], None]) -> tuple[int, int]:
-    """Readings of the clock, and timers of the pump, in 20 s in which `runs` Runs come, one at a time."""
+    """Count clock reads and the scheduling loop's timers in 20 s, in which `runs` Runs arrive one by one."""
     counts: list[int] = []
     clock = CountedClock(VirtualClock(NOW))
 
@@ -75,7 +75,7 @@ def test_the_clock_is_read_a_few_times_for_a_run(
     assert 0 < busy - idle <= at_most * RUNS
 
 
-def test_the_pump_sets_one_timer_a_second_however_much_happens(profiles: Profiles) -> None:
-    """A timer that is set and taken back for each event costs more than one turn without work a second."""
+def test_the_scheduling_loop_sets_one_timer_a_second_however_much_happens(profiles: Profiles) -> None:
+    """Setting and cancelling a timer for each event would cost more than one idle iteration a second."""
     _, timers = counted(profiles, RUNS, place)
     assert 0 < timers <= RUNS + 2

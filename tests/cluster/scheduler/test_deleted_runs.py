@@ -67,7 +67,7 @@ def _name(value):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("faults", [[], [refuse_writes]], ids=["written", "not written"])
-def test_runs_of_every_fate_are_freed_without_a_collection(profiles, faults):
+def test_deleted_runs_in_any_state_are_freed_without_garbage_collection(profiles, faults):
     async def scene(site, way):
         site.pod("py-0", runs=1, capacity={"cpu": "1"})
         site.start()
@@ -91,7 +91,7 @@ def test_runs_of_every_fate_are_freed_without_a_collection(profiles, faults):
 
 
 @pytest.mark.slow
-def test_shared_texts_do_not_pile_up():
+def test_interned_strings_do_not_accumulate():
     """Python 3.12 keeps interned texts for ever."""
     assert interned("".join(["a", "pp"])) is interned("".join(["ap", "p"]))
     tracemalloc.start()

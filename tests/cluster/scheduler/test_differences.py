@@ -1,4 +1,4 @@
-"""Each row of the page on differences from the reference scheduler has a test of its name here."""
+"""The differences from the reference scheduler. Each row of that page has a test that is named after it."""
 
 from __future__ import annotations
 

@@ -122,7 +122,7 @@ def test_the_durations_of_deleted_runs_let_a_plan_hold_a_pod_beside_a_long_run()
 
 
 @pytest.mark.slow
-def test_a_hold_is_left_out_without_its_run_its_pod_or_its_plugin() -> None:
+def test_a_dumped_hold_is_ignored_if_its_run_pod_or_plugin_is_missing() -> None:
     plugins = {"Backfill": {"afterSeconds": 0}}
 
     async def scene(site: SchedulerCluster) -> None:
@@ -156,7 +156,7 @@ def runtime(**keys: object) -> Dump:
         ({"items": [run_object("r") | {"scheduler": {"levelAtArrival": True}}]}, "levelAtArrival: input"),
     ],
 )
-def test_a_bad_value_gets_one_line_with_its_place(keys: Dump, problem: str) -> None:
+def test_a_bad_value_in_a_dump_gives_a_one_line_error_with_file_and_line(keys: Dump, problem: str) -> None:
     with pytest.raises(InputError, match=r"^dump\.json:\d+: [^\n]+$") as raised:
         read({"apiVersion": "kruntimes.io/dump/v1", "kind": "List", "items": [], "runtimes": []} | keys)
     assert problem in str(raised.value)

@@ -1,4 +1,4 @@
-"""A plugin that asks to be called again too soon is counted, and named in the log: once, then seldom."""
+"""A plugin that asks to be called again too soon is counted, and logged at most once a minute."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def retries(site: SchedulerCluster, plugin: str) -> float:
 
 
 @pytest.mark.slow
-def test_it_is_named_at_once_and_then_once_a_minute() -> None:
+def test_a_plugin_that_retries_too_soon_is_logged_at_once_and_then_once_a_minute() -> None:
     async def scene(site: SchedulerCluster) -> None:
         site.start()
         assert retries(site, "Hasty") == 0

@@ -17,7 +17,7 @@ def dead(site: SchedulerCluster) -> list[str]:
 
 
 @scheduler_scene()
-async def test_an_outage_is_no_reason_for_a_restart(site: SchedulerCluster) -> None:
+async def test_an_api_server_outage_does_not_fail_the_liveness_probe(site: SchedulerCluster) -> None:
     site.start()
     await site.passes(1)
 

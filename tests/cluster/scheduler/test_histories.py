@@ -50,7 +50,7 @@ def ended(site: SchedulerCluster) -> int:
 
 
 @scheduler_scene()
-async def test_slots_of_a_lagging_server_do_not_stay_empty(site: SchedulerCluster) -> None:
+async def test_freed_slots_are_refilled_promptly_despite_a_lagging_watch(site: SchedulerCluster) -> None:
     site.api.lag_seconds = {"runs": 3.0}
     slow(site, 0.2)
     site.pod("py-0", runs=4)
@@ -66,7 +66,7 @@ async def test_slots_of_a_lagging_server_do_not_stay_empty(site: SchedulerCluste
 
 @pytest.mark.parametrize("order", ["deleted first", "added first"])
 @scheduler_scene()
-async def test_a_run_that_was_created_again_is_another_run(site: SchedulerCluster, order: str) -> None:
+async def test_a_recreated_run_is_scheduled_as_a_new_run(site: SchedulerCluster, order: str) -> None:
     slow(site, 3)
     site.pod("py-0", runs=1, capacity={"gpu": "1"})
     site.start()
@@ -105,7 +105,7 @@ async def test_a_pod_that_was_replaced_while_a_bind_waited_gets_nothing(site: Sc
 
 
 @scheduler_scene()
-async def test_a_cancelled_run_passes_its_capacity_on(site: SchedulerCluster) -> None:
+async def test_a_cancelled_run_frees_its_capacity_for_the_next_run(site: SchedulerCluster) -> None:
     slow(site, 0.5)
     site.pod("py-0", runs=1)
     site.run("r1")
@@ -162,7 +162,9 @@ def _count(site: SchedulerCluster) -> int:
 
 
 @scheduler_scene()
-async def test_a_pod_whose_heartbeat_runs_out_gets_nothing_without_any_event(site: SchedulerCluster) -> None:
+async def test_a_pod_whose_heartbeat_goes_stale_gets_no_run_even_without_a_watch_event(
+    site: SchedulerCluster,
+) -> None:
     site.pod("py-0", beating=False)
     site.start()
     await site.passes(20)

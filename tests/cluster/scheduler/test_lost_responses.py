@@ -14,7 +14,7 @@ LATE_SECONDS = 10.0
 
 
 async def contested(site: SchedulerCluster) -> None:
-    """A Pod for one, a watch of Runs that is late, and a scheduler that is ready."""
+    """Start a scheduler with one slot and a lagging watch of Runs."""
     site.pod("py-0", runs=1)
     site.api.lag_seconds["runs"] = LATE_SECONDS
     site.start()
@@ -29,7 +29,7 @@ def binds(site: SchedulerCluster, name: str) -> int:
 @pytest.mark.parametrize("reads", [(), (status(503), cut())], ids=["a read tells", "two reads fail"])
 @pytest.mark.parametrize("fate", [cut(), status(504, "Timeout")], ids=["cut", "504"])
 @scheduler_scene()
-async def test_unknown_is_not_failed(
+async def test_a_bind_with_an_unknown_outcome_keeps_its_capacity(
     site: SchedulerCluster, fate: Response | Exception, reads: tuple[Response | Exception, ...]
 ) -> None:
     await contested(site)

@@ -80,7 +80,7 @@ async def _longest_free(site: SchedulerCluster) -> float:
 
 @pytest.mark.slow
 @scheduler_scene()
-async def test_five_hundred_hopeless_runs_and_fifty_beating_pods_keep_nobody_waiting(
+async def test_500_runs_that_never_fit_and_heartbeats_of_50_pods_do_not_delay_a_new_run(
     site: SchedulerCluster,
 ) -> None:
     for number in range(50):

@@ -31,7 +31,7 @@ MEGABYTE = 1_000_000
 
 
 def template(source: int, managed_fields: int) -> bytes:
-    """An active Run as bytes, with words where its number and its version belong."""
+    """An active Run as JSON bytes, with placeholders for its number and its version."""
     made = run_object(
         "r-NUMBER",
         uid="NUMBER",
@@ -55,7 +55,7 @@ class LargeRuns:
         self._version = 10
 
     def tell(self, kind: bytes, made_of: bytes, number: int) -> None:
-        """Let the watch tell of a Run."""
+        """Send a watch event for a Run."""
         event = b'{"type": "%s", "object": %s}\n'
         self.events.put_nowait(event % (kind, self._run(made_of, number)))
 
@@ -93,7 +93,7 @@ class LargeRuns:
 
 
 @pytest.mark.slow
-def test_thousands_of_large_runs_cost_little_and_leave_nothing(profiles: Profiles) -> None:
+def test_thousands_of_large_runs_use_little_memory_and_free_it_when_deleted(profiles: Profiles) -> None:
     """Half a gigabyte passes through; every tenth update is as large as what was listed."""
 
     async def main() -> None:

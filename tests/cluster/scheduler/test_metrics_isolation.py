@@ -1,4 +1,4 @@
-"""Metrics of schedulers that share their process, or that meet whatever users think of."""
+"""Each scheduler in a process has its own metrics, and user input adds no series."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def shown(site: SchedulerCluster) -> dict[str, float]:
     return {name: float(value) for name, value in pairs}
 
 
-def test_two_schedulers_in_one_process_count_for_themselves(profiles: Profiles) -> None:
+def test_two_schedulers_in_one_process_have_separate_metrics(profiles: Profiles) -> None:
     async def scene() -> None:
         sites = [SchedulerCluster(profiles), SchedulerCluster(profiles)]
         for site, runs in zip(sites, (3, 5), strict=True):
@@ -61,7 +61,9 @@ def test_two_schedulers_in_one_process_count_for_themselves(profiles: Profiles) 
 
 
 @scheduler_scene()
-async def test_plans_beside_a_scheduler_leave_its_numbers_alone(site: SchedulerCluster) -> None:
+async def test_the_plan_command_does_not_change_the_metrics_of_a_scheduler_in_its_process(
+    site: SchedulerCluster,
+) -> None:
     site.pod("py-0", runs=2)
     site.run("r1")
     site.start()
@@ -75,8 +77,8 @@ async def test_plans_beside_a_scheduler_leave_its_numbers_alone(site: SchedulerC
     assert shown(site)[SCHEDULED] == 1
 
 
-def test_a_round_of_offers_is_a_plan_as_any_other(profiles: Profiles) -> None:
-    """A Run that waited is placed without a plan of its own, and its time must not be missing."""
+def test_a_batch_retry_is_counted_in_the_sync_duration_histogram(profiles: Profiles) -> None:
+    """A waiting Run is placed in a batch retry, without its own cycle. That time must be measured too."""
     plans = "kruntimes_scheduler_sync_duration_seconds_count"
 
     async def scene(site: SchedulerCluster) -> None:
@@ -96,7 +98,7 @@ def test_a_round_of_offers_is_a_plan_as_any_other(profiles: Profiles) -> None:
 
 
 @scheduler_scene()
-async def test_bound_runs_are_shown_by_how_often_they_were_tried(site: SchedulerCluster) -> None:
+async def test_the_attempts_histogram_counts_the_tries_of_each_bound_run(site: SchedulerCluster) -> None:
     attempts = "kruntimes_scheduler_run_scheduling_attempts"
     site.pod("py-0", runs=1)
     site.run("at-once")
@@ -180,8 +182,8 @@ print("alike")
 
 
 @pytest.mark.slow
-def test_a_fork_counts_for_itself() -> None:
-    """In a process of its own: one that runs threads may not fork."""
+def test_a_forked_process_has_its_own_metrics() -> None:
+    """The test uses a subprocess, because a process with threads must not fork."""
     done = subprocess.run(
         [sys.executable, "-W", "error", "-c", FORK], capture_output=True, text=True, check=False, timeout=50
     )

@@ -29,7 +29,9 @@ async def in_queue(site: SchedulerCluster) -> list[dict[str, Any]]:
     return list(json.loads(text)["missingPods"])
 
 
-def test_pods_are_counted_while_somebody_reads_and_something_changes(profiles: Profiles) -> None:
+def test_missing_pods_are_counted_only_if_the_count_is_read_and_the_cluster_changed(
+    profiles: Profiles,
+) -> None:
     invented: list[str] = []
     noting = fake_plugin(
         "Noting", filter=lambda pod: invented.append(pod.name) if "new" in pod.name else None
@@ -92,7 +94,7 @@ def test_a_changed_node_label_leads_to_a_new_count(profiles: Profiles) -> None:
     play(profiles_of(*profiles.all[0].plugins, gpus), scene)
 
 
-def test_there_is_no_gauge_without_the_label(profiles: Profiles) -> None:
+def test_there_is_no_missing_pods_gauge_without_the_runtime_label(profiles: Profiles) -> None:
     async def scene(site: SchedulerCluster) -> None:
         site.run("r")
         site.start()

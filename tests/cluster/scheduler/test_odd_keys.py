@@ -5,7 +5,7 @@ from virtual.scheduler_cluster import SchedulerCluster, play
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
 
-def test_the_log_reports_a_run_of_each_kind() -> None:
+def test_the_log_shows_one_run_for_each_of_two_incomparable_key_types() -> None:
     async def scene(site: SchedulerCluster) -> None:
         site.start()
         site.pod("py-0", runs=2)

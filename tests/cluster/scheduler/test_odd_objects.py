@@ -30,7 +30,7 @@ UNUSUAL_JSON = {
 
 @pytest.fixture(params=UNUSUAL_JSON.values(), ids=UNUSUAL_JSON)
 def unusual_metadata(request, monkeypatch):
-    """Each object in each response of the server has it in its managed fields."""
+    """Put the unusual JSON into the managed fields of every object that the server sends."""
     serve, stream = DirectTransport.serve, DirectTransport.stream
 
     def changed(text):

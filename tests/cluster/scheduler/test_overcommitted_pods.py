@@ -1,4 +1,4 @@
-"""A Pod that uses more than it has is told of once, by the event that made it so, at the price of that."""
+"""An overcommitted Pod is reported once, at the event that caused it, without a scan of the other Pods."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ from kruntimes_core.testing.builders import NAMESPACE
 
 
 class Followed(Crowd):
-    """A crowd whose events `OvercommittedPods` hears, as a scheduler lets it; and what it told.
+    """A cluster that passes its events to `OvercommittedPods`, as a scheduler does, and records the
+    reports.
 
     Each event is followed by bookmarks of both watches.
     """
@@ -83,14 +84,14 @@ def test_a_pod_is_reported_again_after_it_had_enough_capacity(crowd: Followed) -
     assert crowd.told == [("py-0", None)] * 2
 
 
-def test_the_end_of_a_run_ends_it(crowd: Followed) -> None:
+def test_a_pod_is_reported_again_after_the_end_of_a_run_had_relieved_it(crowd: Followed) -> None:
     crowd.see_pod("py-0", 1)
     crowd.end("other")
     crowd.see_run("third", pod="py-0")
     assert crowd.told == [("py-0", None), ("py-0", "third")]
 
 
-def test_a_run_that_uses_nothing_of_what_lacks_does_not_end_it(crowd: Followed) -> None:
+def test_a_run_that_does_not_use_the_overcommitted_resource_causes_no_second_report(crowd: Followed) -> None:
     crowd.see_pod("py-0", 2, capacity={"gpu": 1})
     crowd.see_run("large", pod="py-1", request={"gpu": 1})
     assert crowd.told == [("py-1", "large")]
@@ -99,7 +100,7 @@ def test_a_run_that_uses_nothing_of_what_lacks_does_not_end_it(crowd: Followed) 
     assert crowd.told == [("py-1", "large")]
 
 
-def test_a_list_tells_of_pods_that_changed_meanwhile_and_forgets_those_that_are_gone(crowd: Followed) -> None:
+def test_a_reported_pod_is_forgotten_when_a_list_lacks_it(crowd: Followed) -> None:
     crowd.see_pod("py-0", 1)
     del crowd.pods[NAMESPACE, "py-0"]
     crowd.list_pods()
@@ -107,7 +108,7 @@ def test_a_list_tells_of_pods_that_changed_meanwhile_and_forgets_those_that_are_
     assert crowd.told == [("py-0", None)] * 2
 
 
-def test_a_successor_of_the_same_name_is_reported_by_itself(crowd: Followed) -> None:
+def test_pods_with_the_same_name_and_different_uids_are_tracked_separately(crowd: Followed) -> None:
     crowd.see_pod("py-0", 1)
     crowd.see_pod("py-0", 1, uid="next")
     assert crowd.told == [("py-0", None)]
@@ -115,7 +116,7 @@ def test_a_successor_of_the_same_name_is_reported_by_itself(crowd: Followed) -> 
     assert crowd.told == [("py-0", None)] * 2
 
 
-def test_what_is_only_reserved_is_not_in_use_until_it_is_seen(crowd: Followed) -> None:
+def test_an_assumed_run_does_not_overcommit_a_pod_until_its_bind_is_seen(crowd: Followed) -> None:
     scheduler = crowd.scheduler
     crowd.see_pod("py-0", 1)
     crowd.told.clear()
@@ -149,7 +150,7 @@ def _looks(crowd: Followed, event: events.Event, monkeypatch: pytest.MonkeyPatch
     return len(looks)
 
 
-def test_an_event_costs_a_look_at_its_pod_however_many_are_overcommitted(
+def test_an_event_checks_only_its_own_pods_however_many_are_overcommitted(
     crowd: Followed, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     crowd.make_pods(300, runs=1, prefix="many")

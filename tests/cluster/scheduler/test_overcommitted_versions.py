@@ -1,4 +1,4 @@
-"""No mixture of versions makes a Pod overcommitted: an alarm is only of what was true at one version."""
+"""A Pod is reported as overcommitted only if it was so at one resource version, however the watches lag."""
 
 from __future__ import annotations
 
@@ -61,7 +61,9 @@ async def _full_pod(site: SchedulerCluster) -> None:
 
 
 @scheduler_scene()
-async def test_a_run_that_was_read_ahead_of_the_end_of_another(site: SchedulerCluster) -> None:
+async def test_no_alarm_if_a_read_shows_a_bind_before_the_watch_shows_the_end_of_the_previous_run(
+    site: SchedulerCluster,
+) -> None:
     _refuses_late(site, "next")
     site.pod("py-0", runs=1)
     site.run("first", pod="py-0")
@@ -81,7 +83,9 @@ async def test_a_run_that_was_read_ahead_of_the_end_of_another(site: SchedulerCl
 
 
 @scheduler_scene()
-async def test_a_run_that_came_ahead_of_the_growth_of_its_pod(site: SchedulerCluster) -> None:
+async def test_no_alarm_if_a_bind_is_seen_before_the_capacity_increase_of_its_pod(
+    site: SchedulerCluster,
+) -> None:
     await _full_pod(site)
     site.api.lag_seconds = {"pods": 12.0}
     site.server.change("Pod", NAMESPACE, "py-0", _capacity(2))
@@ -92,7 +96,9 @@ async def test_a_run_that_came_ahead_of_the_growth_of_its_pod(site: SchedulerClu
 
 
 @scheduler_scene(namespaces=[NAMESPACE])
-async def test_a_pod_that_shrank_ahead_of_the_end_of_its_run(site: SchedulerCluster) -> None:
+async def test_no_alarm_if_a_capacity_decrease_is_seen_before_the_end_of_a_run(
+    site: SchedulerCluster,
+) -> None:
     site.pod("py-0", runs=2)
     for name in ("first", "next"):
         site.run(name, pod="py-0")
@@ -106,7 +112,7 @@ async def test_a_pod_that_shrank_ahead_of_the_end_of_its_run(site: SchedulerClus
 
 
 @scheduler_scene()
-async def test_a_list_of_one_resource_while_the_other_is_behind(site: SchedulerCluster) -> None:
+async def test_no_alarm_if_runs_are_listed_while_the_watch_of_pods_lags(site: SchedulerCluster) -> None:
     await _full_pod(site)
     site.api.lag_seconds = {"pods": 12.0}
     site.server.change("Pod", NAMESPACE, "py-0", _capacity(2))
@@ -132,14 +138,14 @@ async def _is_told_within_a_minute(site: SchedulerCluster) -> None:
 
 
 @scheduler_scene()
-async def test_what_is_overcommitted_in_a_silent_cluster_is_told_within_a_minute(
+async def test_an_overcommitted_pod_in_a_quiet_cluster_is_reported_within_a_minute(
     site: SchedulerCluster,
 ) -> None:
     await _is_told_within_a_minute(site)
 
 
 @scheduler_scene(namespaces=[NAMESPACE])
-async def test_what_is_overcommitted_in_a_silent_namespace_is_told_within_a_minute(
+async def test_an_overcommitted_pod_in_a_quiet_namespace_is_reported_within_a_minute(
     site: SchedulerCluster,
 ) -> None:
     await _is_told_within_a_minute(site)
@@ -170,7 +176,7 @@ class Cluster:
         self.states[self.version] = ({}, {})
 
     def store(self, resource: ApiResource, name: str, value: RunObservation | RuntimePod | None) -> None:
-        """Store or delete an object, unless that overcommits a Pod and must not."""
+        """Store or delete an object. If `strict`, skip a change that would overcommit a Pod."""
         runs, pods = dict(self.runs), dict(self.pods)
         table: dict[str, RunObservation | RuntimePod] = runs if resource is RUNS else pods  # type: ignore[assignment]
         if value is None:
@@ -329,7 +335,7 @@ def test_where_nothing_is_ever_overcommitted_there_is_no_alarm(
 
 @SCOPES
 @given(history=histories)
-def test_each_alarm_is_true_and_what_is_overcommitted_at_the_end_is_told(
+def test_each_alarm_is_true_and_each_pod_that_stays_overcommitted_is_reported(
     scope: str | None, history: list[tuple[object, ...]]
 ) -> None:
     cluster, watcher = _played(history, scope, strict=False)
@@ -357,7 +363,7 @@ def test_versions_that_cannot_be_ordered_are_never_an_alarm_until_a_list() -> No
 
 @SCOPES
 @given(history=histories)
-def test_one_list_of_what_is_behind_settles_a_suspicion(
+def test_listing_the_lagging_resource_settles_a_suspected_overcommitment(
     scope: str | None, history: list[tuple[object, ...]]
 ) -> None:
     cluster, watcher = _played(history, scope, strict=False)
@@ -374,7 +380,9 @@ def test_one_list_of_what_is_behind_settles_a_suspicion(
 
 @pytest.mark.parametrize("shrinks", [True, False])
 @scheduler_scene()
-async def test_a_server_whose_bookmarks_stay_behind_is_listed(site: SchedulerCluster, shrinks: bool) -> None:
+async def test_a_suspected_overcommitment_causes_one_list_if_bookmarks_lag(
+    site: SchedulerCluster, shrinks: bool
+) -> None:
     site.pod("py-0", runs=2 if shrinks else 1, beating=False)
     for name in ("first", "next"):
         site.run(name, pod="py-0" if shrinks or name == "first" else None)

@@ -1,4 +1,4 @@
-"""A namespace in which the scheduler loses its permissions stops only itself."""
+"""If the scheduler loses its permissions in a namespace, it pauses only that namespace."""
 
 import asyncio
 
@@ -47,7 +47,7 @@ def calls_about_runs(site, since):
 
 @REFUSED
 @scheduler_scene(namespaces=BOTH)
-async def test_the_others_go_on_and_the_paused_runs_are_placed_afterwards(site, plurals):
+async def test_other_namespaces_continue_and_paused_runs_are_placed_after_the_pause(site, plurals):
     await started(site)
     await pause(site, *plurals)
     calls = len(site.api.calls)
@@ -106,7 +106,7 @@ async def test_a_refused_write_before_the_watches_end_leaves_the_replica_ready(s
 
 
 @scheduler_scene(namespaces=BOTH)
-async def test_a_bind_in_doubt_keeps_its_reservation(site):
+async def test_a_bind_with_an_unknown_outcome_keeps_its_reservation_during_a_pause(site):
     await started(site, slots=1)
     delayed = []
 
@@ -144,7 +144,7 @@ async def test_a_stranded_run_is_taken_back_only_after_the_pause(site):
 
 
 @scheduler_scene(namespaces=BOTH)
-async def test_the_pause_lasts_until_both_are_followed_again(site):
+async def test_the_pause_lasts_until_both_runs_and_pods_are_watched_again(site):
     await started(site)
     await pause(site)
 
@@ -185,7 +185,7 @@ async def test_a_replica_that_starts_during_the_pause_takes_over(site):
     await site.until(lambda: site.pod_of("r", "c"), 10)
 
 
-def test_events_of_a_paused_namespace_delay_no_others(profiles):
+def test_no_events_are_sent_for_a_paused_namespace(profiles):
     way = EventWay()
 
     async def scene(site):
@@ -199,7 +199,7 @@ def test_events_of_a_paused_namespace_delay_no_others(profiles):
     play(profiles, scene, namespaces=BOTH, events=way.sink())
 
 
-def test_the_operator_is_told_what_to_do(profiles, capsys):
+def test_commands_page_log_and_probe_report_the_pause(profiles, capsys):
     async def scene(site):
         await started(site)
         await pause(site)

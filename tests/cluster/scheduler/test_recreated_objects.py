@@ -61,14 +61,14 @@ async def _with_a_bind_under_way(site: SchedulerCluster) -> None:
 
 
 class Slow(InlinePlanner):
-    """A plugin delays each cycle for 2 s: it sees what was so at its beginning."""
+    """A plugin worker that delivers each plan 2 s late, so that the plan is based on an old snapshot."""
 
     def __init__(self) -> None:
         super().__init__()
         self.begun = 0
 
     def submit(self, work: PluginWork, done: Done) -> None:
-        """Execute work now, and tell of it later."""
+        """Execute the work now, and deliver the result of a plan later."""
         if not isinstance(work, PlanWork):
             super().submit(work, done)
             return
@@ -93,7 +93,7 @@ def _not_ready(site: SchedulerCluster) -> None:
 
 
 def _nothing(site: SchedulerCluster) -> None:
-    """Its heartbeat runs out by itself."""
+    """Change nothing: the Pod's heartbeat goes stale by itself."""
 
 
 @pytest.mark.parametrize(
@@ -122,7 +122,7 @@ def test_a_pod_that_changed_while_a_plugin_delayed_the_cycle_gets_nothing(
 
 
 @scheduler_scene(plugin_worker=Slow())
-async def test_a_run_that_was_to_go_to_the_former_pod_goes_to_its_successor_once_that_is_ready(
+async def test_a_run_planned_for_a_replaced_pod_goes_to_the_new_pod_once_it_is_ready(
     site: SchedulerCluster,
 ) -> None:
     site.pod("py-0", uid="P0", runs=1)

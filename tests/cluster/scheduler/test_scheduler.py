@@ -1,4 +1,4 @@
-"""A scheduler follows the server, places what waits, and says what became of it."""
+"""A whole scheduler places Runs, wakes waiting Runs, and reloads its profiles."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ async def test_runs_are_bound_wait_and_are_woken(site: SchedulerCluster) -> None
     assert site.why_not_ready() == []
 
 
-def test_what_waits_is_tried_again_by_profiles_that_are_loaded_meanwhile() -> None:
+def test_waiting_runs_are_retried_after_a_reload() -> None:
     closed = fake_plugin("Shut", filter=lambda pod: Reject("Closed"), reasons=["Closed"])
 
     async def scene(site: SchedulerCluster) -> None:
@@ -52,7 +52,7 @@ def test_what_waits_is_tried_again_by_profiles_that_are_loaded_meanwhile() -> No
 
 
 class Keeping(InlinePlanner):
-    """Notes whose plugins are still to be called."""
+    """A plugin worker that records which profiles it is asked to keep."""
 
     def __init__(self) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""The pump gives way to the rest of the loop, also when nothing that it does has to be waited for."""
+"""The scheduling loop yields to the event loop, even if none of its work has to wait."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from kruntimes_core.framework.configuration import Profiles
 PIECES = 20
 
 
-def test_others_have_their_turns_while_the_last_work_is_finished(profiles: Profiles) -> None:
-    """A limit on how long stopping takes, and the Lease, which goes on till then, are kept by the loop."""
+def test_other_tasks_run_while_the_remaining_work_is_finished_at_shutdown(profiles: Profiles) -> None:
+    """The shutdown timeout and the renewal of the Lease both need the event loop."""
     turns = 0
     done: list[int] = []
 

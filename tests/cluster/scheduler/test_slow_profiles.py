@@ -193,7 +193,7 @@ def test_slow_explanations_delay_no_run_and_no_explanation_of_another_profile(pr
     play(with_bad(profiles, plugin_with("filter", worker.dawdle)), scene, plugin_worker=worker)
 
 
-def test_a_slow_profile_leaves_the_interpreter_to_a_busy_one_but_is_not_starved(profiles: Profiles) -> None:
+def test_a_slow_profile_yields_to_a_busy_one_but_is_not_starved(profiles: Profiles) -> None:
     """It gives way for 9 s after each call of 1 s, while the other profile has work for 13.5 s."""
     worker = SlowWorker(1.0, usual=0.09)
 
@@ -257,7 +257,7 @@ class Trouble:
 
 
 @pytest.mark.parametrize(("hook", "spins"), [("filter", True), ("filter", False), ("reserve", False)])
-def test_another_profile_places_its_run_during_the_first_call(
+def test_another_profile_places_its_run_while_a_plugin_call_hangs(
     profiles: Profiles, hook: str, spins: bool
 ) -> None:
     trouble = Trouble(spins)

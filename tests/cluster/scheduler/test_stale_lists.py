@@ -1,4 +1,4 @@
-"""A list that is outdated or incomplete does not make the scheduler believe something false."""
+"""An outdated or incomplete list does not corrupt the scheduler's cache."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ async def missed(site: SchedulerCluster, what_happens: Callable[[], None]) -> No
 
 
 @scheduler_scene()
-async def test_an_active_run_that_vanished_unseen_frees_its_capacity_with_the_list(
+async def test_a_list_frees_the_capacity_of_an_active_run_whose_deletion_was_missed(
     site: SchedulerCluster,
 ) -> None:
     site.pod("py-0", runs=1)
@@ -54,7 +54,7 @@ async def test_an_active_run_that_vanished_unseen_frees_its_capacity_with_the_li
 
 
 @scheduler_scene()
-async def test_a_reserved_run_that_vanished_unseen_frees_its_capacity_with_the_list(
+async def test_a_list_frees_the_capacity_of_an_assumed_run_whose_deletion_was_missed(
     site: SchedulerCluster,
 ) -> None:
     """Its bind is on its way, and never gets a response."""
@@ -79,7 +79,7 @@ async def test_a_reserved_run_that_vanished_unseen_frees_its_capacity_with_the_l
 
 
 @scheduler_scene()
-async def test_a_pod_that_vanished_unseen_is_never_bound_to(site: SchedulerCluster) -> None:
+async def test_a_pod_whose_deletion_was_missed_gets_no_run(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=1, ready=False)
     site.pod("py-1", runs=9)
     site.start()
@@ -100,7 +100,7 @@ async def test_a_pod_that_vanished_unseen_is_never_bound_to(site: SchedulerClust
 async def test_a_list_from_a_minute_ago_neither_frees_capacity_nor_binds_again(
     site: SchedulerCluster, times: int
 ) -> None:
-    """In it `r1` is still Pending and its Pod is empty; the server responds so once, or three times."""
+    """In the old list, `r1` is still Pending. The server returns that list once, or three times."""
     site.pod("py-0", runs=1)
     site.run("r1", uid="U1")
     past = site.server.list(RUNS)
@@ -125,7 +125,7 @@ async def test_a_list_from_a_minute_ago_neither_frees_capacity_nor_binds_again(
 
 
 @scheduler_scene()
-async def test_an_overloaded_server_is_asked_again_when_it_wants_to_be(site: SchedulerCluster) -> None:
+async def test_a_refused_list_is_repeated_after_retry_after(site: SchedulerCluster) -> None:
     """The list is refused with 429 and Retry-After 2, then with 503, and then works."""
     site.pod("py-0", runs=1)
     site.start()
@@ -176,7 +176,7 @@ async def test_a_watch_that_ends_at_once_fifty_times_is_opened_again_without_a_s
 
 
 def crowd(site: SchedulerCluster) -> None:
-    """Everything is there before the scheduler is."""
+    """Create 30 full Pods and 1,200 Runs, of which ten wait."""
     for number in range(30):
         site.pod(f"py-{number:02}", runs=10)
     for number in range(890):
@@ -215,7 +215,7 @@ SECOND_PAGES: dict[str, Callable[[], Fault]] = {
 
 
 def _continued(code: int) -> Response:
-    """A refusal that offers to go on at another version, which would be neither the one nor the other."""
+    """A refusal with a continue token for another version, which would make the list inconsistent."""
     body = {**GONE, "metadata": {"continue": "another-version", "remainingItemCount": 700}}
     return Response(code, json.dumps(body).encode())
 
@@ -223,7 +223,7 @@ def _continued(code: int) -> Response:
 @pytest.mark.slow
 @pytest.mark.parametrize("second_page", SECOND_PAGES)
 @scheduler_scene()
-async def test_no_part_of_a_list_is_ever_believed(site: SchedulerCluster, second_page: str) -> None:
+async def test_a_partial_list_never_replaces_the_cache(site: SchedulerCluster, second_page: str) -> None:
     site.api.page_size = 500
     crowd(site)
     site.start()
@@ -247,7 +247,7 @@ async def test_no_part_of_a_list_is_ever_believed(site: SchedulerCluster, second
 
 
 @scheduler_scene()
-async def test_a_watch_that_ran_its_time_is_renewed_without_a_gap(site: SchedulerCluster) -> None:
+async def test_a_watch_that_reaches_its_timeout_is_renewed_without_a_gap(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=40)
     site.start()
     await site.passes(39)

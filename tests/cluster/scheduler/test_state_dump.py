@@ -66,7 +66,9 @@ def test_a_plan_on_a_dump_is_the_plan_on_the_objects(profiles: Profiles) -> None
     assert outcomes >= {"Scheduled", "Waiting", "Failed", "Cancelled", "Backoff"}
 
 
-def test_odd_pods_keep_their_capacity(profiles: Profiles) -> None:
+def test_pods_with_huge_annotations_or_ancient_heartbeats_keep_their_capacity_in_a_dump(
+    profiles: Profiles,
+) -> None:
     crowded = pod_object("crowded", annotations={"a": "x" * 5000}, capacity={"runs": 7, "cpu": "1500m"})
     ancient = pod_object("ancient", probed_at=NOW.replace(1, 1, 1, 0, 0, 0))
     world = world_of([crowded, ancient])
@@ -80,7 +82,7 @@ def test_a_dump_from_before_the_lists_is_refused(profiles: Profiles) -> None:
 
 
 @scheduler_scene()
-async def test_a_dump_has_what_only_the_scheduler_knows_and_stays_as_it_was_taken(
+async def test_a_dump_includes_internal_state_and_is_not_affected_by_later_changes(
     site: SchedulerCluster,
 ) -> None:
     site.pod("py-0", runs=1)
@@ -168,7 +170,7 @@ async def test_a_late_watch_and_changes_during_the_comparison_are_no_differences
 
 @pytest.mark.parametrize("code", [403, 404])
 @scheduler_scene()
-async def test_the_comparison_does_without_workspaces_but_not_without_runs(
+async def test_the_comparison_tolerates_unreadable_workspaces_but_not_unreadable_runs(
     site: SchedulerCluster, code: int
 ) -> None:
     site.api.faults.append(always(("list", "persistentworkspaces"), status(code)))

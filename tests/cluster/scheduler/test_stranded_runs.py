@@ -39,7 +39,7 @@ def counted(site: SchedulerCluster) -> float:
     return float(line.split()[1])
 
 
-def test_a_take_back_is_one_list_one_read_and_one_patch_and_is_told(profiles: Profiles) -> None:
+def test_taking_a_run_back_costs_one_list_one_read_and_one_patch_and_is_reported(profiles: Profiles) -> None:
     async def scene(site: SchedulerCluster, way: EventWay) -> None:
         await bound(site)
         assert counted(site) == 0
@@ -61,7 +61,7 @@ def test_a_take_back_is_one_list_one_read_and_one_patch_and_is_told(profiles: Pr
     play_announced(profiles, scene)
 
 
-def test_a_removed_label_arrives_as_a_deletion_and_takes_nothing_back(profiles: Profiles) -> None:
+def test_a_run_is_not_taken_back_if_its_pod_only_lost_the_runtime_label(profiles: Profiles) -> None:
     async def scene(site: SchedulerCluster) -> None:
         await bound(site)
         site.server.change(PODS, NAMESPACE, "py-0", {"metadata": {"labels": {"runtime": None}}})
@@ -74,7 +74,9 @@ def test_a_removed_label_arrives_as_a_deletion_and_takes_nothing_back(profiles: 
     play(profiles, scene)
 
 
-def test_a_successor_takes_back_what_was_stranded_while_nobody_led(profiles: Profiles) -> None:
+def test_a_new_leader_takes_back_a_run_that_was_stranded_while_there_was_no_leader(
+    profiles: Profiles,
+) -> None:
     async def scene(site: SchedulerCluster) -> None:
         await bound(site)
         await site.end_scheduler()
@@ -105,7 +107,7 @@ NO_EVIDENCE = {
 
 
 @pytest.mark.parametrize("answer", NO_EVIDENCE)
-def test_only_a_complete_list_is_evidence(profiles: Profiles, answer: str) -> None:
+def test_only_a_complete_list_proves_that_a_pod_is_gone(profiles: Profiles, answer: str) -> None:
     async def scene(site: SchedulerCluster) -> None:
         await bound(site)
         site.api.faults.append(one_by_one(("list", "pods"), *[NO_EVIDENCE[answer]] * 2))
@@ -132,7 +134,7 @@ def test_a_take_back_that_a_webhook_denies_is_not_counted_and_the_log_says_why(p
 
 
 @pytest.mark.parametrize("name", ["py-0,status.phase=Running", "a\\", "../runs", "x=y&watch=1"])
-def test_a_pod_name_stays_text_in_the_selector(profiles: Profiles, name: str) -> None:
+def test_a_pod_name_is_escaped_in_the_field_selector(profiles: Profiles, name: str) -> None:
     async def scene(site: SchedulerCluster) -> None:
         await bound(site)
         site.run("odd", pod=name, phase="Scheduled")

@@ -77,7 +77,7 @@ async def test_listed_tenants_have_series_and_all_other_runs_share_one(site: Sch
 
 
 @scheduler_scene(settings=configured("{metricsTenants: [ci], metricsTenantLabel: example.com/team}"))
-async def test_the_configuration_chooses_the_label(site: SchedulerCluster) -> None:
+async def test_the_tenant_label_is_configurable(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=3)
     site.run("a", labels={"example.com/team": "ci"}, requests={"runs": 2})
     site.run("b", labels={"tenant": "ci"})

@@ -26,7 +26,7 @@ def active(name: str, **fields: object) -> RunObservation:
 
 
 class Named:
-    """The lines about Runs."""
+    """Passes events to `UnreadableRuns`, and counts the lines that it logs."""
 
     def __init__(self) -> None:
         self._lines = io.StringIO()
@@ -63,7 +63,7 @@ class Named:
         ({"phase": Phase.UNKNOWN, "assigned_pod": None}, "its phase is not one that this version knows"),
     ],
 )
-def test_one_that_uses_capacity_is_named_once(fields: dict[str, object], problem: str) -> None:
+def test_an_unreadable_active_run_is_logged_once(fields: dict[str, object], problem: str) -> None:
     named = Named()
     seen = active("r1", **fields)
     assert named.see(seen, replace(seen, version="7")) == 1
@@ -78,13 +78,13 @@ def test_one_that_uses_capacity_is_named_once(fields: dict[str, object], problem
     assert named.list(seen) == 1
 
 
-def test_one_that_uses_nothing_is_not_named() -> None:
+def test_inactive_and_readable_runs_are_not_logged() -> None:
     named = Named()
     waiting = active("r1", phase=Phase.PENDING, assigned_pod=None, invalid=INVALID)
     assert named.see(waiting, replace(waiting, phase=Phase.FAILED), active("r2")) == 0
 
 
-def test_many_are_not_all_named() -> None:
+def test_log_lines_about_unreadable_runs_are_limited_in_number_and_length() -> None:
     named = Named()
     runs = [active(f"r{number}", phase=Phase.UNKNOWN) for number in range(1000)]
     assert named.list(*runs) == 101
@@ -96,7 +96,7 @@ def test_many_are_not_all_named() -> None:
 
 
 @scheduler_scene()
-async def test_a_scheduler_names_them(site: SchedulerCluster) -> None:
+async def test_a_running_scheduler_logs_unreadable_runs(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=3)
     site.start()
     site.run("r1", pod="py-0", requests={"cpu": "1Q"})

@@ -20,7 +20,7 @@ AWAY_FROM_A = affinity_object(required_anti=[term_object({"app": "a"})])
 
 
 def writes(site: SchedulerCluster, name: str) -> list[dict[str, Any]]:
-    """What was asked of the server about a Run, accepted or not."""
+    """The status patches that were sent for a Run, whether accepted or not."""
     return [
         json.loads(call.body or b"{}")["status"]
         for _, what, call in site.api.calls
@@ -29,7 +29,7 @@ def writes(site: SchedulerCluster, name: str) -> list[dict[str, Any]]:
 
 
 @scheduler_scene()
-async def test_each_reason_is_written_once_when_it_becomes_another(site: SchedulerCluster) -> None:
+async def test_the_message_is_written_once_for_each_change_of_reason(site: SchedulerCluster) -> None:
     site.run("r", affinity=AWAY_FROM_A)
     site.start()
     await site.passes(100)
@@ -45,7 +45,7 @@ async def test_each_reason_is_written_once_when_it_becomes_another(site: Schedul
 
 
 @scheduler_scene()
-async def test_a_message_that_meets_an_edit_is_read_again_and_written_if_it_is_still_true(
+async def test_a_message_that_is_still_true_is_written_again_after_a_conflict(
     site: SchedulerCluster,
 ) -> None:
     async def edited_before_it_arrives(call: Call) -> Response | None:
@@ -83,7 +83,7 @@ async def test_a_message_that_is_no_longer_true_when_its_conflict_is_known_is_no
 
 
 @scheduler_scene()
-async def test_a_bind_takes_the_schedulers_own_message_away_and_leaves_that_of_somebody_else(
+async def test_a_bind_clears_the_schedulers_own_message_but_not_another_writers(
     site: SchedulerCluster,
 ) -> None:
     stopped = condition_object("Running", False, since=NOW)
@@ -101,7 +101,7 @@ async def test_a_bind_takes_the_schedulers_own_message_away_and_leaves_that_of_s
 
 
 @scheduler_scene()
-async def test_a_message_of_somebody_else_makes_way_for_a_waiting_message_and_for_nothing_else(
+async def test_another_writers_message_is_replaced_only_by_a_waiting_message(
     site: SchedulerCluster,
 ) -> None:
     stopped = condition_object("Running", False, since=site.clock.now().wall)
