@@ -1,4 +1,4 @@
-"""What the chart gives: objects that Kubernetes knows, and a scheduler with no more than it needs."""
+"""The chart renders valid objects, and a scheduler with no more than it needs."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def options(rendered: Rendered) -> SchedulerOptions:
     return SchedulerOptions(**scheduler.make_context("scheduler", list(host(rendered)["args"])).params)
 
 
-def test_every_object_is_as_kubernetes_describes_it(rendered: Rendered) -> None:
+def test_every_object_matches_its_kubernetes_schema(rendered: Rendered) -> None:
     for one in rendered.objects:
         if one["kind"] not in NOT_KUBERNETES:
             kubernetes_validate.validate(one, KUBERNETES, strict=True)
@@ -59,7 +59,7 @@ def test_names_are_unique_and_labels_are_on_everything(rendered: Rendered) -> No
     assert all(selector.items() <= labels.items() for labels in labelled)
 
 
-def test_common_labels_are_on_everything_and_nearer_ones_win(values: dict[str, Any]) -> None:
+def test_common_labels_are_on_everything_and_pod_labels_override_them(values: dict[str, Any]) -> None:
     rendered = render({**values, "commonLabels": SHARED, "extraObjects": [], "podLabels": {}})
     labelled = [*(one["metadata"]["labels"] for one in rendered.objects), rendered.pod["metadata"]["labels"]]
     assert all(SHARED.items() <= labels.items() for labels in labelled)
@@ -143,7 +143,7 @@ def test_the_scheduler_reads_the_configuration(rendered: Rendered, values: dict[
     assert configuration.heartbeat_staleness_seconds == expected
 
 
-def test_another_configuration_makes_other_pods_and_the_same_one_does_not() -> None:
+def test_the_pod_checksum_changes_with_the_configuration_but_not_with_unrelated_values() -> None:
     def mark(values: dict[str, Any]) -> str:
         return str(render(values).pod["metadata"]["annotations"]["checksum/files"])
 
@@ -152,7 +152,7 @@ def test_another_configuration_makes_other_pods_and_the_same_one_does_not() -> N
     assert mark({"service": {"annotations": {"a": "b"}}}) == mark({})
 
 
-def test_two_decide_never_at_the_same_time() -> None:
+def test_without_leader_election_there_is_one_replica_and_the_recreate_strategy() -> None:
     assert render().one("Deployment")["spec"]["replicas"] == 2
     assert render().one("Deployment")["spec"]["strategy"]["type"] == "RollingUpdate"
     for values in ({"replicas": 1, "leaderElection": {"enabled": False}}, {"dryRun": True}):
@@ -161,7 +161,7 @@ def test_two_decide_never_at_the_same_time() -> None:
     assert render({"replicas": 0, "dryRun": True}).one("Deployment")["spec"]["replicas"] == 0
 
 
-def test_replicas_spread_and_a_constraint_without_a_selector_means_them() -> None:
+def test_a_spread_constraint_without_a_selector_selects_the_replicas() -> None:
     constraints = render().pod["spec"]["topologySpreadConstraints"]
     assert [one["topologyKey"] for one in constraints] == [
         "kubernetes.io/hostname",
@@ -172,7 +172,7 @@ def test_replicas_spread_and_a_constraint_without_a_selector_means_them() -> Non
     assert own == {**asked, "labelSelector": constraints[0]["labelSelector"]}
 
 
-def test_what_can_be_chosen_of_a_pod_arrives_there() -> None:
+def test_pod_settings_in_the_values_reach_the_pod_spec() -> None:
     chosen: dict[str, Any] = {
         "nodeSelector": {"a": "b"},
         "tolerations": [{"operator": "Exists"}],
@@ -185,7 +185,7 @@ def test_what_can_be_chosen_of_a_pod_arrives_there() -> None:
     assert {name: spec[name] for name in chosen} == chosen
 
 
-def test_what_can_be_chosen_of_a_deployment_arrives_there() -> None:
+def test_deployment_settings_in_the_values_reach_the_deployment() -> None:
     chosen = render({"deploymentAnnotations": {"a": "b"}, "revisionHistoryLimit": 0}).one("Deployment")
     assert chosen["metadata"]["annotations"] == {"a": "b"}
     assert chosen["spec"]["revisionHistoryLimit"] == 0
@@ -230,7 +230,7 @@ def test_security_contexts_are_changed_key_by_key() -> None:
     assert not [one for one in (bare.pod["spec"], host(bare)) if "securityContext" in one]
 
 
-def test_probes_are_tuned_key_by_key_and_keep_what_they_ask() -> None:
+def test_overriding_one_field_of_a_probe_keeps_the_others() -> None:
     def probes(values: dict[str, Any]) -> tuple[Object, Object]:
         container = host(render(values))
         return container["livenessProbe"], container["readinessProbe"]
@@ -248,7 +248,7 @@ def test_a_slow_start_has_five_minutes_before_the_liveness_probe_begins() -> Non
     assert "startupProbe" not in host(render({"startupProbe": None}))
 
 
-def test_an_image_with_a_digest_is_that_image() -> None:
+def test_an_image_digest_is_appended_to_the_image_reference() -> None:
     digest = "sha256:" + "a" * 64
     image = {"repository": "r.example.com/x", "tag": "v1", "digest": digest}
     assert host(render({"image": image}))["image"] == f"r.example.com/x:v1@{digest}"
@@ -279,7 +279,7 @@ def test_prometheus_scrapes_the_port_of_the_service() -> None:
     assert monitor["metadata"]["labels"]["team"] == "a"
 
 
-def test_labels_are_changed_before_and_after_a_scrape() -> None:
+def test_relabelings_reach_the_service_monitor() -> None:
     node = {"sourceLabels": ["__meta_kubernetes_pod_node_name"], "targetLabel": "node"}
     dropped = {"sourceLabels": ["__name__"], "regex": ".*_bucket", "action": "drop"}
     asked = {"enabled": True, "relabelings": [node], "metricRelabelings": [dropped]}
@@ -290,14 +290,14 @@ def test_labels_are_changed_before_and_after_a_scrape() -> None:
     assert plain.keys() == {"port", "interval"}
 
 
-def test_a_fenced_scheduler_reaches_the_api_server_and_names_and_nothing_else() -> None:
+def test_the_network_policy_allows_only_scrapes_the_api_server_and_dns() -> None:
     policy = render({"networkPolicy": {"enabled": True}}).one("NetworkPolicy")["spec"]
     assert policy["policyTypes"] == ["Ingress", "Egress"]
     assert policy["ingress"] == [{"ports": [{"port": "metrics"}]}]
     assert [[port["port"] for port in rule["ports"]] for rule in policy["egress"]] == [[443, 6443], [53, 53]]
 
 
-def test_the_notes_say_what_runs_where_and_how_to_ask_it(rendered: Rendered, values: Object) -> None:
+def test_the_notes_give_the_commands_to_inspect_the_release(rendered: Rendered, values: Object) -> None:
     text = notes(values)
     name = rendered.one("Deployment")["metadata"]["name"]
     assert "helm test kruntimes-scheduler --namespace kruntimes-system" in text

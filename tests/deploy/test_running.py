@@ -48,17 +48,17 @@ def works(site: AdminKubectl, place: str, tmp_path: Path) -> Works:
 
 
 @pytest.mark.parametrize("asked", [{}, {"namespaces": list(TEAMS)}], ids=["everywhere", "in two namespaces"])
-def test_it_places_runs_where_it_may(works: Works, asked: dict[str, Any]) -> None:
+def test_the_scheduler_places_runs_in_the_namespaces_of_its_release(
+    works: Works, asked: dict[str, Any]
+) -> None:
     works(asked, (COMMAND,))
 
 
-def test_it_does_so_in_its_image_as_another_user_and_writes_no_file(works: Works, image: Image) -> None:
+def test_the_scheduler_places_runs_when_started_from_its_image(works: Works, image: Image) -> None:
     works({}, image.process(*image.entry_point))
 
 
-def test_a_dry_run_reads_with_rights_to_read_and_reports(
-    site: AdminKubectl, place: str, tmp_path: Path
-) -> None:
+def test_a_dry_run_works_with_read_only_permissions(site: AdminKubectl, place: str, tmp_path: Path) -> None:
     rendered, client = render({"dryRun": True}, release=place, namespace=place), site.cluster.client()
     site.apply(rendered.objects)
     with site.started(rendered, tmp_path) as scheduler, workload_in(client, TEAMS[0]) as work:

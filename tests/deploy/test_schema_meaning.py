@@ -1,4 +1,4 @@
-"""Schemas that mean the same are found equal, and others are not: what compares must be able to fail."""
+"""The comparison of schemas finds equivalent ones equal, and all others different."""
 
 from __future__ import annotations
 
@@ -72,17 +72,17 @@ OTHER: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
 
 
 @pytest.mark.parametrize(("one", "other"), SAME.values(), ids=SAME)
-def test_the_same_in_other_words_is_equal(one: dict[str, Any], other: dict[str, Any]) -> None:
+def test_equivalent_schemas_are_equal(one: dict[str, Any], other: dict[str, Any]) -> None:
     assert meaning(one) == meaning(other)
 
 
 @pytest.mark.parametrize(("one", "other"), OTHER.values(), ids=OTHER)
-def test_what_allows_other_values_differs(one: dict[str, Any], other: dict[str, Any]) -> None:
+def test_schemas_that_allow_different_values_differ(one: dict[str, Any], other: dict[str, Any]) -> None:
     assert meaning(one) != meaning(other)
 
 
-def test_every_bound_of_the_configuration_counts() -> None:
-    """Whatever word of it is changed, the meaning is another one."""
+def test_removing_a_bound_from_the_configuration_schema_changes_its_meaning() -> None:
+    """Checked on the minimum, the maximum and the type of one field."""
     schema = Configuration.model_json_schema(by_alias=True)
     whole = meaning(schema)
     events = schema["$defs"]["Events"]["properties"]["perSecond"]

@@ -197,7 +197,9 @@ def status(work: Workload, name: str) -> Object:
     return {"message": "", **work.get(name).get("status", {})}
 
 
-def test_switch_monitor_add_a_plugin_upgrade_and_go_back(walk: Walk, image: Image, tmp_path: Path) -> None:
+def test_the_guides_to_switch_monitor_add_a_plugin_upgrade_and_go_back_work_in_order(
+    walk: Walk, image: Image, tmp_path: Path
+) -> None:
     with workload_in(walk.client, "team-a") as work:
         uid = start_platform(work)
         walk.go_holds_the_lease()
@@ -378,6 +380,6 @@ def test_the_platforms_deployment_works_with_only_the_image_changed(
 
 
 @pytest.mark.parametrize("release", ["kruntimes", "kruntimes-scheduler", "next", "x" * 20, "x" * 53])
-def test_no_name_is_that_of_the_scheduler_of_any_release_of_the_platform(release: str) -> None:
+def test_no_object_name_can_collide_with_the_scheduler_of_the_platform(release: str) -> None:
     names = {one["metadata"]["name"] for one in render(release=release).objects}
     assert not [name for name in names if name.endswith("-scheduler") or len(name) > 63]

@@ -1,4 +1,4 @@
-"""Values are explained, and a mistake in them is told with its path before anything is installed."""
+"""The values are documented, and a wrong one is reported with its path before anything is installed."""
 
 import re
 from contextlib import nullcontext
@@ -34,7 +34,7 @@ def test_the_schema_knows_the_configuration_of_this_scheduler() -> None:
     assert meaning(written_schema()) == meaning(complete_schema()), "run `python -m deployment`"
 
 
-def test_the_schema_is_closed_wherever_names_are_ours() -> None:
+def test_the_schema_refuses_unknown_keys_wherever_it_lists_properties() -> None:
     def check(schema: dict[str, Any]) -> None:
         if "properties" in schema:
             assert schema["additionalProperties"] is False
@@ -44,7 +44,7 @@ def test_the_schema_is_closed_wherever_names_are_ours() -> None:
     check(written_schema())
 
 
-def test_helm_has_nothing_against_it(values: dict[str, Any]) -> None:
+def test_helm_lint_passes(values: dict[str, Any]) -> None:
     assert lint(values) == []
 
 
@@ -92,7 +92,7 @@ def test_helm_has_nothing_against_it(values: dict[str, Any]) -> None:
     ],
     ids=str,
 )
-def test_a_wrong_value_is_told_by_its_path(wrong: dict[str, Any], where: str) -> None:
+def test_a_wrong_value_is_reported_with_its_path(wrong: dict[str, Any], where: str) -> None:
     with pytest.raises(ChartError, match=where):
         render(wrong)
 
@@ -202,17 +202,17 @@ def test_each_label_that_the_chart_sets_is_refused_with_the_reason(path: str) ->
             render(with_labels(path, {label: "x"}))
 
 
-def test_a_larger_chart_may_hand_on_its_global_values() -> None:
+def test_the_global_values_of_a_parent_chart_are_accepted_and_change_nothing() -> None:
     assert render({"global": {"imageRegistry": "x"}}).objects == render().objects
 
 
-def test_a_value_may_be_taken_away() -> None:
+def test_a_value_may_be_set_to_null() -> None:
     kept = render({"config": None, "resources": None, "affinity": None, "plugins": {"volume": None}})
     assert kept.files == render().files
     assert "resources" not in kept.pod["spec"]["containers"][0]
 
 
-def test_the_chart_is_of_this_scheduler() -> None:
+def test_the_app_version_is_the_version_of_the_scheduler() -> None:
     from kruntimes_core import __version__
 
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())

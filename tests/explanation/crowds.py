@@ -169,7 +169,7 @@ def check_suggestions(seed: int, profiles: Profiles) -> list[Change]:
 
 
 def check_what_if(seed: int, profiles: Profiles) -> tuple[bool, bool] | None:
-    """A what-if ends as the change does. Returns whether `r` gets a Pod, and whether other Runs go first."""
+    """A what-if matches the real change. Returns whether `r` gets a Pod, and whether other Runs go first."""
     if "r" not in (crowd := Crowd(seed, profiles)).waiting or not crowd.pods:
         return None
     answer = ask(crowd.scheduler, pods=["like=py-0,cpu=5"])

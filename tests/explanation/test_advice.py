@@ -136,7 +136,7 @@ def asked(scheduler: SteppedScheduler, after: float = 0) -> AnswerDocument:
 
 
 @pytest.mark.parametrize("cause", CAUSES)
-def test_each_cause_is_told_with_its_remedy(profiles: Profiles, cause: str) -> None:
+def test_each_cause_is_reported_with_its_remedy(profiles: Profiles, cause: str) -> None:
     scene, expected = CAUSES[cause]
     text = shown(asked(scene(profiles)))
     assert [words for words in expected if words not in text] == [], text
@@ -144,7 +144,7 @@ def test_each_cause_is_told_with_its_remedy(profiles: Profiles, cause: str) -> N
     assert "--replicas" not in text
 
 
-def test_wide_adds_what_the_sentences_rest_on(profiles: Profiles) -> None:
+def test_only_wide_output_has_the_detailed_sections(profiles: Profiles) -> None:
     answer = asked(full(profiles))
     for heading in ("What would help:", "Filters, on 2 Pods", "Candidates:", "History:", "Basis:"):
         assert (heading in shown(answer), heading in shown(answer, wide=True)) == (False, True)
@@ -183,7 +183,7 @@ def test_pods_without_a_successor_lead_to_the_deployment_and_not_to_more_replica
     assert [one["command"] for one in actions] == ["kubectl describe deployment runtime-py -n team-a"]
 
 
-def test_a_patch_keeps_its_drain_and_tells_of_the_guard_and_of_manifests(profiles):
+def test_advice_to_patch_includes_a_drain_and_mentions_the_guard_and_manifests(profiles):
     scheduler = CAUSES["too large"][0](profiles)
     action = asked(scheduler)["explanation"]["actions"][-1]
     assert action["command"].startswith("kruntimes drain py -n team-a -- kubectl patch runtime py ")
@@ -210,7 +210,7 @@ def test_a_run_at_its_limit_is_told_to_wait_or_to_have_the_limit_raised(profiles
     ]
 
 
-def test_a_rule_of_admit_that_ignores_usage_is_no_limit_to_raise(profiles: Profiles) -> None:
+def test_an_admit_rule_that_ignores_usage_is_not_described_as_a_limit(profiles: Profiles) -> None:
     text = shown(asked(with_rule(profiles, admit=lambda: Reject("WrongZone", "closed today"))))
     assert ("(closed today)" in text, "the rule of the plugin Zone" in text) == (True, True)
     assert "limit" not in text

@@ -55,7 +55,9 @@ def test_help_asks_a_filter_that_reads_the_snapshot_about_all_pods_again(profile
     assert (best["text"], best["pod"]) == ("one more Pod like py-0 starts", "py-0")
 
 
-def test_a_waiting_run_has_funnel_help_and_one_line(scheduler: SteppedScheduler) -> None:
+def test_the_explanation_of_a_waiting_run_has_a_summary_a_funnel_and_suggestions(
+    scheduler: SteppedScheduler,
+) -> None:
     scheduler.pod("py-0", runs=2)
     scheduler.pod("py-1")
     scheduler.pod("py-2", ready=False)
@@ -90,7 +92,7 @@ def test_a_waiting_run_has_funnel_help_and_one_line(scheduler: SteppedScheduler)
         ({"affinity": NEAR_DB, "labels": {"app": "db"}, "requests": {"gpu": 1}}, []),
     ],
 )
-def test_what_the_run_names_in_vain_is_noted(
+def test_a_runtime_or_an_affinity_target_that_does_not_exist_is_noted(
     scheduler: SteppedScheduler, run: dict[str, Any], notes: list[str]
 ) -> None:
     scheduler.pod()
@@ -100,7 +102,7 @@ def test_what_the_run_names_in_vain_is_noted(
 
 
 @pytest.mark.parametrize(("runtime", "asks"), [("pyhton", True), ("sql", False)])
-def test_a_typo_in_the_runtime_comes_before_the_help(
+def test_the_advice_for_a_misspelled_runtime_suggests_the_similar_name(
     scheduler: SteppedScheduler, runtime: str, asks: bool
 ) -> None:
     scheduler.pod(runtime="python")
@@ -121,7 +123,9 @@ def test_a_pod_that_has_failed_is_replaced_and_not_waited_for(scheduler: Stepped
 
 
 @pytest.mark.parametrize("elsewhere", [False, True])
-def test_a_missing_target_is_to_be_started(scheduler: SteppedScheduler, elsewhere: bool) -> None:
+def test_the_advice_for_a_missing_affinity_target_is_to_start_one(
+    scheduler: SteppedScheduler, elsewhere: bool
+) -> None:
     scheduler.pod(runs=2)
     if elsewhere:
         scheduler.pod("sql-0", runtime="sql")
@@ -137,7 +141,7 @@ def test_a_missing_target_is_to_be_started(scheduler: SteppedScheduler, elsewher
 
 
 @pytest.mark.parametrize("text", ["a", "a=b,!c", "a in (b,c),a!=b", "a,a!=", "a in (b,c),a in (c,d),e!=f"])
-def test_a_target_gets_labels_that_match(text: str) -> None:
+def test_the_labels_suggested_for_a_target_match_the_selector(text: str) -> None:
     selector = LabelSelector.parse(text)
     assert selector.matches(labels_for(selector))
 
@@ -155,7 +159,9 @@ def test_a_run_that_never_fits_learns_by_how_much(scheduler: SteppedScheduler) -
     ]
 
 
-def test_the_explanation_is_of_now_although_the_message_is_older(scheduler: SteppedScheduler) -> None:
+def test_the_explanation_has_the_current_reason_although_the_message_is_older(
+    scheduler: SteppedScheduler,
+) -> None:
     scheduler.pod()
     scheduler.run("r", affinity=NEAR_DB)
     scheduler.settle()
@@ -171,7 +177,7 @@ def test_the_limit_of_a_foreign_filter_is_found_by_asking_it(profiles: Profiles)
     assert helps(ask(scheduler))[0] == "change the Run: it requests cpu=37 instead of 900"
 
 
-def test_a_time_that_a_filter_names_is_tried(profiles: Profiles) -> None:
+def test_the_advice_is_to_wait_until_the_retry_at_of_a_filter(profiles: Profiles) -> None:
     opens = NOW + timedelta(seconds=8)
     scheduler = with_rule(
         profiles, filter=lambda snapshot: Reject("No", retry_at=opens) if snapshot.now < opens else None
@@ -180,7 +186,9 @@ def test_a_time_that_a_filter_names_is_tried(profiles: Profiles) -> None:
 
 
 @pytest.mark.parametrize(("hook", "stateful"), [("filter", True), ("reserve", True), ("reserve", False)])
-def test_a_plugin_with_state_is_named_and_not_called(profiles: Profiles, hook: str, stateful: bool) -> None:
+def test_a_stateful_filter_or_a_reserve_hook_is_reported_but_not_called(
+    profiles: Profiles, hook: str, stateful: bool
+) -> None:
     calls: list[object] = []
 
     def rule(pod: object) -> Reject:
@@ -199,7 +207,7 @@ def test_a_plugin_with_state_is_named_and_not_called(profiles: Profiles, hook: s
 
 
 @pytest.mark.parametrize("hook", ["prefilter", "filter", "score", "reserve", "queue_key"])
-def test_a_broken_plugin_is_named_and_not_called_again(profiles: Profiles, hook: str) -> None:
+def test_a_broken_plugin_is_reported_and_not_called_again(profiles: Profiles, hook: str) -> None:
     calls: list[object] = []
 
     def rule(run: object) -> None:
@@ -222,7 +230,7 @@ def test_a_filter_may_rely_on_the_filters_before_it(profiles: Profiles) -> None:
     assert "change the Run: it requests no gpu" not in helps(answer)
 
 
-def test_an_invalid_run_is_told_apart_also_after_a_failover(profiles: Profiles) -> None:
+def test_an_invalid_run_is_explained_as_invalid_also_after_a_failover(profiles: Profiles) -> None:
     def rule(labels: object) -> None:
         if not labels:
             raise InvalidRun("NoTeam", "give the label team")
@@ -243,7 +251,9 @@ def test_a_run_that_ended_while_it_waited_is_not_said_to_wait(scheduler: Stepped
     )
 
 
-def test_no_workspace_helps_a_scheduler_that_may_not_read_it(scheduler: SteppedScheduler) -> None:
+def test_binding_a_workspace_is_not_advised_if_the_scheduler_may_not_read_workspaces(
+    scheduler: SteppedScheduler,
+) -> None:
     scheduler.tell(WorkspacesListed(observations=(), forbidden=True))
     scheduler.pod()
     scheduler.run("r", workspace="ws")
@@ -253,7 +263,9 @@ def test_no_workspace_helps_a_scheduler_that_may_not_read_it(scheduler: SteppedS
     assert "list and watch persistentworkspaces" in answer["basis"]["notes"][0]
 
 
-def test_a_run_on_its_way_to_a_pod(contested: SteppedScheduler) -> None:
+def test_a_run_is_explained_while_queued_while_being_bound_and_after_a_refused_bind(
+    contested: SteppedScheduler,
+) -> None:
     assert "waiting for its turn" in ask(contested, "r1")["summary"]
     contested.work()
     assert "is being bound to py-0" in ask(contested, "r1")["summary"]
@@ -313,7 +325,9 @@ def test_history_is_bounded_and_an_ended_run_keeps_none(scheduler: SteppedSchedu
     assert entry.history == ()
 
 
-def test_among_many_pods_the_one_that_helps_is_found_and_plans_lose_nothing(profiles: Profiles) -> None:
+def test_the_search_finds_the_one_helpful_pod_among_many_and_keeps_the_result_cache(
+    profiles: Profiles,
+) -> None:
     noting, calls = watched(profiles)
     scheduler = SteppedScheduler(noting)
     for number in range(100):

@@ -161,7 +161,9 @@ def test_each_suggestion_places_the_run_and_asks_for_no_more_than_needed(profile
 
 
 @pytest.mark.slow
-def test_brute_force_finds_nothing_smaller_and_nothing_where_help_has_nothing(profiles: Profiles) -> None:
+def test_brute_force_finds_no_smaller_change_than_the_suggestions_and_none_that_they_miss(
+    profiles: Profiles,
+) -> None:
     sizes: Counter[int] = Counter()
 
     def kind(change: Change) -> tuple[object, ...]:

@@ -45,7 +45,7 @@ def test_each_suggestion_places_the_run_after_the_runs_that_it_names(either: Pro
 
 
 @pytest.mark.slow
-def test_a_what_if_ends_as_the_change_does(either: Profiles) -> None:
+def test_a_what_if_predicts_the_outcome_of_the_real_change(either: Profiles) -> None:
     outcomes = Counter(check_what_if(seed, either) for seed in SEEDS)
     assert min(outcomes[True, True], outcomes[False, True]) >= 2, outcomes
 
@@ -268,7 +268,7 @@ def test_a_count_that_holds_make_too_costly_goes_on_without_them(
     assert (missing["pods"], missing["runs"], missing["complete"]) == (49, 98, False)
 
 
-def test_a_count_grows_with_the_runs_although_they_all_differ(profiles: Profiles) -> None:
+def test_counting_missing_pods_takes_linear_time_although_all_runs_differ(profiles: Profiles) -> None:
     def calls_for(runs: int) -> int:
         noting, calls = watched(profiles)
         scheduler = SteppedScheduler(noting)

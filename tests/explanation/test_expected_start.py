@@ -103,7 +103,7 @@ def test_a_run_at_its_tenants_limit_has_an_estimate():
     assert (queue.question().decision.reason, queue.last_start()) == ("LimitReached", 30)
 
 
-def test_another_tenant_is_not_ahead_and_leaves_the_end_of_the_group_unknown():
+def test_runs_of_another_tenant_are_not_ahead_and_the_shared_queue_row_has_no_estimate():
     queue = moving(active_plugin("FairShare"))
     queue.scheduler.run("other", labels={"tenant": "other"})
     queue.scheduler.settle()

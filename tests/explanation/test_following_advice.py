@@ -410,7 +410,7 @@ def test_a_run_that_is_tied_to_its_runtime_is_not_sent_to_another(tie):
     assert not [text for text in texts if "again there" in text]
 
 
-def test_a_limit_without_tenants_is_not_called_a_tenants():
+def test_the_explanation_of_a_limit_without_tenants_does_not_mention_tenants():
     reader = Reader(licences(1, defaults()))
     solver = {"labels": {"licence": "solver"}}
     reader.start("a", **solver)

@@ -37,7 +37,7 @@ def groups(driver: EngineDriver):
 
 
 def longest_step(steps: Iterator[None]) -> int:
-    """In lines of code."""
+    """Return the length of the longest step, in executed lines of code."""
     longest = before = 0
     with counted_lines() as lines:
         for _ in steps:
@@ -65,7 +65,7 @@ def test_no_step_of_the_standings_grows_with_the_tenants() -> None:
     assert many - few <= 2 * 120
 
 
-def test_runs_that_are_placed_meanwhile_wait_in_the_question_as_in_its_snapshot() -> None:
+def test_runs_placed_while_a_question_is_collected_still_count_as_waiting_in_it() -> None:
     driver, cluster = crowded(250, 2)
     before, steps = finished(missing_pods(driver)), missing_pods(driver)
     next(steps)

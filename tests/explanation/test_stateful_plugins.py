@@ -145,7 +145,7 @@ def test_a_stateful_plugin_that_failed_is_not_called_for_the_record(profiles: Pr
     assert (explained(scheduler, "r"), calls) == ([], [])
 
 
-def test_a_dry_run_asks_once_about_the_present_and_not_at_all_about_its_decision(profiles: Profiles) -> None:
+def test_a_dry_run_calls_a_stateful_scorer_only_if_it_has_no_recorded_scores(profiles: Profiles) -> None:
     scheduler, calls = scheduler_with(profiles, active_plugin(Warm))
     scheduler.run("r")
     scheduler.settle()

@@ -27,7 +27,7 @@ def forbidden(*plugins):
 
 
 @pytest.mark.parametrize("stateful", [False, True])
-def test_missing_objects_are_the_cause_and_not_what_a_filter_would_make_of_none(stateful):
+def test_a_forbidden_watch_is_reported_as_the_cause_and_not_the_rejection_of_its_filter(stateful):
     scheduler = forbidden(replace(watching(filter=needs_gpu), stateful=stateful))
     answer = ask(scheduler)
     assert (answer["reason"], answer["tier"], answer["plugin"]) == ("WatchForbidden", "error", "Gpu")
@@ -64,7 +64,7 @@ def test_a_run_waits_until_every_plugin_that_lacks_objects_is_disabled():
     assert ask(scheduler, without=["Gpu", "Spot"])["outcome"] == "Scheduled"
 
 
-def test_an_added_pod_is_on_the_node_of_its_model():
+def test_an_added_pod_is_on_the_node_of_the_pod_that_it_copies():
     scheduler = scheduler_with(watching(filter=needs_gpu), nodes=[node("n0", "a100"), node("n1")])
     for number in range(9):
         scheduler.run(f"x{number}", pod="py-0")

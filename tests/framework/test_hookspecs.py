@@ -1,4 +1,4 @@
-"""The hooks and what each may name are a promise to plugin authors, written down here once more."""
+"""The hooks and their parameters are a promise to plugin authors, so they are pinned here."""
 
 from kruntimes_core.framework.hookspecs import argument_names, hook_names
 
@@ -44,5 +44,5 @@ def test_the_hooks_are_these_in_the_order_of_a_cycle() -> None:
     assert hook_names() == tuple(PROMISED)
 
 
-def test_each_hook_may_name_exactly_these_arguments() -> None:
+def test_each_hook_may_take_exactly_these_arguments() -> None:
     assert {hook: argument_names(hook) for hook in hook_names()} == PROMISED

@@ -1,4 +1,4 @@
-"""A value of a wrong type is refused, or converted, where it is made: it would decide in silence later."""
+"""Constructors refuse or convert a value of a wrong type, which would silently affect decisions."""
 
 from __future__ import annotations
 
@@ -146,12 +146,12 @@ REFUSED: list[Callable[[], object]] = [
 
 
 @pytest.mark.parametrize("make", REFUSED)
-def test_what_no_value_can_be_made_of_is_refused_with_what_to_give(make: Callable[[], object]) -> None:
+def test_an_unusable_argument_is_refused_with_advice(make: Callable[[], object]) -> None:
     with pytest.raises((TypeError, ValueError), match=r": give |: write | without a time zone|operator"):
         make()
 
 
-def test_what_has_one_meaning_is_converted() -> None:
+def test_an_unambiguous_argument_is_converted() -> None:
     requirement = Requirement("a", "In", {"b"})  # type: ignore[arg-type]
     assert requirement == Requirement("a", Operator.IN, frozenset({"b"}))
     assert LabelSelector([requirement]).matches({"a": "b"})

@@ -46,7 +46,7 @@ def test_the_four_kinds_of_terms_are_compiled() -> None:
         {"nodeAffinity": {"anything": True}},
     ],
 )
-def test_what_says_nothing_is_an_empty_affinity(value: object) -> None:
+def test_an_affinity_without_run_terms_decodes_as_empty(value: object) -> None:
     assert decoded(value) == (Affinity(), None)
 
 

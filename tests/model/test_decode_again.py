@@ -1,4 +1,4 @@
-"""A Run that is seen again: what cannot have changed is taken from before, and nothing else is."""
+"""Decoding a Run again reuses only those parts of the previous result that cannot have changed."""
 
 import copy
 from typing import Any
@@ -63,14 +63,14 @@ def changed(obj: Object, *changes: tuple[str, str, Any]) -> Object:
 
 
 def again(obj: Object, before: RunObservation) -> RunObservation:
-    """What is read beside what was known. It must be what is read without."""
+    """Decode with the previous observation, and check that the result equals a fresh decode."""
     observation = DECODER.run(obj, before)
     assert observation == DECODER.run(obj)
     return observation
 
 
 @given(st.lists(st.sampled_from(CHANGES), max_size=3), st.lists(st.sampled_from(CHANGES), max_size=3))
-def test_it_is_read_as_if_nothing_was_known(
+def test_decoding_again_equals_a_fresh_decode(
     before: list[tuple[str, str, Any]], after: list[tuple[str, str, Any]]
 ) -> None:
     known = changed(whole(), *before)
@@ -79,11 +79,11 @@ def test_it_is_read_as_if_nothing_was_known(
 
 
 @pytest.mark.parametrize("status", [None, [1], "Running"])
-def test_a_status_of_any_type_is_read_as_if_nothing_was_known(status: object) -> None:
+def test_decoding_a_status_of_any_type_again_equals_a_fresh_decode(status: object) -> None:
     again(whole() | {"status": status}, DECODER.run(whole()))
 
 
-def test_while_its_status_changes_it_stays_the_same_run() -> None:
+def test_a_status_change_reuses_the_run_object() -> None:
     before = DECODER.run(whole())
     after = again(changed(whole(), ("status", "phase", "Succeeded"), ("status", "message", "done")), before)
     assert after.run is before.run
@@ -91,7 +91,7 @@ def test_while_its_status_changes_it_stays_the_same_run() -> None:
 
 
 def test_an_equal_generation_stands_for_an_equal_spec() -> None:
-    """What a server counts is relied on: otherwise all would have to be read each time."""
+    """The decoder relies on `metadata.generation`. Otherwise it would read the whole spec each time."""
     before = DECODER.run(whole())
     assert not DECODER.run(changed(whole(), ("spec", "cancelRequested", True)), before).cancel_requested
 

@@ -32,7 +32,7 @@ def test_equal_parts_of_runs_are_the_same_objects() -> None:
 
 
 @pytest.mark.parametrize("keys", [("a", "b", "c"), ("c", "b", "a"), ("b", "c", "a")])
-def test_what_is_met_first_does_not_depend_on_who_wrote_it(keys: tuple[str, ...]) -> None:
+def test_decoded_keys_are_sorted_whatever_their_order_in_the_object(keys: tuple[str, ...]) -> None:
     one, texts = dict.fromkeys(keys, "1"), dict.fromkeys(keys, "x")
     run = Decoder().run(run_object(labels=texts, requests=one, metadata={"annotations": texts})).run
     pod = Decoder().pod(pod_object(capacity=one))
@@ -58,7 +58,7 @@ def test_parts_that_were_written_differently_but_mean_the_same_are_shared_too() 
     assert third.run.affinity is fourth.run.affinity
 
 
-def test_a_run_without_anything_shares_all_of_it() -> None:
+def test_runs_with_only_defaults_share_their_labels_affinity_and_request() -> None:
     decoder = Decoder()
     first, second = decoder.run(run_object("a")), decoder.run(run_object("b", metadata={"labels": {}}))
     assert first.run.labels is second.run.labels
@@ -87,7 +87,7 @@ def test_label_sets_go_with_the_last_run_that_has_them() -> None:
     assert len(known) == 0
 
 
-def test_what_is_remembered_of_users_texts_is_bounded() -> None:
+def test_the_cache_of_decoded_requests_is_bounded() -> None:
     decoder = Decoder()
     texts = decoder._runs._resources._known
     texts.budget = 100_000
@@ -118,7 +118,7 @@ def test_a_request_too_long_to_be_remembered_is_read_all_the_same() -> None:
 
 
 @pytest.mark.parametrize("size", [1, 200, 5_000])
-def test_no_annotations_hide_the_drain_or_the_capacity(size: int) -> None:
+def test_other_annotations_cannot_crowd_out_those_for_drain_and_capacity(size: int) -> None:
     own = {"kruntimes.io/unschedulable": "true", "kruntimes.io/capacity.runs": "4"}
     others = {f"a{number}": "x" * size for number in range(1_000)}
     kept = kept_annotations(others | own | {"kruntimes.io/capacity.a": "x" * 5_000})
@@ -126,7 +126,7 @@ def test_no_annotations_hide_the_drain_or_the_capacity(size: int) -> None:
     assert sum(len(key) + len(value) for key, value in kept.items()) <= 4_096
 
 
-def test_kubectls_copy_is_not_kept() -> None:
+def test_the_last_applied_annotation_is_not_kept() -> None:
     assert kept_annotations({LAST_APPLIED: "{}", "a": "b"}) == {"a": "b"}
     assert kept_annotations({LAST_APPLIED: "x" * 200_000}) == {}
 

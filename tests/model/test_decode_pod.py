@@ -144,7 +144,9 @@ REASONS = [
 
 
 @pytest.mark.parametrize(("obj", "reason"), REASONS, ids=reprlib.repr)
-def test_the_first_reason_against_a_pod_is_named(obj: dict[str, Any], reason: Unavailability | None) -> None:
+def test_an_unavailable_pod_has_the_first_reason_that_applies(
+    obj: dict[str, Any], reason: Unavailability | None
+) -> None:
     observation = decoded(obj)
     assert observation.pod.unavailable is reason
     assert observation.pod.available is (reason is None)
@@ -157,7 +159,7 @@ def test_a_heartbeat_without_a_time_cannot_be_trusted() -> None:
     )
 
 
-def test_a_heartbeat_makes_no_other_pod() -> None:
+def test_a_heartbeat_leaves_the_decoded_pod_equal() -> None:
     decoder = Decoder()
     before = decoder.pod(pod_object(version="1", metadata={"managedFields": []}))
     after = decoder.pod(
@@ -185,7 +187,7 @@ def test_a_heartbeat_makes_no_other_pod() -> None:
     ],
     ids=reprlib.repr,
 )
-def test_what_a_plugin_can_see_makes_another_pod(change: dict[str, Any]) -> None:
+def test_a_change_that_plugins_can_see_makes_the_decoded_pod_differ(change: dict[str, Any]) -> None:
     assert decoded(pod_object(**change)).pod != decoded(pod_object()).pod
 
 

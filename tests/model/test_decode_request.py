@@ -77,7 +77,7 @@ def test_an_amount_that_is_not_allowed_fails_its_run_and_still_uses_what_can_be_
 
 
 @pytest.mark.parametrize(("runs", "held"), [("abc", 1), ("-4", 1), ("1500m", 2), (None, 1)])
-def test_a_run_whose_runs_cannot_be_read_uses_at_least_one(runs: object, held: int) -> None:
+def test_a_run_with_an_invalid_slot_request_uses_at_least_one_slot(runs: object, held: int) -> None:
     observation = decoded({"requests": {"runs": runs}})
     assert observation.invalid is not None
     assert dict(observation.uses) == {"runs": held}

@@ -38,7 +38,7 @@ def test_what_the_scheduler_needs_is_kept() -> None:
     assert observation.invalid is None
 
 
-def test_nothing_large_of_others_is_kept() -> None:
+def test_large_fields_that_the_scheduler_does_not_need_are_dropped() -> None:
     secret = "s" * 500
     observation = decoded(
         spec={"source": {"inline": secret}, "env": [{"name": "A", "value": secret}]},
@@ -71,7 +71,7 @@ def test_nothing_large_of_others_is_kept() -> None:
         (["Running"], Phase.UNKNOWN),
     ],
 )
-def test_phases_are_the_contracts_and_others_are_unknown(phase: object, known: Phase) -> None:
+def test_the_phases_of_the_api_are_decoded_and_any_other_is_unknown(phase: object, known: Phase) -> None:
     assert decoded(status={"phase": phase}).phase is known
 
 
@@ -185,7 +185,7 @@ INVALID_OBJECTS = [
 
 
 @pytest.mark.parametrize(("parts", "path", "says"), INVALID_OBJECTS, ids=reprlib.repr)
-def test_an_object_that_is_no_run_says_which_field(parts: dict[str, Any], path: str, says: str) -> None:
+def test_a_malformed_run_reports_the_field_that_is_wrong(parts: dict[str, Any], path: str, says: str) -> None:
     invalid = decoded(**parts).invalid
     assert invalid is not None
     assert (invalid.reason, invalid.path, invalid.unreadable) == ("InvalidObject", path, True)
@@ -234,7 +234,7 @@ WRONG: dict[str, dict[str, Any]] = {
 
 
 @pytest.mark.parametrize("first", range(4))
-def test_of_several_problems_the_first_kind_is_the_verdict(first: int) -> None:
+def test_a_run_with_several_problems_reports_the_first_in_a_fixed_order(first: int) -> None:
     spec: dict[str, Any] = {}
     for wrong in list(WRONG.values())[first:]:
         spec |= wrong
@@ -254,7 +254,7 @@ def test_of_several_problems_the_first_kind_is_the_verdict(first: int) -> None:
     ],
     ids=reprlib.repr,
 )
-def test_a_workspace_is_named_by_its_defaults(workspace: object, name: str | None) -> None:
+def test_a_workspace_reference_may_omit_its_kind_and_api_group(workspace: object, name: str | None) -> None:
     observation = decoded(spec={"workspace": workspace})
     assert (observation.run.workspace, observation.invalid) == (name, None)
 
@@ -278,9 +278,7 @@ def test_a_workspace_is_named_by_its_defaults(workspace: object, name: str | Non
     ],
     ids=reprlib.repr,
 )
-def test_another_kind_or_group_or_no_name_fails_the_run(
-    workspace: object, path: str, unreadable: bool
-) -> None:
+def test_an_invalid_workspace_reference_fails_the_run(workspace: object, path: str, unreadable: bool) -> None:
     observation = decoded(spec={"workspace": workspace})
     assert observation.run.workspace is None
     assert observation.invalid is not None

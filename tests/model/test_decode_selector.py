@@ -64,7 +64,7 @@ def test_what_kubernetes_cannot_compile_is_unreadable(value: object, path: str, 
 
 
 @pytest.mark.parametrize("value", [None, "app=a", 1, True, []])
-def test_what_is_no_object_is_no_selector(value: object) -> None:
+def test_a_selector_that_is_not_an_object_is_refused(value: object) -> None:
     with pytest.raises(DecodeError, match="is not a selector") as refusal:
         compile_selector(value)
     assert refusal.value.unreadable

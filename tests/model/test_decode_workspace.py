@@ -29,7 +29,9 @@ def test_a_bound_workspace_is_read() -> None:
         ([], WorkspacePhase.UNKNOWN),
     ],
 )
-def test_phases_are_the_contracts_and_others_are_unknown(phase: object, known: WorkspacePhase) -> None:
+def test_the_phases_of_the_api_are_decoded_and_any_other_is_unknown(
+    phase: object, known: WorkspacePhase
+) -> None:
     obj = workspace_object() | {"status": {"phase": phase, "boundPod": "py-0"}}
     assert Decoder().workspace(obj).workspace.phase is known
 

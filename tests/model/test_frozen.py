@@ -25,7 +25,7 @@ def test_maps_are_equal_and_hashed_by_their_items(first: dict[str, int], second:
     assert all(one.get(key) == value and key in one for key, value in first.items())
 
 
-def test_a_map_does_not_follow_the_one_it_was_made_from() -> None:
+def test_a_frozen_map_is_not_affected_by_changes_to_its_source_dict() -> None:
     items = {"gpu": 1}
     frozen = Request(items)
     items["gpu"] = 2

@@ -88,7 +88,7 @@ def test_the_start_no_longer_counts_on_a_run_that_has_outlasted_the_expected_dur
     ],
     ids=["no timeout", "timeout", "function with a timeout"],
 )
-def test_a_holder_cannot_start_from_the_moment_when_a_run_in_its_way_stays(run, expected, stays):
+def test_a_holder_cannot_start_once_a_run_in_its_way_is_no_longer_expected_to_end(run, expected, stays):
     assert stays_from(run, span(expected)) == at(stays)
     assert [hold(8, run).can_start(span(expected), at(now)) for now in (stays - 1, stays)] == [True, False]
     assert hold(8, run).can_start(None, at(10**6))
@@ -96,13 +96,13 @@ def test_a_holder_cannot_start_from_the_moment_when_a_run_in_its_way_stays(run, 
 
 
 @pytest.mark.parametrize("expected", [None, 50])
-def test_a_function_without_a_timeout_stays_from_the_beginning(expected):
+def test_a_function_without_a_timeout_is_never_expected_to_end(expected):
     function = active(4, function=True)
     assert stays_from(function, span(expected)) == NOW
     assert not hold(8, function).can_start(span(expected), at(-1))
 
 
-def test_holds_allow_other_runs_if_the_start_the_rest_or_the_expected_duration_differs():
+def test_holds_are_equivalent_only_with_the_same_start_spare_capacity_and_expected_duration():
     one = hold(6, active(4, 100), expected=50)
     assert allow_the_same(one, hold(6, active(5, 100), expected=50, renewed=5))
     assert not allow_the_same(one, hold(6, active(4, 101), expected=50))
@@ -110,7 +110,7 @@ def test_holds_allow_other_runs_if_the_start_the_rest_or_the_expected_duration_d
     assert not allow_the_same(one, hold(6, active(4, 100), expected=51))
 
 
-def test_without_a_start_no_end_frees_anything_for_other_runs():
+def test_a_hold_without_a_known_start_does_not_count_on_runs_that_will_end():
     slots = ActiveRun(request=Request({"cpu": 1, "runs": 7}), started=NOW, longest_stay=span(10))
     assert not hold(8, slots, active(4)).allows(make_run("other"), NOW)
 

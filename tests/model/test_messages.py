@@ -1,4 +1,4 @@
-"""What messages to a user are made of."""
+"""The helpers that format values, names and counts in messages."""
 
 from __future__ import annotations
 
@@ -79,11 +79,11 @@ PLURAL = re.compile(rf"^ (ready |more )?({NOUNS})s\b")
 @pytest.mark.parametrize(
     ("number", "said"), [(0, "0 Runs"), (1, "1 Run"), (2, "2 Runs"), (1_000, "1000 Runs")]
 )
-def test_a_number_and_its_noun(number: int, said: str) -> None:
+def test_a_noun_is_singular_only_for_a_count_of_one(number: int, said: str) -> None:
     assert counted(number, "Run") == said
 
 
-def test_a_rate_has_its_noun_too() -> None:
+def test_a_noun_is_singular_only_for_a_rate_of_exactly_one() -> None:
     assert [f"{rate:g} {plural(rate, 'Run')}" for rate in (0.5, 1.0, 1.5)] == [
         "0.5 Runs",
         "1 Run",
@@ -106,7 +106,7 @@ def test_fixed_plurals_are_found() -> None:
     assert list(fixed_plurals(said)) == [1, 1, 3]
 
 
-def test_no_message_says_one_runs() -> None:
+def test_no_message_has_a_fixed_plural_after_a_variable_number() -> None:
     package = Path(str(kruntimes_core.__file__)).parent
     found = [
         f"{file.relative_to(package)}:{line}"

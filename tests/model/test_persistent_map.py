@@ -67,7 +67,7 @@ def test_a_map_stays_equal_to_a_dict_while_it_grows_large_and_shrinks_to_nothing
     assert_same(version[0], {})
 
 
-def test_maps_with_different_numbers_of_parts_differ_by_one_value():
+def test_maps_that_differ_in_one_value_are_unequal_whatever_their_numbers_of_parts():
     grown = PersistentMap()
     for number in range(200):
         grown = grown.set(number, 0)

@@ -135,7 +135,7 @@ NO_QUANTITIES: list[object] = [
 
 
 @pytest.mark.parametrize("value", NO_QUANTITIES, ids=reprlib.repr)
-def test_what_is_no_quantity_is_refused_as_unreadable(value: object) -> None:
+def test_a_malformed_quantity_is_refused_as_unreadable(value: object) -> None:
     for read in (read_quantity, request_amount):
         with pytest.raises(QuantityError) as refusal:
             read(value)

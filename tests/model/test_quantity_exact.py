@@ -99,7 +99,7 @@ def test_any_unicode_is_refused_or_read_exactly(text: str) -> None:
 
 
 @given(st.one_of(st.integers(0, 2 * MAX_AMOUNT), st.integers(-50, 50).map(lambda n: MAX_AMOUNT + n)))
-def test_requests_end_exactly_at_63_bits_and_capacities_stay_there(number: int) -> None:
+def test_beyond_63_bits_a_request_is_refused_and_a_capacity_is_clamped(number: int) -> None:
     for spelling in (number, str(number), f"{number}000m", f"{number}.0", f"{number}e0"):
         if number <= MAX_AMOUNT:
             assert request_amount(spelling) == number

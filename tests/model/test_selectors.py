@@ -110,7 +110,7 @@ def test_matching_equals_the_truth_table(
     assert selector.matches(carried) is expected
 
 
-def test_order_and_repetition_make_no_other_selector() -> None:
+def test_order_and_repetition_do_not_change_a_selector() -> None:
     first = selector_of(("a", "In", ("x",)), ("b", "NotIn", ("x", "y")))
     second = compile_selector(
         {
@@ -133,7 +133,7 @@ def test_a_selector_cannot_be_changed_but_copied() -> None:
     assert pickle.loads(pickle.dumps(selector)) == selector  # noqa: S301 - our own bytes
 
 
-def test_label_sets_keep_answering_right_beyond_what_they_remember() -> None:
+def test_a_label_set_matches_correctly_after_its_cache_is_full() -> None:
     labels = LabelSet({"n": "7"})
     selectors = [
         LabelSelector(frozenset({Requirement("n", Operator.IN, frozenset({str(n)}))})) for n in range(600)
@@ -153,7 +153,7 @@ def test_label_sets_keep_answering_right_beyond_what_they_remember() -> None:
         ("acme.io/a, !b", "!b,acme.io/a", {"acme.io/a": ""}, {"acme.io/a": "", "b": ""}),
     ],
 )
-def test_kubectls_notation(
+def test_kubectl_selector_syntax_is_parsed_and_printed(
     text: str, canonical: str, matched: dict[str, str], unmatched: dict[str, str]
 ) -> None:
     selector = LabelSelector.parse(text)
@@ -163,12 +163,12 @@ def test_kubectls_notation(
 
 
 @pytest.mark.parametrize("text", ["a b", "a,", "!a=b", "a in ()", "a=*", "a/b/c"])
-def test_what_is_not_kubectls_notation(text: str) -> None:
+def test_invalid_selector_syntax_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match=r"cannot read|is missing|needs at least|: write"):
         LabelSelector.parse(text)
 
 
-def test_a_selector_of_labels() -> None:
+def test_a_selector_built_from_labels_equals_the_parsed_one() -> None:
     assert LabelSelector.of({"a": "x", "b": "y"}) == LabelSelector.parse("b=y,a=x")
 
 

@@ -10,7 +10,7 @@ from kruntimes_core.testing import make_pod
 NAMES = ["py-0", "py-1", "py-2", "py-3"]
 
 
-def test_a_change_makes_a_new_picture_and_leaves_the_old_one() -> None:
+def test_a_change_makes_a_new_snapshot_and_leaves_the_old_one() -> None:
     first, second = make_pod("py-0"), make_pod("py-0", usage={"runs": 1})
     before = Pods({"py-0": first})
     after = before.replacing("py-0", second)
@@ -34,7 +34,7 @@ def test_a_reader_learns_what_changed_since_its_mark() -> None:
     assert pods.changed_since(later.mark) is None
 
 
-def test_two_futures_of_one_picture_do_not_see_each_others_changes() -> None:
+def test_two_snapshots_derived_from_one_do_not_see_each_others_changes() -> None:
     pods = Pods().replacing("py-0", make_pod("py-0"))
     mark = pods.mark
     first = pods.replacing("py-1", make_pod("py-1"))
@@ -78,8 +78,8 @@ changes = st.lists(st.tuples(st.integers(0, 400), st.sampled_from(NAMES), st.int
 
 
 @given(changes)
-def test_what_a_reader_is_told_is_all_that_differs(steps: list[tuple[int, str, int]]) -> None:
-    """Pictures are made from any earlier one; a reader may come from any other."""
+def test_changed_since_reports_every_pod_that_differs(steps: list[tuple[int, str, int]]) -> None:
+    """A snapshot may derive from any earlier one, and the mark may come from any other."""
     history = [Pods()]
     marks: list[ChangeMark] = [history[0].mark]
     for origin, name, usage in steps:

@@ -43,7 +43,7 @@ def conditions_of(patch: dict[str, Any]) -> dict[str, Any]:
     return {condition["type"]: condition for condition in patch["status"]["conditions"]}
 
 
-def test_a_bind_is_exactly_the_contracts() -> None:
+def test_a_bind_patch_has_exactly_the_specified_fields() -> None:
     assert bind_patch(observed(), "py-0", "P0", NOW) == {
         "metadata": {"resourceVersion": "7"},
         "status": {
@@ -67,7 +67,7 @@ def test_patches_are_plain_json() -> None:
         assert json.loads(json.dumps(patch)) == patch
 
 
-def test_a_patch_of_an_unknown_version_is_not_guarded() -> None:
+def test_a_patch_has_no_precondition_if_the_resource_version_is_unknown() -> None:
     unknown = observed(version="")
     assert list(bind_patch(unknown, "py-0", "P0", NOW)) == ["status"]
     assert list(waiting_patch(unknown, "waiting for x") or {}) == ["status"]
@@ -121,11 +121,11 @@ def test_waiting_messages_begin_with_one_prefix() -> None:
 
 
 @pytest.mark.parametrize("phase", ["Pending", "", None])
-def test_a_waiting_message_that_stands_is_not_written_again(phase: str | None) -> None:
+def test_an_unchanged_waiting_message_is_not_written_again(phase: str | None) -> None:
     assert waiting_patch(observed(phase=phase, message="waiting for x"), "waiting for x") is None
 
 
-def test_another_waiting_message_is_two_fields() -> None:
+def test_a_new_waiting_message_patches_only_phase_and_message() -> None:
     expected = {
         "metadata": {"resourceVersion": "7"},
         "status": {"phase": "Pending", "message": "waiting for y"},
@@ -135,7 +135,7 @@ def test_another_waiting_message_is_two_fields() -> None:
     assert waiting_patch(observed(message="left by runtimed"), "waiting for y") == expected
 
 
-def test_a_long_waiting_message_is_cut_and_then_stands() -> None:
+def test_a_long_waiting_message_is_truncated_and_not_written_again() -> None:
     text = "waiting for " + "\N{GRINNING FACE}" * 5_000
     patch = waiting_patch(observed(), text)
     assert patch is not None
@@ -144,7 +144,7 @@ def test_a_long_waiting_message_is_cut_and_then_stands() -> None:
     assert waiting_patch(observed(message=written), text) is None
 
 
-def test_a_message_that_cannot_be_sent_is_made_fit_and_then_stands() -> None:
+def test_a_message_with_invalid_unicode_is_sanitized_and_not_written_again() -> None:
     patch = waiting_patch(observed(), "waiting for \ud800 pods")
     assert patch is not None
     written = patch["status"]["message"]
@@ -153,7 +153,7 @@ def test_a_message_that_cannot_be_sent_is_made_fit_and_then_stands() -> None:
 
 
 @pytest.mark.parametrize("phase", [Phase.FAILED, Phase.CANCELLED, Phase.TIMEOUT, Phase.SUCCEEDED])
-def test_a_terminal_status_is_exactly_the_contracts(phase: Phase) -> None:
+def test_a_terminal_patch_has_exactly_the_specified_fields(phase: Phase) -> None:
     patch = terminal_patch(observed(conditions=[FOREIGN]), phase, "InvalidResources", "ask for less", NOW)
     ended = {
         "status": "False",
@@ -172,7 +172,7 @@ def test_a_terminal_status_is_exactly_the_contracts(phase: Phase) -> None:
     }
 
 
-def test_a_run_that_had_stopped_before_keeps_that_time() -> None:
+def test_a_terminal_patch_keeps_the_transition_time_if_running_was_already_false() -> None:
     before = condition_object("Running", False, reason="PodLost")
     patch = terminal_patch(observed(conditions=[before]), Phase.CANCELLED, "Cancelled", "by user", NOW)
     conditions = conditions_of(patch)
@@ -242,7 +242,9 @@ FIFTEEN = [condition_object(f"Other{n}") for n in range(15)]
         ([FOREIGN, FOREIGN], [FOREIGN, FOREIGN, SCHEDULED]),
     ],
 )
-def test_the_conditions_after_a_bind(conditions: object, expected: list[object]) -> None:
+def test_a_bind_sets_the_scheduled_condition_if_it_fits_and_keeps_the_others(
+    conditions: object, expected: list[object]
+) -> None:
     patch = bind_patch(observed(conditions=conditions), "py-0", "P0", NOW)
     assert patch["status"]["conditions"] == expected
 

@@ -76,7 +76,7 @@ def test_selectors_that_came_later_are_counted_too() -> None:
     assert targets.changed_by(LabelSet({"n": "1999"}), 1).count(matching(n="1999")) == 1
 
 
-def test_no_difference_is_no_change() -> None:
+def test_a_change_by_zero_returns_the_same_object() -> None:
     targets = make_targets([{"app": "a"}])
     assert targets.changed_by(LabelSet({"app": "never seen"}), 0) is targets
 
@@ -89,7 +89,7 @@ def test_the_last_target_takes_its_label_set_with_it() -> None:
     assert targets != "nothing"
 
 
-def test_two_lines_of_changes_from_one_multiset_count_each_for_itself() -> None:
+def test_two_multisets_derived_from_one_count_independently() -> None:
     """They share what was asked for: a selector that both ask about counts a change once in each."""
     base = make_targets([{"n": str(n)} for n in range(20)])
     one, other = base.changed_by(LabelSet({"app": "a"}), 1), base.changed_by(LabelSet({"app": "a"}), 2)
@@ -130,14 +130,14 @@ def test_a_change_looks_at_the_selectors_that_match_it_and_not_at_the_others(
     assert asked == []
 
 
-def test_matching_keeps_the_numbers() -> None:
+def test_matching_and_total_preserve_the_counts_of_label_sets() -> None:
     targets = Targets(dict.fromkeys(MANY, 3))
     assert targets.matching(matching(tier="gold")) == Targets({SETS[2]: 3})
     assert targets.total() == 3 * len(MANY)
     assert targets.changed_by(SETS[0], -1).total() == 3 * len(MANY) - 1
 
 
-def test_a_prefilter_depends_on_what_the_conveniences_read() -> None:
+def test_total_and_matching_are_recorded_as_reads_of_the_targets() -> None:
     targets = Targets({SETS[1]: 1})
     for ask in (Targets.total, lambda read: read.matching(SELECTORS[0])):
         read = ReadTargets(targets)

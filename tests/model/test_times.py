@@ -71,7 +71,7 @@ def test_a_time_of_rfc_3339_is_that_moment_in_utc(text: str, moment: datetime) -
     ],
     ids=reprlib.repr,
 )
-def test_anything_else_is_no_time(value: object) -> None:
+def test_an_invalid_timestamp_is_not_parsed(value: object) -> None:
     assert parse_time(value) is None
 
 
@@ -180,7 +180,7 @@ def test_a_duration_follows_gos_syntax(text: str, seconds: float) -> None:
     ],
     ids=reprlib.repr,
 )
-def test_anything_else_is_no_duration(value: object) -> None:
+def test_an_invalid_duration_is_not_parsed(value: object) -> None:
     assert parse_duration(value) is None
 
 

@@ -211,7 +211,9 @@ JSON = '{"a": {\n\t"b": [\n1,\n2]}}\n{"c":\n 1,\n"d": 2}'
         ("a: [b]", ("a", 7), 1),
     ],
 )
-def test_a_path_has_a_line(text: str | bytes, path: tuple[str | int, ...], line: int | None) -> None:
+def test_locate_finds_the_line_of_a_field_path(
+    text: str | bytes, path: tuple[str | int, ...], line: int | None
+) -> None:
     assert locate(text, path) == line
 
 
@@ -231,7 +233,7 @@ class Endless(io.RawIOBase):
 
 
 class Terminal(io.BytesIO):
-    """Ends once: who reads on after its end waits for more."""
+    """A stream that reports its end only once, like a terminal, where a further read would block."""
 
     ended = False
 
@@ -251,21 +253,21 @@ def test_all_is_read_up_to_the_bound_whatever_it_is_read_from(tmp_path: Path, si
 
 
 @pytest.mark.parametrize("most", [1, MIB, 3 * MIB])
-def test_what_goes_on_is_left_where_the_bound_is(most: int) -> None:
+def test_reading_an_endless_stream_stops_at_the_size_limit(most: int) -> None:
     endless = Endless(b"\n")
     with pytest.raises(InputError, match=r"^<stdin> has more than . MiB: name a sm"):
         read_stream(endless, "<stdin>", most)  # type: ignore[arg-type]
     assert endless.taken <= most + MIB
 
 
-def test_what_is_no_text_is_left_at_once() -> None:
+def test_reading_binary_data_stops_after_the_first_chunk() -> None:
     endless = Endless(b"\0")
     with pytest.raises(InputError, match=r"^z:1: this is not text: there is a null byte in it: name a"):
         read_stream(endless, "z", 1 << 40)  # type: ignore[arg-type]
     assert endless.taken == MIB
 
 
-def test_the_line_of_what_is_no_text_is_named() -> None:
+def test_the_line_of_a_null_byte_is_reported() -> None:
     content = b"a\n" * MIB + b"b\0\n"
     with pytest.raises(InputError, match=f"^z:{MIB + 1}: "):
         read_stream(io.BytesIO(content), "z", 4 * MIB)
@@ -277,7 +279,7 @@ def test_wide_characters_are_text(encoding: str) -> None:
     assert read_stream(io.BytesIO(content), "w", 64 * MIB) == content
 
 
-def test_a_file_that_says_how_large_it_is_is_not_read(tmp_path: Path) -> None:
+def test_an_oversized_file_is_refused_by_its_size_without_being_read(tmp_path: Path) -> None:
     large = tmp_path / "large"
     with large.open("wb") as file:
         file.truncate(1 << 40)

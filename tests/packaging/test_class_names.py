@@ -1,4 +1,4 @@
-"""No public class name has two meanings."""
+"""No two public classes have the same name."""
 
 import ast
 from collections import defaultdict
@@ -7,7 +7,7 @@ from pathlib import Path
 PRODUCT = Path(__file__).parents[2] / "kruntimes_core"
 
 
-def test_no_class_name_means_two_things() -> None:
+def test_public_class_names_are_unique() -> None:
     places = defaultdict(list)
     for path in PRODUCT.rglob("*.py"):
         for node in ast.walk(ast.parse(path.read_text())):

@@ -1,4 +1,4 @@
-"""What is handed out: complete, the same by either way, and without what only a checkout needs."""
+"""The sdist and the wheel have the whole package, and nothing that only a checkout needs."""
 
 from __future__ import annotations
 

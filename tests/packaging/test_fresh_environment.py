@@ -57,7 +57,9 @@ def test_every_command_works(complete: FreshEnvironment, folder: Path, line: str
 
 
 @pytest.mark.parametrize("line", COMMANDS)
-def test_a_reader_of_one_line_gets_one_line(complete: FreshEnvironment, folder: Path, line: str) -> None:
+def test_a_command_piped_into_head_prints_one_line_and_no_traceback(
+    complete: FreshEnvironment, folder: Path, line: str
+) -> None:
     shown = complete.run(f"{line} | head -1", folder)
     assert shown.returncode in (COMMANDS[line], 141)
     assert not has_traceback(shown.stderr)
@@ -72,10 +74,10 @@ def test_a_reader_of_one_line_gets_one_line(complete: FreshEnvironment, folder: 
         ("table", "2>&- | true"),
     ],
 )
-def test_neither_does_who_leaves_a_large_answer_half_read(
+def test_a_large_output_into_a_closed_pipe_exits_with_141_and_no_traceback(
     complete: FreshEnvironment, folder: Path, form: str, pipe: str
 ) -> None:
-    """Larger than what a pipe takes by itself."""
+    """The output is larger than the buffer of a pipe."""
     (folder / "large.json").write_text(
         json.dumps({"kind": "List", "apiVersion": "v1", "items": [run(n) for n in range(4_000)]})
     )
@@ -104,7 +106,7 @@ def test_it_works_without_docstrings_and_assertions(
     assert shown.stdout
 
 
-def test_a_home_that_cannot_be_written_to_is_named_where_one_is_needed(
+def test_an_unwritable_home_is_reported_by_a_command_that_needs_it(
     complete: FreshEnvironment, folder: Path
 ) -> None:
     shown = complete.run("kruntimes dev --runs 1 --exit-when-done", folder)
@@ -114,7 +116,7 @@ def test_a_home_that_cannot_be_written_to_is_named_where_one_is_needed(
     )
 
 
-def test_no_tool_of_the_tests_is_there(complete: FreshEnvironment) -> None:
+def test_no_test_tool_is_installed(complete: FreshEnvironment) -> None:
     names = set(_names(complete.site))
     assert {"kruntimes_core", "pluggy", "click", "kubernetes"} <= names
     assert names.isdisjoint({"pytest", "_pytest", "hypothesis", "hatchling", "mypy"})

@@ -34,7 +34,7 @@ def test_packages_lie_in_site_packages_and_are_typed(package: str) -> None:
     assert files(package).joinpath("py.typed").is_file()
 
 
-def test_the_version_is_told_once() -> None:
+def test_the_distribution_and_the_package_have_the_same_version() -> None:
     assert distribution("kruntimes-core").version == kruntimes_core.__version__
 
 

@@ -16,14 +16,14 @@ def test_the_package_hands_out_each_public_name_and_lists_it() -> None:
     assert {"__version__", *public.__all__} <= set(dir(kruntimes_core))
 
 
-def test_a_star_brings_the_public_names_alone() -> None:
+def test_a_star_import_gives_only_the_public_names() -> None:
     brought: dict[str, object] = {}
     exec("from kruntimes_core import *", brought)  # noqa: S102 - a star stands at the top of a module only
     assert brought.keys() - {"__builtins__"} == set(public.__all__)
 
 
 @pytest.mark.parametrize("name", ["Rejct", "annotations", "__wrapped__"])
-def test_no_other_name_is_there(name: str) -> None:
+def test_any_other_name_raises_attribute_error(name: str) -> None:
     assert not hasattr(kruntimes_core, name)
     with pytest.raises(AttributeError, match=f"module 'kruntimes_core' has no attribute '{name}'"):
         getattr(kruntimes_core, name)

@@ -40,7 +40,7 @@ def assert_plans_with_the_default_plugins(fresh, folder):
 
 
 @pytest.mark.parametrize("way", ["git", "sdist", *TOOLS])
-def test_it_plans_and_runs_the_demo(way, fresh, folder, tmp_path):
+def test_each_way_to_install_can_plan_and_run_the_demo(way, fresh, folder, tmp_path):
     source = checkout(tmp_path / "checkout")
     if way == "git":
         fresh.set_up(f"(cd {source} && {COMMIT}) && {PIP} git+file://{source}")

@@ -27,27 +27,27 @@ def settings(file: str) -> ConfigParser:
     return parser
 
 
-def test_tests_and_layers_run_on_its_wheel(member: tuple[Path, str]) -> None:
+def test_tox_lists_each_distribution_as_one_of_ours(member: tuple[Path, str]) -> None:
     assert member[1] in settings("tox.ini")["ours"]["names"].replace("\\", "").split()
 
 
-def test_mutants_go_into_its_sources(member: tuple[Path, str]) -> None:
+def test_mutation_testing_covers_each_distribution(member: tuple[Path, str]) -> None:
     assert str(member[0].relative_to(ROOT)) in settings("tox.ini")["testenv:mutants"]["commands_pre"].split()
 
 
-def test_mypy_finds_its_sources(member: tuple[Path, str]) -> None:
+def test_mypy_finds_the_sources_of_each_distribution(member: tuple[Path, str]) -> None:
     paths = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["mypy"]["mypy_path"]
     assert f"$MYPY_CONFIG_FILE_DIR/{member[0].relative_to(ROOT)}/src" in paths
 
 
-def test_its_imports_are_watched(member: tuple[Path, str]) -> None:
+def test_import_linter_checks_each_distribution(member: tuple[Path, str]) -> None:
     package, rules = member[1].replace("-", "_"), settings(".importlinter")
     assert package in rules["importlinter"]["root_packages"].split()
     assert package in rules["importlinter:contract:host"]["forbidden_modules"].split()
     assert package in rules["importlinter:contract:plugins"]["source_modules"].split()
 
 
-def test_it_has_what_an_author_would_look_for(member: tuple[Path, str]) -> None:
+def test_each_distribution_has_a_readme_py_typed_and_tests(member: tuple[Path, str]) -> None:
     package = member[1].replace("-", "_")
     assert (member[0] / "README.md").exists()
     assert (member[0] / "src" / package / "py.typed").exists()

@@ -44,7 +44,7 @@ def reserve_of(*plugins: ActivePlugin) -> ReserveWork:
 def planning(
     scene: Callable[[ThreadPluginWorker], Awaitable[None]], limit: float = LIMIT, **more: float
 ) -> str:
-    """Play a scene with a planner of short patience; gives what was logged."""
+    """Run a scene on a plugin worker with a short time limit, and return its log."""
     lines = io.StringIO()
 
     async def main() -> None:

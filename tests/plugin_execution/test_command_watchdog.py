@@ -65,7 +65,7 @@ def passing(pod: Any) -> None:
     """A filter that lets all pass."""
 
 
-def test_the_values_come_as_they_are_made() -> None:
+def test_the_watchdog_passes_on_the_result_of_each_call() -> None:
     under_way = CurrentCall()
     work = work_of(fake_plugin(filter=passing))
     results = list(attended(planning(under_way, work, work), under_way, limit_seconds=LIMIT))
@@ -73,7 +73,7 @@ def test_the_values_come_as_they_are_made() -> None:
     assert (under_way.number, under_way.plugins) == (2, ())
 
 
-def test_what_the_making_raises_is_raised_by_the_taking(planner_threads: Threads) -> None:
+def test_an_exception_in_the_worker_thread_is_raised_to_the_caller(planner_threads: Threads) -> None:
     def failing() -> Iterator[int]:
         yield 1
         raise KeyError("x")
@@ -85,7 +85,9 @@ def test_what_the_making_raises_is_raised_by_the_taking(planner_threads: Threads
     assert end_of(planner_threads())
 
 
-def test_a_call_that_does_not_return_is_named_in_the_words_of_the_scheduler(planner_threads: Threads) -> None:
+def test_a_call_that_hangs_is_reported_with_the_same_message_as_in_the_scheduler(
+    planner_threads: Threads,
+) -> None:
     release = threading.Event()
 
     def hanging(pod: Any) -> None:
@@ -108,7 +110,7 @@ def test_a_call_that_does_not_return_is_named_in_the_words_of_the_scheduler(plan
     assert end_of(planner_threads())
 
 
-def test_a_loop_without_end_is_named_interrupted_and_asked_no_more(planner_threads: Threads) -> None:
+def test_an_endless_loop_is_reported_interrupted_and_not_called_again(planner_threads: Threads) -> None:
     asked = []
 
     def spinning(pod: Any) -> None:
@@ -124,7 +126,7 @@ def test_a_loop_without_end_is_named_interrupted_and_asked_no_more(planner_threa
     assert asked == ["py-0"]
 
 
-def test_what_is_asked_outside_of_the_cycle_has_the_same_limit(planner_threads: Threads) -> None:
+def test_a_call_outside_the_cycle_has_the_same_time_limit(planner_threads: Threads) -> None:
     release = threading.Event()
     under_way = CurrentCall()
     plugin = fake_plugin("Hanger", filter=lambda pod: release.wait(ENOUGH))
@@ -161,7 +163,9 @@ def test_what_the_scheduler_itself_does_between_calls_has_no_limit() -> None:
     assert list(attended((looked.wait(ENOUGH) for _ in range(1)), under_way, limit_seconds=LIMIT)) == [True]
 
 
-def test_time_without_a_processor_is_not_the_time_of_a_plugin(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_time_spent_waiting_for_a_cpu_does_not_count_against_a_plugin(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     looks, release = itertools.count(), threading.Event()
 
     def starving(_: PluginThread) -> float:
@@ -176,7 +180,7 @@ def test_time_without_a_processor_is_not_the_time_of_a_plugin(monkeypatch: pytes
     assert [type(result) for result in attended(planning(under_way, work), under_way)] == [ScheduleResult]
 
 
-def test_who_takes_no_more_lets_the_thread_end(planner_threads: Threads) -> None:
+def test_closing_the_iterator_ends_the_worker_thread(planner_threads: Threads) -> None:
     made: list[int] = []
 
     def many() -> Iterator[int]:
@@ -191,7 +195,9 @@ def test_who_takes_no_more_lets_the_thread_end(planner_threads: Threads) -> None
     assert made == [0]
 
 
-def test_ctrl_c_ends_it_whichever_thread_gets_it_and_whenever(planner_threads: Threads) -> None:
+def test_ctrl_c_interrupts_the_caller_even_if_the_worker_thread_gets_the_signal(
+    planner_threads: Threads,
+) -> None:
     # What another thread gets is heard by this one when its wait is over: in the middle of taking a value.
     def striking() -> Iterator[int]:
         signal.pthread_kill(threading.get_ident(), signal.SIGINT)
@@ -219,7 +225,9 @@ def _counted(function: Callable[..., Any]) -> Callable[..., Any]:
     return inner
 
 
-def test_a_decorator_that_plugins_share_leads_to_the_one_that_hangs(planner_threads: Threads) -> None:
+def test_the_plugin_that_hangs_is_identified_although_plugins_share_a_decorator(
+    planner_threads: Threads,
+) -> None:
     release = threading.Event()
 
     @_counted

@@ -11,14 +11,14 @@ import pytest
 from kruntimes_core.plugin_execution import gc_pause
 
 
-def test_the_collector_is_paused_meanwhile(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_garbage_collection_is_paused_while_the_stacks_are_read(monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(sys, "_current_frames", gc.isenabled)
         assert gc_pause.current_frames() is False
     assert gc.isenabled()
 
 
-def test_no_other_file_reads_them() -> None:
+def test_no_other_file_reads_the_stacks_of_threads() -> None:
     guarded = Path(gc_pause.__file__)
     files = guarded.parents[1].rglob("*.py")
     assert [path for path in files if "sys._current_frames" in path.read_text("utf-8")] == [guarded]

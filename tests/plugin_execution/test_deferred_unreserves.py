@@ -1,4 +1,4 @@
-"""An unreserve for each reserve that was asked, once its plugin can be asked."""
+"""Each call of `reserve` gets its `unreserve`, which is deferred while the plugin is stuck."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def test_a_stuck_plugin_gets_its_unreserve_when_it_can() -> None:
     planning(scene)
 
 
-def test_unreserves_that_a_stuck_plugin_is_owed_are_asked_in_turns_of_their_own() -> None:
+def test_each_deferred_unreserve_runs_in_its_own_turn_of_the_event_loop() -> None:
     """There may be thousands: they neither pile up on the stack nor keep the loop from its other work."""
     release = threading.Event()
     release.set()
@@ -85,8 +85,8 @@ def test_unreserves_that_a_stuck_plugin_is_owed_are_asked_in_turns_of_their_own(
     planning(scene, moment_seconds=0.2)
 
 
-def test_a_plugin_that_hangs_again_in_what_it_is_owed_blocks_nobody() -> None:
-    """Who hears that a call was given up finds the planner free: nobody says so later."""
+def test_a_plugin_that_hangs_again_in_a_deferred_unreserve_leaves_the_worker_free() -> None:
+    """The worker must be free when it reports the abandoned call, because no later notification follows."""
     releases = [threading.Event(), threading.Event()]
     asked: list[int] = []
     free: list[bool] = []
@@ -149,7 +149,7 @@ def test_a_hanging_reserve_is_owed_an_unreserve_even_if_the_stack_does_not_show_
     planning(scene)
 
 
-def test_nobody_is_owed_anything_for_a_reserve_that_was_not_begun_because_a_plugin_is_stuck() -> None:
+def test_a_reserve_that_was_skipped_because_a_plugin_is_stuck_gets_no_unreserve() -> None:
     release = threading.Event()
 
     def hanging(pod: Any) -> None:
@@ -205,7 +205,7 @@ def test_a_constructor_that_returns_after_its_call_was_abandoned_leads_to_no_fur
     assert heard == ([] if hook == "reserve" else ["unreserve"])
 
 
-def test_a_plugin_that_was_not_asked_is_owed_nothing() -> None:
+def test_a_plugin_whose_reserve_was_not_called_gets_no_unreserve() -> None:
     work = reserve_of(fake_plugin("One", reserve=passing))
     answer = failed(work, failure(None, "it broke"))
     assert answer == ReserveResult((), broken=answer.broken)

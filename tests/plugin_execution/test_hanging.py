@@ -1,4 +1,4 @@
-"""A plugin that hangs blocks its own Runs, is named, and is left alone until it returns."""
+"""A plugin that hangs blocks only its own Runs, is reported, and is not called until it returns."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 from tests.plugin_execution.scene import executed, passing, planning, returned, work_of
 
 
-def test_a_loop_without_end_is_interrupted_and_named() -> None:
+def test_an_endless_loop_is_interrupted_and_reported() -> None:
     def spinning(pod: Any) -> None:
         while True:
             pass
@@ -38,7 +38,7 @@ def test_a_loop_without_end_is_interrupted_and_named() -> None:
     planning(scene)
 
 
-def test_a_call_that_does_not_return_is_abandoned_and_its_profile_left_alone() -> None:
+def test_a_call_that_hangs_is_abandoned_and_its_profile_is_not_called_until_it_returns() -> None:
     release = threading.Event()
     asked: list[int] = []
 
@@ -134,7 +134,7 @@ def test_nothing_that_a_plugin_raises_ends_the_planner(rude: BaseException) -> N
     assert "bug in the scheduler" not in planning(scene)
 
 
-def test_a_defect_of_the_scheduler_ends_one_plan_and_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_bug_in_the_scheduler_fails_one_plan_and_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     work = work_of(fake_plugin(filter=passing))
 
     def broken(self: object, runners: object) -> None:
@@ -152,7 +152,7 @@ def test_a_defect_of_the_scheduler_ends_one_plan_and_is_told(monkeypatch: pytest
     assert planning(scene).count("a plan failed because of a bug in the scheduler") == 1
 
 
-def test_a_plugin_that_exits_its_thread_is_named() -> None:
+def test_a_plugin_that_exits_its_thread_is_reported() -> None:
     async def scene(planner: ThreadPluginWorker) -> None:
         result = await executed(planner, work_of(fake_plugin("Quitter", filter=lambda pod: sys.exit(1))))
         assert isinstance(result, PluginFailure)
@@ -161,7 +161,7 @@ def test_a_plugin_that_exits_its_thread_is_named() -> None:
     planning(scene)
 
 
-def test_a_question_about_the_past_is_bounded_like_a_plan() -> None:
+def test_evaluating_a_past_decision_has_the_same_time_limit_as_a_plan() -> None:
     def spinning(pod: Any) -> None:
         while True:
             pass

@@ -156,7 +156,7 @@ def in_c(release: threading.Event) -> None:
 
 
 @pytest.mark.parametrize("hang", [swallowing, locked, in_c])
-def test_however_it_hangs_the_other_profile_goes_on(hang: Callable[[threading.Event], None]) -> None:
+def test_however_a_plugin_hangs_the_other_profile_goes_on(hang: Callable[[threading.Event], None]) -> None:
     release = threading.Event()
     hanger = Hanger("filter", lambda: hang(release))
     scheduler = scheduler_of(hanger)
@@ -197,7 +197,7 @@ def test_after_an_interrupted_call_the_instances_are_new_too() -> None:
     planning(scene)
 
 
-def test_a_constructor_that_hangs_on_the_fresh_thread_is_named() -> None:
+def test_a_constructor_that_hangs_on_the_fresh_thread_is_reported() -> None:
     release = threading.Event()
     hanger = Hanger("filter", lambda: None)
     scheduler = scheduler_of(hanger)
@@ -301,7 +301,7 @@ def test_threads_of_a_former_configuration_end() -> None:
     planning(scene)
 
 
-def test_keep_says_that_a_former_profile_still_has_a_call() -> None:
+def test_keep_returns_false_while_a_former_profile_still_has_a_call() -> None:
     release = threading.Event()
     work = work_of(fake_plugin("Slow", filter=lambda pod: release.wait() and None))
 

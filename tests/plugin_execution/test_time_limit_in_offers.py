@@ -1,4 +1,4 @@
-"""The time limit in a round of offers, on the real worker: who is named, and that nothing is lost by it."""
+"""A round of offers that exceeds the time limit reports the plugin and loses no Run."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def spin() -> None:
         pass
 
 
-def test_a_round_that_is_interrupted_says_in_whose_plan_that_was() -> None:
+def test_an_interrupted_round_reports_the_failure_for_the_run_whose_plan_hung() -> None:
     scene = Scene()
     scene.fail(2, "filter", spin)
     scene.gpus(1)
@@ -42,7 +42,7 @@ def test_a_round_that_is_interrupted_says_in_whose_plan_that_was() -> None:
     planning(play)
 
 
-def test_the_others_of_a_round_that_is_interrupted_are_placed() -> None:
+def test_the_other_runs_of_an_interrupted_round_are_placed() -> None:
     scene = Scene()
     scene.fail(2, "filter", spin)
     scene.gpus(1)

@@ -1,4 +1,4 @@
-"""Work is executed beside the loop, which waits a moment for it and no longer."""
+"""Work runs on another thread, and the event loop waits for it only briefly."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from kruntimes_core.testing.plugins import fake_plugin
 from tests.plugin_execution.scene import executed, passing, planning, work_of
 
 
-def test_work_is_executed_beside_the_loop() -> None:
+def test_work_runs_outside_the_thread_of_the_event_loop() -> None:
     threads: list[str] = []
 
     async def scene(planner: ThreadPluginWorker) -> None:
@@ -31,7 +31,7 @@ def test_work_is_executed_beside_the_loop() -> None:
     assert threads == ["kruntimes-plugin-worker"]
 
 
-def test_it_is_busy_while_a_call_is_under_way() -> None:
+def test_the_worker_is_busy_while_a_call_is_under_way() -> None:
     leave = threading.Event()
 
     def waiting(pod: Any) -> None:
@@ -64,7 +64,7 @@ async def counted_turns(planner: ThreadPluginWorker, works: list[Work]) -> tuple
     return results, told, timers[ThreadPluginWorker]
 
 
-def test_the_loop_is_not_told_of_what_is_done_in_a_moment() -> None:
+def test_fast_work_needs_no_callback_or_timer_on_the_event_loop() -> None:
     async def scene(planner: ThreadPluginWorker) -> None:
         works = [work_of(fake_plugin(filter=passing)) for _ in range(40)]
         results, told, timers = await counted_turns(planner, works)
@@ -74,7 +74,7 @@ def test_the_loop_is_not_told_of_what_is_done_in_a_moment() -> None:
     planning(scene, limit=30, moment_seconds=30)
 
 
-def test_after_work_that_took_longer_some_is_not_waited_for() -> None:
+def test_after_slow_work_the_loop_skips_its_wait_for_the_next_few_jobs() -> None:
     wait = AdaptiveWait(0.5)
     assert wait.next() == 0.5
     wait.late(0.5)
@@ -84,7 +84,7 @@ def test_after_work_that_took_longer_some_is_not_waited_for() -> None:
     assert [wait.next(), wait.next()] == [0.5, 0.5]
 
 
-def test_a_result_that_comes_late_is_told_once() -> None:
+def test_a_late_result_is_delivered_once() -> None:
     leave = threading.Event()
     told: list[Any] = []
 

@@ -1,4 +1,4 @@
-"""The debug address: what decides, as documents that name everything, on loopback alone."""
+"""The debug pages show the active configuration in full, and are served only on loopback."""
 
 from __future__ import annotations
 
@@ -71,17 +71,17 @@ def test_the_pages_show_what_is_in_force_when_they_are_read() -> None:
 
 
 @pytest.mark.parametrize("address", [":8082", "0.0.0.0:8082", "10.0.0.1:1", "[::]:1", "example.org:1"])
-def test_it_listens_on_loopback_alone(address: str) -> None:
+def test_the_debug_server_listens_only_on_loopback(address: str) -> None:
     with pytest.raises(InputError, match="is not a loopback address: write "):
         addresses_of(SchedulerOptions(debug_bind_address=address))
 
 
 @pytest.mark.parametrize("address", ["127.0.0.1:8082", "[::1]:8082", "localhost:0"])
-def test_loopback_has_several_names(address: str) -> None:
+def test_the_debug_address_may_be_ipv4_or_ipv6_loopback_or_localhost(address: str) -> None:
     *_, debug = addresses_of(SchedulerOptions(debug_bind_address=address))
     assert debug is not None
 
 
-def test_it_is_off_unless_it_is_given() -> None:
+def test_the_debug_server_is_off_by_default() -> None:
     *_, debug = addresses_of(SchedulerOptions())
     assert debug is None

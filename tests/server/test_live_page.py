@@ -64,7 +64,7 @@ def in_cluster(scene: Callable[[SchedulerCluster], Awaitable[None]]) -> None:
         ("/ui/decisions?outcome=Waiting&namespace=team-a", "old next large"),
     ],
 )
-def test_the_address_filters_and_sorts(address: str, names: str) -> None:
+def test_query_parameters_filter_and_sort_the_rows(address: str, names: str) -> None:
     async def scene(site: SchedulerCluster) -> None:
         rows = (await view(site, address)).partition("<tbody>")[2].partition("</tbody>")[0]
         assert re.findall(r">([\w-]+)</a>", rows) == names.split()
@@ -86,7 +86,7 @@ def test_the_address_filters_and_sorts(address: str, names: str) -> None:
         ("/ui/run?run=placed&pod=py-3", "did you mean py-2?"),
     ],
 )
-def test_what_a_view_says(address: str, text: str) -> None:
+def test_each_view_shows_its_expected_text(address: str, text: str) -> None:
     async def scene(site: SchedulerCluster) -> None:
         assert text in text_of(await view(site, address))
 
@@ -178,7 +178,7 @@ def test_every_kind_of_run_has_a_view() -> None:
 
 
 @pytest.mark.parametrize(("viewers", "seconds"), [(1, 1), (5, 1), (20, 4)])
-def test_one_update_a_second_unless_many_look(viewers: int, seconds: float) -> None:
+def test_updates_come_once_a_second_and_less_often_with_many_viewers(viewers: int, seconds: float) -> None:
     async def scene(site: SchedulerCluster) -> None:
         live, loop = LivePage(site.scheduler, site.clock), asyncio.get_running_loop()
         streams = [events(live, "pods") for _ in range(viewers)]

@@ -157,7 +157,9 @@ def test_an_unusual_sample_that_prometheus_accepts_is_served(fields):
     assert ([page["acme_odd_total"] for page in pages], log) == ([1, 1], "")
 
 
-def test_plugins_load_and_their_metrics_are_served_without_the_private_list(tmp_path, monkeypatch):
+def test_plugins_load_and_their_metrics_are_served_without_private_attributes_of_the_prometheus_registry(
+    tmp_path, monkeypatch
+):
     public = SimpleNamespace(register=REGISTRY.register, unregister=REGISTRY.unregister)
     monkeypatch.setattr(prometheus_client, "REGISTRY", public)
     build_plugin(installed(tmp_path, monkeypatch, RULE % "").load("Counting"))

@@ -1,4 +1,4 @@
-"""Whatever a reload meets ends in one log line, and what cannot be reloaded is not said to be."""
+"""Each reload logs one line, which never claims a change that needs a restart."""
 
 from __future__ import annotations
 
@@ -179,7 +179,7 @@ MET: dict[str, tuple[Callable[[Path], None], str]] = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("met", MET)
-def test_what_a_reload_meets_ends_in_one_line_and_the_last_good_configuration_decides(
+def test_a_failed_reload_logs_one_line_and_keeps_the_last_good_configuration(
     met: str, packages: Packages, tmp_path: Path
 ) -> None:
     make, why = MET[met]
@@ -211,7 +211,7 @@ def test_what_a_reload_meets_ends_in_one_line_and_the_last_good_configuration_de
     assert scheduler.profiles is not before
 
 
-def test_a_name_that_no_file_can_have_is_told(packages: Packages, tmp_path: Path) -> None:
+def test_a_file_name_that_is_too_long_is_reported(packages: Packages, tmp_path: Path) -> None:
     """To ask whether such a file exists raises, as does a folder that may not be searched."""
     line = Scheduler(tmp_path / ("x" * 300)).reload()
     assert "not reloaded why=" in line
@@ -219,7 +219,9 @@ def test_a_name_that_no_file_can_have_is_told(packages: Packages, tmp_path: Path
 
 
 @pytest.mark.parametrize("error", [RuntimeError("a defect"), RecursionError("too deep"), MemoryError("full")])
-def test_a_defect_is_told_with_its_place(error: BaseException, packages: Packages, tmp_path: Path) -> None:
+def test_an_unexpected_exception_is_logged_with_its_source_location(
+    error: BaseException, packages: Packages, tmp_path: Path
+) -> None:
     def fail(configuration: Configuration, registry: PluginRegistry) -> Profiles:
         raise error
 
@@ -229,7 +231,7 @@ def test_a_defect_is_told_with_its_place(error: BaseException, packages: Package
     assert f'not reloaded why="{type(error).__name__}: {error} (at {__file__}:' in line
 
 
-def test_a_reload_for_which_there_is_no_thread_is_told_and_the_next_one_is_taken(
+def test_a_reload_that_cannot_start_a_thread_is_reported_and_the_next_one_works(
     packages: Packages, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def start(thread: Thread) -> None:

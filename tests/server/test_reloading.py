@@ -34,7 +34,7 @@ class Lines(io.StringIO):
 
 
 class FakeScheduler:
-    """Keeps what it is to decide by."""
+    """Records the profiles that each reload gives it."""
 
     def __init__(self) -> None:
         self.profiles: list[Profiles] = []
@@ -76,7 +76,7 @@ def written(folder: Path, text: str) -> str:
     return str(path)
 
 
-def test_plugins_and_profiles_count_at_once(tmp_path: Path) -> None:
+def test_a_reload_applies_plugins_and_profiles_at_once(tmp_path: Path) -> None:
     other = "profiles: [{name: other, runtimes: [go], plugins: {disabled: [LeastLoaded]}}]"
     scheduler, line = reloaded(written(tmp_path, STEADY + other))
     (profiles,) = scheduler.profiles
@@ -87,13 +87,13 @@ def test_plugins_and_profiles_count_at_once(tmp_path: Path) -> None:
     assert line.endswith(f"INFO    the configuration was reloaded profiles=2 plugins={number}\n")
 
 
-def test_what_counts_from_the_next_start_is_named(tmp_path: Path) -> None:
+def test_settings_that_need_a_restart_are_reported(tmp_path: Path) -> None:
     scheduler, line = reloaded(written(tmp_path, "requestsInFlight: 8\nallowNoCapacityFilter: true"))
     assert len(scheduler.profiles) == 1
     assert 'not_before_a_restart="heartbeatStalenessSeconds,requestsInFlight"' in line
 
 
-def test_without_a_file_the_defaults_count() -> None:
+def test_a_reload_without_a_file_applies_the_defaults() -> None:
     scheduler, line = reloaded(None)
     assert len(scheduler.profiles) == 1
     assert "not_before_a_restart=heartbeatStalenessSeconds\n" in line
@@ -107,21 +107,21 @@ def test_without_a_file_the_defaults_count() -> None:
         ("plugins: [", "config.yaml:1"),
     ],
 )
-def test_one_that_is_no_good_changes_nothing(tmp_path: Path, text: str, why: str) -> None:
+def test_an_invalid_configuration_changes_nothing(tmp_path: Path, text: str, why: str) -> None:
     scheduler, line = reloaded(written(tmp_path, text))
     assert not scheduler.profiles
     assert " WARNING the configuration was not reloaded why=" in line
     assert why in line
 
 
-def test_one_that_is_gone_changes_nothing(tmp_path: Path) -> None:
+def test_a_missing_configuration_file_changes_nothing(tmp_path: Path) -> None:
     scheduler, line = reloaded(str(tmp_path / "config.yaml"))
     assert not scheduler.profiles
     assert "no such file" in line
 
 
 def test_a_pipe_is_not_taken_for_an_empty_file(tmp_path: Path) -> None:
-    """All that it said was read at the start; what is empty means all defaults."""
+    """The pipe was read to its end at the start, and an empty file would reset everything to defaults."""
     os.mkfifo(tmp_path / "pipe")
     scheduler, line = reloaded(str(tmp_path / "pipe"))
     assert not scheduler.profiles
@@ -159,7 +159,7 @@ def test_a_configuration_that_is_being_read_is_not_read_twice() -> None:
     assert len(scheduler.profiles) == 1
 
 
-def test_sighup_begins_it_where_there_is_no_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_sighup_starts_a_reload_if_there_is_no_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "ctermid", lambda: "/nonexistent")
 
     def hang_up(one: Reloading) -> None:
@@ -170,7 +170,7 @@ def test_sighup_begins_it_where_there_is_no_terminal(monkeypatch: pytest.MonkeyP
     assert len(scheduler.profiles) == 1
 
 
-def test_sighup_stays_what_it_is_on_a_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_sighup_handler_is_installed_on_a_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
     """Else a scheduler would outlive the terminal that it was started from, and keep its Lease."""
     monkeypatch.setattr(os, "ctermid", lambda: os.devnull)
     before = signal.getsignal(signal.SIGHUP)

@@ -133,7 +133,7 @@ def test_a_view_costs_less_than_decoding_the_pods_and_little_on_the_loop() -> No
 
 
 @pytest.mark.slow
-def test_listing_the_runs_of_a_long_queue_gives_the_loop_back() -> None:
+def test_listing_the_runs_of_a_long_queue_yields_to_the_event_loop() -> None:
     async def measure() -> None:
         site = large_site(run_object(f"run-{n}", requests={"cpu": 1 + n % 10}) for n in range(RUNS))
         request = queue_page(site.scheduler, site.clock)({"runs": "10000"})

@@ -1,4 +1,4 @@
-"""The plugins that decide: which, in which order, with what; and what stops the scheduler."""
+"""Which plugins are active, in which order and with which arguments, and what prevents a start."""
 
 from __future__ import annotations
 
@@ -75,7 +75,9 @@ def test_without_a_configuration_the_supplied_come_in_their_order_then_others_by
         ("{disabled: [], enabled: null}", [*FIVE, "Ant", "Zebra"]),
     ],
 )
-def test_the_configuration_decides_first(supplied: Any, plugins: str, expected: list[str]) -> None:
+def test_the_configuration_overrides_the_default_set_and_order_of_plugins(
+    supplied: Any, plugins: str, expected: list[str]
+) -> None:
     supplied.install("Zebra")
     supplied.install("Ant")
     supplied.install("Sleeper", OFF)
@@ -110,7 +112,7 @@ def test_a_disabled_plugin_is_never_imported(supplied: Any) -> None:
     assert module not in supplied.imported()
 
 
-def test_every_installed_plugin_is_meant_so_a_broken_one_stops_the_scheduler(supplied: Any) -> None:
+def test_a_broken_installed_plugin_stops_the_scheduler_unless_it_is_disabled(supplied: Any) -> None:
     supplied.install("Broken", RAISES, version="0.3")
     message = refusal(supplied)
     assert message.startswith("cannot load plugin Broken (acme-broken 0.3, entry point ")
@@ -164,7 +166,7 @@ def test_two_owners_of_one_name_stop_the_scheduler_unless_it_is_disabled(supplie
         ),
     ],
 )
-def test_a_name_that_is_not_installed_is_reported_with_the_right_one(
+def test_a_name_that_is_not_installed_is_reported_with_a_suggestion(
     supplied: Any, text: str, words: str
 ) -> None:
     supplied.install("GpuFilter")
@@ -202,22 +204,22 @@ def test_arguments_are_checked_by_the_plugins_model(supplied: Any, arguments: st
     assert built.hooks["filter"].function("pod").label == "zone"
 
 
-def test_required_arguments_of_a_plugin_that_nobody_named(supplied: Any) -> None:
+def test_a_plugin_that_is_on_by_default_and_lacks_a_required_argument_is_refused(supplied: Any) -> None:
     supplied.install("Zones", LABELLED)
     message = refusal(supplied, "plugins: {}")
     assert "plugins.enabled: Zones is on by default: its arguments.label is required: add it" in message
     assert message.endswith("name Zones in plugins.enabled with its arguments, or disable it")
 
 
-def test_arguments_for_a_plugin_that_takes_none(supplied: Any) -> None:
+def test_arguments_for_a_plugin_that_takes_none_are_refused(supplied: Any) -> None:
     text = "plugins:\n  enabled:\n  - name: LeastLoaded\n    arguments: {a: 1}"
     message = refusal(supplied, text)
     assert message == "c.yaml:4: plugins.enabled[0].arguments: LeastLoaded takes no arguments: remove them"
     assert names(supplied, text.replace("{a: 1}", "{}")) == FIVE
 
 
-def test_arguments_for_an_object_that_is_built_already(supplied: Any) -> None:
-    """Its class takes some, but nobody would ever look at these."""
+def test_arguments_for_an_object_that_is_built_already_are_refused(supplied: Any) -> None:
+    """Its class takes arguments, but the existing object would never get them."""
     supplied.install("Zones", LABELLED + "ready = Zones(Zones.Arguments(label='zone'))\n", value=":ready")
     text = "plugins:\n  enabled:\n  - name: Zones\n    arguments: {label: rack}"
     assert "Zones takes no arguments: remove them" in refusal(supplied, text)
@@ -255,7 +257,7 @@ def test_profiles_share_no_instance(supplied: Any) -> None:
     assert first is not second
 
 
-def test_a_scheduler_has_one_queue(supplied: Any) -> None:
+def test_only_one_plugin_may_order_the_queue_across_all_profiles(supplied: Any) -> None:
     supplied.install("Fair", QUEUE)
     supplied.install("Lanes", QUEUE)
     message = refusal(supplied)
@@ -282,7 +284,7 @@ def test_a_scheduler_without_a_capacity_filter_does_not_schedule(environment: An
     assert names(environment, unconstrained) == ["OwnCapacity"]
 
 
-def test_the_capacity_filter_is_missed_in_each_profile(supplied: Any) -> None:
+def test_every_profile_needs_a_capacity_filter(supplied: Any) -> None:
     text = "profiles:\n- name: gpu\n  runtimes: [x]\n  plugins: {disabled: [RuntimePodAvailability]}"
     message = refusal(supplied, text)
     assert message.startswith(
@@ -291,7 +293,7 @@ def test_the_capacity_filter_is_missed_in_each_profile(supplied: Any) -> None:
     assert "enable RuntimePodAvailability, or set" in message
 
 
-def test_a_configuration_without_a_file_has_paths_and_no_lines(environment: Any) -> None:
+def test_without_a_file_an_error_has_the_field_path_and_no_line_number(environment: Any) -> None:
     configuration = Configuration.model_validate({"plugins": {"disabled": ["Nope"]}})
     with pytest.raises(InputError, match=r"^plugins\.disabled\[0\]: no plugin 'Nope' is installed$"):
         build_profiles(configuration, environment.registry())
@@ -300,7 +302,7 @@ def test_a_configuration_without_a_file_has_paths_and_no_lines(environment: Any)
         build_profiles(twice, environment.registry())
 
 
-def test_what_is_wrong_without_a_file_begins_with_the_thing(environment: Any) -> None:
+def test_without_a_file_an_error_about_the_plugins_has_no_location_prefix(environment: Any) -> None:
     def said() -> str:
         with pytest.raises(InputError) as caught:
             build_profiles(Configuration(), environment.registry())

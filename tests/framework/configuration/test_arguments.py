@@ -88,7 +88,7 @@ def test_a_secret_is_in_no_error(vault: Any, arguments: Any) -> None:
         assert "hunter2" not in str(states)
 
 
-def test_a_value_that_is_no_secret_is_named(vault: Any) -> None:
+def test_a_value_that_is_not_secret_is_shown_in_the_error(vault: Any) -> None:
     with pytest.raises(ConfigurationError, match=r"limit: must be a valid integer.*not 'many'"):
         build_profiles(load_configuration(configured({"limit": "many"}), "c.yaml"), vault.registry())
 
@@ -246,5 +246,5 @@ def test_a_key_that_no_field_takes_is_refused(environment: Any, arguments: Any, 
     assert problem in str(caught.value)
 
 
-def test_a_model_that_says_what_it_does_with_further_keys_decides(environment: Any) -> None:
+def test_a_model_may_accept_extra_or_alternative_keys(environment: Any) -> None:
     build(environment, {"loose": {"x": 1}, "old": {"old": 2}, "second": 3})

@@ -1,4 +1,4 @@
-"""The effective settings, where it is said, and that writing it down changes nothing."""
+"""The effective configuration gives each setting's origin, and loads back with the same meaning."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def test_each_setting_says_where_it_comes_from() -> None:
     assert found["kind"] == ("SchedulerConfiguration", "default")
 
 
-def test_a_list_is_a_setting_too() -> None:
+def test_a_list_setting_has_its_value_and_origin() -> None:
     found = {one.field: (one.value, one.origin) for one in effective_settings(load("metricsTenants: [ci]"))}
     assert found["metricsTenants"] == (("ci",), "c.yaml:1")
     assert "profiles" not in found
@@ -101,7 +101,9 @@ def test_the_active_plugins_stand_in_their_order_with_weight_and_place(supplied:
 
 
 @pytest.mark.parametrize("text", [TUNED, "", "profiles: [{name: a, runtimes: [x]}]"])
-def test_the_document_means_the_same_and_leaves_nothing_open(supplied: Any, text: str) -> None:
+def test_the_effective_configuration_loads_back_the_same_and_relies_on_no_default(
+    supplied: Any, text: str
+) -> None:
     registry = supplied.registry()
     written = yaml.safe_dump(effective_document(load(text), registry), sort_keys=False)
     supplied.install("Newcomer")
@@ -120,7 +122,7 @@ def decided(configuration: Configuration, registry: Any) -> tuple[Any, ...]:
     return profiles, configuration.model_dump(exclude={"plugins", "profiles"})
 
 
-def test_a_plugin_that_is_meant_and_broken_is_no_part_of_the_effective_configuration(supplied: Any) -> None:
+def test_there_is_no_effective_configuration_if_an_enabled_plugin_is_broken(supplied: Any) -> None:
     supplied.install("Broken", "raise RuntimeError('not today')")
     with pytest.raises(LoadError, match="not today"):
         effective_document(load(""), supplied.registry())

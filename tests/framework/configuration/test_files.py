@@ -72,7 +72,7 @@ def test_every_field_is_read(text: str | bytes) -> None:
         b"",
     ],
 )
-def test_nothing_means_the_defaults(text: str | bytes) -> None:
+def test_an_empty_configuration_gives_the_defaults(text: str | bytes) -> None:
     assert load(text) == Configuration()
 
 
@@ -184,7 +184,7 @@ MISTAKES = [
 
 
 @pytest.mark.parametrize(("text", "words"), MISTAKES)
-def test_a_mistake_is_told_in_one_line_with_its_place(text: str | bytes, words: str) -> None:
+def test_a_mistake_is_reported_in_one_line_with_its_location(text: str | bytes, words: str) -> None:
     with pytest.raises(InputError) as caught:
         load(text)
     assert words in str(caught.value)

@@ -42,7 +42,7 @@ def test_an_active_plugin_shows_owner_hooks_and_weight(environment: Any) -> None
     assert shown["RunAffinity"].weight is None
 
 
-def test_what_is_active_comes_first_as_it_is_asked_then_the_rest_by_name(environment: Any) -> None:
+def test_active_plugins_are_listed_first_in_call_order_then_the_rest_by_name(environment: Any) -> None:
     environment.supplied()
     for name, source in (("Ant", None), ("Zebra", None), ("Sleeper", OFF), ("Broken", RAISES)):
         environment.install(name, *([source] if source else []))
@@ -74,7 +74,7 @@ def test_hooks_are_shown_in_the_order_of_a_cycle(environment: Any) -> None:
     assert states(environment)["Many"].hooks == ("prefilter", "filter", "score", "unreserve")
 
 
-def test_why_a_plugin_does_not_decide(environment: Any) -> None:
+def test_each_inactive_plugin_has_a_state_and_a_reason(environment: Any) -> None:
     environment.supplied()
     environment.install("Sleeper", OFF)
     environment.install("Twin", distribution="acme")
@@ -108,7 +108,7 @@ def test_a_disabled_plugin_shows_its_version_and_is_not_imported(environment: An
     assert environment.imported() == []
 
 
-def test_what_a_configuration_that_names_its_plugins_leaves_out(environment: Any) -> None:
+def test_disabling_all_plugins_leaves_only_the_enabled_ones_active(environment: Any) -> None:
     environment.install("Fine")
     environment.install("Sleeper", OFF)
     environment.install("Broken", RAISES)
@@ -226,7 +226,7 @@ def test_a_command_that_builds_and_describes_calls_a_constructor_once(environmen
     assert log.read_text() == "Aaa Ccc "
 
 
-def test_a_version_that_does_not_count_is_a_row_that_names_the_one_that_does(environment: Any) -> None:
+def test_a_shadowed_version_is_listed_with_the_version_that_shadows_it(environment: Any) -> None:
     module = environment.install("Alpha")
     environment.claim("acme-alpha", "0.9", f"Alpha = {module}:Alpha\nOld = {module}:Alpha", folder="old")
     registry = environment.registry(environment.distributions("", "old"))

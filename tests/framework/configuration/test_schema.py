@@ -1,4 +1,4 @@
-"""The JSON Schema says of a file what the reader and the installed plugins say of it."""
+"""The JSON Schema accepts the same files as the configuration reader and the installed plugins."""
 
 from __future__ import annotations
 
@@ -133,7 +133,7 @@ def test_the_schema_agrees_with_the_start_of_the_scheduler(supplied: Any, text: 
     ],
 )
 @pytest.mark.parametrize("name", ["Backoff", "Forest"])
-def test_arguments_may_contain_themselves_and_be_called_like_anything(
+def test_argument_models_may_be_recursive_and_share_a_name_with_a_section(
     environment: Any, name: str, arguments: str, good: bool
 ) -> None:
     environment.supplied()
@@ -143,7 +143,7 @@ def test_arguments_may_contain_themselves_and_be_called_like_anything(
     assert starts(environment, text) is good
 
 
-def test_the_schema_is_one_and_can_be_written_as_json(supplied: Any) -> None:
+def test_the_schema_is_valid_and_can_be_written_as_json(supplied: Any) -> None:
     made = schema(supplied)
     Draft202012Validator.check_schema(made)
     assert json.loads(json.dumps(made)) == made
@@ -165,7 +165,9 @@ def test_every_field_is_described_in_one_line(environment: Any) -> None:
         (ProfileSection, ("$defs", "ProfileSection")),
     ],
 )
-def test_the_keys_are_those_of_a_file(environment: Any, section: Any, path: tuple[str, ...]) -> None:
+def test_the_schema_has_exactly_the_keys_of_the_configuration(
+    environment: Any, section: Any, path: tuple[str, ...]
+) -> None:
     found = schema(environment)
     for step in path:
         found = found[step]
@@ -179,7 +181,9 @@ def test_a_scheduler_without_plugins_has_a_schema_too(environment: Any) -> None:
     assert not accepted(environment, "plugins: {enabled: [LeastLoaded]}")
 
 
-def test_what_cannot_be_told_is_named_and_not_checked(supplied: Any) -> None:
+def test_a_plugin_without_a_usable_schema_is_reported_and_its_arguments_are_not_checked(
+    supplied: Any,
+) -> None:
     supplied.install("Untold", UNTOLD)
     supplied.install("Broken", "raise RuntimeError('not today')")
     found = configuration_schema(supplied.registry())

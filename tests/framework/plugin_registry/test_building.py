@@ -1,4 +1,4 @@
-"""A built plugin is its functions, bound, with the names of what each is to be given."""
+"""Building a plugin gives its bound hook functions, and the parameters that each takes."""
 
 from __future__ import annotations
 
@@ -87,7 +87,9 @@ def test_every_kind_of_plugin_ends_as_plain_functions(environment: Any, source: 
         ("reasons = property(lambda self: 1 / 0)", "its attribute reasons cannot be read: ZeroDivisionError"),
     ],
 )
-def test_a_plugin_that_breaks_while_it_is_built(environment: Any, constructor: str, words: str) -> None:
+def test_a_faulty_constructor_gives_a_load_error_with_the_distribution(
+    environment: Any, constructor: str, words: str
+) -> None:
     environment.install(
         "Alpha", f"class Alpha:\n  {constructor}\n  @hookimpl\n  def filter(self, pod): ...\n"
     )

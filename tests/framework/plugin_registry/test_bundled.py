@@ -53,21 +53,21 @@ def refusal():
     return str(caught.value)
 
 
-def test_the_list_marks_it_and_no_installed_plugin(environment, capsys):
+def test_the_list_marks_only_the_bundled_plugin_as_bundled(environment, capsys):
     environment.install("Other", OFF)
     main(["plugins", "list"])
     rows = [line.split()[:4] for line in capsys.readouterr().out.splitlines()[1:]]
     assert rows == [["RunAffinity", OURS, "2.0", "(bundled)"], ["Other", "acme-other", "1.0", "off"]]
 
 
-def test_it_is_imported_only_when_needed_and_no_stray_module_is_taken_for_it(environment):
+def test_a_bundled_plugin_is_imported_lazily_and_not_confused_with_a_stray_module(environment):
     (environment.root / "the_rule.py").write_text("raise RuntimeError")
     assert PluginRegistry().names == ("RunAffinity",)
     assert "the_rule" not in sys.modules
     assert listed() == [(OURS, "2.0", "active", "")]
 
 
-def test_a_reload_does_not_take_it_for_removed():
+def test_a_reload_does_not_report_a_bundled_plugin_as_removed():
     found = PluginRegistry()
     found.load("RunAffinity")
     assert found.again().changed == {}
@@ -81,7 +81,7 @@ def test_a_reload_does_not_take_it_for_removed():
         ("acme", "1.0", "INFO", ""),
     ],
 )
-def test_an_installed_one_decides_and_list_and_log_say_so(
+def test_an_installed_plugin_overrides_the_bundled_one_and_the_list_and_log_say_so(
     environment, caplog, distribution, version, level, advice
 ):
     environment.install("RunAffinity", distribution=distribution, version=version)
@@ -108,16 +108,16 @@ def test_the_same_version_is_mentioned_only_if_its_code_differs(environment, edi
     assert [row[3] for row in listed()] == (["", why] if edit else [""])
 
 
-def test_it_does_not_step_in_for_an_installed_one_that_is_broken(environment):
+def test_a_bundled_plugin_does_not_replace_a_broken_installed_one(environment):
     environment.install("RunAffinity", "raise RuntimeError('boom')")
     assert "boom" in refusal()
 
 
-def test_a_namesake_that_is_off_by_default_does_not_switch_a_constraint_off(environment):
+def test_overriding_a_bundled_filter_with_a_plugin_that_is_off_by_default_is_refused(environment):
     environment.install("RunAffinity", OFF, distribution="acme")
     assert "plugin RunAffinity of acme is off by default, so profile default would place Runs" in refusal()
 
 
-def test_a_damaged_one_keeps_the_scheduler_from_starting(project):
+def test_a_damaged_bundled_plugin_keeps_the_scheduler_from_starting(project):
     project.write_text("[proj")
     assert f"{project} cannot be read: reinstall kruntimes-core" in refusal()

@@ -1,4 +1,4 @@
-"""What pluggy would accept and a cycle could not honour is refused at load, in words for its author."""
+"""A plugin that pluggy would accept but a cycle could not use is refused at load, with the reason."""
 
 from __future__ import annotations
 
@@ -113,12 +113,14 @@ def cause(environment: Any, body: str) -> str:
 
 
 @pytest.mark.parametrize(("body", "words"), REFUSED)
-def test_a_hook_that_could_not_be_honoured(environment: Any, body: str, words: str) -> None:
+def test_an_unusable_hook_is_refused_with_the_cause(environment: Any, body: str, words: str) -> None:
     assert words in cause(environment, body)
 
 
 @pytest.mark.parametrize(("declaration", "words"), DECLARED)
-def test_a_declaration_that_makes_no_sense(environment: Any, declaration: str, words: str) -> None:
+def test_an_invalid_plugin_attribute_is_refused_with_the_cause(
+    environment: Any, declaration: str, words: str
+) -> None:
     body = f"{declaration}\n@hookimpl\ndef filter(self, pod): return None"
     assert words in cause(environment, body)
 
@@ -132,19 +134,19 @@ FAILS_WHEN_LOOKED_AT = [
 
 
 @pytest.mark.parametrize("code", FAILS_WHEN_LOOKED_AT)
-def test_a_plugin_that_fails_when_it_is_looked_at(environment: Any, code: str) -> None:
+def test_inspecting_a_plugin_that_raises_does_not_crash_the_registry(environment: Any, code: str) -> None:
     body = "".join(f"    {line}\n" for line in f"{code}\n@hookimpl\ndef filter(self, pod): ...".splitlines())
     environment.install("Plugin", f"class Plugin:\n{body}\nready = Plugin()", value=":ready")
     assert "\n" not in str(environment.registry().error("Plugin"))
 
 
-def test_an_error_that_cannot_be_shown_is_named(environment: Any) -> None:
+def test_an_exception_whose_str_fails_is_reported_by_its_class(environment: Any) -> None:
     source = "class Mute(Exception):\n    def __str__(self): raise SystemExit('no text')\nraise Mute"
     environment.install("Plugin", source)
     assert "Mute: its message cannot be read" in environment.registry().error("Plugin").cause
 
 
-def test_capacity_needs_a_filter(environment: Any) -> None:
+def test_a_plugin_that_provides_capacity_must_have_a_filter(environment: Any) -> None:
     body = "provides = {'capacity'}\n@hookimpl\ndef score(self, pod): return 1"
     assert "but has no filter" in cause(environment, body)
 
@@ -183,7 +185,7 @@ ACCEPTED = [
 
 
 @pytest.mark.parametrize("function", ACCEPTED)
-def test_what_may_be_right_is_accepted(environment: Any, function: str) -> None:
+def test_a_hook_signature_that_may_be_valid_is_accepted(environment: Any, function: str) -> None:
     environment.install("Plugin", f"class Plugin:\n    @hookimpl\n    {function}\n")
     assert environment.registry().error("Plugin") is None
 

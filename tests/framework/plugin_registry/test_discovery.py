@@ -1,4 +1,4 @@
-"""Metadata of others stops nothing, and who ships a plugin is known or told."""
+"""Discovery survives broken metadata, and finds or reports which distribution ships a plugin."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ BROKEN = [
 
 
 @pytest.mark.parametrize(("metadata", "entry_points", "problem"), BROKEN)
-def test_what_may_be_a_plugin_is_broken_and_names_its_folder(
+def test_a_possible_plugin_with_broken_metadata_is_reported_with_its_folder(
     environment: Any, metadata: bytes | None, entry_points: bytes, problem: str
 ) -> None:
     leave(environment.root, "acme-1.dist-info", metadata, entry_points)
@@ -63,14 +63,14 @@ def test_what_may_be_a_plugin_is_broken_and_names_its_folder(
         (NAMED, b"\xff\xfe\x00\x01"),
     ],
 )
-def test_what_is_no_plugin_does_not_matter(
+def test_broken_metadata_of_a_distribution_without_plugins_is_ignored(
     environment: Any, metadata: bytes | None, entry_points: bytes | None
 ) -> None:
     leave(environment.root, "acme-1.dist-info", metadata, entry_points)
     assert discover(environment.distributions()) == ()
 
 
-def test_entry_points_that_may_not_be_read_may_be_a_plugins(environment: Any) -> None:
+def test_unreadable_entry_points_are_reported_as_a_broken_plugin(environment: Any) -> None:
     unreadable = leave(environment.root, "acme-1.dist-info", NAMED, None) / "entry_points.txt"
     unreadable.mkdir()
     loop = (
@@ -87,7 +87,7 @@ def test_entry_points_that_may_not_be_read_may_be_a_plugins(environment: Any) ->
 # Identity
 
 
-def test_two_distributions_without_a_name_are_two(environment: Any) -> None:
+def test_two_distributions_without_a_name_are_distinguished_by_their_folders(environment: Any) -> None:
     for folder in ("one-1.dist-info", "two-1.dist-info"):
         leave(environment.root, folder, None, OURS)
     assert [one.distribution for one in discover(environment.distributions())] == ["one-1", "two-1"]
@@ -133,7 +133,7 @@ def ship(root: Path, distribution: str, entry: str, files: dict[str, str], *, li
 
 @pytest.mark.parametrize("file", ["{0}.py", "{0}/__init__.py"])
 @pytest.mark.parametrize("theirs", [PLUGIN, "x = 1", "1 / 0"])
-def test_a_module_of_another_distribution_does_not_answer_for_a_plugin(
+def test_a_plugin_whose_module_another_distribution_shadows_is_refused(
     environment: Any, monkeypatch: pytest.MonkeyPatch, file: str, theirs: str
 ) -> None:
     module = f"shared_{environment.root.name}".replace("-", "_")
@@ -148,7 +148,7 @@ def test_a_module_of_another_distribution_does_not_answer_for_a_plugin(
 
 
 @pytest.mark.parametrize(("listed", "others"), [(False, True), (True, False)])
-def test_without_both_lists_there_is_no_verdict(
+def test_shadowing_is_not_reported_unless_both_distributions_list_their_files(
     environment: Any, monkeypatch: pytest.MonkeyPatch, listed: bool, others: bool
 ) -> None:
     module = f"shared_{environment.root.name}".replace("-", "_")

@@ -1,4 +1,4 @@
-"""What an author does who knows pluggy from other projects gets an error or a warning that says so."""
+"""Habits from other pluggy projects that do not work here get an error or a warning."""
 
 import sys
 

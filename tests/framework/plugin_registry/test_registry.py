@@ -50,7 +50,7 @@ def test_the_place_in_the_plugin_that_raised_is_named(environment: Any) -> None:
     assert f"{module}.py:10)" in environment.registry().error("Alpha").cause
 
 
-def test_the_users_own_interrupt_is_no_failure_of_a_plugin(environment: Any) -> None:
+def test_a_keyboard_interrupt_is_not_treated_as_a_plugin_failure(environment: Any) -> None:
     environment.install("Alpha", "raise KeyboardInterrupt")
     with pytest.raises(KeyboardInterrupt):
         environment.registry().load("Alpha")
@@ -116,7 +116,7 @@ def test_a_broken_plugin_could_still_say_that_it_is_off_by_default(environment: 
     assert environment.registry().error("Alpha").off_by_default
 
 
-def test_every_claim_is_found_by_name_and_nothing_is_imported(environment: Any) -> None:
+def test_every_entry_point_is_found_by_name_and_nothing_is_imported(environment: Any) -> None:
     environment.install("Zeta", "raise SystemExit(3)")
     environment.install("Alpha", distribution="acme-plugins", version="2.5")
     found = discover(environment.distributions())
@@ -143,7 +143,7 @@ def test_two_distributions_that_claim_one_name_are_both_kept(environment: Any) -
     assert [one.distribution for one in discover(environment.distributions())] == ["acme", "zoo"]
 
 
-def test_other_groups_and_other_distributions_are_none_of_ours(environment: Any) -> None:
+def test_other_groups_and_other_distributions_are_ignored(environment: Any) -> None:
     environment.claim("tool", "1", "a = b:c\n[console_scripts]\nAlpha = b:c")
     (environment.root / "plain-1.dist-info").mkdir()
     [found] = discover(environment.distributions())

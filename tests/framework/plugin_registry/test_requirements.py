@@ -58,7 +58,9 @@ def test_an_indirect_requirement_is_reported_until_it_is_installed(environment, 
         ("lib", "gone @ https://user:secret@example.com/gone.whl", True),
     ],
 )
-def test_extras_markers_cycles_and_odd_lines(environment, put, required, of_library, missing):
+def test_the_requirement_check_handles_extras_markers_cycles_and_odd_lines(
+    environment, put, required, of_library, missing
+):
     put("acme", required)
     put("lib", of_library)
     expected = (

@@ -1,4 +1,4 @@
-"""The sets of a filter's results say what one result for each Pod would say."""
+"""A filter's cached sets of Pods agree with a plain dict of one result for each Pod."""
 
 from __future__ import annotations
 
@@ -37,7 +37,9 @@ rounds = st.lists(
 
 
 @given(rounds)
-def test_sets_follow_the_results(rounds: list[tuple[list[int], Reject | None, dict[int, Reject]]]) -> None:
+def test_the_cached_sets_agree_with_one_result_per_pod(
+    rounds: list[tuple[list[int], Reject | None, dict[int, Reject]]],
+) -> None:
     sets, naive = CachedVerdicts(), dict[int, Reject | None]()
     for positions, answer, others in rounds:
         answers = [others.get(position, answer) for position in positions]

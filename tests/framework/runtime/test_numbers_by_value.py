@@ -91,7 +91,7 @@ def test_other_numbers_and_truth_values_are_not_scores(hook: str, value: Any) ->
     [True, float("nan"), Decimal("nan"), (1, float("nan")), (Ratio.of(1, 2), (Decimal("nan"),)), [None]],
     ids=str,
 )
-def test_what_no_comparison_places_is_not_a_raw_score(value: Any) -> None:
+def test_a_value_that_cannot_be_ordered_is_refused_as_a_raw_score(value: Any) -> None:
     with pytest.raises(PluginError, match="return a value that can be ordered"):
         planned(score=lambda pod: value, normalize=lambda scores: [0] * len(scores))
 
@@ -110,7 +110,7 @@ def test_raw_scores_are_anything_that_can_be_ordered(better: Any) -> None:
 
 
 @pytest.mark.parametrize("moment", [NotATime(2030, 1, 1, tzinfo=UTC), 5, 5.0, timedelta(1)], ids=repr)
-def test_what_is_no_time_is_no_retry_at(moment: Any) -> None:
+def test_a_retry_at_that_is_not_a_valid_datetime_is_refused(moment: Any) -> None:
     with pytest.raises(PluginError, match=r"gave retry_at .*; use an aware datetime"):
         planned(filter=lambda pod: Reject("Full", retry_at=moment))
 

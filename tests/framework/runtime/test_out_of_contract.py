@@ -95,7 +95,7 @@ def planned(**hooks: Any) -> Any:
     ],
     ids=range(20),
 )
-def test_the_problem_is_told_once_with_what_to_do(hook: str, hooks: dict[str, Any], problem: str) -> None:
+def test_the_problem_is_reported_once_with_what_to_do(hook: str, hooks: dict[str, Any], problem: str) -> None:
     with pytest.raises(PluginError) as raised:
         planned(**hooks)
     error = raised.value
@@ -120,7 +120,7 @@ def test_the_parts_of_a_rejection_have_types(answer: Reject, way_out: str) -> No
 
 
 @pytest.mark.parametrize("score", [0, 100])
-def test_the_ends_of_the_range_are_in_it(score: int) -> None:
+def test_the_lowest_and_highest_scores_are_accepted(score: int) -> None:
     for hooks in (
         {"score": lambda pod: score},
         {"score": lambda pod: 1, "normalize": lambda scores: [score, score]},

@@ -21,7 +21,7 @@ class Reason(StrEnum):
 
 
 class Text(str):
-    """A text that says something else when it is shown."""
+    """A string subclass that prints as something other than its value."""
 
     def __str__(self) -> str:
         raise RuntimeError("not shown")

@@ -102,7 +102,7 @@ def test_only_a_new_hold_is_limited_to_the_pods_that_no_earlier_run_waits_for(pl
     assert plan.names(a, b, own=hold_on(a), may_hold=NO_PODS) == "ab"
 
 
-def test_a_pod_on_which_the_run_only_waits_for_its_turn_is_a_candidate_but_no_needed_hold(plan):
+def test_a_pod_on_which_the_run_only_waits_for_its_turn_is_a_candidate_but_needs_no_hold(plan):
     pods = [pod("a", active(8)), pod("b", active(7), active(1)), pod("c", active(7))]
     assert plan.names(*pods) == "cab"
     assert [hold.pod.name for hold in plan.needed] == ["c", "b"]
@@ -142,7 +142,7 @@ def test_the_result_says_whether_the_plugin_read_the_candidates(plan, reads):
     [pod("b"), pod("a", uid="another"), pod("a", cpu=7), pod("a", active(function=True))],
     ids=["gone", "replaced", "too small", "function"],
 )
-def test_the_plugin_is_not_shown_a_hold_that_cannot_come_true(plan, now):
+def test_the_plugin_is_not_shown_a_hold_whose_holder_can_never_start(plan, now):
     plan(now, own=hold_on(pod("a")))
     assert plan.shown is None
 
@@ -166,7 +166,7 @@ def test_a_pod_that_is_held_for_another_run_may_not_be_nominated(plan, name):
         (active(age=99, left=5, function=True), True),
     ],
 )
-def test_a_run_neither_holds_nor_waits_for_a_pod_on_which_a_run_in_its_way_stays(plan, run, held):
+def test_a_run_neither_holds_nor_waits_for_a_pod_blocked_by_a_run_not_expected_to_end(plan, run, held):
     pods = [pod("a", active(1), active(1, left=500), run), pod("b")]
     assert (plan(*pods, pod="a", expected_duration=MINUTE).postfilter.hold is not None) is held
     assert plan(*pods, expected_duration=MINUTE).postfilter.left == (set() if held else {"a"})
@@ -193,7 +193,9 @@ def test_a_run_leaves_to_later_runs_the_open_pods_that_it_does_not_wait_for(plan
         ([60], 90, 90),
     ],
 )
-def test_the_plugin_is_called_again_when_it_asks_or_when_a_run_begins_to_stay(plan, ages, asked_for, again):
+def test_the_plugin_is_called_again_at_its_retry_at_or_when_a_run_outlasts_the_expected_duration(
+    plan, ages, asked_for, again
+):
     held = pod("a", active(8, left=10**6), *(active(1, age=age) for age in ages), cpu=10)
     assert plan(held, pod="a", retry_at=at(asked_for), expected_duration=MINUTE).retry_at == at(again)
 
@@ -207,7 +209,7 @@ def closed_while_in_use(pod):
 
 
 @pytest.mark.parametrize("name", ["closed", "roomy"])
-def test_a_pod_that_more_than_capacity_keeps_from_the_run_is_no_candidate_and_may_not_be_nominated(name):
+def test_a_pod_rejected_for_more_than_capacity_is_no_candidate_and_may_not_be_nominated(name):
     plan = Planner(fake_plugin("Closing", reasons=["Closed"], filter=closed_while_in_use))
     pods = [pod("a"), pod("closed"), pod("roomy", cpu=12)]
     assert plan.names(*pods) == "a"

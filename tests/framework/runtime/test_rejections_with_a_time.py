@@ -1,4 +1,4 @@
-"""A rejection may turn at a time: the earliest one to come is given with the result, never a past one."""
+"""The result of a plan has the earliest future `retry_at` of its rejections, never a past one."""
 
 from __future__ import annotations
 
@@ -54,23 +54,23 @@ def given(runner: Runner, snapshot: Snapshot) -> datetime | None:
     ("now", "expected"),
     [(0, 10), (9.999, 10), (10, 20), (10.001, 20), (20, 30), (29.999, 30), (30, None), (99, None)],
 )
-def test_the_earliest_time_to_come_is_given(now: float, expected: int | None) -> None:
+def test_the_result_has_the_earliest_future_retry_at(now: float, expected: int | None) -> None:
     snapshot = make_snapshot(*pods(*OPENS), now=at(now))
     assert given(runner_of(), snapshot) == (at(expected) if expected is not None else None)
 
 
-def test_a_time_that_has_come_meanwhile_is_not_given_again() -> None:
-    """The Pods are as they were, so no filter is called; what follows from its results is not."""
+def test_a_cached_retry_at_that_has_passed_is_not_returned_again() -> None:
+    """The Pods are unchanged, so no filter is called, but the earliest `retry_at` is computed again."""
     runner, unchanged = runner_of(), pods(*OPENS)
     times = [given(runner, make_snapshot(*unchanged, now=at(now))) for now in (0, 10, 20, 30, 99)]
     assert times == [at(10), at(20), at(30), None, None]
 
 
-def test_the_time_of_a_pod_that_another_filter_rejects_first_is_not_given() -> None:
+def test_the_retry_at_of_a_pod_that_another_filter_rejects_first_is_ignored() -> None:
     assert given(runner_of(), make_snapshot(*pods(*OPENS, closed="py-0"))) == at(20)
 
 
-def test_the_time_of_a_pod_that_is_gone_is_not_given() -> None:
+def test_the_retry_at_of_a_deleted_pod_is_ignored() -> None:
     runner = runner_of()
     before = make_snapshot(*pods(*OPENS))
     assert given(runner, before) == at(10)
@@ -103,7 +103,7 @@ def test_a_changed_pod_is_rejected_by_its_latest_result_alone(
         assert given(runner, make_snapshot(make_pod("py-0", annotations={naps: "1"}))) == expected
 
 
-def test_a_refusal_without_a_time_is_given_again_as_it_was() -> None:
+def test_a_rejection_without_retry_at_gives_the_same_result_later() -> None:
     runner = runner_of()
     unchanged = pods("other")
     one = runner.plan(RUN, make_snapshot(*unchanged))

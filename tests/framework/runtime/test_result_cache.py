@@ -1,4 +1,4 @@
-"""How many results of plugins are kept: so many that memory has a bound, and those that were used last."""
+"""The result cache is bounded, and keeps the most recently used results."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def test_the_results_about_pods_that_came_later_count_too() -> None:
     assert asked[1] == 1_001
 
 
-def test_the_results_about_four_thousand_runtimes_are_kept_and_of_more_those_about_the_latest() -> None:
+def test_only_the_results_of_the_latest_four_thousand_runtimes_are_kept() -> None:
     asked = Asked()
     runner = runner_with(asked, "filter")
     names = [f"rt-{number}" for number in range(4_097)]

@@ -17,7 +17,9 @@ from kruntimes_core.testing.plugins import fake_plugin
     "more", [{}, {"normalize": lambda scores: [0] * len(scores)}], ids=["raw", "normalized"]
 )
 @pytest.mark.parametrize("feasible", [("c",), ("a", "c")], ids=["alone", "beside a known one"])
-def test_none_for_a_pod_that_becomes_feasible_later(feasible: tuple[str, ...], more: dict[str, Any]) -> None:
+def test_a_score_of_none_is_an_error_also_for_a_pod_that_becomes_feasible_later(
+    feasible: tuple[str, ...], more: dict[str, Any]
+) -> None:
     only = fake_plugin(
         "Only",
         prefilter=lambda labels: tuple(labels),
