@@ -1,4 +1,4 @@
-"""The CRDs as files: what needs no server to be known. What they do is shown in tests/e2e."""
+"""Checks of the CRD files that need no API server. tests/e2e tests their behaviour."""
 
 from pathlib import Path
 
@@ -10,17 +10,19 @@ DEPLOY = Path(__file__).parents[2] / "deploy" / "crds"
 SHORT_NAMES = {"runs": ["rn"], "runtimes": ["rt"], "persistentworkspaces": ["pw"]}
 
 
-def test_the_copies_to_deploy_are_equal() -> None:
+def test_the_crds_to_deploy_equal_the_packaged_crds() -> None:
     assert {path.name: path.read_text(encoding="utf-8") for path in DEPLOY.glob("*.yaml")} == crd_texts()
 
 
-def test_each_crd_lies_in_the_file_of_its_name() -> None:
+def test_each_crd_file_is_named_after_its_group_and_plural() -> None:
     named = [f"{crd['spec']['group']}_{crd['spec']['names']['plural']}.yaml" for crd in crds()]
     assert named == list(crd_texts())
 
 
 @pytest.mark.parametrize("crd", crds(), ids=lambda crd: str(crd["spec"]["names"]["kind"]))
-def test_what_all_have_in_common(crd: dict[str, dict[str, object]]) -> None:
+def test_each_crd_is_namespaced_with_one_version_and_a_status_subresource(
+    crd: dict[str, dict[str, object]],
+) -> None:
     spec = crd["spec"]
     assert isinstance(spec["names"], dict)
     plural = spec["names"]["plural"]
@@ -33,6 +35,6 @@ def test_what_all_have_in_common(crd: dict[str, dict[str, object]]) -> None:
     assert version["subresources"] == {"status": {}}
 
 
-def test_each_call_gives_objects_of_its_own() -> None:
+def test_each_call_returns_fresh_copies_of_the_crds() -> None:
     crds()[0]["spec"]["group"] = "example.com"
     assert crds()[0]["spec"]["group"] == "kruntimes.io"

@@ -1,4 +1,4 @@
-"""Each rule of the checker, broken once; and histories that break none."""
+"""The invariant checker reports each kind of violation and accepts valid histories."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def broken(*history: ObjectVersion, own: tuple[str, ...] = (), pods_may_go: bool
     return [violation.invariant.value for violations in taken for violation in violations]
 
 
-def test_a_history_by_the_rules_breaks_none() -> None:
+def test_a_valid_history_has_no_violations() -> None:
     history = (
         pod(1),
         run(2, "a", "Pending"),
@@ -101,7 +101,7 @@ def test_a_history_by_the_rules_breaks_none() -> None:
         (Invariant.EMPTY_WRITE, (pod(1), run(2, "a", "Scheduled"), run(3, "a", "Scheduled", substance=2))),
     ],
 )
-def test_a_rule_that_is_broken_is_named_once(rule: Invariant, history: tuple[ObjectVersion, ...]) -> None:
+def test_each_violation_is_reported_once(rule: Invariant, history: tuple[ObjectVersion, ...]) -> None:
     assert broken(*history) == [rule.value]
 
 
@@ -127,12 +127,14 @@ def test_a_second_bind_needs_a_return_to_pending(between: RunVersion, expected: 
         ("Running", {"gone": True}, ["runLost"]),
     ],
 )
-def test_only_a_stranded_run_may_be_taken_back(phase: str, fate: dict[str, Any], expected: list[str]) -> None:
+def test_only_a_scheduled_run_whose_pod_is_gone_or_ended_may_return_to_pending(
+    phase: str, fate: dict[str, Any], expected: list[str]
+) -> None:
     before = (pod(1), pod(2, "P1"), run(3, "a", phase), pod(4, **fate))
     assert broken(*before, run(5, "a", "Pending"), run(6, "a", "Scheduled", "P1")) == expected
 
 
-def test_a_cohort_may_begin_again_where_none_of_it_is_left_and_another_one_where_it_likes() -> None:
+def test_an_ended_cohort_and_a_different_cohort_may_start_on_another_pod() -> None:
     history = (
         pod(1, slots=9),
         pod(2, "P1", slots=9),
@@ -146,22 +148,22 @@ def test_a_cohort_may_begin_again_where_none_of_it_is_left_and_another_one_where
     assert broken(*history, own=("6", "7")) == []
 
 
-def test_what_pods_and_owners_write_breaks_nothing() -> None:
+def test_writes_by_others_than_the_scheduler_are_not_violations() -> None:
     history = (pod(1), run(2, "a", "Scheduled"), run(3, "a", "Failed"), run(4, "a", "Failed", substance=3))
     assert broken(*history, own=("3", "4")) == []
 
 
-def test_what_was_there_before_uses_capacity() -> None:
+def test_a_run_that_the_scheduler_did_not_bind_uses_capacity() -> None:
     assert broken(pod(1), run(2, "a", "Scheduled"), run(3, "b", "Scheduled"), own=("2",)) == ["overcommitted"]
 
 
-def test_a_bind_may_be_on_its_way_while_its_pod_goes() -> None:
+def test_a_bind_to_an_unavailable_pod_is_allowed_only_if_pods_may_disappear() -> None:
     history = (pod(1, ready=False), run(2, "a", "Scheduled"), run(3, "b", "Scheduled", "P1"))
     assert broken(*history, pods_may_go=True) == []
     assert broken(*history) == ["podNotAlive"] * 2
 
 
-def test_a_run_in_a_phase_of_a_later_version_uses_capacity() -> None:
+def test_a_run_in_an_unknown_phase_uses_capacity() -> None:
     assert broken(pod(1), run(2, "a", "Paused"), run(3, "b", "Scheduled"), own=("2",)) == ["overcommitted"]
 
 
@@ -199,7 +201,7 @@ def api_run(version: int, **status: Any) -> dict[str, Any]:
     }
 
 
-def test_a_run_is_read_as_the_contract_has_it() -> None:
+def test_the_fields_of_a_run_are_read_with_their_defaults() -> None:
     seen = run_version(api_run(7, phase="Running", assignedPod="p", assignedPodUID="P", attempt=3))
     assert (seen.phase, seen.pod, seen.pod_uid, seen.attempt) == ("Running", "p", "P", 3)
     assert (seen.labels, seen.requests, seen.active) == ({"role": "load"}, {"runs": 1, "gpu": 2}, True)
@@ -217,12 +219,12 @@ def test_amounts_are_quantities_and_what_cannot_be_read_uses_no_capacity() -> No
     assert pod.capacity == {"runs": 2, "memory": 1024}
 
 
-def test_what_is_not_an_object_has_no_members() -> None:
+def test_a_spec_or_status_that_is_not_a_mapping_is_read_as_empty() -> None:
     read = run_version({**api_run(7), "spec": "none", "status": []})
     assert (read.runtime, read.phase, read.requests) == ("", "Pending", {"runs": 1})
 
 
-def test_moments_and_versions_are_no_substance() -> None:
+def test_timestamps_and_resource_versions_do_not_count_as_a_change() -> None:
     def condition(since: str, said: str) -> dict[str, Any]:
         return {"conditions": [{"type": "Scheduled", "lastTransitionTime": since, "message": said}]}
 

@@ -29,12 +29,12 @@ class Scripted(Behaviour):
         return SECONDS[does], does == "fails"
 
 
-def test_every_story_was_played_on_the_platform():
+def test_every_story_has_a_recording_from_the_platform():
     assert list(recorded()) == list(STORIES)
 
 
 @pytest.mark.parametrize("story", SCRIPT, ids=list(STORIES))
-def test_in_dev(story):
+def test_a_run_in_dev_has_the_same_statuses_as_on_the_platform(story):
     statuses = []
 
     def note(write):
@@ -61,7 +61,7 @@ def test_in_dev(story):
 
 # A workload has no failures, retries or cancellations, and its Pods leave only when they are idle.
 @pytest.mark.parametrize("name", ["succeeds", "times-out"])
-def test_in_the_simulator(name, monkeypatch):
+def test_a_run_in_the_simulator_has_the_same_statuses_as_on_the_platform(name, monkeypatch):
     story, statuses, changed = STORIES[name], [], WatchFeed.changed
 
     # A plugin's `keep` gets only the newest version of an instant, so the test listens before it.

@@ -1,4 +1,4 @@
-"""The loop of virtual time: the order within a moment, and what it keeps."""
+"""The virtual-time loop: the order of events at one instant, and its memory use."""
 
 import gc
 
@@ -30,7 +30,7 @@ class OneRun(VirtualTimeDriver):
         return Applied("2") if self.accepts else Refused(403)
 
 
-def test_the_actions_of_a_moment_come_before_its_decisions():
+def test_actions_run_before_scheduling_decisions_at_the_same_instant():
     driver, writes = OneRun(), []
     driver.later(1, lambda: writes.append(driver.writes))  # the first backoff ends then too
     driver.later(1, lambda: setattr(driver, "accepts", True))

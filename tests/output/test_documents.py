@@ -14,7 +14,7 @@ DOCUMENT = {
 }
 
 
-def test_json_keeps_order_and_letters(capsysbinary: pytest.CaptureFixture[bytes]) -> None:
+def test_json_keeps_key_order_and_non_ascii_characters(capsysbinary: pytest.CaptureFixture[bytes]) -> None:
     write_json(DOCUMENT)
     written = capsysbinary.readouterr().out.decode("utf-8")
     assert json.loads(written) == DOCUMENT
@@ -23,7 +23,7 @@ def test_json_keeps_order_and_letters(capsysbinary: pytest.CaptureFixture[bytes]
     assert written.endswith("}\n")
 
 
-def test_yaml_keeps_order_and_letters(capsysbinary: pytest.CaptureFixture[bytes]) -> None:
+def test_yaml_keeps_key_order_and_non_ascii_characters(capsysbinary: pytest.CaptureFixture[bytes]) -> None:
     write_yaml(DOCUMENT)
     written = capsysbinary.readouterr().out.decode("utf-8")
     assert yaml.safe_load(written) == DOCUMENT
@@ -36,7 +36,7 @@ def test_yaml_keeps_order_and_letters(capsysbinary: pytest.CaptureFixture[bytes]
 @pytest.mark.parametrize(
     "text", ["1e3", "012", "0o14", "0x1F", "y", "N", "on", "null", "~", "1_000", "2026-01-02", ".5", ""]
 )
-def test_text_stays_text_for_every_reader_of_yaml(
+def test_yaml_quotes_strings_that_could_be_read_as_another_type(
     capsysbinary: pytest.CaptureFixture[bytes], text: str
 ) -> None:
     write_yaml({"run": text})
@@ -44,12 +44,14 @@ def test_text_stays_text_for_every_reader_of_yaml(
 
 
 @pytest.mark.parametrize("text", ["run-1", "5b0f1f0e-6f64", "1e", "yes-man", "v1.2.3"])
-def test_plain_text_stays_plain(capsysbinary: pytest.CaptureFixture[bytes], text: str) -> None:
+def test_yaml_does_not_quote_unambiguous_strings(
+    capsysbinary: pytest.CaptureFixture[bytes], text: str
+) -> None:
     write_yaml({"run": text})
     assert capsysbinary.readouterr().out.decode() == f"run: {text}\n"
 
 
-def test_one_value_in_two_places_is_written_twice(capsysbinary: pytest.CaptureFixture[bytes]) -> None:
+def test_yaml_repeats_a_shared_value_without_an_alias(capsysbinary: pytest.CaptureFixture[bytes]) -> None:
     shared = {"runs": 1}
     write_yaml({"a": shared, "b": shared})
     assert capsysbinary.readouterr().out.decode() == "a:\n  runs: 1\nb:\n  runs: 1\n"
@@ -70,7 +72,7 @@ def test_half_of_a_surrogate_pair_is_escaped(
 
 @pytest.mark.parametrize("items", [[], [{"a": 1}], [{"a": ["x\u2028y", "1e3"], "b": {}}, {"a": None}]])
 @pytest.mark.parametrize(("stream", "write"), [(stream_json, write_json), (stream_yaml, write_yaml)])
-def test_a_stream_writes_what_the_whole_document_would_be(
+def test_streamed_output_equals_the_output_of_the_whole_document(
     capsys: pytest.CaptureFixture[str],
     stream: Callable[[dict[str, Any]], None],
     write: Callable[[dict[str, Any]], None],
@@ -83,7 +85,7 @@ def test_a_stream_writes_what_the_whole_document_would_be(
     assert capsys.readouterr().out == whole
 
 
-def test_a_stream_makes_no_item_before_the_one_before_it_is_written(
+def test_a_stream_writes_each_item_before_it_computes_the_next(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     written: list[str] = []

@@ -19,12 +19,12 @@ def _environment(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("NO_COLOR", raising=False)
 
 
-def test_a_pipe_has_no_edge_and_no_colours(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_pipe_has_no_width_limit_and_no_colours(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "stdout", io.StringIO())
     assert standard_output() == Screen(columns=None, colour=False)
 
 
-def test_a_terminal_has_both(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_terminal_has_a_width_and_colours(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "stdout", Terminal())
     assert standard_output() == Screen(columns=91, colour=True)
 
@@ -40,7 +40,7 @@ def test_a_width_that_is_no_positive_number_is_ignored(monkeypatch, value):
     ("variable", "value", "colour"),
     [("NO_COLOR", "1", False), ("NO_COLOR", "", True), ("TERM", "dumb", False)],
 )
-def test_colours_can_be_declined(
+def test_no_color_and_a_dumb_terminal_turn_colours_off(
     monkeypatch: pytest.MonkeyPatch, variable: str, value: str, colour: bool
 ) -> None:
     monkeypatch.setattr(sys, "stdout", Terminal())
@@ -48,28 +48,28 @@ def test_colours_can_be_declined(
     assert standard_output() == Screen(columns=91, colour=colour)
 
 
-def test_paint_only_where_there_are_colours() -> None:
+def test_text_is_coloured_only_if_the_screen_has_colours() -> None:
     assert Screen().painted("x", "red") == "x"
     assert Screen(colour=True).painted("x", None) == "x"
     assert Screen(colour=True).painted("x", "red") == "\x1b[31mx\x1b[0m"
 
 
 def terminal(monkeypatch: pytest.MonkeyPatch) -> Terminal:
-    """A terminal behind standard error; pytest sets that anew before each test, so no fixture."""
+    """Make standard error a terminal. A fixture cannot, because pytest replaces it before each test."""
     screen = Terminal()
     monkeypatch.setattr(sys, "stderr", screen)
     monkeypatch.setenv("TERM", "xterm")
     return screen
 
 
-def test_work_is_done_to_the_end_and_quick_work_shows_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_quick_work_finishes_without_a_progress_bar(monkeypatch: pytest.MonkeyPatch) -> None:
     screen, done = terminal(monkeypatch), []
     follow((done.append(n) or n for n in range(3)), "planning")  # type: ignore[func-returns-value]
     assert done == [0, 1, 2]
     assert screen.getvalue() == ""
 
 
-def test_nothing_is_drawn_where_nobody_looks(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_progress_bar_is_drawn_without_a_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
     screen = io.StringIO()
     monkeypatch.setattr(sys, "stderr", screen)
     monkeypatch.setattr("kruntimes_core.output.screen._SECONDS_WITHOUT_BAR", 0)
@@ -91,7 +91,7 @@ def test_a_bar_shows_how_far_the_work_is_and_leaves_no_trace(monkeypatch: pytest
     assert shown.endswith("\x1b[2K")  # and stands on an erased line
 
 
-def test_a_bar_that_comes_too_late_is_not_drawn(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_progress_bar_is_not_drawn_after_it_was_erased(monkeypatch: pytest.MonkeyPatch) -> None:
     screen = terminal(monkeypatch)
     bar = LateBar("planning", total=None)
     bar.erase()
@@ -99,7 +99,7 @@ def test_a_bar_that_comes_too_late_is_not_drawn(monkeypatch: pytest.MonkeyPatch)
     assert screen.getvalue() == ""
 
 
-def test_an_error_in_the_work_takes_the_bar_away(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_interrupt_erases_the_progress_bar(monkeypatch: pytest.MonkeyPatch) -> None:
     def broken() -> Iterator[int]:
         yield 1
         raise KeyboardInterrupt

@@ -70,6 +70,6 @@ def test_wide_characters_keep_the_columns_straight() -> None:
     assert lines(Screen(), rows)[1:] == ["数据   x         y", "abcd   x         y"]
 
 
-def test_foreign_text_cannot_paint() -> None:
+def test_control_characters_in_cells_are_escaped() -> None:
     rows: list[tuple[object, ...]] = [("\x1b[2J", "Failed\x07", "a\nb")]
     assert lines(Screen(colour=True), rows)[1] == "\\x1b[2J   Failed\\x07   a\\nb"

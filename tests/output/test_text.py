@@ -19,13 +19,13 @@ from kruntimes_core.output.text import printable, shortened, width, wrapped
         ("zero\u200bwidth", "zero\\u200bwidth"),
     ],
 )
-def test_foreign_text_stays_on_its_line_and_commands_no_terminal(text: str, shown: str) -> None:
+def test_newlines_and_control_characters_are_escaped(text: str, shown: str) -> None:
     assert printable(text) == shown
     assert printable(shown) == shown
 
 
 @pytest.mark.parametrize(("text", "columns"), [("abc", 3), ("ä", 1), ("a\u0301", 1), ("数据", 4), ("", 0)])
-def test_how_wide_a_text_is(text: str, columns: int) -> None:
+def test_width_counts_wide_and_combining_characters_correctly(text: str, columns: int) -> None:
     assert width(text) == columns
 
 

@@ -1,4 +1,4 @@
-"""Replacing and patching objects: the guard by version, who may change what, and no-ops."""
+"""Replacing and patching objects: resourceVersion conflicts, the status subresource, and no-op writes."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def test_the_name_must_be_that_of_the_path(runs: ResourceClient) -> None:
     assert error.message == "metadata.name (r2) must be the name in the path (r1)"
 
 
-def test_what_changes_nothing_moves_no_version(runs: ResourceClient) -> None:
+def test_a_no_op_write_keeps_the_resource_version_and_sends_no_event(runs: ResourceClient) -> None:
     before = runs.get("r1")
     watch = runs.watch(resource_version=before["metadata"]["resourceVersion"])
     assert runs.update(before) == before
@@ -78,7 +78,7 @@ def test_a_changed_spec_raises_the_generation_and_changed_metadata_does_not(runs
     assert version(fourth) > version(third) > version(second) > version(first)
 
 
-def test_the_object_itself_leaves_the_status_alone(runs: ResourceClient) -> None:
+def test_a_write_to_the_main_resource_does_not_change_the_status(runs: ResourceClient) -> None:
     runs.merge("r1", {"status": {"phase": "Running"}}, "status")
     assert runs.merge("r1", {"status": {"phase": "Failed"}})["status"] == {"phase": "Running"}
     replaced = runs.update(
@@ -88,7 +88,7 @@ def test_the_object_itself_leaves_the_status_alone(runs: ResourceClient) -> None
     assert replaced["spec"]["ttlSecondsAfterFinished"] == 1
 
 
-def test_the_status_leaves_everything_else_alone(runs: ResourceClient) -> None:
+def test_a_write_to_the_status_subresource_changes_only_the_status(runs: ResourceClient) -> None:
     before = runs.get("r1")
     patch = {
         "metadata": {"labels": {"a": "b"}, "annotations": {"c": "d"}, "finalizers": ["x.io/y"]},
@@ -164,7 +164,9 @@ def test_a_json_patch_is_applied_in_order(runs: ResourceClient) -> None:
         {"op": "jump", "path": "/spec"},
     ],
 )
-def test_a_json_patch_that_does_not_fit_changes_nothing(runs: ResourceClient, operation: Object) -> None:
+def test_a_json_patch_with_a_failing_operation_changes_nothing(
+    runs: ResourceClient, operation: Object
+) -> None:
     before = runs.get("r1")
     first = {"op": "add", "path": "/spec/ttlSecondsAfterFinished", "value": 5}
     error = refusal(lambda: runs.patch("r1", JSON_PATCH, [first, operation]))
@@ -185,13 +187,13 @@ def test_a_json_patch_that_does_not_fit_changes_nothing(runs: ResourceClient, op
         (JSON_PATCH, [{"op": "test", "path": "/kind", "value": "Run"}] * 10_001, 413),
     ],
 )
-def test_a_patch_must_have_a_form_that_the_kind_takes(
+def test_a_malformed_unsupported_or_oversized_patch_is_refused(
     runs: ResourceClient, media_type: str, document: object, code: int
 ) -> None:
     assert refusal(lambda: runs.patch("r1", media_type, document)).code == code
 
 
-def test_what_is_not_touched_stays_the_same_object(runs: ResourceClient) -> None:
+def test_a_status_patch_does_not_copy_the_spec(runs: ResourceClient) -> None:
     before = runs.get("r1")
     assert runs.merge("r1", {"status": {"phase": "Running"}}, "status")["spec"] is before["spec"]
 

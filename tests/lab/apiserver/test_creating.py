@@ -16,7 +16,7 @@ def runs() -> ResourceClient:
     return ResourceClient(new_api(), "runs")
 
 
-def test_the_server_adds_what_it_owns() -> None:
+def test_the_server_sets_uid_resource_version_creation_time_and_generation() -> None:
     clock = Clock()
     created = ResourceClient(new_api(clock), "runs").create(run_body(labels={"app": "web"}))
     metadata = created["metadata"]
@@ -41,7 +41,7 @@ def test_versions_grow_by_one_over_all_kinds(runs: ResourceClient) -> None:
     assert second == first + 1
 
 
-def test_what_only_the_server_may_say_is_not_taken_from_the_client(runs: ResourceClient) -> None:
+def test_server_owned_metadata_from_the_client_is_ignored(runs: ResourceClient) -> None:
     created = runs.create(
         run_body(
             uid="mine",
@@ -58,7 +58,7 @@ def test_what_only_the_server_may_say_is_not_taken_from_the_client(runs: Resourc
     assert not {"deletionTimestamp", "managedFields"} & set(metadata)
 
 
-def test_a_status_that_is_sent_with_it_is_dropped(runs: ResourceClient) -> None:
+def test_the_status_is_dropped_on_creation(runs: ResourceClient) -> None:
     assert "status" not in runs.create({**run_body(), "status": {"phase": "Running"}})
 
 
@@ -101,7 +101,7 @@ def test_unknown_fields_are_refused_when_the_client_is_strict(runs: ResourceClie
     assert runs.names() == []
 
 
-def test_a_namespace_must_be_there(runs: ResourceClient) -> None:
+def test_creating_in_a_missing_namespace_gives_404(runs: ResourceClient) -> None:
     error = refusal(lambda: runs.api.create(runs.resource, "nowhere", run_body()))
     assert (error.code, error.message) == (404, 'namespaces "nowhere" not found')
     assert error.details == {"name": "nowhere", "kind": "namespaces"}
@@ -143,7 +143,7 @@ def test_an_object_of_another_type_is_refused(
 
 
 @pytest.mark.parametrize("name", ["r", "r.1", "1", "a-b.c-d", "a" * 253])
-def test_these_are_subdomains(runs: ResourceClient, name: str) -> None:
+def test_any_dns_subdomain_is_a_valid_name(runs: ResourceClient, name: str) -> None:
     assert runs.create(run_body(name))["metadata"]["name"] == name
 
 
@@ -162,7 +162,7 @@ def test_these_are_subdomains(runs: ResourceClient, name: str) -> None:
         ({"ownerReferences": [{"kind": "Pod"}]}, "metadata.ownerReferences[0].name"),
     ],
 )
-def test_metadata_is_judged(runs: ResourceClient, metadata: dict[str, Any], field: str) -> None:
+def test_invalid_metadata_is_refused(runs: ResourceClient, metadata: dict[str, Any], field: str) -> None:
     error = refusal(lambda: runs.create(run_body(**metadata)))
     assert (error.code, error.reason) == (422, "Invalid")
     assert field in {at for at, _ in causes(error)}
@@ -184,12 +184,12 @@ def test_metadata_of_a_wrong_type_cannot_be_read(
     assert error.message.endswith(said)
 
 
-def test_nothing_is_judged_where_validation_is_off(runs: ResourceClient) -> None:
+def test_an_invalid_object_is_accepted_when_validation_is_off(runs: ResourceClient) -> None:
     runs.api.validating = False
     assert runs.create(run_body(spec={"mode": None}))["spec"] == {"runtime": "py"}
 
 
-def test_only_a_final_dash_of_a_generated_name_is_excused(runs: ResourceClient) -> None:
+def test_a_generate_name_that_ends_with_a_dot_is_refused(runs: ResourceClient) -> None:
     error = refusal(lambda: runs.create({**run_body(), "metadata": {"generateName": "r."}}))
     assert "metadata.generateName" in {at for at, _ in causes(error)}
 

@@ -27,7 +27,7 @@ def pods(runs: ResourceClient) -> ResourceClient:
     return ResourceClient(runs.api, "pods")
 
 
-def test_a_run_goes_at_once_and_the_response_is_a_status(runs: ResourceClient) -> None:
+def test_a_run_is_deleted_at_once_and_the_response_is_a_status(runs: ResourceClient) -> None:
     uid = runs.create(run_body())["metadata"]["uid"]
     watch = runs.watch(resource_version=str(runs.api.store.version))
     answer = runs.delete("r1")
@@ -38,7 +38,7 @@ def test_a_run_goes_at_once_and_the_response_is_a_status(runs: ResourceClient) -
     assert refusal(lambda: runs.delete("r1")).code == 404
 
 
-def test_a_deletion_is_told_with_a_version_of_its_own(runs: ResourceClient) -> None:
+def test_a_deleted_event_has_a_new_resource_version(runs: ResourceClient) -> None:
     created = runs.create(run_body())
     watch = runs.watch(resource_version=created["metadata"]["resourceVersion"])
     runs.delete("r1")
@@ -113,7 +113,7 @@ def test_a_pod_that_has_ended_needs_no_grace(pods: ResourceClient) -> None:
     assert pods.names() == []
 
 
-def test_with_controllers_nothing_waits_for_them() -> None:
+def test_with_controllers_foreground_and_namespace_deletions_finish_at_once() -> None:
     api = new_api(controllers=True)
     runs, pods, namespaces = (
         ResourceClient(api, "runs"),
@@ -180,7 +180,7 @@ def test_a_namespace_waits_for_the_finalizers_of_what_is_in_it(plural: str, cloc
     assert namespaces.names() == ["default", "kube-system"]
 
 
-def test_a_namespace_waits_for_all_that_was_marked_before() -> None:
+def test_a_namespace_also_waits_for_objects_that_were_already_terminating() -> None:
     api = new_api(controllers=True)
     runs, pods, namespaces = (
         ResourceClient(api, "runs"),
@@ -212,7 +212,7 @@ def test_a_namespace_that_is_empty_waits_for_its_own_finalizers() -> None:
     assert namespaces.names() == ["default", "kube-system"]
 
 
-def test_what_a_namespace_waits_for_can_be_finalized() -> None:
+def test_finalizing_a_namespace_removes_it_although_objects_remain() -> None:
     api = new_api(controllers=True)
     namespaces, runs = ResourceClient(api, "namespaces"), ResourceClient(api, "runs")
     runs.create(run_body(finalizers=["x.io/y"]))
@@ -254,7 +254,7 @@ def test_a_collection_is_deleted_in_its_namespace_only(runs: ResourceClient) -> 
     assert runs.names() == ["a"]
 
 
-def test_what_has_no_such_verb_refuses_it(runs: ResourceClient) -> None:
+def test_an_unsupported_deletion_gives_405(runs: ResourceClient) -> None:
     definitions = ResourceClient(runs.api, "customresourcedefinitions")
     assert refusal(lambda: definitions.delete("runs.kruntimes.io")).code == 405
     namespaces = ResourceClient(runs.api, "namespaces")

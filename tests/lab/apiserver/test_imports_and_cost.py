@@ -15,7 +15,7 @@ from kruntimes_core.testing import condition_object
 from timed import TIMED
 
 
-def test_the_pure_server_needs_no_aiohttp_and_no_loop() -> None:
+def test_the_server_core_imports_neither_aiohttp_asyncio_nor_kubernetes() -> None:
     script = (
         "import sys\n"
         "import kruntimes_core.lab.apiserver.server\n"

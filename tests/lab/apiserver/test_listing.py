@@ -54,7 +54,9 @@ def test_pages_show_one_version_whatever_happens_meanwhile(runs: ResourceClient)
     assert names(page(runs)) == ["r0", "r1", "r25", "r3", "r4"]
 
 
-def test_a_token_whose_version_is_forgotten_offers_an_inconsistent_one(runs: ResourceClient) -> None:
+def test_an_expired_continue_token_gives_410_with_a_token_for_an_inconsistent_list(
+    runs: ResourceClient,
+) -> None:
     first = page(runs, limit=2)
     runs.delete("r3")
     runs.api.store.forget()
@@ -65,7 +67,7 @@ def test_a_token_whose_version_is_forgotten_offers_an_inconsistent_one(runs: Res
     assert (names(rest), rest.version) == (["r2", "r4"], runs.api.store.version)
 
 
-def test_an_exact_version_shows_the_past(runs: ResourceClient) -> None:
+def test_a_list_at_an_exact_version_returns_the_objects_of_that_version(runs: ResourceClient) -> None:
     version = str(runs.api.store.version)
     runs.delete("r0")
     assert names(page(runs, resource_version=version, resource_version_match="Exact"))[0] == "r0"
@@ -76,7 +78,7 @@ def test_an_exact_version_shows_the_past(runs: ResourceClient) -> None:
     assert (error.code, error.message) == (410, "The resourceVersion for the provided list is too old.")
 
 
-def test_a_token_says_where_to_go_on() -> None:
+def test_a_continue_token_encodes_the_version_and_the_next_key() -> None:
     assert read_token(write_token(12, "team-a/r1\0")) == (12, "team-a/r1\0")
 
 

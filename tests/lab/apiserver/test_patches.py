@@ -80,7 +80,7 @@ def test_the_examples_of_rfc_7386(target: Any, patch: Any, after: Any) -> None:
         "add",
     ],
 )
-def test_operations_that_cannot_be_done(operation: Any) -> None:
+def test_an_invalid_json_patch_operation_gives_422(operation: Any) -> None:
     patch = Patch(JSON_PATCH, [operation])
     error = refusal(lambda: patches.patched(patch, {"a": [1, 2]}))
     assert (error.code, error.reason) == (422, "Invalid")
@@ -146,7 +146,9 @@ POD: dict[str, Any] = {
         ({"spec": {"$retainKeys": ["tolerations"], "tolerations": [1]}}, ("spec",), {"tolerations": [1]}),
     ],
 )
-def test_strategic_merge(patch: dict[str, Any], path: tuple[str, ...], after: Any) -> None:
+def test_a_strategic_merge_gives_the_expected_result_and_keeps_the_original(
+    patch: dict[str, Any], path: tuple[str, ...], after: Any
+) -> None:
     before = deepcopy(POD)
     found: Any = patches.strategic_merged(POD, patch)
     for name in path:
@@ -170,5 +172,5 @@ def test_a_directive_can_delete_a_field() -> None:
         {"spec": {"containers": ["a"]}},
     ],
 )
-def test_what_is_no_strategic_merge_patch(patch: dict[str, Any]) -> None:
+def test_an_invalid_strategic_merge_patch_is_refused(patch: dict[str, Any]) -> None:
     assert refusal(lambda: patches.strategic_merged(POD, patch)).code == 500

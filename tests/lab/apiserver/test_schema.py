@@ -1,4 +1,4 @@
-"""The passes along a schema: types of the problems, odd values, and what is not judged again."""
+"""Schema validation, pruning, defaulting and CEL rules."""
 
 from __future__ import annotations
 
@@ -73,31 +73,31 @@ def test_a_required_field_is_named_by_its_own_path() -> None:
 
 
 @pytest.mark.parametrize("root", ["", "status"])
-def test_a_number_out_of_the_range_of_its_format_is_told_at_the_root(root: str) -> None:
+def test_a_number_outside_the_range_of_its_format_is_reported_at_the_root(root: str) -> None:
     schema = {"type": "integer", "format": "int32"}
     assert problems(schema, 2**31, root=root, path="status.attempt") == [(root, INVALID)]
 
 
 @pytest.mark.parametrize("value", [0, 2.0, 2**31 - 1, -(2**31)])
-def test_these_are_int32(value: float) -> None:
+def test_whole_numbers_in_range_are_valid_int32_values(value: float) -> None:
     assert problems({"type": "integer", "format": "int32"}, value) == []
 
 
 @pytest.mark.parametrize("value", [1, "1", "12k"])
-def test_an_int_or_string_may_be_both(value: object) -> None:
+def test_int_or_string_accepts_integers_and_strings(value: object) -> None:
     assert problems(INT_OR_STRING, value) == []
 
 
-def test_an_int_or_string_that_is_neither_fails_as_a_whole_too() -> None:
+def test_int_or_string_reports_another_type_at_the_field_and_at_the_root() -> None:
     assert problems(INT_OR_STRING, []) == [("spec.x", TYPE), ("", INVALID)]
 
 
-def test_a_dollar_in_a_class_or_escaped_is_a_dollar() -> None:
+def test_a_dollar_in_a_pattern_is_literal_if_escaped_or_in_a_character_class() -> None:
     assert problems({"type": "string", "pattern": r"^[$a]\$$"}, "a$") == []
     assert problems({"type": "string", "pattern": r"^[$a]\$$"}, "a$\n") != []
 
 
-def test_what_stays_as_it_was_is_not_judged_again() -> None:
+def test_an_unchanged_field_is_not_validated_again() -> None:
     schema = {
         "type": "object",
         "properties": {"a": {"type": "string", "maxLength": 1}, "b": {"type": "string", "maxLength": 1}},
@@ -107,7 +107,7 @@ def test_what_stays_as_it_was_is_not_judged_again() -> None:
     assert problems(schema, {"a": "longer", "b": "y"}, old) == [("spec.x.a", "FieldValueTooLong")]
 
 
-def test_an_item_of_a_map_list_continues_the_item_of_its_key() -> None:
+def test_map_list_items_are_matched_with_their_old_values_by_key() -> None:
     item = {
         "type": "object",
         "properties": {"type": {"type": "string"}, "v": {"type": "integer", "maximum": 1}},
@@ -125,13 +125,13 @@ def test_an_item_of_a_map_list_continues_the_item_of_its_key() -> None:
     assert problems(plain, [{"type": "a", "v": 9}, {"type": "a", "v": 9}], old) != []
 
 
-def test_a_null_that_was_there_is_told_from_nothing() -> None:
+def test_an_invalid_null_is_accepted_only_if_the_old_value_had_it() -> None:
     schema = {"type": "array", "items": {"type": "object"}}
     assert problems(schema, [None]) != []
     assert problems(schema, [None], [None]) == []
 
 
-def test_pruning_says_what_it_drops_and_keeps_what_it_may() -> None:
+def test_pruning_drops_and_reports_unknown_fields_unless_the_schema_preserves_them() -> None:
     schema = {
         "type": "object",
         "properties": {
@@ -161,13 +161,13 @@ def test_pruning_says_what_it_drops_and_keeps_what_it_may() -> None:
     assert unknown == ["known.b", "list[1].b", "number.b", "more"]
 
 
-def test_pruning_leaves_alone_what_needs_none() -> None:
+def test_pruning_does_not_copy_a_value_without_unknown_fields() -> None:
     node = read_schema({"type": "object", "properties": {"a": {"type": "object", "properties": {}}}})
     value: Schema = {"a": {}}
     assert prune(node, value, None, "", []) is value
 
 
-def test_a_whole_number_is_an_integer() -> None:
+def test_a_whole_float_in_an_integer_field_becomes_an_integer() -> None:
     node = read_schema({"type": "object", "properties": {"n": {"type": "integer"}}})
     assert str(prune(node, {"n": 2.0}, None, "", [])) == "{'n': 2}"
 
@@ -189,7 +189,7 @@ def test_defaults_are_filled_in_for_what_is_absent_or_null() -> None:
     assert fill(node, full, None) is full
 
 
-def test_a_key_may_stand_once_in_a_map_list_and_a_value_once_in_a_set() -> None:
+def test_duplicates_in_map_lists_and_sets_are_reported() -> None:
     schema = {
         "type": "object",
         "properties": {
@@ -226,7 +226,9 @@ def test_a_key_may_stand_once_in_a_map_list_and_a_value_once_in_a_set() -> None:
         ("anything", "at all", True),
     ],
 )
-def test_formats(format_name: str, text: str, fit: bool) -> None:
+def test_date_time_and_byte_formats_are_validated_and_unknown_formats_are_ignored(
+    format_name: str, text: str, fit: bool
+) -> None:
     found = problems({"type": "string", "format": format_name}, text)
     assert found == ([] if fit else [("spec.x", "FieldValueTypeInvalid")])
 
@@ -243,7 +245,7 @@ LIMIT: Schema = {
 
 
 @needs.CEL
-def test_a_rule_is_told_at_its_field() -> None:
+def test_a_failed_cel_rule_is_reported_at_its_field() -> None:
     schema = {"type": "object", "properties": {"x": LIMIT}}
     (error,) = broken(schema, {"x": {"a": 2, "b": 1}})
     assert str(error) == "x.a: Invalid value: a above b"
@@ -251,14 +253,14 @@ def test_a_rule_is_told_at_its_field() -> None:
 
 
 @needs.CEL
-def test_a_rule_about_a_text_shows_the_text() -> None:
+def test_a_failed_cel_rule_on_a_string_shows_the_value() -> None:
     schema = {"type": "string", "x-kubernetes-validations": [{"rule": "self != 'x'"}]}
     (error,) = broken({"type": "object", "properties": {"s": schema}}, {"s": "x"})
     assert str(error) == "s: Invalid value: \"x\": failed rule: self != 'x'"
 
 
 @needs.CEL
-def test_a_rule_that_compares_with_the_old_value_needs_one() -> None:
+def test_a_cel_transition_rule_applies_only_to_updates() -> None:
     schema = {
         "type": "object",
         "properties": {"s": {"type": "string"}},
@@ -275,7 +277,7 @@ def test_a_rule_about_what_did_not_change_is_not_evaluated() -> None:
 
 
 @needs.CEL
-def test_a_rule_that_cannot_be_evaluated_refuses() -> None:
+def test_a_cel_rule_that_cannot_be_evaluated_rejects_the_value() -> None:
     (error,) = broken(LIMIT, {"b": 1})
     assert "evaluating rule: a above b" in error.detail
 

@@ -48,7 +48,7 @@ def test_spans_are_written_as_kubectl_writes_them(seconds: float, text: str) -> 
     assert format_duration(seconds) == text
 
 
-def test_the_age_of_no_time_is_unknown() -> None:
+def test_the_age_is_unknown_without_a_timestamp() -> None:
     assert age(None, NOW) == "<unknown>"
     assert age("2026-01-02T03:04:00Z", NOW) == "5s"
 
@@ -87,11 +87,11 @@ def container(state: Object, *, ready: bool = False, restarts: int = 0) -> Objec
         ({"phase": "Succeeded"}, "0/1 Succeeded 0"),
     ],
 )
-def test_the_state_of_a_pod(status: Object, shown: str) -> None:
+def test_a_pod_row_shows_ready_containers_status_and_restarts(status: Object, shown: str) -> None:
     assert " ".join(cells(POD_COLUMNS, {**pod_body(), "status": status})[1:4]) == shown
 
 
-def test_a_pod_that_goes_is_terminating_and_its_place_is_shown() -> None:
+def test_a_deleted_pod_is_shown_as_terminating_with_its_ip_and_node() -> None:
     gates = {"readinessGates": [{"conditionType": "a"}, {"conditionType": "b"}], "nodeName": "n1"}
     pod = pod_body(spec=gates, deletionTimestamp="2026-01-02T03:04:05Z")
     pod["status"] = {
@@ -136,7 +136,7 @@ def test_an_event_that_repeats_shows_when_and_how_often() -> None:
         ("date", 5, None),
     ],
 )
-def test_a_printer_column_shows_its_type(kind: str, value: object, cell: object) -> None:
+def test_a_printer_column_formats_its_value_by_its_type(kind: str, value: object, cell: object) -> None:
     entry = {"name": "X", "type": kind, "jsonPath": ".status.x", "priority": 1, "description": "an x"}
     name, column = custom_columns([entry])
     assert column.cell({"status": {"x": value}}, NOW) == cell

@@ -1,4 +1,4 @@
-"""Watches without a network: where they begin, what they tell, and when they are lost."""
+"""Watches without a network: where they start, which events they send, and when they expire."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ def version(runs: ResourceClient) -> str:
     return str(runs.api.store.version)
 
 
-def test_a_watch_from_a_version_tells_what_is_later(runs: ResourceClient) -> None:
+def test_a_watch_from_a_version_sends_only_later_events(runs: ResourceClient) -> None:
     runs.create(run_body("old"))
     watch = runs.watch(resource_version=version(runs))
     assert told(watch) == []
@@ -29,7 +29,7 @@ def test_a_watch_from_a_version_tells_what_is_later(runs: ResourceClient) -> Non
     assert told(watch) == []
 
 
-def test_a_watch_tells_nothing_of_other_kinds_and_namespaces(runs: ResourceClient) -> None:
+def test_a_watch_sends_no_events_of_other_kinds_or_namespaces(runs: ResourceClient) -> None:
     ResourceClient(runs.api, "namespaces").create(namespace_body("other"))
     watch = runs.watch(resource_version=version(runs))
     everywhere = runs.api.watch(
@@ -41,7 +41,7 @@ def test_a_watch_tells_nothing_of_other_kinds_and_namespaces(runs: ResourceClien
     assert told(everywhere) == [("ADDED", "x")]
 
 
-def test_a_watch_from_a_forgotten_version_is_lost(runs: ResourceClient) -> None:
+def test_a_watch_from_a_compacted_version_gives_410(runs: ResourceClient) -> None:
     start = version(runs)
     runs.create(run_body())
     runs.api.store.forget()
@@ -50,7 +50,7 @@ def test_a_watch_from_a_forgotten_version_is_lost(runs: ResourceClient) -> None:
     assert error.message == f"too old resource version: {start} ({version(runs)})"
 
 
-def test_a_watch_that_has_seen_everything_is_not_lost_when_the_past_is_forgotten(
+def test_an_up_to_date_watch_survives_compaction(
     runs: ResourceClient,
 ) -> None:
     watch = runs.watch(resource_version=version(runs))
@@ -61,13 +61,13 @@ def test_a_watch_that_has_seen_everything_is_not_lost_when_the_past_is_forgotten
     assert told(watch) == [("ADDED", "r1")]
 
 
-def test_a_watch_follows_the_versions_of_other_kinds(runs: ResourceClient) -> None:
+def test_the_version_of_a_watch_advances_with_writes_to_other_kinds(runs: ResourceClient) -> None:
     watch = runs.watch(resource_version=version(runs))
     ResourceClient(runs.api, "pods").create(pod_body())
     assert (watch.pending(), watch.version) == ([], runs.api.store.version)
 
 
-def test_a_watch_that_is_not_read_is_lost_when_the_history_moves_on() -> None:
+def test_a_watch_that_falls_behind_the_history_gives_410() -> None:
     runs = ResourceClient(new_api(history_limit=3), "runs")
     watch = runs.watch(resource_version=version(runs))
     for number in range(4):
@@ -75,7 +75,7 @@ def test_a_watch_that_is_not_read_is_lost_when_the_history_moves_on() -> None:
     assert refusal(watch.pending).code == 410
 
 
-def test_a_watch_from_the_future_waits(runs: ResourceClient) -> None:
+def test_a_watch_from_a_future_version_sends_only_events_after_it(runs: ResourceClient) -> None:
     watch = runs.watch(resource_version=str(runs.api.store.version + 1))
     runs.create(run_body("a"))
     assert told(watch) == []
@@ -95,7 +95,7 @@ def test_the_listener_is_called_for_its_kind_until_the_watch_is_closed(runs: Res
     assert called == [1]
 
 
-def test_a_deleted_and_recreated_object_is_told_in_order(runs: ResourceClient) -> None:
+def test_a_recreated_object_gives_a_deleted_event_and_then_an_added_event(runs: ResourceClient) -> None:
     first = runs.create(run_body())
     watch = runs.watch(resource_version=version(runs))
     runs.delete("r1")

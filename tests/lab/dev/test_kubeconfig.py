@@ -1,4 +1,4 @@
-"""The kubeconfig is there while the cluster is, and overwrites nobody's file."""
+"""The kubeconfig of `dev` exists only while the cluster runs, and never overwrites an unrelated file."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from kruntimes_core.model.messages import InputError
 URL = "http://127.0.0.1:4711"
 
 
-def test_it_leads_to_the_server_and_goes_at_the_end(tmp_path: Path) -> None:
+def test_the_kubeconfig_points_to_the_server_and_is_removed_at_exit(tmp_path: Path) -> None:
     path = tmp_path / "new" / "config"
     with kubeconfig(path, URL):
         config = yaml.safe_load(path.read_text())
@@ -46,7 +46,7 @@ def test_an_empty_file_is_overwritten(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("kind", ["device", "pipe"])
-def test_what_is_no_file_is_neither_read_nor_replaced(tmp_path: Path, kind: str) -> None:
+def test_a_device_or_pipe_is_refused_and_not_replaced(tmp_path: Path, kind: str) -> None:
     path = tmp_path / "config"
     if kind == "pipe":
         os.mkfifo(path)
@@ -57,7 +57,7 @@ def test_what_is_no_file_is_neither_read_nor_replaced(tmp_path: Path, kind: str)
     assert path.exists()
 
 
-def test_one_that_was_left_behind_is_replaced(tmp_path: Path) -> None:
+def test_a_leftover_dev_kubeconfig_is_replaced(tmp_path: Path) -> None:
     path, former = tmp_path / "config", tmp_path / "former"
     with kubeconfig(former, "http://127.0.0.1:1"):
         path.write_bytes(former.read_bytes())
@@ -66,7 +66,7 @@ def test_one_that_was_left_behind_is_replaced(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("how", ["replaced", "written into"])
-def test_one_that_somebody_else_wrote_meanwhile_stays(tmp_path: Path, how: str) -> None:
+def test_a_kubeconfig_that_was_overwritten_meanwhile_is_not_removed(tmp_path: Path, how: str) -> None:
     path = tmp_path / "config"
     with kubeconfig(path, URL):
         if how == "replaced":
@@ -75,7 +75,7 @@ def test_one_that_somebody_else_wrote_meanwhile_stays(tmp_path: Path, how: str) 
     assert path.read_text() == "kind: Config\n"
 
 
-def test_one_whose_cluster_is_still_served_is_left_to_it(tmp_path: Path) -> None:
+def test_the_kubeconfig_of_a_running_dev_is_not_replaced(tmp_path: Path) -> None:
     path = tmp_path / "config"
     with kubeconfig(path, URL):
         for _ in range(2):
@@ -87,7 +87,7 @@ def test_one_whose_cluster_is_still_served_is_left_to_it(tmp_path: Path) -> None
         assert "http://127.0.0.1:1" in path.read_text()
 
 
-def test_one_whose_process_was_killed_is_taken_over(tmp_path: Path) -> None:
+def test_the_kubeconfig_of_a_killed_dev_is_replaced(tmp_path: Path) -> None:
     path = tmp_path / "config"
     serve = f"with kubeconfig(Path({str(path)!r}), {URL!r}): os.kill(os.getpid(), 9)"
     imports = "import os; from pathlib import Path; from kruntimes_core.lab.dev.kubeconfig import kubeconfig"
@@ -99,7 +99,7 @@ def test_one_whose_process_was_killed_is_taken_over(tmp_path: Path) -> None:
     assert not path.exists()
 
 
-def test_where_there_are_no_locks_the_last_one_has_the_file(
+def test_without_file_locks_the_last_writer_owns_the_kubeconfig(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def none(*_: object) -> None:
@@ -115,7 +115,7 @@ def test_where_there_are_no_locks_the_last_one_has_the_file(
     assert not path.exists()
 
 
-def test_a_place_that_cannot_be_written_to_is_one_line(tmp_path: Path) -> None:
+def test_an_unwritable_path_is_an_input_error(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     with pytest.raises(InputError, match=r"cannot write the kubeconfig .*: choose another --kubeconfig-out"):
         kubeconfig(tmp_path / "file" / "config", URL).__enter__()
@@ -131,11 +131,13 @@ def test_a_place_that_cannot_be_written_to_is_one_line(tmp_path: Path) -> None:
         ({"XDG_RUNTIME_DIR": "here", "XDG_CACHE_HOME": "there"}, Path.home() / ".cache"),
     ],
 )
-def test_the_default_place_is_the_users_own(environment: dict[str, str], folder: Path) -> None:
+def test_the_default_path_is_in_the_users_runtime_or_cache_folder(
+    environment: dict[str, str], folder: Path
+) -> None:
     assert default_path(7, environment) == folder / "kruntimes" / "dev-7.kubeconfig"
 
 
-def test_a_user_without_a_home_is_asked_for_a_place(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_a_home_folder_the_error_asks_for_kubeconfig_out(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("HOME", raising=False)
     monkeypatch.setattr(pwd, "getpwuid", lambda _: {}[_])
     with pytest.raises(InputError, match="no home folder for the kubeconfig: give --kubeconfig-out"):
@@ -143,7 +145,7 @@ def test_a_user_without_a_home_is_asked_for_a_place(monkeypatch: pytest.MonkeyPa
 
 
 @pytest.mark.parametrize("raised", [OSError(28, "No space left on device"), KeyboardInterrupt()])
-def test_nothing_is_left_of_one_that_could_not_be_written(
+def test_a_failed_write_leaves_no_file(
     raised: BaseException, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def full(*_: object) -> None:

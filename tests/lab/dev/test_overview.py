@@ -52,7 +52,7 @@ def test_a_retry_on_the_same_pod_counts_but_is_no_placement() -> None:
     play(scene, Behaviour(run=(TASK_SECONDS, TASK_SECONDS), failure_rate=1.0))
 
 
-def test_a_run_deleted_before_its_end_did_not_end_well() -> None:
+def test_a_run_deleted_before_its_end_counts_as_unsuccessful() -> None:
     async def scene(site: RuntimeCluster) -> None:
         counts = PhaseCounts(site.clock)
         site.api.observers.append(counts.note)

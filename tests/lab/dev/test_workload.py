@@ -72,7 +72,7 @@ class Witness:
             self.tenants |= {share["tenant"] for share in shown["shares"]}
 
     def pods(self, scene: str) -> dict[str, list[str]]:
-        """The Pods of each performance of a scene, by its number."""
+        """The Pods used by each repetition of a demo scene, keyed by its number."""
         found: dict[str, list[str]] = defaultdict(list)
         for name, pod in self.pod_of.items():
             stem, *_, number = name.split("-")
@@ -104,7 +104,7 @@ def seen() -> tuple[Witness, PhaseCounts]:
     return run_virtual(main())
 
 
-def test_every_run_ends_well_in_the_end(seen: tuple[Witness, PhaseCounts]) -> None:
+def test_every_demo_run_ends_successfully_despite_retries(seen: tuple[Witness, PhaseCounts]) -> None:
     _, counts = seen
     assert (counts.created, counts.unfinished) == (150, 0)
     assert counts.well
@@ -169,7 +169,7 @@ def test_each_render_needs_a_whole_pod_and_gets_a_hold(seen: tuple[Witness, Phas
     assert renders <= witness.holders
 
 
-def test_runs_are_in_the_namespace_that_they_say(seen: tuple[Witness, PhaseCounts]) -> None:
+def test_all_runs_are_in_the_demo_namespace(seen: tuple[Witness, PhaseCounts]) -> None:
     witness, _ = seen
     assert {run["metadata"]["namespace"] for run in witness.run.values()} == {NAMESPACE}
 
@@ -179,7 +179,7 @@ def test_fair_share_shows_the_two_tenants(seen: tuple[Witness, PhaseCounts]) -> 
     assert witness.tenants == {"", "blue", "green"}
 
 
-def test_nothing_stops_the_drain_that_is_advised_for_the_first_runtime() -> None:
+def test_the_first_runtime_has_no_workspace_or_endless_function_that_would_block_a_drain() -> None:
     specs = [obj["spec"] for one in islice(demo(1, DEMO_RUNTIMES, 3, CAPACITY), 50) for obj in one.objects]
     lasting = [
         spec
@@ -223,7 +223,7 @@ def test_names_are_never_used_twice() -> None:
     assert len(set(names)) == 500
 
 
-def test_what_is_there_already_is_used_again() -> None:
+def test_an_object_that_already_exists_is_reused() -> None:
     async def main() -> list[str]:
         site = RuntimeCluster()
         arrival = Submission(1.0, (workload.workspace("data", "py"),))
@@ -233,7 +233,7 @@ def test_what_is_there_already_is_used_again() -> None:
     assert run_virtual(main()) == ["data"]
 
 
-def test_what_the_server_refuses_is_an_error() -> None:
+def test_an_object_that_the_server_refuses_raises_an_error() -> None:
     async def main() -> None:
         await feed(RuntimeCluster().api, [Submission(0.0, (workload.run("no_such_name", "py"),))])
 

@@ -1,4 +1,4 @@
-"""Small crowded clusters, as JSON objects: few names and labels, so that everything meets everything.
+"""Small random clusters as JSON objects, with few names and labels so that the objects interact.
 
 All choices come from one `Random`: a plain one gives dense clusters by the thousand, one of hypothesis'
 gives those that shrink.
@@ -140,7 +140,7 @@ class Clusters:
         return status
 
     def _spoil(self, run: Object) -> None:
-        """Now and then: an odd status, a cancel, a deletion, a retry, labels and fields of no sense."""
+        """Sometimes add an odd status, a cancellation, a deletion, a retry, or invalid labels and fields."""
         if self._odd():
             run["status"] = self._one_of(({}, {"phase": ""}, {"phase": "Succeeded"}, None))
         if self._odd():

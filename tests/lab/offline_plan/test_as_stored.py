@@ -58,7 +58,7 @@ def test_an_empty_label_or_annotation_is_empty_text_and_other_empty_fields_are_l
     assert (run.invalid, dict(run.run.labels), dict(run.run.request)) == (None, {"team": ""}, {"runs": 2})
 
 
-def test_a_whole_number_may_have_a_point():
+def test_an_integer_field_accepts_a_whole_float():
     assert read(DUMP.replace("attempt: 2", "attempt: 2.0")).runs[0].run.attempt == 2
 
 
@@ -101,7 +101,7 @@ def test_a_field_of_a_wrong_type_is_named_and_the_plan_goes_on(right, wrong, sai
         ),
     ],
 )
-def test_what_is_not_this_format_is_refused(right, wrong, said):
+def test_a_wrong_kind_time_or_dump_version_is_refused_with_its_line(right, wrong, said):
     with pytest.raises(InputError) as caught:
         read(DUMP.replace(right, wrong))
     assert str(caught.value).startswith(f"a.yaml:{said}")

@@ -83,7 +83,7 @@ def decided(document: dict[str, Any], namespace: str) -> dict[str, dict[str, Any
     return {made["run"]: made for made in document["decisions"] if made["namespace"] == namespace}
 
 
-def test_the_plan_says_when_and_by_whom(document: dict[str, Any]) -> None:
+def test_the_plan_reports_its_time_and_plugins(document: dict[str, Any]) -> None:
     assert document["apiVersion"] == "kruntimes.io/plan/v1"
     assert document["now"] == "2026-03-09T14:20:17Z"
     assert [plugin["name"] for plugin in document["plugins"]] == [
@@ -96,7 +96,7 @@ def test_the_plan_says_when_and_by_whom(document: dict[str, Any]) -> None:
 
 
 @pytest.mark.parametrize("namespace", NAMESPACES)
-def test_every_run_is_where_it_must_be(document: dict[str, Any], namespace: str) -> None:
+def test_every_run_gets_the_expected_pod_or_reason(document: dict[str, Any], namespace: str) -> None:
     made = decided(document, namespace)
     scheduled = {run: one["pod"] for run, one in made.items() if one["outcome"] == "Scheduled"}
     assert scheduled == PLACED
@@ -113,7 +113,7 @@ def test_runs_are_decided_in_the_order_of_arrival(document: dict[str, Any], name
 
 
 @pytest.mark.parametrize("namespace", NAMESPACES)
-def test_the_scores_are_those_of_the_reasoning(document: dict[str, Any], namespace: str) -> None:
+def test_the_scores_match_the_derived_values(document: dict[str, Any], namespace: str) -> None:
     made = decided(document, namespace)
 
     def normalized(run: str) -> dict[str, list[int]]:

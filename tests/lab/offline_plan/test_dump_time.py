@@ -27,7 +27,7 @@ def newest(*contents: dict[str, Any]) -> tuple[str, datetime] | None:
     return (found.title, found.at) if found is not None else None
 
 
-def test_pods_are_stale_as_for_the_engine_and_only_ready_ones_count() -> None:
+def test_only_ready_pods_with_a_heartbeat_older_than_the_limit_count_as_stale() -> None:
     ages = {"exactly": 15.0, "over": 15.001, "old": 3_600.0, "of-the-future": -60.0}
     objects = [pod_object(name, probed_at=seconds(-age)) for name, age in ages.items()]
     objects.append(pod_object("gone", probed_at=seconds(-3_600), phase="Failed"))
@@ -65,7 +65,7 @@ def test_an_outage_is_that_no_ready_pod_has_a_fresh_heartbeat(
         (None, None, None),
     ],
 )
-def test_a_dump_is_judged_at_its_newest_object_once_that_has_outlived_all_heartbeats(
+def test_a_dump_takes_the_time_of_its_newest_object_if_all_heartbeats_are_stale_by_then(
     heartbeat: float | None, other: float | None, judged: float | None
 ) -> None:
     found = NewestObject("Run a/r", seconds(other)) if other is not None else None

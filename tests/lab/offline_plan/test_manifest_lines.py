@@ -66,7 +66,7 @@ def test_the_line_of_a_field_in_yaml(document: int, path: tuple[Step, ...], expe
         (2, ("kind",), 99),
     ],
 )
-def test_a_missing_field_has_the_line_of_what_is_around_it(
+def test_a_missing_field_gets_the_line_of_its_parent(
     document: int, path: tuple[Step, ...], expected: int
 ) -> None:
     assert line(YAML, path, document) == expected
@@ -76,7 +76,7 @@ def test_the_line_of_a_whole_document_needs_no_search() -> None:
     assert line("this: [is, broken", ()) == 99
 
 
-def test_what_stands_before_a_broken_part_is_found() -> None:
+def test_a_field_before_a_syntax_error_is_still_found() -> None:
     assert line("a: 1\nb:\n  c: 2\n---\n{broken", ("b", "c")) == 3
 
 

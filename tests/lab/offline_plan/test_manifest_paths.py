@@ -27,11 +27,11 @@ RUN = {
         ("specification", []),
     ],
 )
-def test_a_path_is_followed_as_far_as_the_object_goes(path: str, found: list[str | int]) -> None:
+def test_a_field_path_is_resolved_up_to_its_last_existing_step(path: str, found: list[str | int]) -> None:
     assert list(steps(RUN, path)) == found
 
 
-def test_a_long_key_is_found_by_what_a_message_shows_of_it() -> None:
+def test_a_long_key_is_found_by_its_truncated_form() -> None:
     from kruntimes_core.model.messages import quoted
 
     key = "x" * 500

@@ -41,7 +41,7 @@ def error(*texts: str | Mapping[str, Any]) -> str:
     return str(caught.value)
 
 
-def test_the_dump_of_a_small_busy_cluster(tmp_path: Path) -> None:
+def test_all_objects_of_the_busy_cluster_dump_are_read(tmp_path: Path) -> None:
     dump = write_dump(tmp_path)
     reader = Reader(Decoder())
     counts = [n for source in read_sources([str(dump)], io.BytesIO()) for n in reader.read(source)]
@@ -61,7 +61,7 @@ def test_the_dump_of_a_small_busy_cluster(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("form", ["json", "yaml"])
-def test_lists_documents_and_files_are_one_list(form: str) -> None:
+def test_objects_from_lists_documents_and_files_are_combined(form: str) -> None:
     dump = json.dumps if form == "json" else yaml.safe_dump
     text = dump(listed(run_object("r1"), pod_object("py-0")))
     separator = "\n" if form == "json" else "\n---\n"
@@ -71,7 +71,7 @@ def test_lists_documents_and_files_are_one_list(form: str) -> None:
     assert [seen.workspace.name for seen in reading.world.workspaces] == ["ws"]
 
 
-def test_a_list_of_one_kind_says_what_its_items_are() -> None:
+def test_items_of_a_typed_list_inherit_its_kind() -> None:
     def bare(content: dict[str, Any]) -> dict[str, Any]:
         return {key: value for key, value in content.items() if key not in ("apiVersion", "kind")}
 
@@ -82,12 +82,12 @@ def test_a_list_of_one_kind_says_what_its_items_are() -> None:
     assert [seen.pod.name for seen in reading.world.pods] == ["py-0"]
 
 
-def test_an_empty_list_is_an_answer() -> None:
+def test_an_empty_list_is_valid_input() -> None:
     assert read(listed()).world.runs == ()
     assert read("apiVersion: v1\nkind: List\nitems:\n").world.time == DumpTime()
 
 
-def test_one_list_that_stands_twice_by_an_alias() -> None:
+def test_a_list_that_is_repeated_by_a_yaml_alias_is_accepted() -> None:
     text = yaml.safe_dump({"items": [run_object("r1")]}).replace("items:", "items: &all")
     assert (
         len(read(f"apiVersion: v1\nkind: List\n{text}---\n{json.dumps(listed(run_object('r1')))}").world.runs)
@@ -154,7 +154,7 @@ def test_a_run_of_another_version_of_the_api_is_refused() -> None:
         ('{"a": }', "a.yaml:1: "),
     ],
 )
-def test_what_is_no_object_is_refused_with_its_line(text: str, message: str) -> None:
+def test_input_that_is_not_a_kubernetes_object_is_refused_with_its_line(text: str, message: str) -> None:
     assert error(text).startswith(message)
 
 
@@ -180,11 +180,11 @@ RUN = "apiVersion: kruntimes.io/v1alpha1\nkind: Run\n"
         ("metadata:\n  name: a\n  uid: 1", "a.yaml:5: Run: metadata.uid must be text"),
     ],
 )
-def test_metadata_that_names_nothing(metadata: str, message: str) -> None:
+def test_missing_or_mistyped_metadata_is_refused_with_its_line(metadata: str, message: str) -> None:
     assert error(RUN + metadata).startswith(message)
 
 
-def test_what_hand_written_files_leave_out() -> None:
+def test_a_missing_namespace_and_uid_get_defaults() -> None:
     text = RUN + "metadata: {name: r}\n"
     world = read(text).world
     assert world.runs[0].run.namespace == "default"
@@ -255,7 +255,7 @@ def test_the_time_of_a_dump_is_that_of_its_newest_heartbeat() -> None:
     assert read(run_object("r")).world.time.at(LIMIT) == NOW
 
 
-def test_a_field_that_cannot_be_read_is_told_with_its_line_and_stops_nobody() -> None:
+def test_an_unreadable_field_is_reported_with_its_line_and_all_runs_are_still_read() -> None:
     bad = run_object("bad", requests={"cpu": "1", "gpu": "1e999999999"})
     reading = read(run_object("good"), listed(run_object("good2"), bad))
     assert [seen.run.name for seen in reading.world.runs] == ["good", "good2", "bad"]
@@ -265,7 +265,7 @@ def test_a_field_that_cannot_be_read_is_told_with_its_line_and_stops_nobody() ->
     assert str(found).startswith(f"b.yaml:{number}: Run team-a/bad: spec.resources.requests['gpu']: ")
 
 
-def test_a_field_that_can_be_read_and_is_not_allowed_is_no_matter_of_input() -> None:
+def test_a_negative_or_fractional_request_is_an_invalid_run_and_not_unreadable_input() -> None:
     reading = read(listed(run_object("r", requests={"gpu": "-1"}), run_object("s", requests={"gpu": "500m"})))
     assert reading.unreadable == ()
     assert [bool(seen.invalid) for seen in reading.world.runs] == [True, True]
@@ -314,9 +314,7 @@ PAGE = {"apiVersion": "v1", "kind": "List", "items": [], "metadata": {"continue"
         (PAGE, "the List is one page, and more follow"),
     ],
 )
-def test_a_response_without_all_objects_is_not_an_input_without_runs(
-    answer: dict[str, Any], problem: str
-) -> None:
+def test_a_status_table_watch_event_or_partial_list_is_refused(answer: dict[str, Any], problem: str) -> None:
     for text in (json.dumps(answer, indent=1), yaml.safe_dump(answer)):
         assert problem in error(pod_object(), text)
     assert problem in error(listed(pod_object(), answer))

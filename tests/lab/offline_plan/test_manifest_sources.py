@@ -22,7 +22,7 @@ def test_files_come_in_the_order_in_which_they_are_named(tmp_path: Path) -> None
     assert names(*reversed(files)) == files[::-1]
 
 
-def test_a_folder_is_its_manifests_by_name_and_nothing_below(tmp_path: Path) -> None:
+def test_a_folder_gives_its_manifests_sorted_by_name_without_subfolders(tmp_path: Path) -> None:
     for name in ("c.json", "a.yml", "b.yaml", "notes.md", "d.yaml.bak"):
         (tmp_path / name).write_text("x")
     (tmp_path / "deeper.yaml").mkdir()
@@ -47,14 +47,12 @@ def test_standard_input_is_read_once_however_often_it_is_named(tmp_path: Path) -
         ("nul\0l.yaml", "cannot read nul"),
     ],
 )
-def test_what_cannot_be_read_is_named(filename: str, words: str) -> None:
+def test_an_empty_missing_or_invalid_file_name_is_reported(filename: str, words: str) -> None:
     with pytest.raises(InputError, match=words):
         names(filename)
 
 
-def test_what_must_not_be_read_says_so_and_what_to_do(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_permission_error_is_reported_with_advice(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def denied(*_: object) -> None:
         raise PermissionError(errno.EACCES, "Permission denied")
 

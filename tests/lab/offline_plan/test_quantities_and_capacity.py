@@ -1,4 +1,4 @@
-"""Amounts as people write them, sums that neither wrap nor round, and ties that are ties."""
+"""Quantities in any notation, sums without overflow or rounding, and exact ties."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ def pod_with(resource: str = "slots", name: str = "py-0", runs: str = "100", **a
 
 
 class TestSpellings:
-    """One number has many spellings, and what is none is told so."""
+    """Every notation of an integer is accepted, and any other request fails its Run."""
 
     @pytest.mark.parametrize(("spelling", "amount"), INTEGERS.items(), ids=repr)
     def test_any_spelling_of_an_integer_is_that_integer(
@@ -93,7 +93,7 @@ class TestSpellings:
         assert (lacks["outcome"], lacks["never"]) == ("Waiting", True)
 
     @pytest.mark.parametrize("spelling", NO_REQUESTS, ids=repr)
-    def test_what_is_no_integer_fails_its_run_alone(self, plan: Planned, spelling: Any) -> None:
+    def test_an_invalid_request_fails_only_its_own_run(self, plan: Planned, spelling: Any) -> None:
         made = plan(pod_with(slots="9E"), needing("bad", spelling), needing("ok", "1"))
         assert (made["bad"]["outcome"], made["bad"]["reason"]) == ("Failed", "InvalidResources")
         assert "slots" in made["bad"]["message"]
@@ -101,60 +101,62 @@ class TestSpellings:
         assert made["ok"]["pod"] == "py-0"
 
     @pytest.mark.parametrize("nothing", ["0", "-0", "0.0", "0e9", "0Ki", 0, "-0m", "+0"])
-    def test_zero_is_no_request(self, plan: Planned, nothing: Any) -> None:
+    def test_a_zero_request_needs_no_capacity(self, plan: Planned, nothing: Any) -> None:
         made = plan(pod_object("py-0", capacity={"runs": "1"}), needing("r", nothing, "gpu"))
         assert made["r"]["pod"] == "py-0"
 
     @pytest.mark.parametrize("runs", [None, "0", "-0", 0, "0m"])
-    def test_every_run_takes_at_least_one_place(self, plan: Planned, runs: Any) -> None:
+    def test_every_run_uses_at_least_one_slot(self, plan: Planned, runs: Any) -> None:
         requests = None if runs is None else {"runs": runs}
         two = [run_object(name, requests=requests) for name in ("r1", "r2")]
         assert plan(pod_object("py-0", capacity={"runs": "1"}), *two).pods == {"r1": "py-0", "r2": None}
 
 
 class TestEmptyAndWrongAmounts:
-    """Null, nothing and other types: of one Run, or of one Pod."""
+    """Null, empty and mistyped requests of Runs and capacities of Pods."""
 
     @pytest.mark.parametrize("resources", [None, {}, {"requests": None}, {"requests": {}}])
-    def test_no_requests_are_one_run(self, plan: Planned, resources: Any) -> None:
+    def test_a_run_without_requests_uses_one_slot(self, plan: Planned, resources: Any) -> None:
         runs = [run_object(name, spec={"resources": resources}) for name in ("r1", "r2", "r3")]
         assert plan(pod_object("py-0"), *runs).pods == {"r1": "py-0", "r2": "py-0", "r3": None}
 
     @pytest.mark.parametrize("amounts", ["gpu", ["gpu"], 1, True])
-    def test_requests_of_another_shape_fail_their_run(self, plan: Planned, amounts: Any) -> None:
+    def test_requests_that_are_not_a_mapping_fail_their_run(self, plan: Planned, amounts: Any) -> None:
         bad = run_object("bad", spec={"resources": {"requests": amounts}})
         made = plan(pod_object("py-0"), bad, run_object("ok"))
         assert (made["bad"]["reason"], made["ok"]["pod"]) == ("InvalidResources", "py-0")
 
     @pytest.mark.parametrize("written", ["", "abc", "-3", "0", "0.0", "-0", "1K", "1e", " 4", "NaN", "1_0"])
-    def test_an_annotation_that_is_no_positive_amount_is_not_there(self, plan: Planned, written: str) -> None:
+    def test_a_capacity_annotation_without_a_positive_amount_is_ignored(
+        self, plan: Planned, written: str
+    ) -> None:
         pod = pod_object("py-0", capacity={"runs": written, "gpu": written})
         runs = [run_object(name) for name in ("r1", "r2", "r3")]
         made = plan(pod, *runs, needing("s", "1", "gpu"))
         assert made.pods == {"r1": "py-0", "r2": "py-0", "r3": None, "s": None}
         assert made["s"]["never"] is True
 
-    def test_a_fraction_of_capacity_fits_the_whole_runs_in_it(self, plan: Planned) -> None:
+    def test_a_fractional_capacity_is_rounded_down(self, plan: Planned) -> None:
         runs = [run_object(name) for name in ("r1", "r2", "r3")]
         assert plan(pod_object("py-0", capacity={"runs": "2.5"}), *runs).pods["r3"] is None
         assert plan(pod_object("py-0", capacity={"runs": "3.000"}), *runs).pods["r3"] == "py-0"
 
     @pytest.mark.parametrize("enormous", ["1e999999999", "9E", "10E", "8Ei", str(2**63), "9" * 300])
-    def test_capacity_beyond_the_largest_amount_is_the_largest_amount(
-        self, plan: Planned, enormous: str
-    ) -> None:
+    def test_a_huge_capacity_is_capped_at_the_largest_amount(self, plan: Planned, enormous: str) -> None:
         pod = pod_with(slots=enormous)
         largest = min(int(Fraction(9 * 10**18)), MAX_AMOUNT) if enormous == "9E" else MAX_AMOUNT
         made = plan(pod, needing("r1", str(largest)), needing("r2", "1"))
         assert made.pods == {"r1": "py-0", "r2": None}
 
-    def test_an_active_run_that_cannot_be_read_still_uses_what_can(self, plan: Planned) -> None:
+    def test_the_readable_requests_of_a_partly_unreadable_active_run_count_as_usage(
+        self, plan: Planned
+    ) -> None:
         pod = pod_object("py-0", capacity={"runs": "2", "gpu": "2"})
         there = run_object("x", pod="py-0", requests={"gpu": "2", "cpu": "1K", "runs": "nonsense"})
         made = plan(pod, there, needing("g", "1", "gpu"), run_object("r1"), run_object("r2"))
         assert made.pods == {"g": None, "r1": "py-0", "r2": None}
 
-    def test_a_phase_of_a_later_version_uses_its_capacity(self, plan: Planned) -> None:
+    def test_a_run_in_an_unknown_phase_uses_capacity(self, plan: Planned) -> None:
         there = run_object("x", pod="py-0", phase="Hibernating")
         made = plan(pod_object("py-0", capacity={"runs": "1"}), there, run_object("r"))
         assert made.order == ["r"]
@@ -162,19 +164,19 @@ class TestEmptyAndWrongAmounts:
 
 
 class TestHugeSums:
-    """The whole 63 bits, exactly."""
+    """Sums are exact over the full range of 63 bits."""
 
-    def test_three_times_500_peta_in_one_exa(self, plan: Planned) -> None:
+    def test_only_two_requests_of_500_peta_fit_in_one_exa(self, plan: Planned) -> None:
         runs = [needing(name, "500P") for name in ("r1", "r2", "r3")]
         assert plan(pod_with(slots="1E"), *runs).pods == {"r1": "py-0", "r2": "py-0", "r3": None}
 
-    def test_two_that_would_wrap_a_signed_integer(self, plan: Planned) -> None:
+    def test_a_sum_beyond_int64_does_not_overflow(self, plan: Planned) -> None:
         runs = [needing(name, "5000000000000000000") for name in ("r1", "r2")]
         made = plan(pod_with(slots="9223372036854775807"), *runs)
         assert made.pods == {"r1": "py-0", "r2": None}
         assert made["r2"]["never"] is False
 
-    def test_one_beyond_what_a_float_can_represent(self, plan: Planned) -> None:
+    def test_amounts_beyond_float_precision_are_compared_exactly(self, plan: Planned) -> None:
         pod = pod_with(slots="9007199254740993")
         there = run_object("x", pod="py-0", requests={"slots": "9007199254740992"})
         assert plan(pod, there, needing("r", "1"))["r"]["pod"] == "py-0"
@@ -270,7 +272,9 @@ class TestTies:
     @pytest.mark.parametrize(
         ("room", "placed"), [("999m", 0), ("1000m", 1), ("2500m", 2), ("2999999999n", 2)]
     )
-    def test_no_tolerance_at_the_limit(self, plan: Planned, room: str, placed: int) -> None:
+    def test_a_capacity_just_below_the_request_does_not_fit(
+        self, plan: Planned, room: str, placed: int
+    ) -> None:
         made = plan(pod_with(slots=room), *[needing(name, "1") for name in ("r1", "r2", "r3")])
         assert sum(pod is not None for pod in made.pods.values()) == placed
 
@@ -299,7 +303,7 @@ def test_a_pod_and_its_mirror_image_are_equally_loaded(
 class TestNamesWithASlash:
     """The model does not mind a resource name with a slash, and nothing else is taken for capacity."""
 
-    def test_two_of_three_fit(self, plan: Planned) -> None:
+    def test_the_capacity_of_a_resource_with_a_slash_is_enforced(self, plan: Planned) -> None:
         pod = pod_object("py-0", capacity={"runs": "9", "example.com/gpu": "2"})
         runs = [needing(name, "1", "example.com/gpu") for name in ("r1", "r2", "r3")]
         made = plan(pod, *runs)

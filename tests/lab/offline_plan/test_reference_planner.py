@@ -43,7 +43,7 @@ def differs(objects: list[Object], profiles: Profiles) -> str | None:
 
 
 def _agrees(made: dict[str, Any], answer: Answer, plan: list[dict[str, Any]]) -> bool:
-    """A waiting Run: a reason that it had at some time, and a place not before it was first tried."""
+    """Whether a waiting Run has a reason that the reference gave it, and is not listed too early."""
     before = sum(other["outcome"] != "Waiting" for other in plan[: plan.index(made)])
     return made["reason"] in answer.reasons and made["never"] is answer.never and before >= answer.after
 
@@ -83,7 +83,7 @@ def test_any_small_cluster_is_planned_as_the_rules_say(random: Random, profiles:
     assert differs(Clusters(random).cluster(), profiles) is None
 
 
-def test_the_clusters_are_worth_planning() -> None:
+def test_the_random_clusters_cover_the_outcomes_and_wakeups() -> None:
     clusters = Clusters(Random(0))
     outcomes: dict[str, int] = {}
     woken = 0

@@ -1,4 +1,4 @@
-"""Which Runs a selector means, who satisfies a term, and what goes away counts until it is gone."""
+"""Label selectors, affinity terms, and Runs and Pods that are terminating."""
 
 from __future__ import annotations
 
@@ -47,14 +47,14 @@ class TestAbsentKeys:
         near = asking("r", required=[term_object(expressions=[expressed("tier", "DoesNotExist")])])
         assert plan(*TWO_PODS, unlabelled, gold, near)["r"]["pod"] == "py-0"
 
-    def test_all_requirements_of_a_term_are_for_one_run(self, plan: Planned) -> None:
+    def test_a_target_must_match_all_requirements_of_a_term(self, plan: Planned) -> None:
         unlabelled = active("x", "py-0", None, metadata={"labels": None})
         term = term_object({"app": "a"}, expressions=[expressed("tier", "NotIn", "gold")])
         made = plan(*TWO_PODS, unlabelled, asking("r", required=[term]))["r"]
         assert (made["outcome"], made["reason"]) == ("Waiting", "AffinityNotSatisfied")
         assert made["message"] == AFFINITY_MESSAGE
 
-    def test_an_empty_value_is_a_value(self, plan: Planned) -> None:
+    def test_a_label_with_an_empty_value_exists(self, plan: Planned) -> None:
         targets = active("x", "py-0", {}), active("z", "py-1", {"tier": ""})
         near = asking("r", required=[term_object(expressions=[expressed("tier", "NotIn", "gold")])])
         present = asking("s", required=[term_object(expressions=[expressed("tier", "Exists")])])
@@ -73,7 +73,7 @@ class TestAbsentKeys:
         ],
         ids=str,
     )
-    def test_each_operator_by_the_pod_that_it_leads_to(
+    def test_each_selector_operator_leads_to_the_expected_pod(
         self, plan: Planned, expression: Object, pod: str
     ) -> None:
         pods = [pod_object(name) for name in ("empty", "gold", "none")]
@@ -100,7 +100,7 @@ EXPRESSIONS = st.one_of(
 
 
 @given(labels=LABELS, expressions=st.lists(EXPRESSIONS, min_size=1, max_size=3))
-def test_a_term_means_the_runs_that_a_plain_reading_means(
+def test_selector_matching_agrees_with_the_reference_implementation(
     labels: dict[str, str] | None, expressions: list[Object], profiles: Profiles
 ) -> None:
     term = term_object(expressions=expressions)
@@ -112,7 +112,7 @@ def test_a_term_means_the_runs_that_a_plain_reading_means(
 
 
 class TestSeveralTerms:
-    """Each term by itself: who satisfies it, and who seeds it."""
+    """Each term is checked separately. A Run seeds a term that has no target by matching it itself."""
 
     HELD = (
         active("x", "py-0", {"app": "a"}),
@@ -128,7 +128,9 @@ class TestSeveralTerms:
         terms = [term_object({"app": "new"}), term_object({"svc": "b"})]
         assert plan(*TWO_PODS, *self.HELD, asking("r", {"app": "new"}, required=terms))["r"]["pod"] == "py-0"
 
-    def test_one_term_that_nobody_can_seed_is_enough(self, plan: Planned) -> None:
+    def test_one_term_that_matches_neither_a_target_nor_the_run_itself_blocks_the_run(
+        self, plan: Planned
+    ) -> None:
         terms = [term_object({"app": "new"}), term_object({"svc": "zzz"})]
         made = plan(*TWO_PODS, *self.HELD, asking("r", {"app": "new"}, required=terms))["r"]
         assert (made["reason"], made["message"]) == ("AffinityNotSatisfied", AFFINITY_MESSAGE)
@@ -139,7 +141,7 @@ class TestSeveralTerms:
         made = plan(*TWO_PODS, pod_object("js-0", runtime="js"), elsewhere, seed)["r"]
         assert made["reason"] == "AffinityNotSatisfied"
 
-    def test_a_target_on_a_pod_that_is_gone_is_one_in_the_namespace(self, plan: Planned) -> None:
+    def test_a_target_on_a_deleted_pod_still_prevents_seeding(self, plan: Planned) -> None:
         orphan = active("t", "py-9", {"app": "new"})
         seed = asking("r", {"app": "new"}, required=[term_object({"app": "new"})])
         assert plan(*TWO_PODS, orphan, seed)["r"]["reason"] == "AffinityNotSatisfied"
@@ -151,13 +153,13 @@ class TestSeveralTerms:
         assert plan(*pods, stranger, near)["r"]["reason"] == "AffinityNotSatisfied"
 
     @pytest.mark.parametrize("phase", ["Pending", "Succeeded", "Failed", "Timeout", "Cancelled"])
-    def test_what_does_not_run_is_no_target(self, plan: Planned, phase: str) -> None:
+    def test_a_pending_or_ended_run_is_not_a_target(self, plan: Planned, phase: str) -> None:
         idle = active("t", "py-0", {"app": "a"}, phase=phase, runtime="without-pods")
         near = asking("r", required=[term_object({"app": "a"})])
         assert plan(*TWO_PODS, idle, near)["r"]["reason"] == "AffinityNotSatisfied"
 
     @pytest.mark.parametrize("phase", ["Scheduled", "Running", "Ready"])
-    def test_what_is_active_is_one(self, plan: Planned, phase: str) -> None:
+    def test_an_active_run_is_a_target(self, plan: Planned, phase: str) -> None:
         running = active("t", "py-1", {"app": "a"}, phase=phase)
         near = asking("r", required=[term_object({"app": "a"})])
         assert plan(*TWO_PODS, running, near)["r"]["pod"] == "py-1"
@@ -167,12 +169,14 @@ class TestSeveralTerms:
         made = plan(*TWO_PODS, *self.HELD, away)["r"]
         assert (made["reason"], made["message"]) == ("AntiAffinityConflict", ANTI_AFFINITY_MESSAGE)
 
-    def test_anti_affinity_of_a_run_that_is_there_counts_for_nothing(self, plan: Planned) -> None:
+    def test_the_anti_affinity_of_an_active_run_does_not_block_new_runs(self, plan: Planned) -> None:
         rules = affinity_object(required_anti=[term_object({"app": "new"})])
         hermit = active("x", "py-0", {"app": "a"}, affinity=rules)
         assert plan(TWO_PODS[0], hermit, run_object("r", labels={"app": "new"}))["r"]["pod"] == "py-0"
 
-    def test_near_and_away_of_the_same_is_anti_affinity_for_ever(self, plan: Planned) -> None:
+    def test_the_same_term_in_affinity_and_anti_affinity_gives_an_anti_affinity_conflict(
+        self, plan: Planned
+    ) -> None:
         term = term_object({"app": "a"})
         made = plan(*TWO_PODS, *self.HELD, asking("r", required=[term], required_anti=[term]))
         assert made["r"]["reason"] == "AntiAffinityConflict"
@@ -238,12 +242,12 @@ BAD_EXPRESSIONS = {
 
 
 class TestSelectorsThatCannotBeParsed:
-    """One Run's mistake is that Run's alone."""
+    """An invalid selector affects only its own Run."""
 
     @pytest.mark.parametrize("pods", [(), TWO_PODS], ids=["no Pods", "two Pods"])
     @pytest.mark.parametrize("side", ["required", "required_anti"])
     @pytest.mark.parametrize("mistake", BAD_EXPRESSIONS)
-    def test_its_run_fails_and_says_where(
+    def test_an_invalid_selector_fails_its_run_with_the_field_path(
         self, plan: Planned, mistake: str, side: str, pods: tuple[Object, ...]
     ) -> None:
         rules: dict[str, Any] = {side: [term_object(expressions=[BAD_EXPRESSIONS[mistake]])]}
@@ -256,7 +260,9 @@ class TestSelectorsThatCannotBeParsed:
         assert made["ok"]["outcome"] == ("Scheduled" if pods else "Waiting")
 
     @pytest.mark.parametrize("mistake", BAD_EXPRESSIONS)
-    def test_of_an_active_run_it_harms_nobody(self, plan: Planned, mistake: str) -> None:
+    def test_an_active_run_with_an_invalid_selector_is_still_a_target(
+        self, plan: Planned, mistake: str
+    ) -> None:
         rules = affinity_object(required_anti=[term_object(expressions=[BAD_EXPRESSIONS[mistake]])])
         there = active("x", "py-1", {"app": "a"}, affinity=rules)
         made = plan(*TWO_PODS, there, asking("r", required=[term_object({"app": "a"})]))
@@ -271,9 +277,9 @@ LEAVING = {"deletionTimestamp": "2026-01-02T03:04:00Z", "finalizers": ["kruntime
 
 
 class TestLeavingRunsAndPods:
-    """A terminating Run uses capacity and is a target until it is gone; a leaving Pod gets no Run."""
+    """A terminating Run uses capacity and is a target until it is gone. A terminating Pod gets no Run."""
 
-    def test_a_leaving_run_is_a_target(self, plan: Planned) -> None:
+    def test_a_terminating_run_is_a_target(self, plan: Planned) -> None:
         full = (pod_object("py-1", capacity={"runs": "1"}), active("y", "py-1", {}))
         leaving = active("x", "py-0", {"app": "a"}, metadata=LEAVING)
         away = asking("r", required_anti=[term_object({"app": "a"})])
@@ -281,12 +287,12 @@ class TestLeavingRunsAndPods:
         assert (made["reason"], made["message"]) == ("AntiAffinityConflict", ANTI_AFFINITY_MESSAGE)
         assert plan(TWO_PODS[0], *full, away)["r"]["pod"] == "py-0"
 
-    def test_a_leaving_run_uses_its_capacity(self, plan: Planned) -> None:
+    def test_a_terminating_run_uses_capacity(self, plan: Planned) -> None:
         pod = pod_object("py-0", capacity={"runs": "1"})
         leaving = active("x", "py-0", None, metadata=LEAVING)
         assert plan(pod, leaving, run_object("r"))["r"]["reason"] == "InsufficientCapacity"
 
-    def test_a_leaving_pod_takes_nobody(self, plan: Planned) -> None:
+    def test_a_terminating_pod_gets_no_runs(self, plan: Planned) -> None:
         pod = pod_object("py-0", metadata={"deletionTimestamp": "2026-01-02T03:04:00Z"})
         made = plan(pod, run_object("r"))["r"]
         assert (made["reason"], made["never"]) == ("PodTerminating", False)

@@ -1,4 +1,4 @@
-"""Heartbeats at their limit, delays of Runs that are tried again, and times and durations of other hands."""
+"""Heartbeat staleness, retry delays, and the time at which a plan is made."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def probed(written: Any) -> Object:
 
 
 class TestHeartbeats:
-    """Fresh up to and at the limit; no probe time that can be trusted is no heartbeat."""
+    """A heartbeat is fresh up to and including the limit, and needs a valid probe time."""
 
     @pytest.mark.parametrize(
         ("age", "reason"),
@@ -39,26 +39,32 @@ class TestHeartbeats:
         ],
         ids=str,
     )
-    def test_exactly_the_limit_is_fresh(self, plan: Planned, age: timedelta, reason: str) -> None:
+    def test_a_heartbeat_is_fresh_up_to_and_including_the_limit(
+        self, plan: Planned, age: timedelta, reason: str
+    ) -> None:
         assert plan(pod_object("py-0"), RUN, now=NOW + age)["r"]["reason"] == reason
 
     @pytest.mark.parametrize(
         ("offset", "code"),
         [("20Z", 0), ("20.000Z", 0), ("20.001Z", 1), ("20.000000001Z", 0), ("20.000001Z", 1), ("21Z", 1)],
     )
-    def test_the_same_through_the_command(
+    def test_the_plan_command_applies_the_heartbeat_limit_to_the_microsecond(
         self, manifests: Write, kruntimes: Command, offset: str, code: int
     ) -> None:
         file = manifests(pod_object("py-0"), RUN)
         assert kruntimes("plan", "-f", file, "--now", f"2026-01-02T03:04:{offset}").returncode == code
 
     @pytest.mark.parametrize("written", [None, "", "yesterday", "2026-01-02T03:04:05", "2026-01-02", 5, True])
-    def test_no_time_is_no_heartbeat(self, plan: Planned, written: Any) -> None:
+    def test_a_missing_or_invalid_probe_time_means_runtimed_is_not_ready(
+        self, plan: Planned, written: Any
+    ) -> None:
         made = plan(probed(written), RUN)["r"]
         assert (made["reason"], made["never"]) == ("RuntimedNotReady", False)
 
     @pytest.mark.parametrize("status", ["False", "Unknown", "true", None, True])
-    def test_only_true_is_true(self, plan: Planned, status: Any) -> None:
+    def test_a_condition_status_other_than_the_string_true_means_not_ready(
+        self, plan: Planned, status: Any
+    ) -> None:
         pod = pod_object("py-0")
         pod["status"]["conditions"][1]["status"] = status
         assert plan(pod, RUN)["r"]["reason"] == "RuntimedNotReady"
@@ -80,14 +86,16 @@ class TestHeartbeats:
             "2026-01-02t03:04:05z",
         ],
     )
-    def test_one_instant_in_its_spellings(self, plan: Planned, written: str) -> None:
+    def test_every_notation_of_a_probe_time_goes_stale_at_the_same_instant(
+        self, plan: Planned, written: str
+    ) -> None:
         at_the_limit = NOW + timedelta(seconds=15)
         pod = probed(written)
         assert plan(pod, RUN, now=at_the_limit)["r"]["pod"] == "py-0"
         past = at_the_limit + timedelta(microseconds=1)
         assert plan(pod, RUN, now=past)["r"]["reason"] == "HeartbeatStale"
 
-    def test_the_limit_is_the_configurations(
+    def test_the_heartbeat_limit_comes_from_the_configuration(
         self, manifests: Write, configured: Configure, kruntimes: Command
     ) -> None:
         file = manifests(pod_object("py-0"), RUN)
@@ -154,14 +162,14 @@ class TestRetryDelays:
         assert plan(pod_object("py-0"), retried(2, backoff, f"2026-01-02T{stopped}"))["r"]["pod"] == "py-0"
 
     @pytest.mark.parametrize("attempt", [0, 1, -3, None, "2", 2.0, True])
-    def test_a_first_attempt_has_none(self, plan: Planned, attempt: Any) -> None:
+    def test_a_first_attempt_has_no_retry_delay(self, plan: Planned, attempt: Any) -> None:
         assert plan(pod_object("py-0"), retried(attempt, "45s", "2026-01-02T03:04:05Z"))["r"]["pod"] == "py-0"
 
     @pytest.mark.parametrize("stopped", [None, "", "noon", "2026-01-02T03:04:05", 5])
-    def test_without_a_time_there_is_none(self, plan: Planned, stopped: Any) -> None:
+    def test_there_is_no_retry_delay_without_a_valid_stop_time(self, plan: Planned, stopped: Any) -> None:
         assert plan(pod_object("py-0"), retried(2, "45s", stopped))["r"]["pod"] == "py-0"
 
-    def test_a_cancel_does_not_wait(self, plan: Planned) -> None:
+    def test_a_cancellation_does_not_wait_for_the_retry_delay(self, plan: Planned) -> None:
         made = plan(pod_object("py-0"), retried(2, "45s", "2026-01-02T03:04:05Z", cancelRequested=True))["r"]
         assert (made["outcome"], made["reason"], made["until"]) == ("Cancelled", "Cancelled", None)
 
@@ -170,7 +178,9 @@ class TestRetryDelays:
         made = plan(pod, retried(2, "45s", "2026-01-02T03:04:05Z"), run_object("s"))
         assert made.pods == {"r": None, "s": "py-0"}
 
-    def test_it_is_neither_a_yes_nor_a_no(self, manifests: Write, kruntimes: Command) -> None:
+    def test_a_run_in_its_retry_delay_is_shown_as_backoff_with_exit_code_0(
+        self, manifests: Write, kruntimes: Command
+    ) -> None:
         file = manifests(pod_object("py-0"), retried(2, "45s", "2026-01-02T03:04:05Z"))
         result = kruntimes("plan", "-f", file, "-o", "wide")
         assert result.returncode == 0
@@ -179,7 +189,7 @@ class TestRetryDelays:
 
 
 class TestNow:
-    """`--now` and what stands for it."""
+    """The option `--now`, and the time that a plan uses without it."""
 
     @pytest.mark.parametrize(
         ("written", "shown"),
@@ -189,7 +199,7 @@ class TestNow:
             ("2026-01-02T08:34:05+05:30", "2026-01-02T03:04:05Z"),
         ],
     )
-    def test_it_is_shown_in_utc_and_whole_seconds(
+    def test_the_plan_time_is_shown_in_utc_and_whole_seconds(
         self, manifests: Write, kruntimes: Command, written: str, shown: str
     ) -> None:
         told = kruntimes("plan", "-f", manifests(RUN), "--now", written, "-o", "json")
@@ -208,20 +218,24 @@ class TestNow:
             "-1s",
         ],
     )
-    def test_what_is_no_time_is_one_line(self, manifests: Write, kruntimes: Command, written: str) -> None:
+    def test_an_invalid_now_option_gives_a_one_line_error(
+        self, manifests: Write, kruntimes: Command, written: str
+    ) -> None:
         result = kruntimes("plan", "-f", manifests(RUN), f"--now={written}")
         assert (result.returncode, result.stdout) == (2, "")
         (line,) = result.stderr.splitlines()
         assert line.endswith("write it as in 2026-01-02T03:04:05Z")
 
-    def test_a_dump_is_judged_at_its_newest_probe(self, manifests: Write, kruntimes: Command) -> None:
+    def test_the_plan_time_defaults_to_the_newest_probe_time(
+        self, manifests: Write, kruntimes: Command
+    ) -> None:
         old, new = pod_object("py-0"), pod_object("py-1", probed_at=NOW + timedelta(seconds=16))
         new["status"]["conditions"][0]["status"] = "False"
         told = json.loads(kruntimes("plan", "-f", manifests(old, new, RUN), "-o", "json").stdout)
         assert told["now"] == "2026-01-02T03:04:21Z"
         assert told["decisions"][0]["reason"] == "HeartbeatStale"
 
-    def test_a_probe_of_the_future_does_not_move_other_clocks(self, plan: Planned) -> None:
+    def test_a_pod_with_a_probe_time_in_the_future_is_available(self, plan: Planned) -> None:
         ahead = pod_object("py-0", probed_at=NOW + timedelta(hours=1))
         made = plan(ahead, pod_object("py-1", probed_at=NOW - timedelta(seconds=16)), RUN)
         assert made["r"]["pod"] == "py-0"

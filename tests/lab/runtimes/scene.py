@@ -126,7 +126,7 @@ async def passes(seconds: float) -> None:
 def play(
     scene: Callable[[RuntimeCluster], Coroutine[Any, Any, None]], behaviour: Behaviour | None = None
 ) -> RuntimeCluster:
-    """Play a scene on a site of its own; gives the site as it was at the end."""
+    """Run `scene` on a new simulated cluster, and return the cluster in its final state."""
 
     async def main() -> RuntimeCluster:
         site = RuntimeCluster(behaviour)

@@ -1,4 +1,4 @@
-"""Runtimes have as many Pods as they ask for, and Pods live by heartbeats."""
+"""A simulated Runtime has as many Pods as it asks for, and its Pods send heartbeats."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.lab.runtimes.scene import Object, RuntimeCluster, passes, play
 
 
 def probed(site: RuntimeCluster, pod: str) -> float:
-    """Seconds since the Pod was heard."""
+    """Seconds since the Pod's last heartbeat."""
     told = parse_time(site.conditions("pods", pod)["kruntimes.io/RuntimedReady"]["lastProbeTime"])
     assert told is not None
     return (site.clock.now().wall - told).total_seconds()
@@ -52,7 +52,7 @@ def test_the_manifest_of_the_manual_gets_one_pod_with_the_capacity_of_its_spec()
     play(scene)
 
 
-def test_labels_in_the_template_reach_no_pod_and_replace_none() -> None:
+def test_template_metadata_is_dropped_and_does_not_replace_pods() -> None:
     async def scene(site: RuntimeCluster) -> None:
         site.runtime()
         await passes(2)
@@ -180,7 +180,7 @@ def test_a_deleted_pod_comes_back_as_another_one() -> None:
     play(scene)
 
 
-def test_a_pod_takes_its_time_to_end() -> None:
+def test_a_deleted_pod_stays_terminating_for_its_stop_time() -> None:
     async def scene(site: RuntimeCluster) -> None:
         site.runtime()
         await passes(2)
@@ -205,7 +205,7 @@ def test_the_pods_of_a_deleted_runtime_go_with_it() -> None:
     play(scene)
 
 
-def test_a_pod_that_belongs_to_nobody_lives_too() -> None:
+def test_a_pod_without_an_owner_also_starts_and_sends_heartbeats() -> None:
     async def scene(site: RuntimeCluster) -> None:
         body = {
             "apiVersion": "v1",
@@ -221,7 +221,7 @@ def test_a_pod_that_belongs_to_nobody_lives_too() -> None:
     play(scene)
 
 
-def test_what_others_say_of_a_pod_stays() -> None:
+def test_heartbeats_keep_status_fields_that_others_wrote() -> None:
     async def scene(site: RuntimeCluster) -> None:
         site.runtime()
         await passes(2)

@@ -1,4 +1,4 @@
-"""Runs are executed where they are bound, and end as they are fated to."""
+"""Simulated Runs execute on the Pod that they are bound to, and succeed, fail, time out or are cancelled."""
 
 from __future__ import annotations
 
@@ -210,7 +210,7 @@ def test_what_others_wrote_into_the_status_survives() -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_fate_depends_on_seed_and_run_alone(seed: int) -> None:
+def test_the_duration_and_failure_of_a_run_do_not_depend_on_the_order_of_runs(seed: int) -> None:
     behaviour = Behaviour(run=(1.0, 5.0), failure_rate=0.5, seed=seed)
     fates = [behaviour.fate("default", f"r{number}", 1) for number in range(400)]
     assert [behaviour.fate("default", f"r{number}", 1) for number in reversed(range(400))] == fates[::-1]

@@ -11,7 +11,7 @@ from tests.lab.runtimes.scene import TASK_SECONDS, RuntimeCluster, passes, play
 
 
 class Trouble:
-    """Strikes writes of one kind, so many times."""
+    """Fails a given number of writes to one resource."""
 
     def __init__(self, plural: str, times: int, answer: Response | None) -> None:
         self._plural = plural

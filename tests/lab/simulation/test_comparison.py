@@ -34,7 +34,7 @@ def compared(a, b, *conditions):
     ("freedom", "tabled"),
     [(1, 12.7062), (2, 4.3027), (3, 3.1824), (4, 2.7764), (9, 2.2622), (30, 2.0423), (1000, 1.9623)],
 )
-def test_critical_values_are_those_of_the_tables(freedom, tabled):
+def test_critical_t_values_match_the_statistical_tables(freedom, tabled):
     assert critical_t(freedom) == pytest.approx(tabled, abs=5e-5)
 
 
@@ -86,11 +86,11 @@ def test_a_group_is_compared_over_the_seeds_that_have_it():
         ([None], [7], "waitSeconds.p99>5", True),
     ],
 )
-def test_verdicts(a, b, condition, failed):
+def test_a_fail_if_condition_gives_the_expected_verdict(a, b, condition, failed):
     assert [one["failed"] for one in compared([result(*a)], [result(*b)], condition)["failIf"]] == [failed]
 
 
-def test_a_verdict_says_when_other_seeds_may_turn_it():
+def test_a_close_verdict_suggests_more_seeds():
     a, b = [result(10)] * 3, [result(10), result(12), result(14)]
     near, far = compared(a, b, "waitSeconds.max>+10%", "waitSeconds.max>+100%")["failIf"]
     assert near["failed"]

@@ -31,7 +31,7 @@ def compared(a, b):
     return comparison_document(Side("a", a), Side("b", b), [])
 
 
-def test_both_waits_are_of_the_runs_that_started_in_both():
+def test_real_and_simulated_waits_cover_only_runs_that_started_in_both():
     too_large = runs(500, tenant="c", slots=2)
     result = simulated([*runs(1, None, 23, tenant="a"), *runs(None, tenant="b"), *too_large], slots=1)
     assert result["waitSeconds"]["mean"] == 15
@@ -79,7 +79,7 @@ def test_a_tenant_is_named_if_only_the_tenants_differ():
     assert warnings(19) == []
 
 
-def test_only_side_a_stands_for_the_cluster_and_its_seeds_give_one_warning():
+def test_only_side_a_is_compared_with_real_waits_and_warns_once_for_all_seeds():
     like, slow, slower = (simulated(runs(4, 4), latency) for latency in (4, 8, 10))
     assert compared([like, like], [slow, slower])["warnings"] == []
     comparison = compared([slow, slower], [like, like])

@@ -27,7 +27,7 @@ def groups(runs, section, key):
     return [(group[key], group["waitSeconds"]["mean"]) for group in simulation_document(runs, [])[section]]
 
 
-def test_a_percentile_is_a_wait_that_a_run_had():
+def test_a_percentile_is_an_actual_wait_and_is_not_interpolated():
     document = simulation_document([run(wait) for wait in range(200, 0, -1)], [])
     assert document["waitSeconds"] == {"mean": 100.5, "p50": 100, "p95": 190, "p99": 198, "max": 200}
 

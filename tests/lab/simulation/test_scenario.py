@@ -39,7 +39,7 @@ def test_bursts_come_from_the_start_until_before_the_end(read):
     assert not workloads.random
 
 
-def test_a_stream_is_the_same_whatever_the_others_are(read):
+def test_the_arrivals_of_a_stream_do_not_depend_on_other_streams(read):
     alone = read(RANDOM).of(1).arrivals
     both = read(RANDOM.replace("name: a", "name: b"), RANDOM).of(1).arrivals
     assert [one for one in both if one.name.startswith("a-")] == alone

@@ -29,13 +29,13 @@ def run(arrived, placed=None, end=None, runtime="py", **request):
         (7000 * 365 * DAY, 10_000 * DAY, 256),
     ],
 )
-def test_buckets_are_round_and_few(seconds, width, number):
+def test_time_buckets_have_a_round_width_and_a_limited_number(seconds, width, number):
     buckets = series.buckets_of([run(0, 0, seconds)])
     assert (buckets.width, len(buckets.ends), buckets.ends[-1]) == (width, number, seconds or 1)
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_means_and_peaks_are_those_of_counting_in_each_second(seed):
+def test_means_and_peaks_match_a_count_made_second_by_second(seed):
     pick = random.Random(seed).randrange
     runs = []
     for arrived in sorted(pick(80) for _ in range(60)):

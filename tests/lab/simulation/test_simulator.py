@@ -142,7 +142,7 @@ def lines(workload):
     return counted()
 
 
-def test_virtual_time_costs_nothing():
+def test_simulating_months_takes_no_more_work_than_simulating_seconds():
     seconds, months = (plain([unit * at for at in range(10)], 3 * unit) for unit in (1, MONTH))
     lines(seconds)  # fills the caches of the plugins
     assert lines(months) == pytest.approx(lines(seconds), rel=0.01)
@@ -157,7 +157,7 @@ def test_a_run_costs_the_same_behind_a_long_backlog():
 # Runs that are never placed
 
 
-def test_the_reason_is_the_plugins_in_the_final_state():
+def test_an_unplaced_run_has_the_plugin_and_reason_that_reject_it_at_the_end():
     large = RunTemplate(request=Request({"runs": 1, "gpu": 1}))
     arrivals = [
         Arrival(0, 5, "first", PLAIN),
@@ -175,7 +175,7 @@ def test_the_reason_is_the_plugins_in_the_final_state():
     ]
 
 
-def test_an_invalid_run_fails_with_the_plugins_words_and_the_others_go_on():
+def test_an_invalid_run_fails_with_the_plugins_message_and_the_others_go_on():
     def prefilter(run):
         if run.name == "r1":
             raise InvalidRun("NoOwner", "add the label owner")
@@ -190,7 +190,7 @@ def test_no_run_replaces_another_of_its_name():
     assert starts(simulated(replace(plain([]), arrivals=arrivals))) == [0, 1, 2, 3]
 
 
-def test_a_simulation_past_the_calendar_is_refused():
+def test_a_simulation_past_the_year_9999_is_refused():
     with pytest.raises(InputError, match="past the year 9999"):
         simulated(plain([0] * 90, LONGEST_SECONDS))
 
@@ -256,7 +256,7 @@ def test_retries_come_on_time(until, pause):
 
 
 @pytest.mark.parametrize(("times", "expected"), [([0], [None]), ([0, DAY], [DAY + 1, DAY])])
-def test_without_retry_at_no_sweep_places_a_run(times, expected):
+def test_a_rejection_without_retry_at_is_not_retried_by_time_alone(times, expected):
     opens = plain([]).began + timedelta(seconds=10)
     gate = fake_plugin(
         "Gate", reasons=["Closed"], admit=lambda now: Reject("Closed") if now < opens else None
@@ -273,7 +273,7 @@ def test_after_thousands_of_retries_a_placement_is_a_little_late():
 
 
 @pytest.mark.slow
-def test_retry_at_for_ever_ends():
+def test_a_simulation_ends_even_if_a_plugin_asks_for_retries_forever():
     calls = []
     (run,) = simulated(plain([0]), closed(LONGEST_SECONDS, calls, pause=60)).runs
     assert run.unplaced[:2] == ("Gate", "Closed")

@@ -38,7 +38,7 @@ def sized(workload, *conditions):
 
 
 @pytest.mark.slow
-def test_the_result_is_that_of_trying_every_number():
+def test_the_search_finds_the_same_number_of_pods_as_trying_every_number():
     chance = random.Random(3)
     times = sorted(chance.uniform(0, 10) for _ in range(30))
     arrivals = [Arrival(at, chance.uniform(1, 6), "r", RunTemplate()) for at in times]

@@ -136,7 +136,9 @@ def test_runs_of_another_runtime_free_no_capacity(read):
         ("", 3, 3),
     ],
 )
-def test_the_option_goes_before_the_scenario_and_that_before_the_estimate(tmp_path, line, given, expected):
+def test_the_option_overrides_the_scenario_and_the_scenario_overrides_the_estimate(
+    tmp_path, line, given, expected
+):
     (tmp_path / "t.csv").write_text(FOUR_ROWS)
     scenario = tmp_path / "s.yaml"
     scenario.write_text(
@@ -182,7 +184,7 @@ def test_arrivals_and_ends_are_spread_by_the_seed_and_keep_their_order_and_lengt
 
 
 @pytest.mark.slow
-def test_waits_of_less_than_a_second_come_back_from_whole_seconds(read):
+def test_subsecond_waits_are_reproduced_from_a_trace_in_whole_seconds(read):
     cluster = simulated(Workload(pods=PODS[:1], arrivals=arrivals(1000, runs=1200), start_latency=0.1))
     workloads = read(recorded(cluster), PODS[:1]).with_start_latency(None, lambda _: None)
     assert mean_wait(cluster) < 0.5

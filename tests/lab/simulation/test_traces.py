@@ -72,7 +72,7 @@ SAVED = {
 
 
 @pytest.mark.parametrize("way", SAVED)
-def test_a_saved_file_gives_the_same_runs(read, way):
+def test_every_way_of_saving_a_trace_gives_the_same_runs(read, way):
     trace = read(SAVED[way])
     assert (trace.arrivals(None), trace.notes) == (RUNS, [])
     assert trace.pools == [("default", "node"), ("default", "py")]
@@ -97,7 +97,7 @@ def test_a_saved_file_gives_the_same_runs(read, way):
         ),
     ],
 )
-def test_what_is_skipped_or_assumed_is_said(read, content, note):
+def test_skipped_lines_and_assumptions_are_reported_in_a_note(read, content, note):
     trace = read(content)
     assert (trace.arrivals(None), trace.notes) == (RUNS, [f"t.csv: {note}"])
 
@@ -256,11 +256,11 @@ def test_a_slurm_job_that_may_have_run_is_kept(read, title, cell, elapsed, note)
     assert [note in line for line in trace.notes if "Slurm" in line] == [True] * bool(note)
 
 
-def test_the_words_of_slurm_mean_nothing_in_other_traces(read):
+def test_slurm_states_do_not_drop_rows_of_other_traces(read):
     assert len(read("arrival,duration,start,state\n0,0,None,PENDING\n").arrivals(None)) == 1
 
 
-def test_an_id_with_a_dot_is_a_step_only_below_its_job(read):
+def test_an_id_with_a_dot_is_not_a_slurm_step_without_its_parent_job(read):
     assert len(read("JobID,arrival\n7.0,0\n7.1,0\n8,1\n80.0,2\n").arrivals(lambda: 1)) == 4
 
 

@@ -1,4 +1,4 @@
-"""What a client asks before it asks for anything: kinds, schemas, health and version."""
+"""The discovery endpoints: kinds, schemas, health and version."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from embedded.place import serving
 from realcluster.client import RUNS, Client
 
 
-def test_what_kubectl_reads_before_it_applies() -> None:
+def test_the_openapi_documents_that_kubectl_apply_needs_are_served() -> None:
     with serving() as server:
         client = Client(server.url)
         paths = json.loads(client.request("GET", "/openapi/v3").body)["paths"]

@@ -1,4 +1,4 @@
-"""Requests over HTTP: status codes, headers, and what a collection is asked for."""
+"""Requests over HTTP: status codes, headers and encoding."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from realcluster.client import RUNS, Client
 PATH = RUNS.path(NAMESPACE)
 
 
-def test_unknown_fields_are_told_in_a_header() -> None:
+def test_unknown_fields_are_reported_in_a_warning_header() -> None:
     with serving() as server:
         client = Client(server.url)
         body = run_body(spec={"resources": {"zone": 1}})
@@ -42,7 +42,7 @@ def test_unknown_fields_are_told_in_a_header() -> None:
         ("GET", "/", None, "", 404),
     ],
 )
-def test_requests_that_fail(
+def test_a_bad_request_gets_the_expected_status_code(
     method: str, path: str, body: bytes | None, content_type: str, status: int
 ) -> None:
     with serving() as server:
@@ -52,7 +52,7 @@ def test_requests_that_fail(
         assert reply.status == status, reply.body
 
 
-def test_texts_of_any_language_come_through() -> None:
+def test_non_ascii_text_is_stored_and_returned_unchanged() -> None:
     with serving() as server:
         client = Client(server.url)
         text = "äß漢字\U0001f680"

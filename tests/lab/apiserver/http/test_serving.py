@@ -1,4 +1,4 @@
-"""Beginning to serve, and ending."""
+"""Starting and stopping the HTTP server, and the requests that it refuses."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from realcluster.client import RUNS
 PATH = RUNS.path(NAMESPACE)
 
 
-def test_a_port_that_is_taken_is_said_at_once() -> None:
+def test_starting_on_a_port_in_use_raises_an_error() -> None:
     async def scene() -> None:
         async with EmbeddedServer(new_api()) as server:
             port = int(server.url.rpartition(":")[2])
@@ -50,7 +50,7 @@ FOREIGN = [
 
 @pytest.mark.parametrize("method", ["GET", "POST", "DELETE", "PATCH"])
 @pytest.mark.parametrize("headers", FOREIGN, ids=str)
-def test_a_page_of_another_site_gets_nothing(method: str, headers: dict[str, str]) -> None:
+def test_cross_site_requests_are_forbidden(method: str, headers: dict[str, str]) -> None:
     async def scene() -> None:
         async with EmbeddedServer(new_api()) as server, aiohttp.ClientSession() as session:
             for path in ("/version", "/api", PATH, f"{PATH}?watch=true"):
@@ -66,7 +66,7 @@ def test_a_page_of_another_site_gets_nothing(method: str, headers: dict[str, str
     "content_type",
     ["text/plain", "application/x-www-form-urlencoded", "multipart/form-data", "application/octet-stream"],
 )
-def test_a_form_writes_nothing(content_type: str) -> None:
+def test_posts_with_the_content_type_of_an_html_form_are_refused(content_type: str) -> None:
     async def scene() -> None:
         async with EmbeddedServer(new_api()) as server, aiohttp.ClientSession() as session:
             body = b'{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "a"}}'
@@ -77,7 +77,7 @@ def test_a_form_writes_nothing(content_type: str) -> None:
     asyncio.run(scene())
 
 
-def test_what_is_not_http_is_one_line_of_the_log() -> None:
+def test_invalid_http_is_logged_once() -> None:
     async def scene() -> None:
         said = io.StringIO()
         async with EmbeddedServer(new_api(), log=Log(said, SystemClock())) as server:

@@ -1,4 +1,4 @@
-"""Watches over HTTP: how they begin, what they tell, and how they end."""
+"""Watches over HTTP: bookmarks, expired versions and disconnects."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from kruntimes_core.lab.apiserver.http.embedded import EmbeddedServer
 from realcluster.client import RUNS, Client, Watch
 
 
-def test_bookmarks_come_by_themselves_but_not_at_the_end_of_a_quiet_watch() -> None:
+def test_bookmarks_are_sent_periodically_but_not_at_the_end_of_a_quiet_watch() -> None:
     def watched(server: EmbeddedServer) -> Watch:
         client = Client(server.url)
         return client.watch(RUNS, NAMESPACE, seconds=1, resourceVersion=version, allowWatchBookmarks="true")
@@ -30,7 +30,7 @@ def test_bookmarks_come_by_themselves_but_not_at_the_end_of_a_quiet_watch() -> N
         assert list(watch) == []
 
 
-def test_an_expired_version_is_an_event_in_a_good_response() -> None:
+def test_an_expired_version_gives_an_error_event_in_a_200_response() -> None:
     with serving() as server:
         start = server.api.store.version
         Client(server.url).create(RUNS, run_body(), NAMESPACE)
@@ -41,7 +41,7 @@ def test_an_expired_version_is_an_event_in_a_good_response() -> None:
         assert (event["object"]["code"], event["object"]["reason"]) == (410, "Expired")
 
 
-def test_a_client_that_goes_away_leaves_nothing_behind() -> None:
+def test_a_disconnect_removes_the_listener_of_a_watch() -> None:
     with serving() as server:
         listeners = server.api.store.table("runs.kruntimes.io").history.listeners
         with closing(Client(server.url).watch(RUNS, NAMESPACE)):

@@ -1,4 +1,4 @@
-"""A server that begins, and its Pods."""
+"""Fixtures: a new API server, and a client for its Pods."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from kruntimes_core.lab.apiserver.server import ApiServer
 
 @pytest.fixture
 def api() -> ApiServer:
-    """A server without a network, as it is when it begins."""
+    """A new API server without a network."""
     return new_api()
 
 
 @pytest.fixture
 def pods(api: ApiServer) -> ResourceClient:
-    """Its Pods."""
+    """A client for the server's Pods."""
     return ResourceClient(api, "pods")

@@ -1,4 +1,4 @@
-"""What may change of a Pod, and by whom."""
+"""Which fields of a Pod may change, and through which subresource."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from kruntimes_core.lab.apiserver.objects import version_of
 from kruntimes_core.lab.apiserver.requests import Patch
 
 
-def test_a_pods_conditions_carry_both_times(pods: ResourceClient) -> None:
+def test_pod_conditions_always_have_a_probe_time_and_a_transition_time_field(pods: ResourceClient) -> None:
     pods.create(pod_body())
     ready = {"type": "Ready", "status": "True", "lastProbeTime": "2026-01-02T05:04:05.678+02:00"}
     status = pods.merge("py-0", {"status": {"phase": "Running", "conditions": [ready]}}, "status")["status"]
@@ -32,7 +32,9 @@ def test_a_strategic_patch_merges_the_conditions_of_a_pod(pods: ResourceClient) 
     ]
 
 
-def test_a_pods_status_may_carry_labels_and_annotations_but_no_spec_and_owners(pods: ResourceClient) -> None:
+def test_a_pod_status_patch_changes_labels_and_annotations_but_not_spec_or_owners(
+    pods: ResourceClient,
+) -> None:
     before = pods.create(pod_body())
     owner = {"apiVersion": "v1", "kind": "Pod", "name": "x", "uid": "u"}
     patch = {
@@ -48,7 +50,7 @@ def test_a_pods_status_may_carry_labels_and_annotations_but_no_spec_and_owners(p
     assert after["metadata"]["generation"] == 1
 
 
-def test_of_a_running_pod_the_image_may_change_and_little_else(pods: ResourceClient) -> None:
+def test_a_pods_image_can_change_but_its_restart_policy_cannot(pods: ResourceClient) -> None:
     pods.create(pod_body())
     image = {"spec": {"containers": [{"name": "runtime", "image": "runtime:2"}]}}
     assert pods.patch("py-0", STRATEGIC, image)["metadata"]["generation"] == 2
@@ -64,7 +66,7 @@ def test_a_pod_may_be_replaced_without_a_version(pods: ResourceClient) -> None:
     assert pods.update(body)["metadata"]["labels"] == {"runtime": "js"}
 
 
-def test_what_is_given_out_is_shared_and_written_once(pods: ResourceClient) -> None:
+def test_reads_and_no_op_patches_return_the_stored_object_without_copying(pods: ResourceClient) -> None:
     pods.create(pod_body())
     assert pods.get("py-0") is pods.get("py-0")
     assert version_of(pods.get("py-0")) == str(pods.api.store.version)

@@ -41,7 +41,7 @@ def test_a_changed_definition_is_served_at_once(api: ApiServer) -> None:
     assert again.code == 409
 
 
-def test_a_definition_may_be_added_and_is_judged(api: ApiServer) -> None:
+def test_a_new_crd_is_validated_and_then_served(api: ApiServer) -> None:
     definitions = ResourceClient(api, "customresourcedefinitions")
     body: Object = {
         "apiVersion": "apiextensions.k8s.io/v1",

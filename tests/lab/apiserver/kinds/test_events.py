@@ -65,14 +65,16 @@ def test_an_old_event_is_read_through_the_new_group(api: ApiServer) -> None:
         ({"eventTime": None}, {"eventTime"}),
     ],
 )
-def test_the_new_group_is_strict(api: ApiServer, change: Object, fields: set[str]) -> None:
+def test_the_events_k8s_io_group_validates_events_strictly(
+    api: ApiServer, change: Object, fields: set[str]
+) -> None:
     error = refusal(lambda: ResourceClient(api, "events", "events.k8s.io").create(event_body(**change)))
     assert error.code == 422
     assert {field for field, _ in causes(error)} == fields
     assert error.message.startswith('Event "e1" is invalid: ')
 
 
-def test_the_old_group_is_lenient(api: ApiServer) -> None:
+def test_the_core_group_accepts_a_minimal_event_but_checks_its_namespace(api: ApiServer) -> None:
     old = ResourceClient(api, "events", "")
     body: Object = {"apiVersion": "v1", "kind": "Event", "metadata": {"name": "e1"}}
     about = {"kind": "Run", "namespace": "team-a"}

@@ -35,14 +35,14 @@ def test_a_lease_keeps_microseconds(api: ApiServer) -> None:
 
 
 @pytest.mark.parametrize("time", ["2026-01-02T03:04:05Z", "2026-01-02T03:04:05.5Z", "now"])
-def test_a_lease_wants_six_digits(api: ApiServer, time: str) -> None:
+def test_a_lease_time_needs_six_fractional_digits(api: ApiServer, time: str) -> None:
     error = refusal(lambda: ResourceClient(api, "leases").create(lease_body(renewTime=time)))
     assert error.code == 400
     assert "spec.renewTime must be " in error.message
 
 
 @pytest.mark.parametrize("spec", [{"leaseDurationSeconds": 0}, {"leaseTransitions": -1}])
-def test_a_lease_is_judged(api: ApiServer, spec: Object) -> None:
+def test_an_invalid_lease_spec_is_refused(api: ApiServer, spec: Object) -> None:
     (field,) = spec
     error = refusal(lambda: ResourceClient(api, "leases").create(lease_body(**spec)))
     assert causes(error) == {(f"spec.{field}", "FieldValueInvalid")}

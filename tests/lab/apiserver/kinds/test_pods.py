@@ -1,4 +1,4 @@
-"""Pods, as a real server fills them in, judges and reads them."""
+"""Pods are defaulted, validated and decoded as on a real server."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def test_the_quality_of_service_follows_from_the_resources(
         ({"restartPolicy": "Now"}, ("spec.restartPolicy", "FieldValueNotSupported")),
     ],
 )
-def test_a_pod_is_judged(pods: ResourceClient, spec: Object, fault: tuple[str, str]) -> None:
+def test_an_invalid_pod_spec_is_refused(pods: ResourceClient, spec: Object, fault: tuple[str, str]) -> None:
     error = refusal(lambda: pods.create(pod_body(spec=spec)))
     assert (error.code, causes(error)) == (422, {fault})
 
@@ -107,7 +107,7 @@ def test_a_pod_of_wrong_types_cannot_be_read(pods: ResourceClient, body: Object,
     assert error.message == f"the body is not a valid Pod: {said}"
 
 
-def test_a_time_that_is_none_cannot_be_read(pods: ResourceClient) -> None:
+def test_an_invalid_timestamp_is_refused(pods: ResourceClient) -> None:
     pods.create(pod_body())
     bad = {"status": {"conditions": [{"type": "Ready", "lastProbeTime": "soon"}]}}
     error = refusal(lambda: pods.merge("py-0", bad, "status"))
@@ -122,7 +122,7 @@ def test_unknown_fields_of_a_pod_are_dropped_or_refused(pods: ResourceClient) ->
     assert refusal(lambda: pods.api.create(pods.resource, "team-a", body, strict)).code == 400
 
 
-def test_a_kind_that_is_another_is_refused(pods: ResourceClient) -> None:
+def test_a_body_of_another_kind_is_refused(pods: ResourceClient) -> None:
     error = refusal(lambda: pods.create({**pod_body(), "kind": "Node"}))
     assert error.code == 400
     assert error.message == "kind must be Pod, not Node"

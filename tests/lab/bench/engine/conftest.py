@@ -1,4 +1,4 @@
-"""What measures in these tests: plugins, and a clock that knows only what they say."""
+"""Fixtures for the engine bench: plugins, and a fake clock that only plugins advance."""
 
 from __future__ import annotations
 
@@ -39,5 +39,5 @@ def tiny() -> Shape:
 
 @pytest.fixture
 def means_of(ticks: Ticks) -> Callable[[Profiles], EngineSetup]:
-    """Means with other plugins, on the same clock."""
+    """Build an `EngineSetup` with other plugins, on the same clock."""
     return lambda profiles: EngineSetup(profiles, Settings(), ticks, ticks)

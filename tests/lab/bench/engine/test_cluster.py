@@ -16,7 +16,7 @@ from kruntimes_core.lab.bench.engine.shape import DIMENSIONS, Shape
 SHAPE = Shape(pods=10, runs=5, known=100, waiting=12, requests=3, cohorts=4)
 
 
-def test_what_was_asked_for_is_there(means: EngineSetup) -> None:
+def test_the_cluster_has_the_requested_numbers_of_runs_and_pods(means: EngineSetup) -> None:
     site = prepared(SHAPE, means)
     assert site.engine.sizes["runs"] == SHAPE.known + SHAPE.waiting
     assert site.engine.sizes["unschedulable"] == SHAPE.waiting
@@ -25,7 +25,7 @@ def test_what_was_asked_for_is_there(means: EngineSetup) -> None:
     assert Counter(pod.usage["runs"] for pod in pods.values()) == {4: 10}
 
 
-def test_where_it_is_full_nothing_has_capacity(means: EngineSetup) -> None:
+def test_a_full_cluster_has_no_free_slot(means: EngineSetup) -> None:
     site = prepared(SHAPE, means, full=True)
     pods = site.engine.cache.snapshot("bench-0", "bench", site.now.wall).pods
     assert all(pod.usage["runs"] == pod.capacity["runs"] for pod in pods.values())
@@ -61,18 +61,18 @@ def arrangement(profiles: Profiles, seed: int) -> list[str]:
     return [str(life.observation().run.labels) for life in cluster.running()]
 
 
-def test_the_seed_chooses_what_lies_where(profiles: Profiles) -> None:
+def test_the_seed_determines_the_layout_of_the_cluster(profiles: Profiles) -> None:
     assert arrangement(profiles, 1) == arrangement(profiles, 1)
     assert arrangement(profiles, 1) != arrangement(profiles, 2)
 
 
 @pytest.mark.parametrize("dimension", DIMENSIONS)
-def test_one_dimension_grows_by_itself(dimension: str) -> None:
+def test_resizing_a_dimension_changes_only_it_and_the_pods_that_it_needs(dimension: str) -> None:
     grown = SHAPE.sized(dimension, 64)
     changed = {name for name, size in asdict(grown).items() if size != asdict(SHAPE)[name]}
     # Further namespaces and Runtimes bring their Pods, or there would be less and less to decide about.
     assert changed == {dimension} | ({"pods"} if dimension in ("namespaces", "runtimes") else set())
 
 
-def test_each_pool_keeps_its_pods_when_there_are_more() -> None:
+def test_more_namespaces_keep_the_number_of_pods_per_pool() -> None:
     assert replace(SHAPE, namespaces=2).sized("namespaces", 8).pods == 40

@@ -15,7 +15,9 @@ from kruntimes_core.lab.bench.engine.variety import CROWDS, Variety, free_slots
 
 
 @pytest.mark.parametrize("crowd", CROWDS, ids=lambda crowd: crowd.name)
-def test_each_freed_slot_goes_to_one_run_and_the_kinds_remain(crowd: Crowd, means: EngineSetup) -> None:
+def test_each_freed_slot_places_one_run_and_the_queue_keeps_its_variety(
+    crowd: Crowd, means: EngineSetup
+) -> None:
     driver, cluster = crowd.prepared(12, 6, means)
     assert driver.placed == 0
     free_slots(driver, cluster, 40, Stopwatch(means.clock))
@@ -33,7 +35,9 @@ def test_each_freed_slot_goes_to_one_run_and_the_kinds_remain(crowd: Crowd, mean
 
 
 @pytest.mark.slow
-def test_variety_is_the_ratio_of_two_times(means: EngineSetup, tiny: Shape) -> None:
+def test_variety_is_the_ratio_of_the_times_for_many_and_few_kinds_of_runs(
+    means: EngineSetup, tiny: Shape
+) -> None:
     readings = count()
     (sample,) = Variety().samples(tiny, replace(means, clock=lambda: next(readings) ** 2), 1)
     found = {quantity.name: value for quantity, value in sample.items()}
@@ -42,7 +46,7 @@ def test_variety_is_the_ratio_of_two_times(means: EngineSetup, tiny: Shape) -> N
 
 
 @pytest.mark.slow
-def test_a_question_counts_with_its_longest_step(means: EngineSetup, tiny: Shape) -> None:
+def test_the_figure_for_an_explanation_is_its_longest_step(means: EngineSetup, tiny: Shape) -> None:
     readings = count()
 
     def clock() -> int:

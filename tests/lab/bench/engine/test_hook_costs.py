@@ -1,4 +1,4 @@
-"""Each hook's calls and time are its own, less what the clocks cost."""
+"""Calls and time are counted for each hook, without the overhead of reading the clock."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class SlowClock:
         return self.now
 
 
-def test_calls_and_times_are_those_of_each_hook() -> None:
+def test_calls_and_time_are_counted_per_hook_without_clock_overhead() -> None:
     clock = SlowClock()
 
     def spend(nanoseconds: int) -> None:
@@ -52,7 +52,7 @@ def test_a_call_that_raises_is_counted_and_raises() -> None:
     assert cost["calls"] == 1
 
 
-def test_what_was_before_the_reset_does_not_count() -> None:
+def test_a_reset_clears_the_counts_and_times() -> None:
     clocks = HookClocks(SlowClock())
     (profile,) = wrap_hooks(profiles_of(fake_plugin(filter=lambda pod: None)), clocks.around).all
     profile.plugins[0].hooks["filter"].function(None)

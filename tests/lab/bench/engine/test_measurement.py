@@ -1,4 +1,4 @@
-"""Figures and growth of a whole bench: what grows is named, on a clock that knows only the plugins."""
+"""The figures and growth exponents of the engine bench, on a fake clock that only plugins advance."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def suspect(profiles: Profiles, means_of: MakeMeans) -> Suspect:
 
 
 @pytest.mark.slow
-def test_a_plugin_whose_calls_take_longer_in_a_larger_cluster(suspect: Suspect, ticks: Ticks) -> None:
+def test_a_filter_that_scans_all_pods_has_growth_exponent_two(suspect: Suspect, ticks: Ticks) -> None:
     def filter_(pod: RuntimePod, snapshot: Snapshot) -> None:
         ticks.spend(1_000 * len(snapshot.pods))
 
@@ -68,7 +68,9 @@ def test_a_plugin_whose_calls_take_longer_in_a_larger_cluster(suspect: Suspect, 
     assert hook["exponent"] == pytest.approx(2, abs=0.02)
 
 
-def test_a_plugin_that_is_asked_more_often_in_a_larger_cluster(suspect: Suspect, ticks: Ticks) -> None:
+def test_a_scorer_of_constant_cost_grows_with_pods_but_not_with_known_runs(
+    suspect: Suspect, ticks: Ticks
+) -> None:
     def score(pod: RuntimePod, snapshot: Snapshot) -> int:
         ticks.spend(500)
         return 0
@@ -78,7 +80,7 @@ def test_a_plugin_that_is_asked_more_often_in_a_larger_cluster(suspect: Suspect,
     assert grown(bench, "known")["exponent"] == pytest.approx(0, abs=0.02)
 
 
-def test_a_plugin_that_names_little_does_not_grow(suspect: Suspect, ticks: Ticks) -> None:
+def test_the_cost_of_a_filter_that_takes_only_the_pod_does_not_grow(suspect: Suspect, ticks: Ticks) -> None:
     def filter_(pod: RuntimePod) -> None:
         ticks.spend(500)
 
@@ -87,8 +89,10 @@ def test_a_plugin_that_names_little_does_not_grow(suspect: Suspect, ticks: Ticks
         assert grown(bench, dimension)["exponent"] == pytest.approx(0, abs=0.2)
 
 
-def test_the_time_of_the_whole_is_that_of_the_plugins_here(suspect: Suspect, ticks: Ticks) -> None:
-    """No clock around a hook runs while the figures are measured, and none is missing from the sum."""
+def test_the_total_time_is_positive_and_at_most_the_sum_of_the_hook_times(
+    suspect: Suspect, ticks: Ticks
+) -> None:
+    """Only plugins advance the fake clock, so all measured time belongs to some hook."""
     bench = suspect(fake_plugin("Suspect", filter=lambda pod: ticks.spend(500)))
     (measured,) = bench.measured
     (whole,) = (one["median"] for one in measured["figures"] if one["name"] == "whole")
@@ -115,12 +119,14 @@ def exponents(growth: list[Document]) -> list[float]:
 
 
 @pytest.mark.slow
-def test_counts_do_not_depend_on_the_machine(means: EngineSetup, tiny: Shape) -> None:
+def test_hook_counts_are_the_same_in_two_benches(means: EngineSetup, tiny: Shape) -> None:
     first, second = (ran(EngineBench(TIMED, tiny, means, 1)) for _ in range(2))
     assert [one["hooks"] for one in first.measured] == [one["hooks"] for one in second.measured]
 
 
-def test_a_report_says_who_decided(means: EngineSetup, tiny: Shape) -> None:
+def test_the_report_lists_the_plugins_the_cluster_shape_and_the_placements(
+    means: EngineSetup, tiny: Shape
+) -> None:
     bench = ran(EngineBench([PLACEMENTS], tiny, means, 2))
     document = bench.document()
     assert [plugin["name"] for plugin in document["plugins"]] == [
@@ -130,7 +136,7 @@ def test_a_report_says_who_decided(means: EngineSetup, tiny: Shape) -> None:
     assert document["workloads"][0]["placed"] == document["workloads"][0]["units"] == tiny.runs
 
 
-def test_every_workload_grows_with_something_that_there_is() -> None:
+def test_every_timed_workload_declares_valid_growth_dimensions() -> None:
     for workload in TIMED:
         assert workload.grows_with
         assert set(workload.grows_with) <= set(DIMENSIONS)
@@ -140,33 +146,33 @@ SIZES = (100, 200, 400, 800)
 
 
 @pytest.mark.parametrize("power", [0, 0.5, 1, 2])
-def test_a_power_is_found(power: float) -> None:
+def test_the_exponent_of_a_power_law_is_recovered(power: float) -> None:
     assert exponent(SIZES, [1_000 * size**power for size in SIZES]) == pytest.approx(power, abs=0.001)
 
 
-def test_what_shrinks_has_a_negative_power() -> None:
+def test_a_falling_cost_has_a_negative_exponent() -> None:
     assert exponent(SIZES, [1e9 / size for size in SIZES]) == pytest.approx(-1, abs=0.001)
 
 
-def test_what_costs_nothing_does_not_grow() -> None:
+def test_a_zero_cost_has_exponent_zero() -> None:
     assert exponent(SIZES, [0, 0, 0, 0]) == 0
 
 
-def test_a_cost_beside_a_constant_lies_between() -> None:
+def test_a_constant_plus_a_linear_cost_has_an_exponent_between_zero_and_one() -> None:
     assert 0.2 < exponent(SIZES, [50_000 + 100 * size for size in SIZES]) < 0.8
 
 
-def test_noise_is_evened_out() -> None:
+def test_a_noisy_constant_cost_has_an_exponent_near_zero() -> None:
     assert exponent(SIZES, [1_100, 900, 1_050, 1_000]) == pytest.approx(0, abs=0.05)
 
 
 @pytest.mark.parametrize(("largest", "sizes"), [(800, SIZES), (8, (1, 2, 4, 8)), (1, (1, 2, 4, 8))])
-def test_sizes_double(largest: int, sizes: tuple[int, ...]) -> None:
+def test_the_measured_sizes_double_at_each_step(largest: int, sizes: tuple[int, ...]) -> None:
     assert sizes_up_to(largest) == sizes
 
 
 @pytest.mark.parametrize("unit", [MICROSECONDS, MILLISECONDS])
-def test_a_figure_grows_alike_in_any_unit(unit: str) -> None:
+def test_the_exponent_does_not_depend_on_the_unit(unit: str) -> None:
     quantity = Quantity("whole", unit)
     found = [{quantity: Spread(size * 1.0, size * 0.9, size * 5.0)} for size in SIZES]
     (grown,) = grown_figures(SIZES, found)
@@ -174,7 +180,7 @@ def test_a_figure_grows_alike_in_any_unit(unit: str) -> None:
     assert grown["exponent"] == pytest.approx(1, abs=0.001)
 
 
-def test_a_part_that_is_not_there_at_each_size_took_no_time() -> None:
+def test_a_figure_that_is_missing_at_some_size_counts_as_zero() -> None:
     quantity = Quantity("offer", MICROSECONDS)
     (grown,) = grown_figures(SIZES, [{}, {quantity: Spread(3.0, 3.0, 3.0)}, {}, {}])
     assert grown["medians"] == [0, 3.0, 0, 0]

@@ -1,4 +1,4 @@
-"""Every workload does what it says, as often as it says, and leaves its cluster as it was."""
+"""Each workload does the expected number of operations and leaves its cluster at the same size."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ POOLS: tuple[dict[str, int], ...] = ({}, {"namespaces": 2}, {"runtimes": 3})
 
 @pytest.mark.parametrize("pools", POOLS, ids=str)
 @pytest.mark.parametrize("name", TIMED)
-def test_a_repeat_does_it_as_often_as_it_says(
+def test_each_repeat_does_the_expected_number_of_operations(
     name: str, pools: dict[str, int], means: EngineSetup, tiny: Shape
 ) -> None:
     workload, shape = TIMED[name], replace(tiny, **pools)
@@ -38,7 +38,9 @@ def test_a_repeat_does_it_as_often_as_it_says(
 
 
 @pytest.mark.parametrize("name", TIMED)
-def test_a_repeat_leaves_everything_as_it_was(name: str, means: EngineSetup, tiny: Shape) -> None:
+def test_a_repeat_leaves_the_size_of_the_cluster_unchanged(
+    name: str, means: EngineSetup, tiny: Shape
+) -> None:
     workload = TIMED[name]
     site, watch = workload.prepare(tiny, means), Stopwatch(means.clock)
     workload.repeat(site, watch)
@@ -68,7 +70,7 @@ def test_a_slot_goes_to_the_run_that_waits_longest(means: EngineSetup, tiny: Sha
     assert first.pod is not None
 
 
-def test_runs_without_cohorts_on_pods_still_find_theirs(means: EngineSetup, tiny: Shape) -> None:
+def test_the_affinity_workload_places_all_runs_in_an_empty_cluster(means: EngineSetup, tiny: Shape) -> None:
     (done,) = TIMED["affinity"].repeats(replace(tiny, known=0), means, 1)
     assert done.placed == tiny.runs
 
@@ -82,7 +84,7 @@ def test_plugins_that_place_nothing_are_measured_too(name: str, means_of: MakeMe
 
 
 @pytest.mark.parametrize("name", TIMED)
-def test_nobody_waits_and_nothing_else_is_known(name: str, means: EngineSetup, tiny: Shape) -> None:
+def test_workloads_run_without_known_or_waiting_runs(name: str, means: EngineSetup, tiny: Shape) -> None:
     (done,) = TIMED[name].repeats(replace(tiny, known=0, waiting=0, runs=1), means, 1)
     assert done.units == (tiny.pods if name == "heartbeats" else 1)
 
@@ -98,7 +100,7 @@ def test_a_broken_plugin_is_named(name: str, means_of: MakeMeans, tiny: Shape) -
 
 
 @pytest.mark.slow
-def test_pauses_are_measured_and_nothing_is_left_behind(means: EngineSetup, tiny: Shape) -> None:
+def test_measuring_gc_pauses_restores_the_collectors_settings(means: EngineSetup, tiny: Shape) -> None:
     before = (list(gc.callbacks), gc.get_threshold(), gc.isenabled())
     samples = list(OTHERS["pauses"].samples(tiny, means, 2))
     assert (list(gc.callbacks), gc.get_threshold(), gc.isenabled()) == before
@@ -108,21 +110,23 @@ def test_pauses_are_measured_and_nothing_is_left_behind(means: EngineSetup, tiny
 
 @pytest.mark.slow
 @pytest.mark.usefixtures("in_a_folder_with_modules")
-def test_memory_is_that_of_another_process(means: EngineSetup, tiny: Shape) -> None:
+def test_memory_is_measured_in_a_subprocess(means: EngineSetup, tiny: Shape) -> None:
     (found,) = OTHERS["memory"].samples(replace(tiny, known=2_000), means, 1)
     assert found[Quantity("in all", MEGABYTES)] >= found[Quantity("before the lists", MEGABYTES)] > 1
     assert 100 < found[Quantity("a Run", BYTES)] < 100_000
 
 
 @pytest.mark.slow
-def test_a_process_that_fails_says_why(means: EngineSetup, tiny: Shape) -> None:
+def test_a_failure_of_the_memory_subprocess_is_reported_with_its_cause(
+    means: EngineSetup, tiny: Shape
+) -> None:
     gone = replace(means, config="/no/such/file.yaml")
     with pytest.raises(InputError, match=r"^the process that measures memory failed: .*/no/such/file\.yaml"):
         list(OTHERS["memory"].samples(tiny, gone, 1))
 
 
 @pytest.mark.slow
-def test_a_simulated_run_is_set_beside_a_placement_and_more_runs(
+def test_the_simulation_workload_compares_a_run_with_a_placement_and_with_larger_loads(
     means_of: MakeMeans, ticks: Ticks, tiny: Shape
 ) -> None:
     def reserve() -> None:
@@ -156,9 +160,9 @@ def test_each_reserve_is_a_dry_run_and_gets_its_unreserve(
     assert sorted(unreserved) == sorted(reserved)
 
 
-def test_names_differ() -> None:
+def test_workload_names_are_unique() -> None:
     assert len({workload.name for workload in WORKLOADS}) == len(WORKLOADS)
 
 
-def test_what_is_known_can_be_prepared_again(means: EngineSetup, tiny: Shape) -> None:
+def test_preparing_a_cluster_twice_gives_the_same_sizes(means: EngineSetup, tiny: Shape) -> None:
     assert prepared(tiny, means).engine.sizes == prepared(tiny, means).engine.sizes

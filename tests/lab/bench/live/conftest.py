@@ -22,6 +22,6 @@ def place() -> Iterator[Reachable]:
 
 @pytest.fixture
 def kubeconfig(place: Reachable, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
-    """The way to it, for a bench and for the scheduler that it starts."""
+    """The server's kubeconfig, for a bench and for the scheduler that it starts."""
     monkeypatch.setenv("PYTHONPATH", str(SUPPORT), prepend=":")
     return str(place.kubeconfig_of(ADMINISTRATOR, tmp_path))

@@ -1,4 +1,4 @@
-"""Whole benches, small and on the embedded server: what comes out, what is refused, and what is left."""
+"""Small benches on the embedded API server: their results, errors and cleanup."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ Told = list[str]
 
 @pytest.fixture
 def settings(kubeconfig: str) -> BenchSettings:
-    """A bench of a moment, of a scheduler without a fault."""
+    """The settings of a very short bench with a scheduler that works correctly."""
     return BenchSettings(
         load=BenchLoad(mode=Mode.DRAIN, runs=12, pods=3),
         command=bad_scheduler("nothing"),
@@ -49,7 +49,7 @@ def settings(kubeconfig: str) -> BenchSettings:
 
 @pytest.fixture
 def bench(tmp_path: Path) -> Callable[..., Results]:
-    """Run a bench. told: takes what it says."""
+    """Run a bench. told: collects its progress messages."""
 
     def run(settings: BenchSettings, told: Told | None = None) -> Results:
         tell = (told if told is not None else []).append
@@ -59,7 +59,7 @@ def bench(tmp_path: Path) -> Callable[..., Results]:
 
 
 def left(place: Reachable) -> list[dict[str, Any]]:
-    """What any bench has left behind that is more than an empty namespace on its way out."""
+    """The objects that benches have left behind, except for terminating namespaces."""
     client = place.client()
     namespaces = client.list(NAMESPACES, labelSelector=BENCH_LABEL).body["items"]
     living = [one for one in namespaces if "deletionTimestamp" not in one["metadata"]]
@@ -121,7 +121,7 @@ def test_a_burst_is_measured_from_when_its_runs_are_seen(
 
 
 @pytest.mark.slow
-def test_an_open_load_runs_and_ends_as_runtimed_would_have_it(
+def test_an_open_load_is_placed_and_the_simulated_runtimeds_writes_are_not_counted(
     bench: Callable[..., Results], settings: BenchSettings
 ) -> None:
     load = BenchLoad(
@@ -138,7 +138,7 @@ def test_an_open_load_runs_and_ends_as_runtimed_would_have_it(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("fault", ["overcommitted", "boundTwice", "podNotAlive", "emptyWrite", "runLost"])
-def test_a_scheduler_that_breaks_a_rule_is_found_out(
+def test_a_scheduler_that_violates_an_invariant_fails_the_bench(
     bench: Callable[..., Results], settings: BenchSettings, fault: str
 ) -> None:
     results = bench(replace(settings, command=bad_scheduler(fault)))
@@ -154,7 +154,7 @@ def test_a_scheduler_that_breaks_a_rule_is_found_out(
         ("cohortApart", "nothing", BenchLoad(runs=12, pods=3, cohorts=2)),
     ],
 )
-def test_a_scheduler_that_does_not_look_where_runs_belong_is_found_out(
+def test_a_scheduler_that_ignores_runtimes_or_affinity_fails_the_bench(
     bench: Callable[..., Results], settings: BenchSettings, rule: str, fault: str, load: BenchLoad
 ) -> None:
     results = bench(replace(settings, load=load, command=bad_scheduler(fault)))
@@ -162,7 +162,7 @@ def test_a_scheduler_that_does_not_look_where_runs_belong_is_found_out(
     assert results.broken[rule] > 0
 
 
-def test_what_is_written_to_runs_beside_the_load_is_counted_by_itself(
+def test_writes_to_runs_outside_the_load_are_counted_separately(
     bench: Callable[..., Results], settings: BenchSettings
 ) -> None:
     (round_,) = bench(
@@ -173,7 +173,7 @@ def test_what_is_written_to_runs_beside_the_load_is_counted_by_itself(
     assert 2 * 11 <= (round_.figures["writesBeside"] or 0) <= 2 * 12
 
 
-def test_runs_that_nobody_places_end_the_round(
+def test_a_round_times_out_and_fails_if_no_run_is_placed(
     bench: Callable[..., Results], settings: BenchSettings, place: Reachable
 ) -> None:
     results = bench(replace(settings, command=bad_scheduler("idle"), patience_seconds=0.2))
@@ -184,7 +184,7 @@ def test_runs_that_nobody_places_end_the_round(
     assert left(place) == []
 
 
-def test_a_scheduler_that_ends_is_told_by_its_last_lines(
+def test_a_scheduler_that_exits_is_reported_with_its_last_lines(
     bench: Callable[..., Results], settings: BenchSettings, place: Reachable
 ) -> None:
     command = "sh -c 'echo first; echo bad flag >&2; exit 3'"
@@ -202,7 +202,7 @@ def test_a_scheduler_that_cannot_be_started_is_named(
     assert left(place) == []
 
 
-def test_what_cannot_be_started_is_told_before_anything_is_made(
+def test_a_bad_command_or_configuration_is_reported_before_the_bench_begins(
     bench: Callable[..., Results], settings: BenchSettings, tmp_path: Path
 ) -> None:
     told: Told = []
@@ -241,7 +241,7 @@ def test_a_cancelled_bench_cleans_up(settings: BenchSettings, place: Reachable, 
     assert left(place) == []
 
 
-def test_a_server_that_is_lost_is_told_in_words(
+def test_a_lost_connection_gives_an_error_and_a_cleanup_command(
     bench: Callable[..., Results],
     settings: BenchSettings,
     place: Reachable,
@@ -275,7 +275,7 @@ def made(place: Reachable, selector: str) -> list[str]:
     return [one["metadata"]["name"] for one in found]
 
 
-def test_what_somebody_keeps_from_being_deleted_keeps_nothing_else(
+def test_a_finalizer_on_runs_does_not_block_the_rest_of_the_cleanup(
     bench: Callable[..., Results], settings: BenchSettings, place: Reachable
 ) -> None:
     told = list[str]()
@@ -292,7 +292,7 @@ def test_what_somebody_keeps_from_being_deleted_keeps_nothing_else(
     assert left(place) == []
 
 
-def test_a_server_without_workspaces_has_a_ceiling_too(
+def test_a_bench_passes_on_a_server_without_the_workspace_crd(
     bench: Callable[..., Results], settings: BenchSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     request, refused = HttpTransport.request, list[str]()
@@ -308,7 +308,7 @@ def test_a_server_without_workspaces_has_a_ceiling_too(
     assert refused
 
 
-def test_namespaces_that_nobody_ends_are_named(
+def test_namespaces_that_stay_terminating_are_reported(
     bench: Callable[..., Results], settings: BenchSettings
 ) -> None:
     told: Told = []
@@ -327,7 +327,7 @@ def test_namespaces_that_nobody_ends_are_named(
         ("https://0.0.0.0:1", True),
     ],
 )
-def test_a_server_elsewhere_is_not_loaded(server: str, refused: bool) -> None:
+def test_a_server_that_is_not_on_loopback_is_refused(server: str, refused: bool) -> None:
     connection = Connection(server=server, credentials=NoCredentials(), origin="context one of file")
     assert is_loopback(connection) is not refused
     if refused:
@@ -335,7 +335,7 @@ def test_a_server_elsewhere_is_not_loaded(server: str, refused: bool) -> None:
             check_loopback(connection)
 
 
-def test_a_proxy_leads_elsewhere() -> None:
+def test_a_loopback_server_behind_a_proxy_is_refused() -> None:
     connection = Connection(
         server="https://127.0.0.1:1", credentials=NoCredentials(), proxy="http://192.0.2.1:3128"
     )
@@ -365,7 +365,7 @@ class Answering:
 @pytest.mark.parametrize(
     "response", [Response(404, b"404 page not found"), Response(200, b'{"resources":[{"name":"other"}]}')]
 )
-def test_a_server_without_the_crds_is_told_so(response: Response) -> None:
+def test_missing_crds_give_an_error_with_the_install_command(response: Response) -> None:
     api = Api(Answering(response), 1)  # type: ignore[arg-type]
     said = r"does not serve runs\.kruntimes\.io: install the CRDs with kubectl --context=prod apply"
     with pytest.raises(InputError, match=said):
@@ -373,7 +373,7 @@ def test_a_server_without_the_crds_is_told_so(response: Response) -> None:
 
 
 class Deleting:
-    """A server on which a collection is deleted in so many steps, each cut off by a limit but the last."""
+    """A fake transport that gives scripted responses to deletions. None stands for a timeout."""
 
     def __init__(self, steps: list[Response | None]) -> None:
         self.steps = steps
@@ -387,13 +387,13 @@ class Deleting:
         return step
 
 
-def test_what_is_too_much_to_be_deleted_at_once_is_deleted_in_part() -> None:
+def test_deleting_a_collection_is_repeated_after_timeouts() -> None:
     transport = Deleting([Response(504), None, Response(200, b"{}")])
     asyncio.run(Api(transport, 1).delete_all(RUNS_OF_THE_HOST, "ns"))  # type: ignore[arg-type]
     assert transport.steps == []
 
 
-def test_what_cannot_be_deleted_is_an_error() -> None:
+def test_a_forbidden_or_endless_deletion_is_an_error() -> None:
     forbidden = Deleting([Response(403, b'{"kind":"Status","message":"no"}')])
     with pytest.raises(InputError, match=r"refuses to delete runs\.kruntimes\.io: 403 no"):
         asyncio.run(Api(forbidden, 1).delete_all(RUNS_OF_THE_HOST, "ns"))  # type: ignore[arg-type]

@@ -1,4 +1,4 @@
-"""The bare patches that a ceiling is made of go to many Runs in turn."""
+"""The patches that measure the API server's reference rate are spread over many Runs."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from kruntimes_core.lab.bench.live.load import BenchLoad, cells
 
 
 class Server:
-    """A site and its API in one, which notes the patches and takes each in a turn of the loop."""
+    """A fake cluster and API that records patches. Each takes one iteration of the event loop."""
 
     def __init__(self) -> None:
         self.cells = cells(BenchLoad())
@@ -57,7 +57,7 @@ def measured(patches: int, in_flight: int) -> tuple[Server, Counter[str]]:
     return server, asyncio.run(measure())
 
 
-def test_a_run_is_not_patched_again_before_fifteen_others() -> None:
+def test_patches_are_spread_evenly_over_sixteen_runs_per_request_in_flight() -> None:
     server, patched = measured(patches=3 * 320, in_flight=2)
     assert server.most_under_way == 2
     assert patched.total() == 960

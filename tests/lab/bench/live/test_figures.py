@@ -14,7 +14,7 @@ def test_a_percentile_is_a_value_that_was_measured(number: int, expected: tuple[
     assert (measured.p50, measured.p95, measured.p99) == expected
 
 
-def test_latencies_need_no_order_and_some_value() -> None:
+def test_latency_accepts_unsorted_values_and_is_none_without_values() -> None:
     measured = latency([0.3, 0.1, 0.2])
     assert measured is not None
     assert (measured.p50, measured.p95, measured.p99, measured.highest) == (0.2, 0.3, 0.3, 0.3)
@@ -26,7 +26,7 @@ def test_a_spread_leaves_out_what_is_not_known() -> None:
     assert spread([None]) is None
 
 
-def test_windows_cut_a_round_and_the_last_one_is_as_long_as_the_rest() -> None:
+def test_a_round_is_split_into_windows_and_the_last_one_may_be_shorter() -> None:
     placed = [(0.0, 0.5), (1.0, 0.1), (9.99, 0.2), (10.0, 0.3), (15.0, 0.4)]
     first, last = windows([0.5, 10.0], placed, 15.0, 10.0)
     assert (first.start, first.end, first.created, first.placed, first.rate) == (0.0, 10.0, 1, 3, 0.3)
@@ -52,7 +52,7 @@ def test_every_placement_is_in_one_window() -> None:
 
 
 @pytest.mark.parametrize("end", [0.3, 0.7, 1.1, 11.0, 123.456])
-def test_a_round_that_is_cut_evenly_has_as_many_windows(end: float) -> None:
+def test_splitting_a_round_evenly_gives_no_extra_window_from_rounding(end: float) -> None:
     found = windows([], [(0.0, 0.1), (end, 0.1)], end, end / 60)
     assert len(found) == 60
     assert all(window.end > window.start for window in found)

@@ -21,14 +21,14 @@ def test_all_namespaces_and_runtimes_are_used_in_different_pairs(
 
 
 @pytest.mark.parametrize(("namespaces", "runtimes"), [(3, 1), (1, 3)])
-def test_each_place_needs_a_pod(namespaces: int, runtimes: int) -> None:
+def test_fewer_pods_than_namespaces_or_runtimes_are_refused(namespaces: int, runtimes: int) -> None:
     with pytest.raises(InputError, match="--pods 2 is too few: give at least 3"):
         BenchLoad(pods=2, namespaces=namespaces, runtimes=runtimes).check()
     BenchLoad(pods=3, namespaces=namespaces, runtimes=runtimes).check()
 
 
 @pytest.mark.parametrize("runs", [1, 19, 20, 21, 1_000])
-def test_runs_that_stay_have_capacity_on_the_pods_of_their_place(runs: int) -> None:
+def test_each_namespace_and_runtime_has_enough_slots_for_its_burst(runs: int) -> None:
     load = BenchLoad(mode=Mode.BURST, runs=runs, pods=20, namespaces=3, runtimes=2)
     room = dict.fromkeys(cells(load), 0)
     for number in range(load.pods):
@@ -49,13 +49,13 @@ def test_runs_that_stay_have_capacity_on_the_pods_of_their_place(runs: int) -> N
         (BenchLoad(mode=Mode.OPEN, rate=2, seconds=4.9, pods=2), 9),
     ],
 )
-def test_each_cohort_has_a_run_in_each_place(load: BenchLoad, most: int) -> None:
+def test_more_cohorts_than_runs_per_namespace_and_runtime_are_refused(load: BenchLoad, most: int) -> None:
     replace(load, cohorts=most).check()
     with pytest.raises(InputError, match=f"--cohorts {most + 1} are too many: .* gets {most} of the Runs"):
         replace(load, cohorts=most + 1).check()
 
 
-def test_runs_that_end_need_less_capacity_and_cohorts_all_of_it() -> None:
+def test_the_default_slots_depend_on_run_durations_and_cohorts() -> None:
     ending = BenchLoad(mode=Mode.OPEN, rate=40, seconds=30, pods=20, duration=(0.5, 0.5))
     assert ending.slots_of_a_pod == FEWEST_SLOTS
     assert BenchLoad(mode=Mode.OPEN, rate=40, seconds=30, pods=20).slots_of_a_pod == 120
@@ -74,7 +74,7 @@ def test_arrivals_depend_on_the_seed_and_the_round_alone() -> None:
     assert abs(len(moments) - 2_000) < 450
 
 
-def test_at_once_means_at_once() -> None:
+def test_all_runs_of_a_burst_arrive_at_time_zero() -> None:
     assert BenchLoad(mode=Mode.BURST, runs=3).arrivals(1) == [0.0, 0.0, 0.0]
 
 

@@ -66,13 +66,13 @@ class Scene:
         return holds()
 
 
-def test_the_last_placement_is_the_end_where_all_are_placed() -> None:
+def test_cpu_time_is_counted_until_the_last_placement() -> None:
     scene = Scene(True, True, True)
     # Looks: at the release, the first placement and the last one.
     assert scene.seconds() == pytest.approx(2.0)
 
 
-def test_patience_with_what_is_never_placed_is_of_no_placement() -> None:
+def test_cpu_time_excludes_the_wait_for_runs_that_are_never_placed() -> None:
     scene = Scene(True, True, False, False)
     # The third look is that after a lull: none follows when patience has run out.
     assert scene.seconds() == pytest.approx(2.0)
@@ -123,7 +123,7 @@ def result(runs: int, seconds: float, in_flight: int = 1, *, waited: bool = Fals
     return figured(round_, in_flight, waited=waited)
 
 
-def test_rates_are_of_what_was_placed_after_the_beginning() -> None:
+def test_rates_count_only_placements_after_the_start_of_the_round() -> None:
     figures = result(4, 2.0).figures
     assert (figures["perSecond"], figures["ceilingPerSecond"], figures["shareOfCeiling"]) == (
         2.0,
@@ -137,7 +137,7 @@ def test_rates_are_of_what_was_placed_after_the_beginning() -> None:
     assert (waited.seconds, waited.figures["perSecond"]) == (1.5, 2.0)
 
 
-def test_too_few_runs_have_no_share_and_too_short_a_time_no_rate() -> None:
+def test_too_few_runs_give_no_share_of_the_reference_rate_and_too_short_a_round_no_rate() -> None:
     few = result(4, 2.0, in_flight=4).figures
     assert (few["perSecond"], few["shareOfCeiling"]) == (2.0, None)
     for short in (result(4, 0.09), result(1, 0.0), result(1, 2.0, waited=True)):
@@ -145,7 +145,7 @@ def test_too_few_runs_have_no_share_and_too_short_a_time_no_rate() -> None:
 
 
 class Noting:
-    """A site in which nothing is made."""
+    """A fake cluster that only records the Runs that it is asked to create."""
 
     def __init__(self, load: BenchLoad) -> None:
         self.load = load
@@ -164,7 +164,9 @@ def created(load: BenchLoad) -> Noting:
 
 
 @pytest.mark.parametrize(("pods", "namespaces"), [(4, 1), (4, 2), (1, 1), (12, 2)])
-def test_each_place_has_all_cohorts_evenly(pods: int, namespaces: int) -> None:
+def test_runs_are_spread_evenly_over_the_cohorts_of_each_namespace_and_runtime(
+    pods: int, namespaces: int
+) -> None:
     load = BenchLoad(mode=Mode.BURST, runs=24, pods=pods, namespaces=namespaces, cohorts=3)
     load.check()
     site = created(load)

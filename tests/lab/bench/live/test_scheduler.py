@@ -35,7 +35,7 @@ def test_placeholders_are_filled_in_and_other_braces_stay() -> None:
 
 
 @pytest.mark.parametrize("name", PLACEHOLDERS)
-def test_every_placeholder_stands_for_something(name: str) -> None:
+def test_every_placeholder_is_replaced_with_a_value(name: str) -> None:
     (word,) = command_of(f"{{{name}}}", *AROUND)
     assert word
     assert "{" not in word
@@ -51,14 +51,14 @@ def test_a_command_that_cannot_be_used_is_refused(text: str, words: str) -> None
     assert words in str(refused.value)
 
 
-def test_in_a_pod_there_is_no_kubeconfig_to_name() -> None:
+def test_with_in_cluster_credentials_no_kubeconfig_is_passed_to_the_scheduler() -> None:
     with pytest.raises(InputError, match="has no value in a Pod"):
         command_of("x {kubeconfig}", None, ["a"])
     command = our_command(None, ["a"], None, Path("unused"), steady=False)
     assert not any("--kubeconfig" in word for word in command)
 
 
-def test_ours_keeps_to_the_namespaces_of_the_bench(tmp_path: Path) -> None:
+def test_our_scheduler_gets_the_namespaces_and_configuration_of_the_bench(tmp_path: Path) -> None:
     command = our_command(*AROUND, None, tmp_path, steady=True)
     assert "--namespaces=a,b" in command
     (config,) = [word.partition("=")[2] for word in command if word.startswith("--config=")]
@@ -103,7 +103,7 @@ def test_a_copy_cannot_use_up_the_users_refresh_token(tmp_path: Path) -> None:
     assert copy["users"][0]["user"]["auth-provider"]["config"] == {"id-token": "id"}
 
 
-def test_several_files_cannot_be_handed_on(tmp_path: Path) -> None:
+def test_a_kubeconfig_variable_with_several_files_is_refused(tmp_path: Path) -> None:
     with pytest.raises(InputError, match="name one for the scheduler"):
         kubeconfig_for(None, None, {"KUBECONFIG": "a:b"}, tmp_path)
 
@@ -123,7 +123,7 @@ def has_ended(handle: int) -> bool:
 
 @needs.PIDFD
 @needs.PROC_CHILDREN
-def test_a_scheduler_ends_with_its_children_even_if_it_will_not(
+def test_a_scheduler_that_ignores_sigterm_is_killed_with_its_children(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("kruntimes_core.lab.bench.live.scheduler._STOP_SECONDS", 0.2)
@@ -191,14 +191,14 @@ def test_a_process_that_is_gone_has_no_usage() -> None:
 
 
 @needs.PROC
-def test_a_process_that_is_there_may_be_measured() -> None:
+def test_the_pid_of_an_existing_process_is_accepted() -> None:
     check_process(os.getpid())
     check_process(1)
 
 
 @pytest.mark.slow
 @needs.PROC
-def test_the_usage_of_a_process_is_that_which_it_knows_itself() -> None:
+def test_the_measured_cpu_time_of_a_process_matches_os_times() -> None:
     # In a process of its own: the children that other tests keep alive would count too.
     script = (
         f"import os; from {usage_of.__module__} import usage_of; before = sum(os.times()[:4]);"

@@ -1,4 +1,4 @@
-"""What the bench makes of what its watches say: ends, gaps, and the order in which versions are judged."""
+"""How the bench handles watch events: deletions, gaps, and the order in which it checks versions."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from kruntimes_core.lab.bench.live.watch import BenchWatch
 
 
 class Scene:
-    """A bench's watch that the test tells what happens."""
+    """A `BenchWatch` that gets its events from the test."""
 
     def __init__(self) -> None:
         clock = SystemClock()
@@ -42,7 +42,7 @@ def obj(name: str, version: int, **status: Any) -> dict[str, Any]:
     return {"metadata": metadata, "status": status}
 
 
-def test_versions_are_judged_in_the_order_of_the_store_and_not_of_the_watches() -> None:
+def test_events_are_checked_in_resource_version_order_and_not_in_arrival_order() -> None:
     scene = Scene()
     scene.runs.on_update(run(9))
     scene.runs.on_update(run(11, "Scheduled"))
@@ -50,7 +50,7 @@ def test_versions_are_judged_in_the_order_of_the_store_and_not_of_the_watches() 
     assert scene.broken() == []
 
 
-def test_what_the_bench_writes_and_deletes_is_its_own() -> None:
+def test_the_benchs_own_writes_and_deletions_are_not_violations() -> None:
     scene = Scene()
     scene.runs.on_update(run(1))
     scene.runs.on_update(run(2, "Failed"))
@@ -65,7 +65,7 @@ def test_what_the_bench_writes_and_deletes_is_its_own() -> None:
     assert scene.broken("2") == ["runLost"]
 
 
-def test_a_list_after_the_first_is_a_gap_and_shows_what_is_gone() -> None:
+def test_a_relist_counts_as_a_gap_and_records_deleted_objects() -> None:
     scene = Scene()
     for handler in (scene.runs, scene.pods):
         handler.on_replace((), "1")
@@ -75,7 +75,7 @@ def test_a_list_after_the_first_is_a_gap_and_shows_what_is_gone() -> None:
     assert (scene.watch.gaps, scene.watch.runs, scene.watch.history[-1].gone) == (1, {}, True)
 
 
-def test_listeners_hear_each_version_and_the_end_once() -> None:
+def test_listeners_get_each_version_and_each_deletion_once() -> None:
     scene, heard = Scene(), list[tuple[str, bool]]()
     scene.watch.listeners.append(lambda seen, at: heard.append((seen.version, seen.gone)))
     listed: Mapping[str, Any] = run(2)
@@ -86,7 +86,7 @@ def test_listeners_hear_each_version_and_the_end_once() -> None:
     assert heard == [("2", False), ("3", True)]
 
 
-def test_a_wait_ends_with_what_it_waits_for_or_its_time() -> None:
+def test_a_wait_ends_when_its_condition_is_true_or_it_times_out() -> None:
     async def main() -> tuple[bool, bool]:
         scene = Scene()
         asyncio.get_running_loop().call_soon(lambda: scene.runs.on_update(run(1)))
