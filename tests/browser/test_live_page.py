@@ -89,7 +89,7 @@ def test_a_paused_hidden_or_closed_page_costs_nothing(page: Page, served: Served
     viewers(0)
 
 
-def test_it_says_when_the_scheduler_is_gone_and_comes_back_with_it(page: Page, served: Served) -> None:
+def test_the_page_shows_a_lost_connection_and_reconnects(page: Page, served: Served) -> None:
     open_live(page, "/ui/pods")
     served.wait(served.endpoints.close())
     expect(page.get_by_role("status")).to_have_text("Disconnected")
@@ -141,7 +141,7 @@ def test_a_name_with_html_stays_text(page: Page, served: Served) -> None:
         assert page.locator(".injected").count() == 0
 
 
-def test_another_site_gets_nothing(browser: Browser, served: Served) -> None:
+def test_requests_from_another_origin_are_refused(browser: Browser, served: Served) -> None:
     own = f"http://127.0.0.1:{served.port}/"
     with browser.new_page() as foreign:
         rebound = foreign.goto(f"http://rebound.example:{served.port}/")

@@ -1,4 +1,4 @@
-"""Where two servers said something else, and what of that is accepted: each with its reason."""
+"""Finds where the responses of two servers differ, and lists the accepted differences with reasons."""
 
 from __future__ import annotations
 
@@ -85,20 +85,24 @@ _JSON_ONLY = "the embedded server speaks JSON only, and says so; kubectl and our
 _AT_ONCE = "a real server establishes a definition after its answer, the embedded one before it"
 
 KNOWN: tuple[Known, ...] = (
-    Known("test_media_types_of_responses", "GET /api/v1/* | body.details", _JSON_ONLY),
+    Known("test_an_unsupported_accept_header_gets_406", "GET /api/v1/* | body.details", _JSON_ONLY),
     Known(
-        "test_forms_of_patches_that_are_not_taken",
+        "test_unsupported_patch_media_types_get_415",
         "PATCH /api/v1/* | body.details",
         "the real server answers for a built-in kind with details that are empty",
     ),
     Known(
-        "test_dry_runs", "* | status", "a dry run is refused, so that nobody takes it for one that was judged"
+        "test_dry_run_requests_change_nothing",
+        "* | status",
+        "a dry run is refused, so that nobody takes it for one that was judged",
     ),
     Known(
-        "test_server_side_apply", "PATCH * | status", "server-side apply needs managedFields, and is refused"
+        "test_the_embedded_server_refuses_server_side_apply",
+        "PATCH * | status",
+        "server-side apply needs managedFields, and is refused",
     ),
     Known(
-        "test_forms_that_fall_back",
+        "test_a_table_request_with_a_json_fallback_is_served",
         "GET */runs | body.*",
         "tables of v1beta1 are older than every kubectl in use; the next form of the client is given",
     ),
@@ -106,16 +110,22 @@ KNOWN: tuple[Known, ...] = (
     Known("test_a_new_definition_is_stored", "POST * | body.status.conditions", _AT_ONCE),
     *(
         Known(script, "GET /openapi/* | type", "Go says no media type for an answer without a body")
-        for script in ("test_the_openapi_document_in_version_2", "test_the_openapi_documents_in_version_3")
+        for script in (
+            "test_openapi_v2_is_served_in_the_accepted_media_type",
+            "test_openapi_v3_is_served_as_json",
+        )
     ),
     *(
         Known(
             script, "GET /apis* | body.*.verbs", "a kind that is served once is served until the server ends"
         )
-        for script in ("test_the_resources_of_each_group", "test_everything_in_one_response")
+        for script in (
+            "test_discovery_lists_the_resources_of_each_group",
+            "test_aggregated_discovery_is_served",
+        )
     ),
     Known(
-        "test_pods_of_many_shapes",
+        "test_pod_specs_are_defaulted_as_on_a_real_server",
         "POST * | body.spec.containers.0.resources.requests.cpu",
         "quantities of Pods are kept as they were written: nothing here reads them",
     ),

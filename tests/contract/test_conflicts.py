@@ -1,4 +1,4 @@
-"""Who writes from an old version is refused, in whatever form."""
+"""A write with a stale resourceVersion is refused, whatever its form."""
 
 from __future__ import annotations
 
@@ -16,20 +16,20 @@ def outdated(site: RecordingClient) -> Object:
 
 
 @contract
-def test_a_put_from_an_old_version(site: RecordingClient) -> None:
+def test_a_put_with_a_stale_version_conflicts(site: RecordingClient) -> None:
     refused = site.replace(RUNS, outdated(site))
     assert (refused.status, refused.reason) == (409, "Conflict")
     assert refused.body["details"] == {"name": "r1", "group": "kruntimes.io", "kind": "runs"}
 
 
 @contract
-def test_a_put_of_the_status_from_an_old_version(site: RecordingClient) -> None:
+def test_a_status_put_with_a_stale_version_conflicts(site: RecordingClient) -> None:
     refused = site.replace(RUNS, {**outdated(site), "status": {"phase": "Pending"}}, "status")
     assert (refused.status, refused.reason) == (409, "Conflict")
 
 
 @contract
-def test_a_put_without_a_version(site: RecordingClient) -> None:
+def test_a_put_of_a_run_without_a_version_is_refused(site: RecordingClient) -> None:
     run = outdated(site)
     del run["metadata"]["resourceVersion"]
     refused = site.replace(RUNS, run)
@@ -47,7 +47,7 @@ def test_a_put_with_an_invalid_resource_version_is_refused(site: RecordingClient
 
 
 @contract
-def test_a_merge_patch_with_an_old_version(site: RecordingClient) -> None:
+def test_a_merge_patch_with_a_stale_version_conflicts(site: RecordingClient) -> None:
     old = outdated(site)
     version = {"resourceVersion": old["metadata"]["resourceVersion"]}
     refused = site.patch(RUNS, "r1", {"metadata": {**version, "labels": {"c": "d"}}})
@@ -60,7 +60,7 @@ def test_a_merge_patch_with_an_old_version(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_merge_patch_with_the_standing_version(site: RecordingClient) -> None:
+def test_a_merge_patch_with_the_current_version_succeeds_once(site: RecordingClient) -> None:
     run = site.made(RUNS, run_body())
     version = {"resourceVersion": run["metadata"]["resourceVersion"]}
     accepted = site.patch(RUNS, "r1", {"metadata": version, "status": {"phase": "Pending"}}, "status")
@@ -71,7 +71,7 @@ def test_a_merge_patch_with_the_standing_version(site: RecordingClient) -> None:
 
 
 @contract
-def test_json_patches_that_test(site: RecordingClient) -> None:
+def test_a_json_patch_applies_only_if_its_test_operation_passes(site: RecordingClient) -> None:
     old = outdated(site)
     version = {"op": "test", "path": "/metadata/resourceVersion", "value": old["metadata"]["resourceVersion"]}
     label = {"op": "add", "path": "/metadata/labels/c", "value": "d"}
@@ -82,7 +82,7 @@ def test_json_patches_that_test(site: RecordingClient) -> None:
 
 
 @contract
-def test_writes_to_what_is_not_there(site: RecordingClient) -> None:
+def test_writes_to_a_missing_object_get_404(site: RecordingClient) -> None:
     for reply in (
         site.replace(RUNS, run_body()),
         site.replace(RUNS, run_body(resourceVersion="5")),
@@ -97,7 +97,7 @@ def test_writes_to_what_is_not_there(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_put_of_a_lease_that_is_gone(site: RecordingClient) -> None:
+def test_a_put_of_a_deleted_lease_conflicts(site: RecordingClient) -> None:
     """A PUT may create a Lease, but not in the place of the one that it was read from."""
     read = site.made(LEASES, lease_body(holderIdentity="a"))
     assert site.delete(LEASES, "l1").status == 200

@@ -1,4 +1,4 @@
-"""The contrast table of the CRDs: what the API takes and stores, what it refuses, and where."""
+"""Valid and invalid objects of the CRDs: what the API stores, what it refuses, and at which field."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def titles(cases: Sequence[Create | Update | Write]) -> list[str]:
 
 
 @pytest.mark.parametrize("case", ALL_CREATIONS, ids=titles(ALL_CREATIONS))
-def test_creation(stage: Stage, case: Create) -> None:
+def test_creation_is_validated(stage: Stage, case: Create) -> None:
     def script(site: RecordingClient) -> None:
         reply = site.create(case.resource, case_object(case.resource, case.spec))
         if case.at is not None:
@@ -66,7 +66,7 @@ def test_creation(stage: Stage, case: Create) -> None:
 
 
 @pytest.mark.parametrize("case", UPDATES, ids=titles(UPDATES))
-def test_update(stage: Stage, case: Update) -> None:
+def test_update_is_validated(stage: Stage, case: Update) -> None:
     def script(site: RecordingClient) -> None:
         before = site.made(case.resource, case_object(case.resource, case.before))
         reply = site.patch(case.resource, "case", {"spec": case.change})
@@ -81,7 +81,7 @@ def test_update(stage: Stage, case: Update) -> None:
 
 
 @pytest.mark.parametrize("case", STATUS_WRITES, ids=titles(STATUS_WRITES))
-def test_status_write(stage: Stage, case: Write) -> None:
+def test_status_write_is_validated(stage: Stage, case: Write) -> None:
     def script(site: RecordingClient) -> None:
         site.made(case.resource, case_object(case.resource, SPECS[case.resource]))
         reply = site.patch(case.resource, "case", {"status": case.status}, "status")
@@ -93,7 +93,7 @@ def test_status_write(stage: Stage, case: Write) -> None:
     stage.play(script, case.title)
 
 
-def test_the_table_is_large_and_says_everything_once() -> None:
+def test_there_are_over_200_cases_with_unique_titles() -> None:
     tables = [titles(ALL_CREATIONS), titles(UPDATES), titles(STATUS_WRITES)]
     assert sum(len(table) for table in tables) > 200
     assert all(len(set(table)) == len(table) for table in tables)

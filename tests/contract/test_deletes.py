@@ -41,7 +41,7 @@ def test_a_finalizer_keeps_an_object(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_put_ends_what_a_finalizer_kept(site: RecordingClient) -> None:
+def test_a_put_that_removes_the_last_finalizer_completes_the_deletion(site: RecordingClient) -> None:
     site.made(RUNS, run_body(finalizers=["example.com/a"]))
     run = site.delete(RUNS, "r1").body
     del run["metadata"]["finalizers"]
@@ -50,7 +50,7 @@ def test_a_put_ends_what_a_finalizer_kept(site: RecordingClient) -> None:
 
 
 @contract
-def test_preconditions(site: RecordingClient) -> None:
+def test_a_deletion_with_a_wrong_precondition_conflicts(site: RecordingClient) -> None:
     run = site.made(RUNS, run_body())
     for wrong in ({"uid": UID}, {"resourceVersion": "1"}, {"uid": UID, "resourceVersion": "1"}):
         refused = site.delete(RUNS, "r1", {"preconditions": wrong})
@@ -83,7 +83,7 @@ def test_a_pod_on_a_node_waits_for_its_kubelet(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_pod_with_a_finalizer_and_no_grace(site: RecordingClient) -> None:
+def test_a_finalizer_keeps_a_pod_despite_a_grace_period_of_zero(site: RecordingClient) -> None:
     site.made(PODS, pod_body(finalizers=["example.com/a"], spec={"nodeName": "node-1"}))
     held = site.delete(PODS, "py-0", {"gracePeriodSeconds": 0})
     assert held.body["metadata"]["finalizers"] == ["example.com/a"]
@@ -92,7 +92,7 @@ def test_a_pod_with_a_finalizer_and_no_grace(site: RecordingClient) -> None:
 
 
 @contract
-def test_options_of_a_deletion_in_the_query(site: RecordingClient) -> None:
+def test_delete_options_are_read_from_the_query(site: RecordingClient) -> None:
     site.made(PODS, pod_body(spec={"nodeName": "node-1"}))
     path = site.path(PODS, "py-0")
     assert site.send("DELETE", path, gracePeriodSeconds=7).body["metadata"]["deletionGracePeriodSeconds"] == 7
@@ -105,7 +105,7 @@ def test_options_of_a_deletion_in_the_query(site: RecordingClient) -> None:
 
 
 @contract
-def test_propagation_policies(site: RecordingClient) -> None:
+def test_propagation_policies_behave_as_on_a_real_server(site: RecordingClient) -> None:
     for number, policy in enumerate(("Background", "Foreground", "Orphan")):
         site.made(RUNS, run_body(f"r{number}"))
         site.delete(RUNS, f"r{number}", {"propagationPolicy": policy})
@@ -137,7 +137,7 @@ def test_a_collection_of_pods_is_deleted(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_namespace_begins_to_end(site: RecordingClient) -> None:
+def test_a_deleted_namespace_becomes_terminating(site: RecordingClient) -> None:
     path = NAMESPACES.path(None, site.namespace)
     site.made(RUNS, run_body())
     ending = site.send("DELETE", path)
@@ -151,7 +151,7 @@ def test_a_namespace_begins_to_end(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_namespace_that_ends_takes_nothing_new(site: RecordingClient) -> None:
+def test_a_terminating_namespace_refuses_new_objects(site: RecordingClient) -> None:
     site.made(LEASES, lease_body("old"))
     site.send("DELETE", NAMESPACES.path(None, site.namespace))
     for resource, body in (
@@ -213,7 +213,7 @@ def test_a_namespace_is_finalized(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_namespace_that_is_finalized_is_gone_with_it(site: RecordingClient) -> None:
+def test_finalizing_a_terminating_namespace_removes_it(site: RecordingClient) -> None:
     path = NAMESPACES.path(None, site.namespace)
     final = {"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": site.namespace}, "spec": {}}
     site.send("DELETE", path)

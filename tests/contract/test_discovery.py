@@ -46,12 +46,12 @@ def only(entries: Sequence[Entry], wanted: Sequence[str], key: str = "name") -> 
 
 
 @contract
-def test_the_group_of_our_resources(site: RecordingClient) -> None:
+def test_the_kruntimes_group_prefers_v1alpha1(site: RecordingClient) -> None:
     assert site.send("GET", "/apis/kruntimes.io").body["preferredVersion"]["version"] == "v1alpha1"
 
 
 @contract
-def test_the_groups_that_are_served(site: RecordingClient) -> None:
+def test_discovery_lists_the_served_groups(site: RecordingClient) -> None:
     groups = site.send("GET", "/apis").body
     site.keep({**groups, "groups": only(groups["groups"], GROUPS)})
     core = site.send("GET", "/api").body
@@ -60,14 +60,14 @@ def test_the_groups_that_are_served(site: RecordingClient) -> None:
 
 
 @contract
-def test_the_resources_of_each_group(site: RecordingClient) -> None:
+def test_discovery_lists_the_resources_of_each_group(site: RecordingClient) -> None:
     for path, names in RESOURCES.items():
         found = site.send("GET", path).body
         site.keep({**found, "resources": only(found["resources"], names)})
 
 
 @contract
-def test_everything_in_one_response(site: RecordingClient) -> None:
+def test_aggregated_discovery_is_served(site: RecordingClient) -> None:
     for path in ("/api", "/apis"):
         reply = site.send("GET", path, accept=AGGREGATED)
         assert reply.content_type == AGGREGATED
@@ -107,7 +107,7 @@ def _with_status_only(resource: Entry) -> Entry:
 
 
 @contract
-def test_the_version(site: RecordingClient) -> None:
+def test_the_version_endpoint_reports_the_kubernetes_version(site: RecordingClient) -> None:
     version = site.send("GET", "/version").body
     assert (version["major"], version["minor"]) == ("1", "37")
     site.keep(sorted(version))

@@ -1,4 +1,4 @@
-"""Fields that nobody knows: refused, warned of, or passed over."""
+"""`fieldValidation`: unknown fields are refused, warned about or ignored."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ TWICE = (
 
 
 @contract
-def test_strict(site: RecordingClient) -> None:
+def test_strict_validation_refuses_unknown_fields(site: RecordingClient) -> None:
     refused = site.create(RUNS, ODD_RUN, fieldValidation="Strict")
     assert (refused.status, refused.reason) == (400, "BadRequest")
     assert 'unknown field "spec.retryPolicy.odd"' in refused.message
@@ -25,7 +25,7 @@ def test_strict(site: RecordingClient) -> None:
 
 
 @contract
-def test_warn(site: RecordingClient) -> None:
+def test_unknown_fields_get_a_warning_by_default(site: RecordingClient) -> None:
     for query in ({"fieldValidation": "Warn"}, {}):
         site.create(RUNS, {**ODD_RUN, "metadata": {"name": f"r{len(query)}"}}, **query)
     warned = site.create(PODS, ODD_POD)
@@ -33,7 +33,7 @@ def test_warn(site: RecordingClient) -> None:
 
 
 @contract
-def test_ignore(site: RecordingClient) -> None:
+def test_ignore_mode_gives_no_warning_for_unknown_fields(site: RecordingClient) -> None:
     assert site.create(RUNS, ODD_RUN, fieldValidation="Ignore").warnings == ()
     assert site.create(PODS, ODD_POD, fieldValidation="Ignore").warnings == ()
 
@@ -48,7 +48,7 @@ def test_an_unknown_value_of_field_validation_is_refused(site: RecordingClient) 
 
 
 @contract
-def test_patches(site: RecordingClient) -> None:
+def test_field_validation_applies_to_patches(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     site.made(PODS, pod_body())
     for word in ("Strict", "Warn", "Ignore"):
@@ -65,7 +65,7 @@ def test_patches(site: RecordingClient) -> None:
 
 
 @contract
-def test_puts(site: RecordingClient) -> None:
+def test_field_validation_applies_to_puts(site: RecordingClient) -> None:
     run = site.made(RUNS, run_body())
     odd = {**run, "surprise": 1}
     assert site.replace(RUNS, odd, fieldValidation="Strict").status == 400
@@ -73,14 +73,14 @@ def test_puts(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_field_that_is_there_twice(site: RecordingClient) -> None:
+def test_field_validation_applies_to_duplicate_fields(site: RecordingClient) -> None:
     for word in ("Strict", "Warn", "Ignore"):
         site.send("POST", site.path(RUNS), TWICE, fieldValidation=word)
         site.delete(RUNS, "r9")
 
 
 @contract
-def test_unknown_metadata(site: RecordingClient) -> None:
+def test_field_validation_applies_to_metadata(site: RecordingClient) -> None:
     odd = run_body(surprise=1)
     for word in ("Strict", "Warn", "Ignore"):
         site.create(RUNS, odd, fieldValidation=word)

@@ -48,7 +48,7 @@ def test_an_event_is_seen_through_both_groups(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_series_of_events(site: RecordingClient) -> None:
+def test_the_series_of_an_event_can_be_patched(site: RecordingClient) -> None:
     site.made(EVENTS, event(site))
     series = {"count": 2, "lastObservedTime": "2001-02-03T04:05:07.000000Z"}
     for kind in ("merge", "strategic"):
@@ -150,7 +150,7 @@ def test_leases_that_are_refused(site: RecordingClient) -> None:
 
 
 @contract
-def test_namespaces(site: RecordingClient) -> None:
+def test_a_namespace_is_active_and_has_its_name_label(site: RecordingClient) -> None:
     path = NAMESPACES.path(None, site.namespace)
     namespace = site.send("GET", path).body
     assert namespace["status"] == {"phase": "Active"}

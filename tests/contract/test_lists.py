@@ -17,7 +17,7 @@ def filled(site: RecordingClient) -> list[str]:
 
 
 @contract
-def test_an_empty_list(site: RecordingClient) -> None:
+def test_a_list_without_objects_has_empty_items(site: RecordingClient) -> None:
     assert site.list(RUNS).body["items"] == []
     assert site.list(PODS).body["items"] == []
     assert site.send("GET", RUNS.path("no-such-namespace")).body["items"] == []
@@ -33,7 +33,7 @@ def test_a_list_goes_by_name_and_says_its_version(site: RecordingClient) -> None
 
 
 @contract
-def test_pages(site: RecordingClient) -> None:
+def test_all_pages_of_a_list_come_from_one_version(site: RecordingClient) -> None:
     filled(site)
     first = site.list(RUNS, limit=2)
     assert first.names == ["a", "b"]
@@ -50,7 +50,7 @@ def test_pages(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_page_that_has_everything(site: RecordingClient) -> None:
+def test_a_complete_page_has_no_remaining_item_count(site: RecordingClient) -> None:
     filled(site)
     for limit in (5, 6, 500):
         assert "remainingItemCount" not in site.list(RUNS, limit=limit).body["metadata"]
@@ -69,7 +69,7 @@ def test_pages_of_a_selection_do_not_say_how_many_remain(site: RecordingClient) 
 
 
 @contract
-def test_pages_of_pods(site: RecordingClient) -> None:
+def test_pods_are_listed_in_pages(site: RecordingClient) -> None:
     for name in LETTERS:
         site.made(PODS, pod_body(name))
     page = site.list(PODS, limit=3)
@@ -94,7 +94,7 @@ def test_lists_with_invalid_limits_and_continue_tokens(site: RecordingClient) ->
 
 
 @contract
-def test_versions_of_lists(site: RecordingClient) -> None:
+def test_a_list_honours_resource_version_and_its_match_option(site: RecordingClient) -> None:
     versions = filled(site)
     # A real server keeps its objects in memory too, and brings them up to date for this.
     assert site.list(RUNS).names == list(LETTERS)
@@ -126,12 +126,12 @@ def test_a_list_with_an_invalid_resource_version_is_refused(site: RecordingClien
 
 
 @contract
-def test_a_version_that_is_not_reached(site: RecordingClient) -> None:
+def test_a_list_at_a_future_version_gets_504(site: RecordingClient) -> None:
     reply = site.list(RUNS, resourceVersion=FAR, resourceVersionMatch="Exact")
     assert reply.status == 504
 
 
 @contract
-def test_a_list_of_everywhere(site: RecordingClient) -> None:
+def test_runs_can_be_listed_across_all_namespaces(site: RecordingClient) -> None:
     site.made(RUNS, run_body(labels={"of": site.namespace}))
     assert site.send("GET", RUNS.path(None), labelSelector=f"of={site.namespace}").names == ["r1"]

@@ -13,7 +13,7 @@ BAD_VALUES = ("-a", "a b", "x" * 64, "a/b")
 
 
 @contract
-def test_names_are_made_from_a_base(site: RecordingClient) -> None:
+def test_generate_name_gets_a_suffix_of_five_characters(site: RecordingClient) -> None:
     run = site.made(RUNS, run_body(name=None, generateName="gen-"))
     assert run["metadata"]["name"].startswith("gen-")
     assert len(run["metadata"]["name"]) == len("gen-") + 5
@@ -23,7 +23,7 @@ def test_names_are_made_from_a_base(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_name_wins_over_a_base(site: RecordingClient) -> None:
+def test_name_takes_precedence_over_generate_name(site: RecordingClient) -> None:
     assert site.made(RUNS, run_body("own", generateName="gen-"))["metadata"]["name"] == "own"
 
 
@@ -44,13 +44,13 @@ def test_an_object_needs_a_name(site: RecordingClient) -> None:
 
 
 @contract
-def test_bad_bases_of_names_are_refused(site: RecordingClient) -> None:
+def test_an_invalid_generate_name_is_refused(site: RecordingClient) -> None:
     assert site.create(RUNS, run_body(name=None, generateName="Gen_")).status == 422
     assert site.create(PODS, pod_body(name=None, generateName="Gen_")).status == 422
 
 
 @contract
-def test_names_of_namespaces_are_labels(site: RecordingClient) -> None:
+def test_a_namespace_name_must_be_a_dns_label(site: RecordingClient) -> None:
     for name in ("a.b", "x" * 64, "Upper"):
         body = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}}
         refused = site.send("POST", NAMESPACES.path(None), body)
@@ -95,7 +95,7 @@ def test_metadata_of_wrong_types_is_refused(site: RecordingClient) -> None:
 
 
 @contract
-def test_the_namespace_of_the_path_is_the_one(site: RecordingClient) -> None:
+def test_the_namespace_in_the_path_must_exist_and_match_the_body(site: RecordingClient) -> None:
     assert site.create(RUNS, run_body(namespace="elsewhere")).status == 400
     assert site.create(PODS, pod_body(namespace="elsewhere")).status == 400
     missing = RUNS.path("no-such-namespace")
@@ -106,7 +106,7 @@ def test_the_namespace_of_the_path_is_the_one(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_name_is_taken_once(site: RecordingClient) -> None:
+def test_a_duplicate_name_gets_already_exists(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     refused = site.create(RUNS, run_body())
     assert (refused.status, refused.reason) == (409, "AlreadyExists")

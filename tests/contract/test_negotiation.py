@@ -1,4 +1,4 @@
-"""The forms that clients ask for and send, and which response leads them to a form that is served."""
+"""Content negotiation: which `Accept` and `Content-Type` headers are served, and which are refused."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def heads(
 
 
 @contract
-def test_the_openapi_document_in_version_2(site: RecordingClient) -> None:
+def test_openapi_v2_is_served_in_the_accepted_media_type(site: RecordingClient) -> None:
     accepts = ("", JSON, "*/*", V2, V2_OLD, f"{V2_OLD},{JSON}", f"{V2};q=0.5,{JSON}")
     found = heads(site, "/openapi/v2", accepts)
     assert [kind for _, kind in found] == [JSON, JSON, JSON, V2, V2, V2, JSON]
@@ -53,7 +53,7 @@ def test_the_openapi_document_in_version_2(site: RecordingClient) -> None:
 
 
 @contract
-def test_the_openapi_documents_in_version_3(site: RecordingClient) -> None:
+def test_openapi_v3_is_served_as_json(site: RecordingClient) -> None:
     assert {status for status, _ in heads(site, "/openapi/v3", ("", JSON, "*/*", "text/html"))} == {200}
     assert heads(site, GROUP, ("", JSON, "*/*", f"text/html,{JSON}")) == [(200, JSON)] * 4
     for accept in ("text/html", YAML, PROTOBUF):
@@ -67,7 +67,7 @@ def test_the_openapi_documents_in_version_3(site: RecordingClient) -> None:
 
 
 @contract
-def test_all_groups_in_one_response(site: RecordingClient) -> None:
+def test_the_accept_header_selects_aggregated_discovery(site: RecordingClient) -> None:
     accepts = (
         f"{OLDER},{AGGREGATED},{JSON}",
         f"{JSON},{AGGREGATED}",
@@ -81,7 +81,7 @@ def test_all_groups_in_one_response(site: RecordingClient) -> None:
 
 
 @contract
-def test_documents_about_kinds_in_forms_that_are_not_served(site: RecordingClient) -> None:
+def test_discovery_refuses_unsupported_media_types(site: RecordingClient) -> None:
     for path in ("/api", "/apis", "/api/v1", "/apis/kruntimes.io", "/apis/kruntimes.io/v1alpha1"):
         assert heads(site, path, ("", "*/*", f"image/*,{JSON}")) == [(200, JSON)] * 3
         assert heads(site, path, (YAML, f"{YAML},{JSON}", f"{JSON},{YAML}"))[0] == (200, YAML)
@@ -100,7 +100,7 @@ def test_the_version_is_json(site: RecordingClient) -> None:
 
 
 @contract
-def test_methods_of_documents(site: RecordingClient) -> None:
+def test_discovery_endpoints_refuse_methods_other_than_get(site: RecordingClient) -> None:
     for path in ("/api", "/api/v1", "/version"):
         for method in ("POST", "PUT", "DELETE", "HEAD"):
             assert site.send(method, path).status == 405
@@ -111,7 +111,7 @@ def test_methods_of_documents(site: RecordingClient) -> None:
 
 
 @contract
-def test_the_order_of_what_a_client_accepts(site: RecordingClient) -> None:
+def test_the_accept_header_is_honoured_by_order_and_quality(site: RecordingClient) -> None:
     site.made(PODS, pod_body())
     site.made(RUNS, run_body())
     for resource, whole in ((PODS, "PodList"), (RUNS, "RunList")):
@@ -128,7 +128,7 @@ def test_the_order_of_what_a_client_accepts(site: RecordingClient) -> None:
 
 
 @contract
-def test_objects_as_yaml(site: RecordingClient) -> None:
+def test_objects_are_served_as_yaml(site: RecordingClient) -> None:
     site.made(RUNS, run_body(annotations={"day": "2026-01-02", "yes": "no", "number": "1e3"}))
     for path in (site.path(RUNS), site.path(RUNS, "r1"), site.path(RUNS, "none"), "/api/v1/nothing"):
         assert heads(site, path, (YAML,))[0][1] == YAML
@@ -152,7 +152,7 @@ def test_a_watch_as_yaml_is_refused(site: RecordingClient) -> None:
 
 
 @contract
-def test_bodies_in_yaml(site: RecordingClient) -> None:
+def test_yaml_request_bodies_are_accepted(site: RecordingClient) -> None:
     made = site.send("POST", site.path(RUNS), RUN_YAML, content_type=YAML)
     assert (made.status, made.body["metadata"]["annotations"]) == (201, {"day": "2026-01-02", "on": "yes"})
     changed = RUN_YAML.replace(b"name: r1", f"name: r1, resourceVersion: '{made.version}'".encode())
@@ -172,7 +172,7 @@ def test_bodies_in_yaml(site: RecordingClient) -> None:
 
 
 @contract
-def test_media_types_of_the_options_of_a_deletion(site: RecordingClient) -> None:
+def test_delete_options_in_an_unsupported_media_type_are_refused(site: RecordingClient) -> None:
     options = {"kind": "DeleteOptions", "apiVersion": "v1"}
     for resource, body in ((RUNS, run_body("one")), (PODS, pod_body("one"))):
         site.made(resource, body)
@@ -185,14 +185,14 @@ def test_media_types_of_the_options_of_a_deletion(site: RecordingClient) -> None
 
 
 @contract
-def test_a_body_without_a_media_type(site: RecordingClient) -> None:
+def test_only_a_patch_requires_a_content_type(site: RecordingClient) -> None:
     assert site.send("POST", site.path(RUNS), run_body(), content_type="").status == 201
     assert site.send("DELETE", site.path(RUNS, "r1"), {}, content_type="").status == 200
     assert site.send("PATCH", site.path(RUNS, "r1"), {}, content_type="").status == 415
 
 
 @contract
-def test_heads(site: RecordingClient) -> None:
+def test_head_requests_behave_as_on_a_real_server(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for path in (site.path(RUNS), site.path(RUNS, "r1"), site.path(PODS), site.path(RUNS, "none")):
         site.send("HEAD", path)

@@ -18,7 +18,7 @@ def test_a_new_run_is_filled_in(site: RecordingClient) -> None:
 
 
 @contract
-def test_what_only_the_server_sets_is_taken_from_a_new_run(site: RecordingClient) -> None:
+def test_server_owned_fields_of_a_new_run_are_ignored(site: RecordingClient) -> None:
     sent = run_body(
         uid="00000000-0000-4000-8000-000000000000",
         generation=7,
@@ -41,7 +41,7 @@ def test_a_new_workspace_gets_its_defaults(site: RecordingClient) -> None:
 
 
 @contract
-def test_defaults_go_into_what_is_there(site: RecordingClient) -> None:
+def test_defaults_are_applied_inside_the_given_fields(site: RecordingClient) -> None:
     spec = {"workspace": {"name": "w1"}, "retryPolicy": {}}
     run = site.made(RUNS, run_body(spec=spec))
     assert run["spec"]["workspace"] == {
@@ -75,7 +75,7 @@ def test_a_new_pod_is_filled_in(site: RecordingClient) -> None:
 
 
 @contract
-def test_pods_of_many_shapes(site: RecordingClient) -> None:
+def test_pod_specs_are_defaulted_as_on_a_real_server(site: RecordingClient) -> None:
     container = {
         "name": "runtime",
         "image": "runtime",
@@ -148,7 +148,7 @@ def test_an_update_may_leave_out_the_uid_but_not_say_another(site: RecordingClie
 
 
 @contract
-def test_pods_change_in_few_places(site: RecordingClient) -> None:
+def test_only_some_fields_of_a_pod_spec_are_mutable(site: RecordingClient) -> None:
     pod = site.made(PODS, pod_body())
     image = {"spec": {"containers": [{"name": "runtime", "image": "runtime:2"}]}}
     assert site.patch(PODS, "py-0", image, kind="strategic").body["metadata"]["generation"] == 2

@@ -1,4 +1,4 @@
-"""Merge, JSON and strategic merge patches, and the bodies that are none."""
+"""Merge, JSON and strategic merge patches, and malformed ones."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ NOT_APPLICABLE: tuple[list[dict[str, Any]], ...] = (
 
 
 @contract
-def test_merge_patches(site: RecordingClient) -> None:
+def test_merge_patches_are_applied(site: RecordingClient) -> None:
     site.made(RUNS, run_body(labels={"a": "1"}))
     for patch in MERGES:
         assert site.patch(RUNS, "r1", patch).status == 200
@@ -53,7 +53,7 @@ def test_merge_patches(site: RecordingClient) -> None:
 
 
 @contract
-def test_json_patches(site: RecordingClient) -> None:
+def test_json_patches_are_applied(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for operations in OPERATIONS:
         site.patch(RUNS, "r1", operations, kind="json")
@@ -87,7 +87,7 @@ def test_json_patches_of_lists(site: RecordingClient) -> None:
 
 
 @contract
-def test_documents_that_are_no_patch(site: RecordingClient) -> None:
+def test_malformed_patch_bodies_are_handled_as_on_a_real_server(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     site.made(PODS, pod_body())
     for kind in ("merge", "json"):
@@ -99,7 +99,7 @@ def test_documents_that_are_no_patch(site: RecordingClient) -> None:
 
 
 @contract
-def test_patches_to_wrong_types(site: RecordingClient) -> None:
+def test_patches_with_wrong_field_types_are_handled_as_on_a_real_server(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     site.made(PODS, pod_body())
     for patch in (
@@ -114,7 +114,7 @@ def test_patches_to_wrong_types(site: RecordingClient) -> None:
 
 
 @contract
-def test_what_names_an_object_cannot_be_patched(site: RecordingClient) -> None:
+def test_name_namespace_and_api_version_cannot_be_patched(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for patch, status in (
         ({"metadata": {"name": "other"}}, 400),
@@ -164,7 +164,7 @@ def test_strategic_patches_of_a_pods_status(site: RecordingClient) -> None:
 
 
 @contract
-def test_forms_of_patches_that_are_not_taken(site: RecordingClient) -> None:
+def test_unsupported_patch_media_types_get_415(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for kind in (
         "application/json",
@@ -179,5 +179,5 @@ def test_forms_of_patches_that_are_not_taken(site: RecordingClient) -> None:
 
 
 @contract
-def test_server_side_apply(site: RecordingClient) -> None:
+def test_the_embedded_server_refuses_server_side_apply(site: RecordingClient) -> None:
     site.patch(RUNS, "r1", run_body(), kind="apply", fieldManager="me")

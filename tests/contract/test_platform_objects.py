@@ -118,7 +118,7 @@ def changed(site: RecordingClient, resource: Resource, name: str, **fields: obje
 
 
 @contract
-def test_a_task_from_its_creation_to_its_end(site: RecordingClient) -> None:
+def test_a_task_keeps_all_fields_from_its_creation_to_its_end(site: RecordingClient) -> None:
     stored(site, RUNS, "task", RUN_SPEC)
     told(site, RUNS, "task", {"phase": "Pending", "attempt": 1}, PLACED, STARTED)
     changed(site, RUNS, "task", cancelRequested=True)
@@ -127,20 +127,20 @@ def test_a_task_from_its_creation_to_its_end(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_function_that_serves(site: RecordingClient) -> None:
+def test_a_function_keeps_all_fields(site: RecordingClient) -> None:
     stored(site, RUNS, "function", FUNCTION_SPEC)
     told(site, RUNS, "function", PLACED, {**SERVING, "endpoint": {}}, SERVING)
     changed(site, RUNS, "function", ttlSecondsAfterFinished=60)
 
 
 @contract
-def test_a_step_of_a_workflow(site: RecordingClient) -> None:
+def test_a_workflow_step_keeps_all_fields(site: RecordingClient) -> None:
     stored(site, RUNS, "step", WORKFLOW_STEP_SPEC)
     told(site, RUNS, "step", PLACED, FINISHED)
 
 
 @contract
-def test_a_runtime(site: RecordingClient) -> None:
+def test_a_runtime_keeps_all_fields(site: RecordingClient) -> None:
     stored(site, RUNTIMES, "python", RUNTIME_SPEC)
     told(
         site,
@@ -158,7 +158,7 @@ def test_a_runtime(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_workspace(site: RecordingClient) -> None:
+def test_a_workspace_keeps_all_fields(site: RecordingClient) -> None:
     stored(site, WORKSPACES, "notebooks", WORKSPACE_SPEC)
     bound = {
         "phase": "Bound",

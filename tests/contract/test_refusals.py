@@ -1,4 +1,4 @@
-"""Requests that are none: wrong paths, methods, media types and bodies."""
+"""Invalid requests: wrong paths, methods, media types and bodies."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ WITHOUT_A_NAME = (BODIES[8], BODIES[9], BODIES[14])
 
 
 @contract
-def test_bodies_that_are_no_run(site: RecordingClient) -> None:
+def test_malformed_run_bodies_are_refused(site: RecordingClient) -> None:
     for body in BODIES:
         refused = site.send("POST", site.path(RUNS), body)
         assert refused.status == (422 if body in WITHOUT_A_NAME else 400), body
 
 
 @contract
-def test_bodies_that_are_no_pod(site: RecordingClient) -> None:
+def test_malformed_pod_bodies_are_refused(site: RecordingClient) -> None:
     for body in BODIES[:9]:
         refused = site.send("POST", site.path(PODS), body)
         assert refused.status == (422 if body in (b"null", b"{}") else 400), body
@@ -46,7 +46,7 @@ def test_bodies_that_are_no_pod(site: RecordingClient) -> None:
 
 
 @contract
-def test_an_object_of_another_name_than_the_path(site: RecordingClient) -> None:
+def test_a_put_whose_name_differs_from_the_path_is_refused(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     site.made(RUNS, run_body("r2"))
     other = site.get(RUNS, "r2").body
@@ -59,7 +59,7 @@ def test_an_object_of_another_name_than_the_path(site: RecordingClient) -> None:
 
 
 @contract
-def test_media_types_of_bodies(site: RecordingClient) -> None:
+def test_an_unsupported_content_type_gets_415(site: RecordingClient) -> None:
     for kind in ("text/plain", "application/xml", "application/x-www-form-urlencoded"):
         refused = site.send("POST", site.path(RUNS), run_body(), content_type=kind)
         assert (refused.status, refused.reason) == (415, "UnsupportedMediaType")
@@ -69,7 +69,7 @@ def test_media_types_of_bodies(site: RecordingClient) -> None:
 
 
 @contract
-def test_media_types_of_responses(site: RecordingClient) -> None:
+def test_an_unsupported_accept_header_gets_406(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for accept in ("text/html", "application/xml", "application/json;as=Table;v=v9;g=meta.k8s.io", "image/*"):
         for path in (site.path(RUNS), site.path(RUNS, "r1"), site.path(PODS)):
@@ -79,7 +79,7 @@ def test_media_types_of_responses(site: RecordingClient) -> None:
 
 
 @contract
-def test_methods_that_paths_do_not_have(site: RecordingClient) -> None:
+def test_unsupported_methods_are_handled_as_on_a_real_server(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for method, path in (
         ("PUT", site.path(RUNS)),
@@ -102,7 +102,7 @@ def test_methods_that_paths_do_not_have(site: RecordingClient) -> None:
 
 
 @contract
-def test_paths_that_lead_nowhere(site: RecordingClient) -> None:
+def test_unknown_paths_get_404(site: RecordingClient) -> None:
     for path in (
         "/nothing",
         "/api/v2",
@@ -126,7 +126,7 @@ def test_paths_that_lead_nowhere(site: RecordingClient) -> None:
 
 
 @contract
-def test_objects_that_are_not_there(site: RecordingClient) -> None:
+def test_missing_objects_get_404(site: RecordingClient) -> None:
     for path in (
         site.path(RUNS, "none"),
         site.path(PODS, "none"),
@@ -148,7 +148,7 @@ def test_a_body_that_is_too_large(site: RecordingClient) -> None:
 
 
 @contract
-def test_dry_runs(site: RecordingClient) -> None:
+def test_dry_run_requests_change_nothing(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     site.patch(RUNS, "r1", {"spec": {"cancelRequested": True}}, dryRun="All")
     site.send("DELETE", site.path(RUNS, "r1"), dryRun="All")
@@ -158,6 +158,6 @@ def test_dry_runs(site: RecordingClient) -> None:
 
 
 @contract
-def test_health(site: RecordingClient) -> None:
+def test_health_endpoints_respond_ok(site: RecordingClient) -> None:
     for path in ("/healthz", "/livez", "/readyz"):
         assert site.send("GET", path, accept="*/*").body == "ok"

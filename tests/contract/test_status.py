@@ -39,7 +39,7 @@ def test_a_status_is_patched_in_every_form(site: RecordingClient) -> None:
 
 
 @contract
-def test_defaults_and_pruning_of_a_status(site: RecordingClient) -> None:
+def test_a_status_gets_defaults_and_keeps_unknown_fields(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     assert site.status_of("r1", {"surprise": 1}).body["status"] == {"phase": "Pending", "surprise": 1}
     assert site.status_of("r1", {}).status == 200
@@ -85,7 +85,7 @@ def test_a_metadata_change_beside_the_status_of_a_pod(site: RecordingClient) -> 
 
 
 @contract
-def test_a_pods_heartbeat(site: RecordingClient) -> None:
+def test_a_heartbeat_can_be_patched_into_the_status_of_a_pod(site: RecordingClient) -> None:
     site.made(PODS, pod_body())
     beat = {"type": "kruntimes.io/RuntimedReady", "status": "True", "lastProbeTime": "2001-02-03T04:05:06Z"}
     for patch in (
@@ -96,7 +96,7 @@ def test_a_pods_heartbeat(site: RecordingClient) -> None:
 
 
 @contract
-def test_subresources_that_are_not_there(site: RecordingClient) -> None:
+def test_unknown_subresources_get_404(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for path in (
         site.path(RUNS, "r1", "scale"),

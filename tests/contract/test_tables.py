@@ -1,4 +1,4 @@
-"""Responses in other forms: rows for people, and metadata alone."""
+"""Responses as a Table and as PartialObjectMetadata."""
 
 from __future__ import annotations
 
@@ -116,7 +116,7 @@ def test_tables_of_built_in_kinds(site: RecordingClient) -> None:
 
 
 @contract
-def test_metadata_alone(site: RecordingClient) -> None:
+def test_partial_object_metadata_is_served(site: RecordingClient) -> None:
     site.made(RUNS, run_body(labels={"a": "b"}))
     site.made(PODS, pod_body())
     for resource, name in ((RUNS, "r1"), (PODS, "py-0")):
@@ -131,7 +131,7 @@ def test_metadata_alone(site: RecordingClient) -> None:
 
 
 @contract
-def test_responses_to_writes_in_other_forms(site: RecordingClient) -> None:
+def test_writes_can_respond_with_a_table_or_metadata(site: RecordingClient) -> None:
     for accept, name in ((TABLE, "a"), (METADATA, "b")):
         made = site.send("POST", site.path(RUNS), run_body(name), accept=accept)
         assert made.status == 201
@@ -148,7 +148,7 @@ def test_responses_to_writes_in_other_forms(site: RecordingClient) -> None:
 
 
 @contract
-def test_forms_that_fall_back(site: RecordingClient) -> None:
+def test_a_table_request_with_a_json_fallback_is_served(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     for accept in (
         f"{TABLE},application/json",

@@ -20,7 +20,7 @@ def obj(uid: str, version: str, **more: Any) -> dict[str, Any]:
     return {"metadata": {"uid": uid, "resourceVersion": version, **more}}
 
 
-def test_servers_that_count_differently_are_made_equal() -> None:
+def test_normalizing_hides_different_uids_versions_and_times() -> None:
     def normal(first: str, second: str, uid: str, namespace: str, time: str) -> Any:
         body = [obj(uid, first), obj(uid, second, creationTimestamp=time, namespace=namespace)]
         record = [("GET /", body)]
@@ -36,7 +36,7 @@ def test_servers_that_count_differently_are_made_equal() -> None:
     }
 
 
-def test_the_version_of_a_list_is_told_by_the_writes_before_it() -> None:
+def test_the_version_of_a_list_is_normalized_by_the_writes_before_it() -> None:
     body = {"metadata": {"resourceVersion": "12"}, "items": [obj(A, "9"), obj(B, "12"), obj(B, "15")]}
     shown = Normal("ns", [("GET /", body)]).of(body)
     assert shown["metadata"]["resourceVersion"] == "<after version 2>"
@@ -59,7 +59,7 @@ def test_times_that_scripts_send_stay_and_managed_fields_go() -> None:
         ({"a": {"b": {}}}, {"a": {"b": []}}, ["body.a.b"]),
     ],
 )
-def test_differences(real: Any, embedded: Any, places: list[str]) -> None:
+def test_differences_are_reported_with_their_paths(real: Any, embedded: Any, places: list[str]) -> None:
     found = differences([("GET /", said(real))], [("GET /", said(embedded))])
     assert [one.place for one in found] == places
 

@@ -23,7 +23,7 @@ def test_a_watch_goes_on_from_a_version(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_watch_tells_what_happens(site: RecordingClient) -> None:
+def test_a_watch_sends_one_event_for_each_change(site: RecordingClient) -> None:
     with site.watching(RUNS, resourceVersion=site.list(RUNS).version) as watch:
         site.made(RUNS, run_body())
         assert watch.take(1) == [("ADDED", "r1")]
@@ -55,7 +55,7 @@ def test_objects_come_into_a_selection_and_leave_it(site: RecordingClient) -> No
 
 
 @contract
-def test_a_selection_by_fields_is_left_too(site: RecordingClient) -> None:
+def test_a_watch_reports_objects_entering_and_leaving_a_field_selector(site: RecordingClient) -> None:
     version = site.made(PODS, pod_body())["metadata"]["resourceVersion"]
     for phase in ("Running", "Failed", "Running"):
         site.patch(PODS, "py-0", {"status": {"phase": phase}}, "status")
@@ -70,7 +70,7 @@ def test_a_selection_by_fields_is_left_too(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_deletion_in_two_steps_is_told_in_two(site: RecordingClient) -> None:
+def test_a_deletion_in_two_steps_sends_two_events(site: RecordingClient) -> None:
     version = site.made(RUNS, run_body(finalizers=["example.com/a"]))["metadata"]["resourceVersion"]
     site.delete(RUNS, "r1")
     site.patch(RUNS, "r1", {"metadata": {"finalizers": None}})
@@ -79,7 +79,7 @@ def test_a_deletion_in_two_steps_is_told_in_two(site: RecordingClient) -> None:
 
 
 @contract
-def test_deletions_of_pods_are_told(site: RecordingClient) -> None:
+def test_a_watch_reports_pod_deletions_as_a_real_server_does(site: RecordingClient) -> None:
     version = site.made(PODS, pod_body("a"))["metadata"]["resourceVersion"]
     site.delete(PODS, "a")
     site.made(PODS, pod_body("b", spec={"nodeName": "node-1"}))
@@ -106,14 +106,14 @@ def test_events_and_leases_are_watched(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_watch_ends_in_time(site: RecordingClient) -> None:
+def test_a_watch_ends_at_its_timeout(site: RecordingClient) -> None:
     version = site.made(RUNS, run_body())["metadata"]["resourceVersion"]
     with site.watching(RUNS, resourceVersion=version, timeoutSeconds=1) as watch:
         assert watch.rest() == []
 
 
 @contract
-def test_bookmarks_in_all_forms(site: RecordingClient) -> None:
+def test_bookmarks_are_sent_in_every_response_format(site: RecordingClient) -> None:
     run, pod = site.made(RUNS, run_body("r0")), site.made(PODS, pod_body("p0"))
     query = {"resourceVersion": pod["metadata"]["resourceVersion"], "allowWatchBookmarks": "true"}
     forms = [(RUNS, JSON), (RUNS, METADATA), (RUNS, TABLE), (PODS, JSON), (PODS, METADATA), (PODS, TABLE)]
@@ -130,7 +130,7 @@ def test_bookmarks_in_all_forms(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_list_by_watch(site: RecordingClient) -> None:
+def test_a_watch_list_sends_initial_events_and_then_a_bookmark(site: RecordingClient) -> None:
     site.made(RUNS, run_body("a"))
     site.made(RUNS, run_body("b"))
     query: dict[str, Any] = {
@@ -147,14 +147,14 @@ def test_a_list_by_watch(site: RecordingClient) -> None:
 
 
 @contract
-def test_a_version_that_is_too_old(site: RecordingClient) -> None:
+def test_a_watch_from_a_version_that_is_too_old_ends(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     with site.watching(RUNS, resourceVersion="1", timeoutSeconds=1) as watch:
         watch.rest()
 
 
 @contract
-def test_watches_in_other_forms(site: RecordingClient) -> None:
+def test_a_watch_can_send_tables_or_metadata(site: RecordingClient) -> None:
     version = site.made(RUNS, run_body("r0"))["metadata"]["resourceVersion"]
     site.made(RUNS, run_body())
     site.gone(RUNS, "r1")

@@ -54,7 +54,9 @@ def test_the_scheduler_places_runs_in_the_namespaces_of_its_release(
     works(asked, (COMMAND,))
 
 
-def test_the_scheduler_places_runs_when_started_from_its_image(works: Works, image: Image) -> None:
+def test_the_scheduler_places_runs_from_its_image_without_root_or_file_writes(
+    works: Works, image: Image
+) -> None:
     works({}, image.process(*image.entry_point))
 
 

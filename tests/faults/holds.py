@@ -85,7 +85,7 @@ class HoldWatch:
         return {hold.pod.uid: hold for hold in self._engine.holds.all()}
 
     def keeps_out(self, uid: str, pod: Pod, view: View) -> bool:
-        """Whether the Pod has a hold that binds the Run, and the Run would delay it and is not tied."""
+        """Whether the Run must respect the Pod's hold, would delay the holder, and is not tied."""
         return self._would_delay(uid, pod, view) and not view.is_tied(
             self._specs[uid], pod, lambda other: self._binding(uid, other) is not None
         )
@@ -100,7 +100,7 @@ class HoldWatch:
         return view.delays(self._specs[uid], self._specs[hold.run.uid], pod, Expectation.of(hold))
 
     def judge_beginning(self, holder: RunEntry, view: View, rules: Rules) -> None:
-        """No Run of its group that is before the new holder waits for the Pod."""
+        """Check that no earlier Run of the new holder's group waits for the Pod."""
         hold, group = self._engine.holds.of(holder), self._group(holder)
         (pod,) = (pod for pod in view.pods if pod.uid == hold.pod.uid)
         for entry in self._engine.runs:
@@ -117,7 +117,7 @@ class HoldWatch:
     # Placements and binds
 
     def judge_placement(self, entry: RunEntry, pod: Pod, view: View) -> None:
-        """No Run that a hold binds delays the holder, unless it is tied to the Pod."""
+        """Check that no Run that must respect a hold delays the holder, unless it is tied to the Pod."""
         uid, hold = entry.run.uid, self.by_pod.get(pod.uid)
         if entry.holder:
             self._placed_holders.add(entry)
@@ -160,7 +160,7 @@ class HoldWatch:
     def judge_holds(
         self, namespace: str, asleep: list[RunEntry], view: View, rules: Rules, backoff_seconds: float
     ) -> None:
-        """It has only holds that can come true, and all that are due."""
+        """Check that each holder can start on its Pod, and that no hold that is due is missing."""
         for runtime in RUNTIMES:
             backfill = rules.of(runtime).backfill
             holds = [held.hold for held in self._engine.holds.of_runtime(namespace, runtime).values()]
@@ -220,7 +220,7 @@ class HoldWatch:
         return entry.run.labels.get("tenant", "") if profile.implementing("group_cost") else None
 
     def _binds(self, hold: Hold, uid: str) -> bool:
-        """A hold binds every other Run, except one of the same group that has a smaller queue key.
+        """A hold applies to every other Run, except one of the same group with a smaller queue key.
 
         The plugin that gives the keys here has no flows, so the rule for the holder's own flow never applies.
         """

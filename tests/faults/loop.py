@@ -17,7 +17,7 @@ _MOST_READINGS = 50_000
 
 
 class SpinError(RuntimeError):
-    """Something works without end."""
+    """The loop keeps working and never becomes idle."""
 
 
 class Process:

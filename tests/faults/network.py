@@ -227,7 +227,7 @@ class Network(FaultyTransport):
 
 
 def _without_role(call: Call) -> Response:
-    """As RBAC words it."""
+    """Word the refusal as RBAC does."""
     (verb, resource, group), namespace = required_permission(call)
     why = f'cannot {verb} resource "{resource}" in API group "{group}" in the namespace "{namespace}"'
     return status(403, "Forbidden", f'{target(call).plural} is forbidden: User "scheduler" {why}')

@@ -1,4 +1,4 @@
-"""Where a Run may go, said again in the plainest way, with no plugin and no cache."""
+"""A simple second implementation of where a Run may go, with no plugin and no cache."""
 
 from __future__ import annotations
 

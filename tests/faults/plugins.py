@@ -62,7 +62,7 @@ def _fair_share(given: FairShareArguments) -> ActivePlugin:
 
 
 class Plugins:
-    """The instances of one profile. `oracle.py` says again what they accept."""
+    """The plugin instances of one profile. `oracle.py` reimplements their rules."""
 
     def __init__(self, rules: Rules, replica: str, record: Record) -> None:
         self.reserved: Counter[tuple[str, str]] = Counter()

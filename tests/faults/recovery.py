@@ -80,7 +80,7 @@ class Recovery:
         self._lost.until, self._lost = now(), None
 
     def _add_runs(self, name: str) -> None:
-        """One in each namespace."""
+        """Add one Run to each namespace."""
         for spec in {spec.namespace: spec for spec in self._record.scenario.runs}.values():
             self._cluster.add_run(replace(spec, name=name, stays=False, near=None))
 

@@ -225,7 +225,7 @@ class Replica:
         return self._record.result.counters["clock jump"] > 0
 
     def _knows_its_inheritance(self) -> None:
-        """Overcommitting alone would seldom tell: a new leader tends to repeat the former one's decisions."""
+        """Check that a new leader knows earlier binds. It tends to repeat them, so overcommit is rare."""
         if self._cluster.epoch:
             return  # versions may have gone back
         for entry in self.engine.runs:

@@ -180,7 +180,7 @@ class Rules:
 
 @dataclass(frozen=True)
 class Stream:
-    """The Runs that a large one meets in the end, if Backfill is on then."""
+    """The Runs that compete with a large one at the end of a simulation, if Backfill is on then."""
 
     timeouts: tuple[int | None, ...]
     large_rivals: bool

@@ -21,7 +21,7 @@ Kept = Mapping[str, str]
 
 
 class WatchedObjects:
-    """On the server."""
+    """The watched objects as the API server has them."""
 
     def __init__(self, api: ApiServer) -> None:
         self._api = api

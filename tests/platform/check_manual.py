@@ -46,7 +46,7 @@ def start_run(runtime, name, script="sleep 600"):
     return runtime.ledger.wait_for(name, lambda status: status.get("phase") == "Running")["assignedPod"]
 
 
-def test_scale_a_runtime(runtime, type_in):
+def test_scaling_down_keeps_the_busy_pod(runtime, type_in):
     busy = start_run(runtime, "long")
 
     printed = type_in(block(DRAIN, "Scale a Runtime"))
@@ -70,7 +70,7 @@ def test_the_jobs_of_the_timetable_scale_with_their_role(platform, runtime, type
         runtime.wait_for_pods(replicas)
 
 
-def test_a_runtimes_manifest(platform, runtime, type_in):
+def test_the_example_manifest_gives_a_pod_with_its_capacity(platform, runtime, type_in):
     manifest = (ROOT / "docs/examples/runtime.yaml").read_text()
     # The Python runtime is optional here.
     manifest = manifest.replace("name: py", "name: example").replace("python-runtime", "bash-runtime")
@@ -88,7 +88,7 @@ def test_a_runtimes_manifest(platform, runtime, type_in):
     type_in("kubectl get deployment runtime-example && kubectl delete runtime example")
 
 
-def test_change_a_runtime(runtime, type_in):
+def test_changing_a_runtime_under_a_drain_ends_no_run(runtime, type_in):
     start_run(runtime, "busy", "sleep 10")
 
     type_in(block(DRAIN, "Change a Runtime"))
@@ -99,7 +99,7 @@ def test_change_a_runtime(runtime, type_in):
     } == {"8"}
 
 
-def test_restart_a_runtime_with_the_guard(platform, runtime, type_in, tmp_path):
+def test_restarting_a_runtime_with_the_guard_ends_no_run(platform, runtime, type_in, tmp_path):
     with guarded(platform):
         busy = start_run(runtime, "busy", f"until [ -e {tmp_path / 'end'} ]; do sleep 0.5; done")
         before = runtime.pods().keys()
@@ -117,7 +117,7 @@ def test_restart_a_runtime_with_the_guard(platform, runtime, type_in, tmp_path):
         runtime.wait_for_pods(len(before))
 
 
-def test_restart_a_runtime_without_the_guard(runtime, type_in):
+def test_restarting_a_runtime_without_the_guard_ends_no_run(runtime, type_in):
     start_run(runtime, "busy", "sleep 10")
     before = runtime.pods().keys()
 
@@ -130,7 +130,7 @@ def test_restart_a_runtime_without_the_guard(runtime, type_in):
     assert runtime.outcomes() == {"Succeeded": 2}
 
 
-def test_delete_a_pod(runtime, type_in):
+def test_deleting_a_pod_under_a_drain_ends_no_run(runtime, type_in):
     pod = start_run(runtime, "busy", "sleep 10")
 
     type_in(block(DRAIN, "Delete a Pod or drain a node").replace("py-0", pod))
@@ -139,7 +139,7 @@ def test_delete_a_pod(runtime, type_in):
     assert pod not in runtime.pods()
 
 
-def test_drain_a_node(runtime, type_in):
+def test_draining_a_node_ends_no_run(runtime, type_in):
     start_run(runtime, "busy", "sleep 10")
     before = runtime.pods().keys()
     type_in(
@@ -173,7 +173,7 @@ def test_a_pod_stays_drained_until_the_undo(runtime, type_in):
     assert last["assignedPod"] == pod
 
 
-def test_upgrade_the_platforms_chart_of_runtimes(platform, runtime, type_in, tmp_path):
+def test_upgrading_the_platforms_chart_of_runtimes_ends_no_run(platform, runtime, type_in, tmp_path):
     (tmp_path / "runtimes-chart").symlink_to(platform.release.checkout / "charts" / "kruntimes-runtimes")
     here = f"cd {shlex.quote(str(tmp_path))}\n"
 
@@ -200,7 +200,7 @@ def test_upgrade_the_platforms_chart_of_runtimes(platform, runtime, type_in, tmp
     type_in("helm uninstall runtimes")
 
 
-def test_count_the_missing_pods(runtime, type_in):
+def test_queue_and_why_count_the_missing_pods(runtime, type_in):
     for number in range(16 + 5):
         runtime.submit(f"long-{number}", "sleep 600")
     runtime.ledger.wait(lambda now: sum(one.get("phase") == "Running" for one in now.values()) == 16, 60)
@@ -214,7 +214,7 @@ def test_count_the_missing_pods(runtime, type_in):
     assert json.loads(type_in("kruntimes why long-20 -o json || test $? = 1"))["missingPods"]["pods"] == 2
 
 
-def test_reserve_seats_at_the_api_server(platform, type_in):
+def test_the_flow_schema_of_the_manual_receives_the_lease_requests(platform, type_in):
     type_in(block(SIZING, "Reserve seats at the API server"))
 
     # The scheduler's next renewal of its Lease shows that the file names the right ServiceAccount.

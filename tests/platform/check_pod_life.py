@@ -1,4 +1,4 @@
-"""The Pod with which the imitations of the platform are compared is the one that the platform makes."""
+"""The recorded Pod, against which our fakes of the platform are checked, matches the real platform."""
 
 import json
 

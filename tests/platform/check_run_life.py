@@ -1,4 +1,4 @@
-"""The lives with which the imitations of the platform are compared are those that Runs have on it."""
+"""The recorded Run statuses, against which our fakes are checked, match the real platform."""
 
 import json
 
@@ -35,7 +35,7 @@ def play(platform, runtime, stories, folder):
     runtime.outcomes()
 
 
-def test_the_recorded_lives_are_those_of_the_platform(platform, runtime, tmp_path):
+def test_the_recorded_status_sequences_match_the_platform(platform, runtime, tmp_path):
     # Pods are lost last, when no other Run is on them.
     for loses in (False, True):
         play(platform, runtime, [one for one in SCRIPT if (one.event == "lose the Pod") == loses], tmp_path)

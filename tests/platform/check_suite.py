@@ -20,7 +20,7 @@ def terminate_runtimed(platform):
 
 
 @pytest.mark.parametrize("name", RELEASE.tests)
-def test_upstream(platform, name):
+def test_each_e2e_test_of_the_platform_passes(platform, name):
     if name == "TestFilesystemArtifacts":
         pytest.skip("needs the port-forward of a real kubelet")
     if name == "TestPythonInlineRun" and not RELEASE.has("python-runtime"):

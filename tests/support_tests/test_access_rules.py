@@ -39,7 +39,7 @@ def client_of(server: EmbeddedServer, user: str) -> Client:
     return Client(server.url, token=f"t-{user}")
 
 
-def test_who_is_not_known_is_unauthorized() -> None:
+def test_an_unknown_token_is_unauthorized() -> None:
     with serving(authorizer=access()) as server:
         basic = Client(server.url)
         basic.headers = {"Authorization": "Basic x"}
@@ -48,7 +48,7 @@ def test_who_is_not_known_is_unauthorized() -> None:
             assert (reply.status, reply.reason) == (401, "Unauthorized")
 
 
-def test_who_is_known_may_do_what_a_rule_allows() -> None:
+def test_a_known_token_may_do_what_its_rules_allow() -> None:
     with serving(authorizer=access()) as server:
         scheduler, admin, nobody = (client_of(server, user) for user in ("host", "admin", "nobody"))
         assert admin.create(RUNS, run_body(), NAMESPACE).status == 201

@@ -1,4 +1,4 @@
-"""The follower of the tests on a real API server tells of what it missed while the server was away."""
+"""The tests' follower of a real API server reports the changes that it missed during an outage."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def test_a_watch_that_ended_goes_on_where_it_ended() -> None:
     assert server.asked_for == ["2", "5", "5"]
 
 
-def test_what_a_server_cannot_tell_any_more_is_listed_and_compared() -> None:
+def test_after_a_410_the_follower_lists_again_and_reports_the_differences() -> None:
     before = [run("same", 1), run("changed", 2), run("gone", 3), run("anew", 4, "first")]
     after = [run("same", 1), run("changed", 12), run("anew", 14, "second"), run("new", 15)]
     server = Server([before, after], [Watch(), Watch(status=410), Watch(open_ended=True)])

@@ -37,7 +37,7 @@ def test_a_time_limit_is_virtual_too() -> None:
     assert run_virtual(main()) == 3600
 
 
-def test_waiting_for_nothing_is_an_error_and_no_hang() -> None:
+def test_a_deadlock_raises_an_error_instead_of_hanging() -> None:
     async def main() -> None:
         await asyncio.get_running_loop().create_future()
 
