@@ -4,40 +4,27 @@ import pytest
 
 from kruntimes_core.testing.conformance import Check, CheckStatus
 from tests.testing.bad_plugins import HERE, checked, source
+from tests.testing.watching_plugins import (
+    BY_POD,
+    GPU,
+    LABELS,
+    ROW,
+    RUNS,
+    STATUS,
+    SWITCH,
+    indexed,
+    rule,
+)
 
 __all__ = ["checked"]
 
-LABELS = 'obj["metadata"].get("labels", {})'
-GPU = f'return {LABELS}.get("gpu")'
-READS = 'return None if watched["it"].get(pod.node) else NO'
-
-
-def rule(keep=GPU, hook=READS, watch='"nodes"', more=""):
-    return f"""
-        from kruntimes_core import Watch
-        def keep(obj): {keep}
-        watches = {{"it": Watch({watch}, keep=keep)}}
-        {more}
-        hook filter(self, pod, watched): {hook}
-        """
-
-
-SWITCH = '"configmaps", namespace="ops"'
-RUNS, ANY = '"runs.kruntimes.io"', 'return NO if watched["it"].get("team-a/x") else None'
-BY_POD = f'{RUNS}, index="pod"'
-ROW = 'watched["it"].get(pod.uid, ())'
-STATUS = '(status := obj.get("status", {}))'
+ANY = 'return NO if watched["it"].get("team-a/x") else None'
 REPLICA_SET = '[one["name"] for one in obj["metadata"]["ownerReferences"] if one["kind"] == "ReplicaSet"][0]'
 RUNTIME_PODS = '"pods", selector="runtime"'
 
 
 def of_runs(when, value):
     return rule(f"return {value} if {STATUS} and {when} else None  # here", ANY, RUNS)
-
-
-def indexed(hook=f"return NO if {ROW} else None", more=""):
-    value = '{"pod": status["assignedPodUID"], "phase": status["phase"]}'
-    return rule(f'return {value} if {STATUS}.get("assignedPodUID") else None', hook, BY_POD, more)
 
 
 BAD = {

@@ -2,25 +2,9 @@
 
 import pytest
 
-from kruntimes_core import Reject, Watch
+from kruntimes_core import Watch
 from kruntimes_core.testing import Cluster, PluginError
-from kruntimes_core.testing.plugins import fake_plugin
-
-
-def needs(watch, key=None):
-    """A filter that wants a true value for the key, or else for the Pod's Node."""
-    return fake_plugin(
-        reasons=["Absent"],
-        watches={"it": watch},
-        filter=lambda pod, watched: None if watched["it"].get(key or pod.node) else Reject("Absent"),
-    )
-
-
-def cluster_with(plugin):
-    cluster = Cluster()
-    cluster.enable(plugin)
-    cluster.pods("py-0", runs=9)
-    return cluster
+from tests.testing.watching_plugins import cluster_with, requiring
 
 
 def gpu_of(node):
@@ -28,7 +12,7 @@ def gpu_of(node):
 
 
 def test_a_node_comes_and_goes():
-    cluster = cluster_with(needs(Watch("nodes", keep=gpu_of)))
+    cluster = cluster_with(requiring(Watch("nodes", keep=gpu_of)))
     assert cluster.place("a").reason == "Absent"
     cluster.node("node-1", {"gpu": "a100"})
     assert cluster.run("a").pod == "py-0"
@@ -37,14 +21,14 @@ def test_a_node_comes_and_goes():
 
 
 def test_a_plugin_enabled_later_gets_existing_objects_unchanged_by_other_plugins():
-    cluster = cluster_with(needs(Watch("configmaps", keep=lambda obj: obj.clear())))
+    cluster = cluster_with(requiring(Watch("configmaps", keep=lambda obj: obj.clear())))
     cluster.config_map("open", {"on": "yes"}, namespace="ops")
-    cluster.enable(needs(Watch("configmaps", namespace="ops", keep=lambda obj: obj["data"]), "ops/open"))
+    cluster.enable(requiring(Watch("configmaps", namespace="ops", keep=lambda obj: obj["data"]), "ops/open"))
     assert cluster.place("a").pod == "py-0"
 
 
 def test_a_watch_drops_an_object_that_leaves_its_selector_and_ignores_other_kinds():
-    cluster = cluster_with(needs(Watch("racks.example.com", selector="open", keep=lambda _: True), "r1"))
+    cluster = cluster_with(requiring(Watch("racks.example.com", selector="open", keep=lambda _: True), "r1"))
     rack = {"apiVersion": "example.com/v1", "kind": "Rack"}
     cluster.apply(rack | {"metadata": {"name": "r1", "labels": {"open": ""}}})
     cluster.node("r1")
@@ -55,13 +39,13 @@ def test_a_watch_drops_an_object_that_leaves_its_selector_and_ignores_other_kind
 
 
 def test_a_config_map_defaults_to_the_namespace_of_the_runs():
-    cluster = cluster_with(needs(Watch("configmaps", keep=lambda _: True), "team-a/open"))
+    cluster = cluster_with(requiring(Watch("configmaps", keep=lambda _: True), "team-a/open"))
     cluster.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "open"}})
     assert cluster.place("a").pod == "py-0"
 
 
 def test_a_keep_that_fails_raises_where_its_value_is_read():
-    cluster = cluster_with(needs(Watch("nodes", keep=gpu_of)))
+    cluster = cluster_with(requiring(Watch("nodes", keep=gpu_of)))
     cluster.node("node-1")
     with pytest.raises(PluginError, match=r"failed in keep.*node-1.*KeyError: 'labels'"):
         cluster.place("a")
@@ -90,16 +74,16 @@ def test_watches_see_ended_runs_and_runs_created_before_the_plugin_was_enabled()
     cluster.pods("py-0", runs=9)
     cluster.running("build", on="py-0")
     ended = Watch("runs.kruntimes.io", version="v1alpha1", keep=lambda run: phase_of(run) == "Succeeded")
-    cluster.enable(needs(ended, "team-a/build"))
+    cluster.enable(requiring(ended, "team-a/build"))
     assert cluster.place("test").reason == "Absent"
     cluster.end("build")
     assert cluster.run("test").pod == "py-0"
-    cluster.enable(needs(Watch("runs.kruntimes.io", version="v1alpha1", keep=phase_of), "team-a/build"))
+    cluster.enable(requiring(Watch("runs.kruntimes.io", version="v1alpha1", keep=phase_of), "team-a/build"))
     assert cluster.place("later").pod == "py-0"
 
 
 def test_watches_see_pods_change_and_go():
-    cluster = cluster_with(needs(Watch("pods", selector="cache", keep=lambda _: True), "team-a/py-1"))
+    cluster = cluster_with(requiring(Watch("pods", selector="cache", keep=lambda _: True), "team-a/py-1"))
     cluster.pods("py-1", ready=False)
     assert cluster.place("a").pod is None
     cluster.label_pod("py-1", {"cache": ""})
@@ -110,7 +94,7 @@ def test_watches_see_pods_change_and_go():
 
 def test_watches_see_workspaces():
     watch = Watch("persistentworkspaces.kruntimes.io", version="v1alpha1", keep=lambda _: True)
-    cluster = cluster_with(needs(watch, "team-a/ws"))
+    cluster = cluster_with(requiring(watch, "team-a/ws"))
     assert cluster.place("a").pod is None
     cluster.workspace("ws")
     assert cluster.run("a").pod == "py-0"
@@ -126,7 +110,7 @@ def test_watches_see_workspaces():
     ],
 )
 def test_an_object_gets_the_key_that_kubectl_apply_gives_it(resource, version, kind, scope, namespace, key):
-    cluster = cluster_with(needs(Watch(resource, keep=lambda _: True), key))
+    cluster = cluster_with(requiring(Watch(resource, keep=lambda _: True), key))
     definition = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
     spec = {"group": "example.com", "names": {"kind": "Rack"}, "scope": scope}
     cluster.apply(definition | {"metadata": {"name": "racks.example.com"}, "spec": spec})

@@ -2,9 +2,10 @@
 
 import pytest
 
+import needs
 from kruntimes_core import Watch
 from kruntimes_core.testing import Cluster
-from tests.testing.test_cluster_objects import cluster_with, needs
+from tests.testing.watching_plugins import cluster_with, requiring
 
 REPO = {"repoURL": "https://example.com/a.git", "commitSHA": "abc"}
 
@@ -53,7 +54,7 @@ def test_a_run_that_is_deleted_before_its_retry_is_not_retried(cluster):
 
 def test_watches_see_the_source_until_the_run_is_deleted():
     watch = Watch("runs.kruntimes.io", keep=lambda run: run["spec"]["source"] == REPO)
-    cluster = cluster_with(needs(watch, "team-a/old"))
+    cluster = cluster_with(requiring(watch, "team-a/old"))
     cluster.running("old", on="py-0", source=REPO)
     assert cluster.place("a").pod == "py-0"
     cluster.delete_run("old")
@@ -69,13 +70,15 @@ def test_delete_points_to_the_method_for_runs_and_pods(cluster, kind):
 @pytest.mark.parametrize(
     ("source", "function", "cause"),
     [
-        ({"inline": "1", "repoURL": "x"}, False, "inline and repoURL exclude each other"),
-        ({"commitSHA": "abc"}, False, "commitSHA needs a repoURL"),
+        pytest.param(
+            {"inline": "1", "repoURL": "x"}, False, "inline and repoURL exclude each other", marks=needs.CEL
+        ),
+        pytest.param({"commitSHA": "abc"}, False, "commitSHA needs a repoURL", marks=needs.CEL),
         ({"repoURL": 1}, False, "repoURL.*string"),
         ({"repoURL": "x" * 2049}, False, "2048"),
-        ({"inline": "1", "inlinePath": "a.py"}, False, "only for a function"),
-        ({"inline": "1"}, True, "needs an inlinePath"),
-        ({"inline": "1", "inlinePath": "../a.py"}, True, "relative path"),
+        pytest.param({"inline": "1", "inlinePath": "a.py"}, False, "only for a function", marks=needs.CEL),
+        pytest.param({"inline": "1"}, True, "needs an inlinePath", marks=needs.CEL),
+        pytest.param({"inline": "1", "inlinePath": "../a.py"}, True, "relative path", marks=needs.CEL),
     ],
 )
 def test_a_source_that_the_api_refuses_adds_no_run(cluster, source, function, cause):

@@ -6,7 +6,7 @@ import pytest
 
 from kruntimes_core.testing.conformance import Check
 from tests.testing.bad_plugins import CONFORMANCE, checked
-from tests.testing.test_bad_watches import RUNS, SWITCH, indexed, rule
+from tests.testing.watching_plugins import RUNS, SWITCH, indexed, rule
 
 __all__ = ["checked"]
 
