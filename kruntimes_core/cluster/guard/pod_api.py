@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 
@@ -15,6 +17,7 @@ from kruntimes_core.cluster.client.errors import (
     unavailable,
 )
 from kruntimes_core.cluster.client.json_body import read_json
+from kruntimes_core.cluster.client.lasting_refusal import RefusalTimer
 from kruntimes_core.cluster.client.resources import PODS, RUNS, RUNTIMES, ApiResource
 from kruntimes_core.cluster.client.transport import Call, Response, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
@@ -29,8 +32,8 @@ from kruntimes_core.model.times import format_time
 
 _CALL_SECONDS = 10.0
 _VERBS = {"GET": "get", "PATCH": "patch", "DELETE": "delete", "POST": "evict"}
-_LASTING_REFUSALS = (400, 403, 422)
-"""The codes with which RBAC, webhooks and admission policies refuse, unless they are told otherwise."""
+_POLICY_REFUSALS = (400, 403, 422)
+"""The codes with which webhooks and admission policies refuse, unless they are told otherwise."""
 UID_OF_NO_POD = "00000000-0000-0000-0000-000000000000"
 
 
@@ -60,6 +63,8 @@ class PodApi:
         self._clock = clock
         self.decode_run = partial(decode_run, Decoder())
         self.refused_writes = 0
+        self._refusals: dict[tuple[str, str, str], RefusalTimer] = {}
+        """The calls that RBAC refused the last time, by method, resource and namespace."""
 
     async def pod(self, key: Key) -> Object:
         """Read a Pod. The result is empty if there is none."""
@@ -72,7 +77,8 @@ class PodApi:
     async def active_runs(self, namespace: str) -> tuple[PlacedRun, ...]:
         """List the active Runs consistently."""
         collection = ResourceCollection(resource=RUNS, namespace=namespace, decode=self.decode_run)
-        return (await ListerWatcher(self._transport, collection, self._clock).list()).observations
+        with self._timing_refusals("GET", RUNS, namespace):
+            return (await ListerWatcher(self._transport, collection, self._clock).list()).observations
 
     async def charge_budget(self, pod: GuardedPod) -> Status | None:
         """Use up one disruption of the Pod's budget, if it has one. Return the refusal, or None.
@@ -90,13 +96,14 @@ class PodApi:
             "metadata": {"namespace": pod.key[0], "name": pod.key[1]},
             "deleteOptions": {"preconditions": preconditions},
         }
-        response = await self._send("POST", PODS, pod.key, body, "eviction")
-        status = status_of(response, self._clock.now().wall)
-        # The API server has its own 403 for a namespace that is being deleted, and for an overdrawn budget.
-        if not (status.namespace_gone or status.about[0].startswith("poddisruptionbudget")):
-            self._check_refusal("evict", pod, status)
-        if status.code == 401 or status.by_rbac:  # about the guard, and not about the eviction
-            raise refused(status, "create", "pods/eviction")
+        with self._timing_refusals("POST", PODS, pod.key[0]):
+            response = await self._send("POST", PODS, pod.key, body, "eviction")
+            status = status_of(response, self._clock.now().wall)
+            # The API server has its own 403 for a namespace that is being deleted, or an overdrawn budget.
+            if not (status.namespace_gone or status.about[0].startswith("poddisruptionbudget")):
+                self._check_policy("evict", pod, status)
+            if status.code == 401 or status.by_rbac:  # about the guard, and not about the eviction
+                raise refused(status, "create", "pods/eviction")
         if status.code != 409:
             return status
         # A conflict about anything else, such as the budget itself, has charged nothing.
@@ -127,30 +134,53 @@ class PodApi:
         return await self._write("DELETE", pod, {"preconditions": preconditions})
 
     async def _get(self, resource: ApiResource, key: Key) -> Object:
-        response = await self._send("GET", resource, key)
-        if response.status == 404:
-            return {}
-        if response.status != 200:
-            raise refused(status_of(response, self._clock.now().wall), "get", resource.title)
+        with self._timing_refusals("GET", resource, key[0]):
+            response = await self._send("GET", resource, key)
+            if response.status == 404:
+                return {}
+            if response.status != 200:
+                raise refused(status_of(response, self._clock.now().wall), "get", resource.title)
         try:
             return members(read_json(response.body))
         except ValueError as error:
             raise unavailable("get", resource.title, "the response is not JSON") from error
 
     async def _write(self, method: str, pod: GuardedPod, body: Object, *, dry_run: bool = False) -> bool:
-        response = await self._send(method, PODS, pod.key, body, dry_run=dry_run)
-        if response.status < 300 or response.status in (404, 409):
-            return response.status < 300
-        status = status_of(response, self._clock.now().wall)
-        self._check_refusal(_VERBS[method], pod, status)
-        raise refused(status, _VERBS[method], PODS.title)
+        with self._timing_refusals(method, PODS, pod.key[0]):
+            response = await self._send(method, PODS, pod.key, body, dry_run=dry_run)
+            if response.status < 300 or response.status in (404, 409):
+                return response.status < 300
+            status = status_of(response, self._clock.now().wall)
+            self._check_policy(_VERBS[method], pod, status)
+            raise refused(status, _VERBS[method], PODS.title)
 
-    def _check_refusal(self, verb: str, pod: GuardedPod, status: Status) -> None:
-        """Count a refusal that will last, and raise `PolicyRefusal` unless a permission is missing."""
-        if status.code in _LASTING_REFUSALS:
+    def _check_policy(self, verb: str, pod: GuardedPod, status: Status) -> None:
+        """Count a write that a policy or a webhook has refused, and raise `PolicyRefusal` for it."""
+        if status.code in _POLICY_REFUSALS and not status.by_rbac:
             self.refused_writes += 1
-            if not status.by_rbac:
-                raise PolicyRefusal(verb, pod, status)
+            raise PolicyRefusal(verb, pod, status)
+
+    @contextmanager
+    def _timing_refusals(self, method: str, resource: ApiResource, namespace: str) -> Iterator[None]:
+        """Wrap a call, so that a refusal by RBAC has advice, and counts as a refused write, only if it lasts.
+
+        Otherwise a restart of the API server would raise the alert on refused writes for half an hour.
+        """
+        key = method, resource.plural, namespace
+        try:
+            yield
+        except ApiFailure as failure:
+            if not failure.by_rbac:
+                self._refusals.pop(key, None)
+                raise
+            timer = self._refusals.setdefault(key, RefusalTimer(self._clock))
+            timer.note_forbidden()
+            if not timer.lasts:
+                raise failure.without_advice() from failure
+            if method != "GET":
+                self.refused_writes += 1
+            raise
+        self._refusals.pop(key, None)
 
     async def _send(
         self,

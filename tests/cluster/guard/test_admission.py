@@ -5,6 +5,7 @@ import asyncio
 import pytest
 from virtual.calls import always, status
 
+from kruntimes_core.cluster.client.lasting_refusal import LASTING_SECONDS
 from kruntimes_core.cluster.guard.admission import HOLD_SECONDS
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from tests.cluster.guard.scene import REPLICA_SET, Replica, is_alive, retired, with_guard
@@ -123,7 +124,26 @@ async def test_a_forbidden_api_call_makes_the_guard_refuse_with_429(site, guard,
     refusal = await guard.delete("py-0")
     assert (refusal.code, retired(site)) == (429, [])
     assert refusal.message.startswith(f"the kruntimes guard cannot {' '.join(kind)}")
-    assert "grant the verb" in refusal.message
+
+
+@pytest.mark.parametrize(
+    ("kind", "counted"), [(("get", "runtimes"), 0), (("patch", "pods"), 1), (("post", "pods"), 1)]
+)
+@with_guard
+async def test_a_403_of_rbac_gets_advice_and_is_counted_only_if_it_lasts(site, guard, kind, counted):
+    async def evict(pod):
+        refusal = await guard.evict(pod)
+        return "grant the verb" in refusal.message, guard.metric("refused_writes_total")
+
+    forbidden = always(kind, status(403, "Forbidden", 'User "guard" cannot do resource "it"'))
+    guard.transport.faults.insert(0, forbidden)
+    assert await evict("py-0") == (False, 0)
+    await asyncio.sleep(LASTING_SECONDS + 1)
+    assert await evict("py-0") == (True, counted)
+    guard.transport.faults.remove(forbidden)
+    await guard.evict("py-0")
+    guard.transport.faults.insert(0, forbidden)
+    assert await evict("py-1") == (False, counted)
 
 
 @pytest.mark.parametrize("code", [400, 403, 422])

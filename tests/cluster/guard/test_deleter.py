@@ -160,3 +160,15 @@ def test_which_runs_keep_a_pod(uid, started, ready, keeps):
     key, marks = (NAMESPACE, "py-0"), {"retired": True, "retired_at": None, "fully_retired": True}
     pod = GuardedPod(key=key, uid="u", version="1", runtime="py", ready=ready, has_grace_period=True, **marks)
     assert PlacedRun((NAMESPACE, "run"), key, uid, started).keeps(pod) is keeps
+
+
+@pytest.mark.parametrize("kind", [("list", "runs"), ("delete", "pods")])
+@with_guard
+async def test_the_log_advises_on_a_403_of_rbac_only_if_it_lasts(site, guard, kind):
+    guard.transport.faults.append(always(kind, status(403, "Forbidden", 'User "a" cannot do resource "it"')))
+    await guard.delete("py-0", REPLICA_SET)
+    await passes(10)
+    assert "forbidden, which is normal for a moment" in site.lines.getvalue()
+    assert "grant the verb" not in site.lines.getvalue()
+    await passes(70)
+    assert "grant the verb" in site.lines.getvalue()
