@@ -15,7 +15,12 @@ from kruntimes_core.testing.harness import RUNS
 from tests.cluster.leader_election.replica import Replica
 from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster, play
 
-_SECONDS = 40
+_STEPS_WITH_LEADER, _MOST_STEPS = 40, 200
+"""A history tests little while nobody leads, so it goes on until enough of its steps have had a leader.
+
+One crash leaves the Lease unused for about 15 steps. In a short history of fixed length, chance would decide
+how many steps have one, and any change in the order of requests draws other faults.
+"""
 _CODES = (403, 409, 429, 500, 503)
 
 
@@ -79,7 +84,7 @@ async def _history(site: ReplicatedCluster, seed: int) -> None:
     start()
     start()
     led = 0
-    for _ in range(_SECONDS):
+    for _ in range(_MOST_STEPS):
         site.more_runs(random.randrange(3))
         _ends(site, random)
         for trouble in troubles.values():
@@ -94,7 +99,9 @@ async def _history(site: ReplicatedCluster, seed: int) -> None:
         await site.passes(random.random() * 2)
         assert len(site.leaders()) <= 1
         led += len(site.leaders())
-    assert led > _SECONDS / 5
+        if led == _STEPS_WITH_LEADER:
+            break
+    assert led == _STEPS_WITH_LEADER
     for one in site.replicas:
         if not one.running.done():
             await one.crash()
