@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import signal
 from collections.abc import Awaitable, Callable, Iterator
+from functools import partial
 from math import inf
 from typing import Any
 
@@ -39,7 +40,7 @@ def run_interruptibly(
     """
 
     async def connected(transport: Transport) -> None:
-        progress = Progress(say)
+        progress = Progress(say, partial(say, err=True))
         task = asyncio.ensure_future(
             work(RuntimeApi(transport, SystemClock(), namespace, progress), progress)
         )
@@ -89,8 +90,8 @@ def _cancelled_by_signals(
             loop.remove_signal_handler(number)
 
 
-def say(line: str) -> None:
-    """Print a line of progress."""
+def say(line: str, *, err: bool = False) -> None:
+    """Print a line of progress. err: whether it goes to standard error."""
     # A closed pipe or terminal must not interrupt the reopening of Pods.
     with contextlib.suppress(OSError):
-        click.echo(printable(line))
+        click.echo(printable(line), err=err)

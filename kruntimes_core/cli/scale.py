@@ -103,11 +103,6 @@ def scale(
         undo = undo_of_drain([runtime], api.namespace, cluster)
         scaler = Scaler(api, Goal(runtime, replicas or 0, pods, partial, undo, add or 0), progress)
         await (scaler.describe() if dry_run else scaler.scale(timeout_seconds))
-        if scaler.grows:
-            progress.say(
-                "if a manifest sets replicas, raise it there too, or its next apply removes the added Pods"
-            )
-            progress.say("without the guard, that ends their Runs")
 
     with ClusterAccess(cluster) as access:
         return run_interruptibly(access, namespace or access.namespace, work, may_write=not dry_run)

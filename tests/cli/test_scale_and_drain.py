@@ -92,7 +92,8 @@ def test_scale_gives_the_expected_exit_code_and_message(
     assert main(["scale", *words.split()]) == code
     shown = capsys.readouterr()
     assert line in (shown.err if code else shown.out)
-    assert shown.err.count("\n") == bool(code)
+    cautions = 2 if shown.out.endswith(("from 2 to 3\n", "from 2 to 5\n")) else 0
+    assert shown.err.count("\n") == bool(code) + cautions
 
 
 @pytest.mark.usefixtures("api")
@@ -108,7 +109,10 @@ def test_scale_gives_the_expected_exit_code_and_message(
 )
 def test_only_scaling_up_warns_that_the_next_apply_removes_the_added_pods(words, warns, capsys):
     assert main(["scale", "py", *words.split()]) == 0
-    assert ("its next apply removes the added Pods" in capsys.readouterr().out) is warns
+    shown = capsys.readouterr()
+    assert ("its next apply removes the added Pods" in shown.err) is warns
+    assert "manifest" not in shown.out
+    assert shown.out.splitlines()[-1].startswith("Runtime py ")
 
 
 @pytest.mark.usefixtures("api")

@@ -46,8 +46,16 @@ def show_queue(
         lines = queue_lines(document, screen, namespace, wide=form == "wide")
         print_lines([document["now"], *lines, ""] if watching else lines, screen)
     print_notes(document["basis"]["notes"])
+    if form in ("table", "wide") and not watching:
+        print_notes(_cautions(completed_queue(document)))
     if form == "table" and not watching:
         print_notes(_hints(_by_reason(completed_queue(document)["groups"]), cluster))
+
+
+def _cautions(document: QueueDocument) -> Iterator[str]:
+    if any(missing["pods"] for missing in document["missingPods"]):
+        yield "if you add Pods, raise replicas in the Runtime's manifest too, or its next apply removes them"
+        yield "without the guard, removing them ends their Runs"
 
 
 def _hints(rows: Sequence[RowDocument], cluster: ClusterOptions) -> Iterator[str]:

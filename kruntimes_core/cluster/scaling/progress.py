@@ -19,9 +19,10 @@ class StoppedError(Exception):
 class Progress:
     """Prints the lines of one command, and remembers what the command is waiting for."""
 
-    def __init__(self, say: Callable[[str], None]) -> None:
-        """say: prints one line."""
+    def __init__(self, say: Callable[[str], None], note: Callable[[str], None] = lambda _: None) -> None:
+        """say: prints one line. note: prints a line of advice, which is not a part of the output."""
         self.say = say
+        self.note = note
         self.failing = False
         """Whether the API server fails at this moment."""
         self.waiting_for = "the API server"

@@ -83,8 +83,6 @@ class Scaler:
         """The size that it reaches."""
         self._drained: dict[str, Pod] = {}
         """The Pods that this command may have drained and has not reopened, by UID."""
-        self.grows = False
-        """Whether the goal is above the size that the command found."""
 
     async def describe(self) -> None:
         """Say what `scale` would do, and write nothing. Raises as `scale` does."""
@@ -148,13 +146,16 @@ class Scaler:
         self._check(state)
         if self._goal.replicas <= state.runtime.replicas:
             return
-        self.grows = True
         if missing := shortage(state):
             if self._goal.add:
                 raise StoppedError(f"added nothing, since more replicas would not help: {missing}")
             self._say(f"warning: more replicas may not help: {missing}")
         elif self._goal.add and (unready := [pod.name for pod in state.pods if not pod.ready]):
             self._say(f"warning: the current size includes Pods that are not ready: {some(unready)}")
+        self._progress.note(
+            "if a manifest sets replicas, raise it there too, or its next apply removes the added Pods"
+        )
+        self._progress.note("without the guard, removing them ends their Runs")
 
     def _check(self, state: State) -> None:
         check_named(state, self._goal)
