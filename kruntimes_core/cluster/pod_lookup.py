@@ -7,10 +7,12 @@ and no resourceVersion, so the API server responds with the most recent state.
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from datetime import datetime
 
 from kruntimes_core.cluster.client.errors import ApiFailure, refused, status_of, unavailable
 from kruntimes_core.cluster.client.json_body import read_json
+from kruntimes_core.cluster.client.lasting_refusal import RefusalTimer
 from kruntimes_core.cluster.client.resources import PODS
 from kruntimes_core.cluster.client.transport import Call, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
@@ -33,6 +35,8 @@ class PodLookups:
         self._clock = clock
         self._timeout_seconds = timeout_seconds
         self._warn = RareWarning(log, clock)
+        self._refusals: defaultdict[str, RefusalTimer] = defaultdict(lambda: RefusalTimer(clock))
+        """A timer for each namespace whose last lookup has failed."""
 
     async def send(self, lookup: PodLookup) -> LookupResponse:
         """Return the Pod with that name, or that there is none.
@@ -41,10 +45,13 @@ class PodLookups:
         """
         try:
             began = self._clock.now().wall
-            return pod_named(lookup.name, await self._list(lookup), began)
+            response = pod_named(lookup.name, await self._list(lookup), began)
         except ApiFailure as failure:
-            self._warn("cannot tell whether runs are stranded", namespace=lookup.namespace, problem=failure)
+            problem = self._refusals[lookup.namespace].note_failure(failure)
+            self._warn("cannot tell whether runs are stranded", namespace=lookup.namespace, problem=problem)
             return OutcomeUnknown(failure.retry_after)
+        self._refusals.pop(lookup.namespace, None)
+        return response
 
     async def _list(self, lookup: PodLookup) -> object:
         selector = "metadata.name=" + _SPECIAL.sub(r"\\\g<0>", lookup.name)

@@ -174,3 +174,16 @@ def test_a_dry_run_agrees_with_a_scheduler_that_takes_the_run_back(profiles: Pro
         assert other.counts() == (2, 0, {})
 
     play_dry(profiles, scene)
+
+
+def test_a_forbidden_lookup_gets_advice_only_if_that_lasts(profiles: Profiles) -> None:
+    async def scene(site: SchedulerCluster) -> None:
+        await bound(site)
+        forbidden = status(403, "Forbidden", 'User "scheduler" cannot list resource "pods"')
+        site.api.faults.append(always(("list", "pods"), forbidden))
+        site.delete("py-0", kind=PODS)
+        await site.passes(130)
+        first, *_, last = (line for line in site.log.splitlines() if "whether runs are stranded" in line)
+        assert ("grant the verb" in first, "grant the verb" in last) == (False, True)
+
+    play(profiles, scene)
