@@ -75,20 +75,29 @@ async def test_a_brief_refusal_after_a_restart_pauses_without_advice(site):
     assert not any(advice in said + site.log for advice in ("helm", "grant", "verbs_needed"))
 
 
+@pytest.mark.parametrize(
+    ("refused", "add_capacity", "pod"),
+    [
+        ("pods", lambda site: site.end("first", "c"), "py-0"),
+        ("runs", lambda site: site.pod("py-1", namespace="c"), "py-1"),
+    ],
+    ids=["a Run ends", "a Pod appears"],
+)
 @scheduler_scene(namespaces=BOTH)
-async def test_waiting_runs_get_no_plan_until_the_pause_ends(site):
+async def test_waiting_runs_are_not_tried_until_the_pause_ends(site, refused, add_capacity, pod):
     await started(site, slots=1)
     site.run("first", namespace="c")
     site.run("waiting", namespace="c")
     await site.passes(1)
-    await pause(site, "pods")
+    await pause(site, refused)
     waiting = site.scheduler.engine.find("c", "waiting")
     attempts = waiting.attempts
-    site.end("first", "c")
-    await site.passes(300)
-    assert (waiting.attempts, site.pod_of("waiting", "c")) == (attempts, None)
+    add_capacity(site)
+    for seconds in (5, 300):
+        await site.passes(seconds)
+        assert (waiting.attempts, waiting.assumption, site.pod_of("waiting", "c")) == (attempts, None, None)
     await resume(site)
-    assert (site.pod_of("waiting", "c"), site.scheduler.engine.counters.rescues) == ("py-0", 0)
+    assert (site.pod_of("waiting", "c"), site.scheduler.engine.counters.rescues) == (pod, 0)
 
 
 @scheduler_scene(namespaces=BOTH)
@@ -234,17 +243,3 @@ async def test_a_pause_gives_up_the_binds_that_were_not_sent(site):
     assert assumed() > sent
     engine.pause("c", site.clock.now())
     assert assumed() == sent
-
-
-@scheduler_scene(namespaces=BOTH)
-async def test_a_waiting_class_that_a_new_pod_wakes_is_not_tried_during_a_pause(site):
-    await started(site, slots=1)
-    site.run("first", namespace="c")
-    site.run("waiting", namespace="c")
-    await site.passes(1)
-    await pause(site, "runs")
-    site.pod("py-1", namespace="c")
-    await site.passes(5)
-    assert site.scheduler.engine.find("c", "waiting").assumption is None
-    await resume(site)
-    assert site.pod_of("waiting", "c") == "py-1"
