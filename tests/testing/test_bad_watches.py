@@ -19,6 +19,7 @@ from tests.testing.watching_plugins import (
 __all__ = ["checked"]
 
 ANY = 'return NO if watched["it"].get("team-a/x") else None'
+REPO = 'obj["spec"].get("source", {}).get("repoURL")'
 REPLICA_SET = '[one["name"] for one in obj["metadata"]["ownerReferences"] if one["kind"] == "ReplicaSet"][0]'
 RUNTIME_PODS = '"pods", selector="runtime"'
 
@@ -53,6 +54,14 @@ BAD = {
     "a typo for failed Runs": (
         "failed (objects): keep raises KeyError: 'completedTime'\n  with: a Run that has failed",
         of_runs('status["phase"] == "Failed"', 'status["completedTime"]'),
+    ),
+    "the wrong index for Runs from a repository": (
+        "failed (answers): keep returned {'repo': 'https://example.invalid/app.git'}",
+        rule(f'return (url := {REPO}) and {{"repo": url}}  # here', f"{ROW} and None", BY_POD),
+    ),
+    "a source of each failed Run": (
+        "failed (objects): keep raises KeyError: 'source'\n  with: a Run that has no source and has failed",
+        of_runs('status["phase"] == "Failed"', 'obj["spec"]["source"].get("repoURL")'),
     ),
     "a typo for Runs that timed out": (
         "with: a Run that has timed out",

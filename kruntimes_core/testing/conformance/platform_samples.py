@@ -19,6 +19,7 @@ from kruntimes_core.testing.platform_objects import Step, after_steps, bind_to, 
 
 _CREATED = NOW - timedelta(minutes=5)
 _STEP_SECONDS = 30
+_REPOSITORY = {"repoURL": "https://example.invalid/app.git"}
 
 
 def _end_unplaced(phase: Phase, reason: str, run: Mapping[str, Any], now: datetime) -> ObjectDict:
@@ -31,6 +32,7 @@ def run_samples() -> dict[str, ObjectDict]:
     bind, bind_again = bind_to("py-0", "uid-py-0"), bind_to("py-1", "uid-py-1")
     retried, timed = run_spec(max_attempts=2), run_spec(timeout=_STEP_SECONDS)
     cancelled = {"cancelRequested": True}
+    pinned = _REPOSITORY | {"commitSHA": "0123abcd" * 5}
     again = (bind, start, fail, begin_retry)
     lives: dict[str, tuple[ObjectDict, tuple[Step, ...]]] = {
         "is Running": ({}, (bind, start)),
@@ -51,6 +53,10 @@ def run_samples() -> dict[str, ObjectDict]:
         "is Pending because it lost its Pod": (retried, (bind, start, lose_pod)),
         "is Scheduled on its second Pod": (retried, (bind, start, lose_pod, bind_again)),
         "is a function": (run_spec(function=True), (bind, start)),
+        "is from a repository and has failed": ({"source": _REPOSITORY}, (bind, start, fail)),
+        "is from a commit and has succeeded": ({"source": pinned}, (bind, start, succeed)),
+        "has no source and has failed": ({"source": None}, (bind, start, fail)),
+        "has no source and has succeeded": ({"source": None}, (bind, start, succeed)),
     }
     runs = {f"a Run that {about}": _run(*life) for about, life in lives.items()}
     # An API server drops the status of a new Run, so it has none until the scheduler writes one.
@@ -60,6 +66,7 @@ def run_samples() -> dict[str, ObjectDict]:
 
 def _run(spec: ObjectDict, steps: tuple[Step, ...]) -> ObjectDict:
     run = run_object("x", spec=spec, metadata={"creationTimestamp": time_text(_CREATED), "generation": 1})
+    run["spec"] = {name: value for name, value in run["spec"].items() if value is not None}
     for number, step in enumerate(steps):
         run = after_steps(run, _CREATED + timedelta(seconds=number * _STEP_SECONDS), step)
     return run
