@@ -70,9 +70,6 @@ def pytest_xdist_auto_num_workers():
 
 
 def pytest_configure(config):
-    # Some plugins in the tests keep a database open for as long as they live, which Python 3.13 and later
-    # report in whichever test collects the plugin. The scheduler itself opens no database.
-    config.addinivalue_line("filterwarnings", "ignore:unclosed database in <sqlite3:ResourceWarning")
     if ONLY_FAST:
         for category in DEPRECATIONS:
             config.addinivalue_line("filterwarnings", f"default::{category}")

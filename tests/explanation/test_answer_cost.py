@@ -40,8 +40,8 @@ def test_the_history_costs_a_decision_less_than_a_twentieth(profiles: Profiles) 
         keep()
     size = sys.getsizeof(full) + sum(sys.getsizeof(one) + sys.getsizeof(one[0]) for one in full)
     assert 0 < keeping() < deciding() / RUNS / 20
-    # 1,128 bytes, and 1,200 since Python 3.14, where each of the nine tuples also stores its hash.
-    assert size <= 1200
+    # The header of each tuple is left out, because its size depends on the version of Python.
+    assert size - (1 + len(full)) * sys.getsizeof(()) < 800
 
 
 def full_pods(profiles: Profiles, pods: int) -> Answer:

@@ -1,5 +1,6 @@
 """The source of a plugin with a fault, and a fixture that checks its conformance."""
 
+import sqlite3
 import sys
 import textwrap
 from collections.abc import Callable
@@ -16,14 +17,25 @@ import collections, dataclasses, functools, logging, os, pathlib, random, re, si
 import subprocess, sys, threading, time, uuid, warnings, zoneinfo
 from datetime import UTC, datetime, timedelta
 from kruntimes_core import InvalidRun, Nomination, Reject, hookimpl, needed_holds
+from tests.testing.bad_plugins import kept_open
 NO, SEEN, LAST, tick = Reject("No"), {}, None, time.time
 class Rule:
     reasons = {"No": "something"}
 """
 CONFORMANCE = "kruntimes_core.testing.conformance"
 HERE = "# here"
+_DATABASES: list[sqlite3.Connection] = []
 
 Checked = Callable[[str], ConformanceReport]
+
+
+def kept_open(database: sqlite3.Connection) -> sqlite3.Connection:
+    """Keep a plugin's database open until the process ends, and return it.
+
+    Only the plugin's thread may close it, and since Python 3.13 collecting an open one gives a warning.
+    """
+    _DATABASES.append(database)
+    return database
 
 
 def source(body: str) -> str:

@@ -500,7 +500,7 @@ BAD = {
     "a database that the constructor opens": (
         "failed (purity): score uses a file (Connection.execute)",
         """
-        def __init__(self): self.database = sqlite3.connect("quota.db")
+        def __init__(self): self.database = kept_open(sqlite3.connect("quota.db"))
         hook score(self): return self.database.execute("select 1").fetchone()[0]  # here
         """,
     ),
@@ -508,7 +508,7 @@ BAD = {
         "failed (purity): score uses a file (Cursor.execute)",
         """
         def __init__(self):
-            self.database = sqlite3.connect("quota.db")
+            self.database = kept_open(sqlite3.connect("quota.db"))
             self.database.row_factory = lambda _, row: row[0]
         hook score(self): return self.database.cursor().execute("select 1").fetchone()  # here
         """,
@@ -669,7 +669,7 @@ BAD = {
     "a database that the import opens": (
         "failed (threads): score raises ProgrammingError",
         """
-        database = sqlite3.connect(":memory:")
+        database = kept_open(sqlite3.connect(":memory:"))
         hook score(self): return self.database.execute("select 1").fetchone()[0]  # here
         """,
     ),
@@ -794,7 +794,7 @@ HONEST = {
             return len(pod.labels["zone"]) + min(state[name] // pod.capacity[name] for name in state)
         """,
     "it looks up in a database in memory": """
-        def __init__(self): self.database = sqlite3.connect(":memory:")
+        def __init__(self): self.database = kept_open(sqlite3.connect(":memory:"))
         hook score(self): return self.database.execute("select 1").fetchone()[0]
         """,
     "it says that it has state": """

@@ -204,12 +204,9 @@ def test_a_watched_object_is_not_retained_after_keep_returns():
     async def scene(site):
         begin(site)
         await site.passes(1)
-        (lease,) = listed
-        # Since Python 3.14, this coroutine counts as a referrer of its own variable.
-        referrers = [
-            one for one in gc.get_referrers(lease) if getattr(one, "cr_code", None) is not scene.__code__
-        ]
-        assert (type(lease), referrers) == (dict, [listed])
+        # The object gets no variable, because since Python 3.14 this coroutine would then be a referrer.
+        (referrers,) = map(gc.get_referrers, listed)
+        assert (list(map(type, listed)), referrers) == ([dict], [listed])
         assert not [one for one in gc.get_objects() if type(one) is PackedObject]
 
     play(gated(gate(leases(listed.append))), scene)

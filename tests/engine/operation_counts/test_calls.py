@@ -14,7 +14,7 @@ from kruntimes_core.model import persistent_map
 PACKAGES = tuple(f"kruntimes_core.{name}" for name in ("engine", "framework", "model"))
 CALLS_OF_0_3_0 = 829
 """What this test counts for that release on Python 3.11. Later Pythons make no call for a comprehension."""
-CALLS_OF_THE_MAPS = 40
+CALLS_OF_THE_MAPS = 27
 """The maps of a snapshot have a limit of their own, because that release had them in C."""
 
 
