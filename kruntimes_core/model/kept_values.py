@@ -15,6 +15,7 @@ from kruntimes_core.model.sorted_map import SortedMap
 
 LARGEST_VALUE = 64 * KIB
 """The largest size of a kept value, in characters of JSON."""
+_LONGEST_SHOWN = 60
 
 
 class KeepFailure(NamedTuple):
@@ -90,7 +91,8 @@ def checked_for_index(value: Any, index: str | None) -> Any:
         return value
     if type(value) is KeptDict and isinstance(value.get(index), str):
         return value
-    shown = repr(plain_value(value))[:60]
+    text = repr(plain_value(value))
+    shown = text if len(text) <= _LONGEST_SHOWN else f"{text[:_LONGEST_SHOWN]}..."
     return KeepFailure(f"returned {shown}; return None, or a dict with a string under the index {index!r}")
 
 

@@ -173,7 +173,11 @@ def test_a_change_asks_a_filter_again_only_for_the_pods_that_read_its_row():
 
 @pytest.mark.parametrize(
     ("gpu", "problem"),
-    [("bad", "ValueError: a bad label"), (7, "return None, or a dict with a string under the index 'gpu'")],
+    [
+        ("bad", "ValueError: a bad label"),
+        (7, "return None, or a dict with a string under the index 'gpu'"),
+        (["x" * 60], "xxx...; return None"),
+    ],
 )
 @pytest.mark.parametrize("read", [len, list, lambda rows: rows.get("a")], ids=["len", "list", "get"])
 def test_an_object_that_cannot_be_indexed_fails_every_read_until_it_is_gone(gpu, problem, read):
