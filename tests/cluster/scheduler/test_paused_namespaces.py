@@ -243,3 +243,34 @@ async def test_a_pause_gives_up_the_binds_that_were_not_sent(site):
     assert assumed() > sent
     engine.pause("c", site.clock.now())
     assert assumed() == sent
+
+
+@scheduler_scene(namespaces=BOTH)
+async def test_the_periodic_retry_leaves_out_a_paused_namespace(site):
+    await started(site)
+    for namespace in BOTH:
+        site.run("large", namespace=namespace, uid=f"run-in-{namespace}", requests={"gpu": "1"})
+    await pause(site, "runs")
+    waiting = [site.scheduler.engine.find(namespace, "large") for namespace in BOTH]
+    before = [run.attempts for run in waiting]
+    await site.passes(600)
+    assert [run.attempts > attempts for run, attempts in zip(waiting, before, strict=True)] == [True, False]
+
+
+@election_scene()
+async def test_a_standby_takes_over_if_the_leaders_requests_for_one_namespace_hang(site):
+    async def hang(call):
+        if target(call).namespace == "c":
+            await asyncio.sleep(call.timeout_seconds)
+            raise cut()
+
+    site.pod(namespace="a")
+    first = site.replica("first", namespaces=BOTH)
+    await site.passes(5)
+    site.replica("second", namespaces=BOTH)
+    first.wire.after.append(hang)
+    await site.passes(240)
+    site.run("r", namespace="a")
+    await site.passes(1)
+    assert (site.leaders(), site.pod_of("r", "a")) == (["second"], "py-0")
+    assert (first.scheduler.paused, bool(first.why_not_ready())) == (set(), True)
