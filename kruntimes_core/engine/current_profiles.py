@@ -32,6 +32,8 @@ class ProfileDependencies:
     """A plugin implements `reserve`: it is called between the reservation and the bind."""
     holds: bool
     """A plugin implements `postfilter`: Runs with equal states may then differ in which Pods they may use."""
+    takeovers: bool
+    """Its `postfilter` takes `replaceable`. For any other plugin, a hold stays with its Run."""
     group_label: str | None
     """The label that puts Runs into groups, if a plugin implements `group_key` or `group_cost`."""
     group_keys: bool
@@ -57,6 +59,9 @@ class ProfileDependencies:
             snapshot_counts=any("snapshot" in n for _, n in [*names["prefilter"], *names["filter"]]),
             reserves=bool(names["reserve"]),
             holds=bool(profile.implementing("postfilter")),
+            takeovers=any(
+                "replaceable" in one.hooks["postfilter"].names for one in profile.implementing("postfilter")
+            ),
             group_label=next(
                 (one.group_label for one in profile.plugins if one.hooks.keys() & GROUP_HOOKS), None
             ),

@@ -91,11 +91,14 @@ class Nomination:
     expected_duration: how long a Run without a timeout is expected to take at most. Such a Run may use the
     held Pod if it would then end in time, and once it has lasted longer, it is expected to stay. Give it also
     without a Pod, because it decides which Pods the Run waits for. With None, only timeouts count.
+    takes_over: the new hold must not add to the number of holds. If its Pod was not held, the last hold of
+    the parameter `replaceable` ends.
     """
 
     pod: str | None = None
     retry_at: datetime | None = None
     expected_duration: timedelta | None = None
+    takes_over: bool = field(default=False, repr=False)
 
 
 class InvalidRun(Exception):  # noqa: N818 - a public name
@@ -287,6 +290,7 @@ class SchedulerHooks:
         now: datetime,
         durations: Sequence[float],
         watched: Mapping[str, Mapping[str, Any]],
+        replaceable: Sequence[Hold],
     ) -> Nomination | None:
         """Choose a Pod to hold for a Run that was admitted, but found no Pod.
 
@@ -305,6 +309,9 @@ class SchedulerHooks:
         the Pod that lacks least. They are computed only if they are read, and have no length or index.
         `needed_holds` selects those that would help the Run.
         durations: as for `queue_key`. watched: as for `prefilter`.
+        replaceable: those of `holds` that the Run may take over now, because it may pass them, in the order
+        of their Runs in the queue. If the hook takes this parameter, their Pods can be candidates too.
+        Nominating such a Pod ends the other Run's hold.
         Returns: a `Nomination`, or None for no hold. A hold lasts only as long as each call nominates its
         Pod, and `can_start` is true for it.
         """
@@ -384,7 +391,7 @@ HOST_APIS = ("1.0", "1.1", "1.2", "1.3", "1.4", "1.5")
 NEWER_HOOKS = {"group_key": "1.1", "admit": "1.1", "postfilter": "1.1", "group_cost": "1.2"}
 """The version that added each hook. An older plugin may use these names for functions of its own."""
 NEWER_ARGUMENTS = {"watched": "1.1", "durations": "1.2", "last_of_group": "1.2", "dry_run": "1.2"}
-NEWER_ARGUMENTS |= dict.fromkeys(sorted(FLOW_ARGUMENTS), "1.3")
+NEWER_ARGUMENTS |= dict.fromkeys(sorted(FLOW_ARGUMENTS), "1.3") | {"replaceable": "1.5"}
 NEWER_USES = dict.fromkeys(
     [(hook, name) for hook in ("prefilter", "admit") for name in ("namespace", "runtime")]
     + [(hook, "watched") for hook in ("queue_key", "group_key", "postfilter")]

@@ -39,6 +39,11 @@ def frozen(release, *kinds, file="surface.txt"):
     return lines
 
 
+def by_run(line):
+    """Drop the number of a row in a plan with FairShare. Up to 0.6.0, charges also ordered the Runtimes."""
+    return re.sub(r"^(plan supplied.yaml) \d+ ", r"\1 ", line)
+
+
 @pytest.fixture(scope="module")
 def served(tmp_path_factory):
     return set(freeze.served_surface(tmp_path_factory.mktemp("served")))
@@ -86,7 +91,7 @@ def test_every_call_is_still_accepted(release):
 @each_release
 def test_its_plugin_and_configuration_decide_the_same_on_its_dump(release, tmp_path):
     then = {CORRECTED.get(line, line) for line in frozen(release, "plan", "key", file="plans.txt")}
-    assert then - set(freeze.plans(release, tmp_path)) == set()
+    assert set(map(by_run, then)) - set(map(by_run, freeze.plans(release, tmp_path))) == set()
 
 
 @each_release

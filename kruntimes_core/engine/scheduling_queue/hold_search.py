@@ -12,16 +12,21 @@ A Run that needs no hold on a Pod, because the next release of some resource fre
 For example, the first Run lacks only a GPU, and is queued for it on each Pod. The Runs after it that request
 a GPU are skipped. The next Run needs most of a Pod's cpu, and may hold any Pod. It waits for all of them,
 whether or not the plugin gives it a hold, so no further Run gets a turn.
+
+A Run may also *take over* a hold that it may pass. That is a matter within its group, so the first class of
+the holder's group gets a turn with the held Pod, whatever other groups wait for.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from fractions import Fraction
+from itertools import islice
 
 from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass, HoldTurn
+from kruntimes_core.engine.scheduling_queue.shares import Group
 from kruntimes_core.engine.scheduling_queue.waiting_classes import WaitingClasses
-from kruntimes_core.framework.runtime import NO_PODS
+from kruntimes_core.framework.runtime import NO_PODS, Held
 from kruntimes_core.model.need import Need
 from kruntimes_core.model.pod import fits
 from kruntimes_core.model.snapshot import Pods
@@ -49,6 +54,8 @@ class HoldSearch:
         """The Pods on which the classes so far are only queued, each with the resources of these queues."""
         self._sizes: list[_Size] | None = None
         """The value of `_remaining_sizes`. Computed late, as the first class is often the last."""
+        self._takeovers: dict[EquivalenceClass, set[str]] = {}
+        """The held Pods that the first class of a group may take over, until the search has passed it."""
 
     def may_hold(self, waiting: EquivalenceClass) -> frozenset[str] | None:
         """Return the Pods on which the first Run of a class may begin a hold now, or None for all Pods.
@@ -59,7 +66,7 @@ class HoldSearch:
 
     def restart(self) -> None:
         """Make the next call of `next_class` begin with the first class. Until then, no class has a turn."""
-        self._remaining = self._asked = None
+        self._remaining, self._asked, self._takeovers = None, None, {}
 
     def pod_changed(self, pod: str, changes: int) -> None:
         """Record that a Pod, its Runs or its hold changed, and restart the search."""
@@ -76,7 +83,9 @@ class HoldSearch:
         if all_classes_woken:  # all earlier turns are outdated, so the names of deleted Pods can be dropped
             self._changed_at = {}
 
-    def next_class(self, pods: Pods, changes: int) -> EquivalenceClass | None:
+    def next_class(
+        self, pods: Pods, holds: Mapping[str, Held], groups: Mapping[str, Group], changes: int
+    ) -> EquivalenceClass | None:
         """Advance the search, and return the class whose turn it is now, or None if the search is over.
 
         The caller must wake that class. The same class is returned until its first Run has been planned.
@@ -87,22 +96,41 @@ class HoldSearch:
             self._order_version, self._asked = self._classes.version, None
             self._left, self._queued, self._sizes = None, {}, None
             self._remaining = self._classes.matching(self._large_enough)
+            self._takeovers = self._possible_takeovers(holds, groups) if groups else {}
         waiting = self._asked or self._following()
         while waiting is not None and self._pass(waiting, pods, changes):
+            self._takeovers.pop(waiting, None)
             waiting = self._following()
         self._asked = waiting
         return waiting
 
     def _following(self) -> EquivalenceClass | None:
         pods_remain = self._left != NO_PODS or self._queued
-        return next(self._remaining, None) if self._remaining and pods_remain else None
+        following = next(self._remaining, None) if self._remaining and pods_remain else None
+        if following is not None or not self._takeovers:
+            return following
+        self._remaining, self._left, self._queued = iter(()), NO_PODS, {}
+        return next(iter(self._takeovers))
+
+    def _possible_takeovers(
+        self, holds: Mapping[str, Held], groups: Mapping[str, Group]
+    ) -> dict[EquivalenceClass, set[str]]:
+        """Return the classes that are first in their groups, each with the Pods whose holds it may pass."""
+        found: dict[EquivalenceClass, set[str]] = {}
+        for pod, held in holds.items():
+            for waiting in islice(self._classes.of_group(groups.get(held.group or "")), 1):
+                first = waiting.first()
+                if first is not None and not held.binds(held.group, first.order):
+                    found.setdefault(waiting, set()).add(pod)
+        return found
 
     def _open_to(self, waiting: EquivalenceClass) -> frozenset[str] | None:
         """Return the Pods for which no class so far competes with this one."""
-        if self._left is None or not self._queued:
+        if self._left is None or not (self._queued or waiting in self._takeovers):
             return self._left
         requested = set(waiting.key.request)
-        return self._left.union([pod for pod, names in self._queued.items() if requested.isdisjoint(names)])
+        without_queue = [pod for pod, names in self._queued.items() if requested.isdisjoint(names)]
+        return self._left.union(without_queue, self._takeovers.get(waiting, ()))
 
     def _pass(self, waiting: EquivalenceClass, pods: Pods, changes: int) -> bool:
         """Return whether the search can skip a class without planning its first Run.

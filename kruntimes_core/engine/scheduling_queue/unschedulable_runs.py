@@ -410,16 +410,17 @@ class UnschedulableRuns:
             return
         pods, changes = self.pods_of(*runtime.key), runtime.changes
         self._groups.advance(*runtime.key)
+        holds = self._holds.of_runtime(*runtime.key)
+        shares = self._groups.of_runtime(*runtime.key)
+        groups = shares.groups if shares is not None else {}
         if runtime.offer:
-            holds = self._holds.of_runtime(*runtime.key)
-            shares = self._groups.of_runtime(*runtime.key)
-            groups = shares.groups if shares is not None else {}
             for one in runtime.offer.next_candidates(pods, holds, groups, changes, self._clock.now.wall):
                 if isinstance(one, RunEntry):
                     self.activate(one, runtime.offer.cause)
                 else:
                     self._wake(one, runtime.offer.cause)
-        if runtime.search is not None and (asked := runtime.search.next_class(pods, changes)) is not None:
+        asked = runtime.search.next_class(pods, holds, groups, changes) if runtime.search else None
+        if asked is not None:
             self._wake(asked, runtime.offer.cause if changes else None)
 
     def _tidy(self, waiting: EquivalenceClass) -> None:

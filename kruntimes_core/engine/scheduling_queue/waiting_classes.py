@@ -91,8 +91,10 @@ class WaitingClasses:
                     heapq.heappush(later, (entry.order, entry.arrival, entry))
             yield from (entry for *_, entry in sorted(later))
 
-    def of_group(self, group: Group | None, accepts: NeedPredicate) -> Iterator[EquivalenceClass]:
-        """Yield the classes of one group whose need passes `accepts`, in queue order."""
+    def of_group(
+        self, group: Group | None, accepts: NeedPredicate | None = None
+    ) -> Iterator[EquivalenceClass]:
+        """Yield the classes of one group whose need passes `accepts`, if that is given, in queue order."""
         return self._by_group[group].matching(accepts) if group in self._by_group else iter(())
 
     def _matching_groups(self, accepts: NeedPredicate) -> Iterator[Group | None]:

@@ -64,6 +64,8 @@ class HoldsView:
     own: Hold | None = None
     may_hold: frozenset[str] | None = NO_PODS
     """The Pods on which the Run may begin a hold, because no earlier Run waits for them. None means all."""
+    may_take_over: bool = False
+    """Whether the Run may take over the holds that it may pass."""
 
     @property
     def asked(self) -> bool:
@@ -74,6 +76,20 @@ class HoldsView:
     def others(self) -> tuple[Hold, ...]:
         """The holds of other Runs."""
         return tuple([held.hold for held in self.held.values() if held.hold is not self.own])
+
+    @property
+    def replaceable(self) -> tuple[Hold, ...]:
+        """The holds that the Run may take over now, in the order of their holders in the queue."""
+        if not self.may_take_over or self.own is not None or not self.asked:
+            return ()
+        passed = [held for held in self.held.values() if not held.binds(self.group, self.order)]
+        return tuple([held.hold for held in sorted(passed, key=lambda held: held.order)])
+
+    @property
+    def taken(self) -> set[str]:
+        """The names of the Pods that the Run cannot hold, because they stay held for other Runs."""
+        free = self.replaceable if self.own is None else (self.own,)
+        return self.held.keys() - [hold.pod.name for hold in free]
 
     def barred(self, snapshot: Snapshot) -> dict[str, Hold]:
         """Return the holds that keep the Run off their Pods, by the name of the Pod."""

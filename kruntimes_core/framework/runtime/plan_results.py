@@ -75,6 +75,8 @@ class HoldResult:
     """The Pods on which the Run only waits for its turn, each with the resources for which it does so. These
     Pods are left for the later Runs that request none of those resources.
     """
+    replaced: str | None = None
+    """The name of the Pod whose hold the Run takes over. That hold ends."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

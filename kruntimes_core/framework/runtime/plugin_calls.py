@@ -49,7 +49,7 @@ NORMALIZE = ("scores", "state", "run", "snapshot")
 RESERVE = ("pod", "state", "run", "dry_run", "now")
 UNRESERVE = ("pod", "state", "run", "bound", "dry_run")
 ADMIT = ("state", "usage", "watched", "namespace", "runtime", "now")
-POSTFILTER = ("run", "hold", "holds", "candidates", "now", "durations", "watched")
+POSTFILTER = ("run", "hold", "holds", "candidates", "now", "durations", "watched", "replaceable")
 GROUP = ("group", "used", "capacity", "watched")
 QUEUE_KEY = (
     "run",
@@ -188,6 +188,7 @@ def check_nomination(plugin: ActivePlugin, result: Any) -> Nomination:
         str.__str__(pod) if pod is not None else None,
         _plain_time(plugin, "postfilter", retry_at) if retry_at is not None else None,
         timedelta(expected.days, expected.seconds, expected.microseconds) if expected is not None else None,
+        bool(result.takes_over),
     )
 
 

@@ -89,7 +89,8 @@ class PostFilter:
             raise plugin_calls.plugin_error(self.plugin, "postfilter", error) from None
         hold, retry_at = self._hold(inputs, view, candidates, nomination), nomination.retry_at
         if hold is not None:
-            return HoldResult(hold, read_candidates=candidates.read), _review_time(hold, retry_at, now)
+            found = HoldResult(hold, candidates.read, replaced=_replaced(view, nomination))
+            return found, _review_time(hold, retry_at, now)
         if view.own is not None or not view.asked:
             return HoldResult(), retry_at
         return self._left_for_others(inputs, view, nomination.expected_duration), retry_at
@@ -97,14 +98,13 @@ class PostFilter:
     def open_to(self, inputs: PlanInputs, view: HoldsView) -> int:
         """Return the set of the Pods on which the queue allows the Run to have a hold.
 
-        They are available, not drained, and not held for another Run. A Run that has no hold yet is also
+        They are available, not drained, and not in `view.taken`. A Run that has no hold yet is also
         limited to `view.may_hold`.
         """
         pods, facts = inputs.pods, self._facts_of(inputs)
         may_hold = None if view.own is not None else view.may_hold
         among = facts.usable if may_hold is None else facts.usable & pods.named(may_hold)
-        taken = view.held.keys() - {view.own.pod.name} if view.own is not None else view.held.keys()
-        return among & ~pods.named(taken) if among else 0
+        return among & ~pods.named(view.taken) if among else 0
 
     def holdable(self, inputs: PlanInputs, among: int, expected_duration: timedelta | None) -> int:
         """Return the Pods in the set `among` on which the Run only needs other Runs to end.
@@ -144,9 +144,9 @@ class PostFilter:
         snapshot, reads = inputs.snapshot, WatchReads()
         arguments = (inputs.run, own, view.others, candidates, snapshot.now, snapshot.durations)
         if not self.plugin.watches:
-            return self._call(*arguments, NO_WATCHES)
+            return self._call(*arguments, NO_WATCHES, view.replaceable)
         with reading(self.plugin, snapshot.watched, reads) as watched:
-            result = self._call(*arguments, watched)
+            result = self._call(*arguments, watched, view.replaceable)
         inputs.watch_reads += (reads,) if reads else ()
         return result
 
@@ -165,14 +165,13 @@ class PostFilter:
     ) -> Hold | None:
         """Return the hold on the nominated Pod, or None if there is no nomination or no hold is allowed.
 
-        Raises `PluginError` if the Pod is unknown, is held for another Run, or fails `_may_nominate`.
+        Raises `PluginError` if the Pod is unknown, is in `view.taken`, or fails `_may_nominate`.
         """
         name, expected, now = nomination.pod, nomination.expected_duration, inputs.snapshot.now
         if name is None:
             return None
         pod, named = inputs.snapshot.pods.get(name), inputs.pods.named({name})
-        taken = name in view.held and view.held[name].hold is not view.own
-        if pod is None or taken or not self._may_nominate(inputs, pod, named):
+        if pod is None or name in view.taken or not self._may_nominate(inputs, pod, named):
             problem = f"nominated {plugin_calls.safe_repr(name)}"
             raise InvalidResultError(
                 self.plugin, "postfilter", problem, "name the Pod of one of the candidates"
@@ -294,6 +293,14 @@ class _PodFacts:
         usable = [position for position, pod in current.items() if offers_capacity(pod)]
         self.usable = (self.usable & ~changed | bits_of(usable)) & pods.present
         self._turn = pods.turn
+
+
+def _replaced(view: HoldsView, nomination: Nomination) -> str | None:
+    """Return the name of the Pod whose hold ends when the nominated one begins, or None."""
+    pods = [hold.pod.name for hold in view.replaceable]
+    if nomination.pod in pods:
+        return nomination.pod
+    return pods[-1] if pods and nomination.takes_over else None
 
 
 def _review_time(hold: Hold, asked_for: datetime | None, now: datetime) -> datetime | None:

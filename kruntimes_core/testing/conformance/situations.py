@@ -118,6 +118,8 @@ def holds(case: Case) -> Situations:
         ),
         "a hold on the only candidate, a year old": holding(run, later_pods[:1], later, old),
         "a Pod that another Run holds": holding(run, later_pods[1:], later) | {"holds": (other,)},
+        "a hold that the Run may take over": holding(run, later_pods[1:], later)
+        | {"holds": (other,), "replaceable": (other,)},
         **{about: holding(run, [pod], later) for about, pod in staying.items()},
         **{
             about: holding(run, later_pods, later) | {"durations": one}
@@ -136,6 +138,7 @@ def holding(run: Run, pods: Sequence[RuntimePod], now: datetime, own: Hold | Non
         "candidates": Candidates(run, pods, now, own),
         "now": now,
         "durations": (),
+        "replaceable": (),
     }
 
 

@@ -9,6 +9,7 @@ import sys
 from collections import Counter
 from collections.abc import Iterator
 
+from competition import tenants
 from competition.checks import judge
 from competition.workloads import draw
 
@@ -34,11 +35,17 @@ def main() -> int:
     waited: Counter[tuple[str, bool]] = Counter()
     for seed in range(options.first, options.first + options.seeds):
         verdict = judge(seed)
+        shown: list[object] = [draw(seed)] if verdict.faults else []
+        if (case := tenants.draw(seed)) is not None:
+            verdict.reached[case.ABOUT] += 1
+            if faults := case.faults():
+                verdict.faults += faults
+                shown.append(case)
         totals.update(["failed" if verdict.faults else "passed", *verdict.reached.keys()])
         waited.update(verdict.waited)
         if verdict.faults:
             sys.stdout.writelines(
-                [*(f"seed {seed}: {fault}\n" for fault in verdict.faults), f"{draw(seed)}\n"]
+                [*(f"seed {seed}: {fault}\n" for fault in verdict.faults), *(f"{one}\n" for one in shown)]
             )
             sys.stdout.flush()
     sys.stdout.writelines(f"{number:6} seeds: {what}\n" for what, number in sorted(totals.items()))

@@ -28,13 +28,15 @@ _MOVE_BELOW = 0.5
 """A hold that moves loses the capacity that it has gathered, so it moves only for a much shorter wait."""
 
 
-def _durations_are_optional(hook: Callable[..., Nomination]) -> Callable[..., Nomination]:
-    """Let a subclass written for version 0.1 omit `durations`. A hook itself may not have a default."""
+def _newer_arguments_are_optional(hook: Callable[..., Nomination]) -> Callable[..., Nomination]:
+    """Let a subclass of an earlier version omit the newer arguments. A hook itself may not have defaults."""
+    places = {name: hook.__code__.co_varnames.index(name) for name in ("durations", "replaceable")}
 
     @wraps(hook)
     def call(*arguments: Any, **named: Any) -> Nomination:
-        if len(arguments) < hook.__code__.co_argcount:
-            named.setdefault("durations", ())
+        for name, place in places.items():
+            if len(arguments) <= place:
+                named.setdefault(name, ())
         return hook(*arguments, **named)
 
     return call
@@ -55,14 +57,14 @@ class Backfill:
         give_up_seconds: float = Field(default=300, ge=1, le=_YEAR)
         """A hold expects a Run without a timeout to end, at least until that Run has lasted this long."""
 
-    host_api: ClassVar[str] = ">=1.4,<2"
+    host_api: ClassVar[str] = ">=1.5,<2"
     on_by_default: ClassVar[bool] = False
 
     def __init__(self, arguments: Arguments) -> None:
         self._arguments = arguments
 
     @hookimpl
-    @_durations_are_optional
+    @_newer_arguments_are_optional
     def postfilter(
         self,
         run: Run,
@@ -71,15 +73,17 @@ class Backfill:
         candidates: Iterable[Hold],
         now: datetime,
         durations: Sequence[float],
+        replaceable: Sequence[Hold],
     ) -> Nomination:
         """Keep or move the Run's hold, or give it one on the Pod that will probably be free first.
 
-        A Run gets no new hold if it is too young, if the Runtime has `maxHolds` holds already, or if there is
-        no candidate on which it needs a hold and can expect to start.
+        A Run gets no new hold if it is too young, if there is no candidate on which it needs a hold and can
+        expect to start, or if the Runtime has `maxHolds` holds already and the Run may take over none.
         """
         expected = self._expected_duration(run, now, durations)
+        none_left = hold is None and len(holds) >= self._arguments.max_holds
         if hold is None:
-            if len(holds) >= self._arguments.max_holds:
+            if none_left and not replaceable:
                 return Nomination(expected_duration=expected)
             after_seconds = self._arguments.after_seconds
             if (
@@ -101,7 +105,7 @@ class Backfill:
             hold = _choose(hold, possible, now, median(durations) if durations else 0)
         if hold is None:
             return Nomination(expected_duration=expected)
-        return Nomination(hold.pod.name, _next_review(hold, now), expected)
+        return Nomination(hold.pod.name, _next_review(hold, now), expected, takes_over=none_left)
 
     def _expected_duration(self, holder: Run, now: datetime, durations: Sequence[float]) -> timedelta:
         """How long a Run without a timeout is expected to take at most."""

@@ -96,12 +96,73 @@ def test_a_group_keeps_the_arrival_of_its_earliest_run_until_none_of_its_runs_wa
     assert [*seen, group.since] == [5, 5, 3, 9]
 
 
-def test_a_placement_raises_its_group_to_the_level_at_arrival_and_the_level_to_the_median():
-    shares, levels = shares_of("abc"), []
-    for name, level_at_arrival in [("a", 10), ("b", 30), ("b", 0), ("c", 0), ("c", 0)]:
-        shares.placed(shares.group(name), level_at_arrival)
+def charged(shares, **charges):
+    for name, charge in charges.items():
+        shares.group(name).charge = charge
+    return shares
+
+
+def test_the_level_catches_up_with_a_slow_group_that_is_above_it():
+    shares = charged(shares_of("a", a=1, b=7), a=30)
+    assert [shares.record(ticks(seconds)).level for seconds in (5, 20)] == [20, 50]
+
+
+def test_a_placement_raises_its_group_to_the_level_at_arrival():
+    shares = charged(shares_of("ab"), b=30)
+    for name in "ab":
+        shares.placed(shares.group(name), 10)
+    assert charges(shares) == {"a": 10, "b": 30}
+
+
+def test_a_placement_lifts_the_level_to_the_smallest_charge_of_a_served_group_that_still_waits():
+    shares, levels = charged(shares_of("abc", a=1), a=10, b=30), []
+    for name in "ab":
+        shares.placed(shares.group(name), 0)
         levels.append(shares.level)
-    assert (charges(shares), levels) == ({"a": 10, "b": 30, "c": 0}, [10, 10, 30, 30, 30])
+    shares.end_waiting(shares.group("a"))
+    shares.placed(shares.group("b"), 0)
+    assert [*levels, shares.level] == [10, 10, 30]
+
+
+@pytest.mark.parametrize(
+    ("costs", "queued", "rise"),
+    [
+        pytest.param({"c": 1}, 2, 1000 - 50 - 105, id="to 105 s of its cost"),
+        pytest.param({"c": 1}, 0, 0, id="not if the Run did not wait"),
+        pytest.param({"c": 8}, 2, 0, id="not if the nearest is within 120 s"),
+        pytest.param({"c": 1, "b": 8}, 2, 0, id="the larger cost counts"),
+        pytest.param({"d": 2}, 2, 1000 - 50, id="a queue without a cost leaves no gap"),
+        pytest.param({"d": 2}, 1, 1000 - 50 - 210, id="a lone Run uses the largest cost"),
+    ],
+)
+def test_a_placement_raises_the_level_and_the_waiting_groups_far_below_together(costs, queued, rise):
+    shares = shares_of("abce", **{"d": 0.1, **costs})
+    shares.placed(shares.group("a"), 0)
+    charged(shares, b=50, c=1000, e=2000)
+    moved = shares.placed(shares.group("c"), 0, queued)
+    assert (shares.level, charges(shares)) == (
+        rise,
+        {"a": rise, "b": 50 + rise, "c": 1000, "d": 0, "e": 2000},
+    )
+    assert {group.name for group in moved} == set("abc" if rise else "c")
+
+
+def test_the_groups_far_below_are_not_moved_by_every_placement():
+    shares, moves = shares_of("ab", b=1), 0
+    shares.placed(shares.group("a"), 0)
+    run(shares, "a", 0.001)
+    for second in range(1, 281):
+        shares.advance(ticks(second))
+        moves += len(shares.placed(shares.group("b"), 0, 2)) - 1
+    assert moves == 10
+
+
+def test_a_restored_record_knows_which_groups_were_served():
+    shares, restored = charged(shares_of("abc"), a=10, b=30), shares_of("abc")
+    shares.placed(shares.group("a"), 0)
+    restored.restore(charged(shares, a=20).record(0))
+    restored.placed(restored.group("b"), 0)
+    assert restored.level == 20
 
 
 def test_everything_is_reset_when_the_last_run_stops_waiting():
@@ -112,7 +173,7 @@ def test_everything_is_reset_when_the_last_run_stops_waiting():
     shares.end_waiting(shares.group("c"))
     assert charges(shares) == {"a": 10, "b": 80, "c": 5}
     shares.end_waiting(shares.group("c"))
-    assert shares.record(ticks(20)) == SharesRecord(0, (), {"a": GroupRecord(0, None, SLOT, 0, 1)})
+    assert shares.record(ticks(20)) == SharesRecord(0, {"a": GroupRecord(0, None, SLOT, 0, 1)})
 
 
 def test_a_group_that_stops_running_costs_nothing_and_keeps_only_a_debt():
@@ -138,16 +199,16 @@ def test_a_record_shows_the_state_at_its_time_and_changes_nothing():
     shares = shares_of("bc", a=4, b=2)
     shares.advance(ticks(4))
     groups = {"a": GroupRecord(40, None, SLOT, 0, 4), "b": GroupRecord(20, 1, SLOT, 0, 2)}
-    assert shares.record(ticks(10)) == SharesRecord(20, (), {**groups, "c": GroupRecord(0, 2)})
+    assert shares.record(ticks(10)) == SharesRecord(20, {**groups, "c": GroupRecord(0, 2)})
     assert (shares.record(0).level, charges(shares)) == (8, {"a": 16, "b": 8, "c": 0})
 
 
 def test_a_restored_record_raises_only_the_groups_that_did_not_wait_then():
     shares = shares_of("abcd", e=1, f=1)
     known = {"a": GroupRecord(5, 77), "b": GroupRecord(5), "c": GroupRecord(50), "e": GroupRecord(5)}
-    shares.restore(SharesRecord(20, (1, 2), {**known, "idle": GroupRecord(60)}))
+    shares.restore(SharesRecord(20, {**known, "idle": GroupRecord(60)}))
     assert charges(shares) == {"a": 5, "b": 20, "c": 50, "d": 20, "e": 5, "f": 0, "idle": 60}
-    assert (shares.record(0)[:2], shares.group("a").since) == ((20, (1, 2)), 77)
+    assert (shares.level, shares.group("a").since) == (20, 77)
     stop(shares, "e")
     assert "e" not in charges(shares)
 
@@ -156,8 +217,8 @@ def test_a_restored_record_raises_only_the_groups_that_did_not_wait_then():
     ("charge", "standing"), [(44, "behind"), (45, "even"), (135, "even"), (136, "ahead")]
 )
 def test_a_group_is_even_while_its_charge_is_within_15_seconds_of_mean_cost_of_the_level(charge, standing):
-    shares = shares_of("ab", a=3, b=3)
-    shares.level, shares.group("a").charge = 90, charge
+    shares = shares_of("b", a=3, b=3)
+    shares.level, shares.group("a").charge, shares.group("b").charge = 90, charge, 90
     assert shares.standings([shares.group("a")], ticks(10)) == [standing]
 
 

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from competition import tenants
 from competition.checks import NOT_EXCUSED, Verdict, Watch, changes_by_unused_plugins, judge
 from competition.player import Player
 from competition.workloads import Arrival, Stream, Workload, draw
@@ -24,6 +25,11 @@ SLOW_SEEDS += [MISSED_TURNS, STARVED_BY_PRIORITY]
 )
 def test_a_workload_passes_all_checks(seed):
     assert judge(seed).faults == []
+
+
+@pytest.mark.parametrize("seed", [12, 48, *(pytest.param(seed, marks=slow) for seed in (0, 24, 52, 68))])
+def test_tenants_keep_their_shares_of_the_gpus_and_their_order_across_runtimes(seed):
+    assert tenants.draw(seed).faults() == []
 
 
 def played(seed):

@@ -124,7 +124,7 @@ def test_a_new_leader_begins_without_charges_and_without_the_levels_of_earlier_a
 def test_restoring_a_record_replaces_the_current_charges():
     scene = competing()
     for runtime in ("unknown", "py"):
-        scene.groups.restore("team-a", runtime, SharesRecord(7, (), {"a": GroupRecord(9)}))
+        scene.groups.restore("team-a", runtime, SharesRecord(7, {"a": GroupRecord(9)}))
     scene.groups.advance(*RUNTIME)
     assert (scene["a"].charge, scene["b"].charge, scene.reranked()) == (9, 7, "ab")
 

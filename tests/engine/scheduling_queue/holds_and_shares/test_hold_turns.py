@@ -137,7 +137,7 @@ def search_of(*classes):
 def test_only_the_class_whose_turn_it_is_may_begin_a_hold():
     first, second = waiting_class(), waiting_class()
     search = search_of(first, second)
-    assert search.next_class(Pods(), 0) is first
+    assert search.next_class(Pods(), {}, {}, 0) is first
     assert (search.may_hold(first), search.may_hold(second)) == (None, frozenset())
 
 
@@ -157,7 +157,7 @@ def test_a_class_is_skipped_only_if_it_is_known_to_wait_for_none_of_the_remainin
     second = waiting_class(changes=1, **last_turn)
     search = search_of(waiting_class(left="ab", changes=2), second)
     search.pod_changed(changed, 2)
-    assert search.next_class(Pods(), 2) is (second if asked else None)
+    assert search.next_class(Pods(), {}, {}, 2) is (second if asked else None)
 
 
 def test_the_name_of_a_deleted_pod_is_not_kept():

@@ -50,3 +50,12 @@ def test_a_stream_of_a_higher_priority_starves_a_large_run_only_with_priority_so
     streams = at_priority(1, runs("small", range(0, 300, 5), 8, cpu=1)), runs("large", [1], 5, cpu=4)
     result = played(300, map(active_plugin, [plugin, "Backfill"]), *streams, cpu=4)
     assert (result.wait_of("large-0") is None) == starves
+
+
+def test_a_large_urgent_run_starts_although_a_stream_passes_the_hold_of_a_lower_priority():
+    streams = (
+        at_priority(0, runs("low", [1], 5, cpu=4)),
+        at_priority(1, runs("small", range(0, 120, 5), 8, cpu=1)),
+        at_priority(9, runs("urgent", [41], 5, cpu=4)),
+    )
+    assert played(100, map(active_plugin, ALL_THREE), *streams, cpu=4).wait_of("urgent-0") == 17

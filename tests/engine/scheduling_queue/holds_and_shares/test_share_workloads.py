@@ -71,14 +71,32 @@ def test_a_tenant_with_a_cost_goes_first_once_it_is_behind_by_half_a_minute_of_t
     assert result.waits("a")[-1] == pytest.approx(start, abs=1.5)
 
 
-def test_a_run_passes_the_queue_for_the_only_gpu_if_it_has_a_separate_tenant():
-    """The manual advises this. As a Run of `red`, it would wait for as long as `red` starts others."""
+def test_a_tenant_that_keeps_starting_other_runs_gets_past_a_queue_for_the_only_gpu():
     others = runs("grey", [0] * 50, 1, gpu=1), runs("red", [0.3 + 5 * n for n in range(9)], 5, cpu=4)
-    waits = [
-        played(45, [fair_share()], *others, runs(tenant, [0.5], 1, gpu=1), cpu=8, gpu=1).waits(tenant)
-        for tenant in ("red", "own")
-    ]
-    assert (max(waits[0]) > 40, max(waits[1]) < 2) == (True, True)
+    assert (
+        max(played(45, [fair_share()], *others, runs("red", [0.5], 1, gpu=1), cpu=8, gpu=1).waits("red")) < 35
+    )
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("resources", "tenant", "starts"), [(None, "red", False), (["gpu"], "red", True), (None, "own", True)]
+)
+def test_the_manuals_remedies_help_a_run_that_starves_behind_long_gpu_runs(resources, tenant, starts):
+    queues = [steady(name, 1, 1_800, 0, 18_000, gpu=1) for name in "abc"]
+    builds = runs("red", range(1, 18_000, 125), 150, cpu=1), runs("flood", range(1, 18_000, 60), 300, cpu=1)
+    train = runs(tenant, [2_700], 1_800, gpu=1)[0]._replace(name="train")
+    seconds = 7_000 if starts else 18_000
+    result = played(seconds, [fair_share(resources=resources)], *queues, *builds, [train], cpu=4, gpu=1)
+    assert (result.wait_of("train") is not None) == starts
+
+
+@pytest.mark.slow
+def test_a_tenant_at_its_limit_does_not_let_a_newcomer_shut_the_others_out():
+    streams = steady("limited", 1.2, 60, 0, 3_000), steady("old", 7, 60, 0, 3_000)
+    shares = fair_share(limits={"limited": {"runs": 1}})
+    used = played(2_600, [shares], *streams, steady("new", 7, 60, 2_000, 3_000), runs=8).slots(since=2_000)
+    assert used["old"] > 2.5
 
 
 def test_an_urgent_run_gets_the_next_slot_of_its_tenant():
