@@ -9,7 +9,7 @@ from typing import Any
 from kruntimes_core.engine.decisions import NONE_TURNED_DOWN, Decision, PodRejection
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass
-from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.profile import (
     Profile,
 )

@@ -21,7 +21,7 @@ from kruntimes_core.engine.decision_format import (
     PluginDocument,
     ScoreDocument,
 )
-from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.profile import ActivePlugin, PluginError, Profile
 from kruntimes_core.framework.runtime import PodScores, Runner, Verdict, WaitingMessage
 from kruntimes_core.framework.runtime.plugin_calls import safe_str

@@ -18,7 +18,7 @@ from kruntimes_core.explanation.backlog import Backlog
 from kruntimes_core.explanation.changes import FreeLimit, Situation, carried
 from kruntimes_core.explanation.question import Question, age_order, on_pods
 from kruntimes_core.explanation.survey import Survey, Surveyor, in_time
-from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import Held, HoldsView, InvalidRunResult, Unschedulable

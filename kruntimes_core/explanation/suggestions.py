@@ -43,7 +43,7 @@ from kruntimes_core.explanation.question import on_pods
 from kruntimes_core.explanation.queue_document import selector_text
 from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays
 from kruntimes_core.explanation.survey import Survey, in_time
-from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import InvalidRunResult

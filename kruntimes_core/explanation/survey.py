@@ -20,7 +20,7 @@ from kruntimes_core.engine.decisions import (
 )
 from kruntimes_core.explanation.answer_format import FunnelStepDocument
 from kruntimes_core.explanation.changes import Situation
-from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import ActivePlugin, PluginError, Profile
 from kruntimes_core.framework.runtime import (

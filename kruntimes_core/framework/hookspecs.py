@@ -13,13 +13,14 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any
 
 import pluggy
 
-from kruntimes_core.model.deprecated import renamed, warn
+# The names of the next two imports can be imported from here too, as in earlier releases.
+from kruntimes_core.framework.hook_results import InvalidRun, Nomination, Reject  # noqa: F401
+from kruntimes_core.framework.host_api import HOST_APIS, NEWER_ARGUMENTS, NEWER_HOOKS, NEWER_USES  # noqa: F401
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.pod import Capacity, RuntimePod
 from kruntimes_core.model.run import Request, Run
@@ -36,86 +37,153 @@ hookspec = pluggy.HookspecMarker(PROJECT)
 hookimpl = pluggy.HookimplMarker(PROJECT)
 
 
-@dataclass(frozen=True, slots=True, init=False)
-class Reject:
-    """A plugin's result that a Pod cannot take the Run. From `admit`, it means that no Pod may.
-
-    reason: a CamelCase name from the plugin's own `reasons`.
-    detail: free text for the record of the decision only, never in a status or a metric.
-    retry_at: a time with a time zone, at which the Pod may become feasible even if nothing else changes.
-    pinned_elsewhere: the Run is tied to a different Pod, so this rejection does not explain why the
-    Run waits.
-    permanent: for `admit` only; waiting does not help this Run, which is then in the tier `never`.
-    """
-
-    reason: str
-    detail: str | None = None
-    retry_at: datetime | None = None
-    pinned_elsewhere: bool = False
-    permanent: bool = field(default=False, repr=False)
-
-    again_at = renamed("again_at", "retry_at")
-    elsewhere = renamed("elsewhere", "pinned_elsewhere")
-
-    def __init__(
-        self,
-        reason: str,
-        detail: str | None = None,
-        retry_at: datetime | None = None,
-        pinned_elsewhere: bool = False,
-        *,
-        permanent: bool = False,
-        again_at: datetime | None = None,
-        elsewhere: bool | None = None,
-    ) -> None:
-        """again_at, elsewhere: deprecated names of `retry_at` and `pinned_elsewhere`."""
-        if again_at is not None:
-            warn("Reject(again_at=)", "retry_at")
-            retry_at = again_at
-        if elsewhere is not None:
-            warn("Reject(elsewhere=)", "pinned_elsewhere")
-            pinned_elsewhere = elsewhere
-        object.__setattr__(self, "reason", reason)
-        object.__setattr__(self, "detail", detail)
-        object.__setattr__(self, "retry_at", retry_at)
-        object.__setattr__(self, "pinned_elsewhere", pinned_elsewhere)
-        object.__setattr__(self, "permanent", permanent)
-
-
-@dataclass(frozen=True, slots=True)
-class Nomination:
-    """The result of `postfilter`.
-
-    pod: the name of the Pod that is held for the Run from now on; None for no hold.
-    retry_at: a time with a time zone, at which the plugin wants to be called again even if nothing changes.
-    expected_duration: how long a Run without a timeout is expected to take at most. Such a Run may use the
-    held Pod if it would then end in time, and once it has lasted longer, it is expected to stay. Give it also
-    without a Pod, because it decides which Pods the Run waits for. With None, only timeouts count.
-    takes_over: the new hold must not add to the number of holds. If its Pod was not held, the last hold of
-    the parameter `replaceable` ends.
-    """
-
-    pod: str | None = None
-    retry_at: datetime | None = None
-    expected_duration: timedelta | None = None
-    takes_over: bool = field(default=False, repr=False)
-
-
-class InvalidRun(Exception):  # noqa: N818 - a public name
-    """Raised by `prefilter` for a Run that can never be scheduled: the Run ends as Failed.
-
-    reason: a CamelCase name, at most 1,024 characters: the reason of the Run's conditions.
-    message: what is wrong and what to do about it, for the owner of the Run.
-    """
-
-    def __init__(self, reason: str, message: str) -> None:
-        super().__init__(reason, message)
-        self.reason = reason
-        self.message = message
-
-
 class SchedulerHooks:
-    """The hooks that a plugin may implement, in the order in which a cycle calls them."""
+    """The hooks that a plugin may implement. The first five choose a Pod, and most plugins need no others."""
+
+    @hookspec
+    def prefilter(
+        self,
+        request: Request,
+        labels: LabelSet,
+        affinity: Affinity,
+        workspace: Workspace | None,
+        targets: Targets,
+        run: Run,
+        snapshot: Snapshot,
+        watched: Mapping[str, Mapping[str, Any]],
+        namespace: str,
+        runtime: str,
+    ) -> Any:
+        """Prepare this plugin's state for a Run, before any Pod is looked at.
+
+        request: the Run's complete request, which always contains `runs`.
+        labels: the Run's labels.
+        affinity: the Run's compiled `spec.affinity`.
+        workspace: the PersistentWorkspace that the Run refers to, or None. Its phase is `MISSING` if it does
+        not exist, and `FORBIDDEN` if the scheduler may not read workspaces.
+        targets: the active and assumed Runs of the namespace, by label set.
+        run: the whole Run. A `prefilter` that takes it is called for each Run.
+        snapshot: the Runtime's Pods, the namespace's targets and workspaces, and the time. A `prefilter` that
+        takes it is called in every cycle.
+        watched: for each name in the plugin's `watches`, the kept values by `name` or `namespace/name`, or
+        by the `index` of the `Watch`. It can be read only during the call, and counts as changed only if a
+        key that was read has changed.
+        namespace, runtime: those of the Run. Unlike `run`, they let equal Runs share one call.
+
+        Returns: None, or the state that the plugin's later hooks get. If states are hashable and equal by
+        value, Runs with equal states share the results of these hooks. Even a `Reject` is only a state: to
+        reject the Run, use `admit`.
+        Raises: `InvalidRun(reason, message)` for a Run that can never be scheduled.
+        """
+
+    @hookspec
+    def filter(
+        self,
+        pod: RuntimePod,
+        state: Any,
+        run: Run,
+        snapshot: Snapshot,
+        watched: Mapping[str, Mapping[str, Any]],
+    ) -> Reject | None:
+        """Decide whether a Run may be placed on a Pod.
+
+        Called for each Pod of the Runtime, ready or not, in the configured order of plugins, until
+        the first rejection.
+
+        pod: the Pod, with its usage and targets.
+        state: what this plugin's `prefilter` returned.
+        Returns: None to accept the Pod, or `Reject(reason)` with a reason from the plugin's `reasons`.
+        """
+
+    @hookspec
+    def score(
+        self,
+        pod: RuntimePod,
+        state: Any,
+        run: Run,
+        snapshot: Snapshot,
+        watched: Mapping[str, Mapping[str, Any]],
+    ) -> Any:
+        """Return a score for a feasible Pod. Higher is better, and no score rules a Pod out.
+
+        pod: a Pod that passed every filter.
+        state: what this plugin's `prefilter` returned.
+        Returns: an int 0..100; if the same plugin has a `normalize`, any value that can be compared with the
+        others.
+        """
+
+    @hookspec
+    def normalize(self, scores: Sequence[Any], state: Any, run: Run, snapshot: Snapshot) -> Sequence[int]:
+        """Scale this plugin's raw scores of all feasible Pods to 0..100, where higher is better.
+
+        Called once in a plan, when all raw scores are known. A cycle may plan again, for example after a
+        `reserve` rejected the best Pod. The scheduler may skip the call if it cannot change which Pod is
+        chosen (see `normalize_keeps_best`).
+
+        scores: the raw scores of the feasible Pods.
+        Returns: one int 0..100 for each score, in the given order.
+        """
+
+    @hookspec
+    def reserve(self, pod: RuntimePod, state: Any, run: Run, dry_run: bool, now: datetime) -> Reject | None:
+        """Reserve something of the plugin's own, from the choice of a Run's Pod to the end of its bind.
+
+        Called in the configured order of plugins, after the scheduler has reserved capacity. `unreserve`
+        follows at the bind, and no hook is called when the Run ends. Use `admit` to limit what Runs use while
+        they last.
+
+        pod: the chosen Pod, as it was when the Run was reserved on it.
+        dry_run: True if no real bind will follow, as in a plan, a simulation or a dry run. Give the same
+        result then, but change nothing outside of the plugin's instance. A plan or dry run on a live cluster
+        skips both `reserve` and `unreserve` of a plugin if one of them does not take this parameter.
+        now: the time, aware and UTC. A `reserve` that takes it may record the start for the plugin's own
+        `admit`, without `stateful`. Each rejection that follows from such records must have a `retry_at`,
+        because nothing else wakes the Run. Explanations do not call such a plugin.
+        Returns: None, or `Reject(reason)`. After a rejection the reservation ends, and the scheduler tries
+        the next best Pod in the same cycle. If none is left, the Run backs off, at most until the earliest
+        `retry_at`.
+        """
+
+    @hookspec
+    def unreserve(self, pod: RuntimePod, state: Any, run: Run, bound: bool, dry_run: bool) -> None:
+        """Release what `reserve` reserved.
+
+        Called when the reservation ends, in reverse order of plugins, exactly once for each `reserve` that
+        was called, even if that `reserve` rejected the Pod or raised. It must be idempotent. A plugin that
+        has this hook but no `reserve` loads with a warning, because the hook would never be called.
+
+        pod: the Pod for which `reserve` was called.
+        bound: True when the Run is bound, and the snapshot shows it on its Pod; False when the bind was
+        refused, the Run or its Pod went away, leadership was lost, or a plan ends. When the scheduler stops,
+        it is True only if the API server has confirmed the bind.
+        dry_run: the same value as for `reserve`.
+        """
+
+    # The remaining hooks decide between Runs that compete for the Pods.
+
+    @hookspec
+    def admit(
+        self,
+        state: Any,
+        usage: Usage,
+        watched: Mapping[str, Mapping[str, Any]],
+        namespace: str,
+        runtime: str,
+        now: datetime,
+    ) -> Reject | None:
+        """Decide whether a Run may be placed now, regardless of the Pod. This is the hook for quotas.
+
+        Called in each plan before the filters, in the configured order of plugins, until the first rejection.
+        A Run that is rejected here gets no hold.
+
+        state: what this plugin's `prefilter` returned.
+        usage: what the Runs of the namespace use now. The scheduler notes what the plugin reads of it and of
+        `watched`. It places the Run only if that is unchanged, and tries a rejected Run again if it changes.
+        namespace, runtime: those of the Run.
+        now: the time, aware and UTC. Its passing wakes no Run, so give a rejection that ends with time its
+        `retry_at`. An explanation may call the hook with a time in the future.
+        Returns: None to admit the Run, or `Reject(reason)` with a reason from the plugin's `reasons`.
+        """
 
     @hookspec
     def queue_key(
@@ -202,85 +270,6 @@ class SchedulerHooks:
         """
 
     @hookspec
-    def prefilter(
-        self,
-        request: Request,
-        labels: LabelSet,
-        affinity: Affinity,
-        workspace: Workspace | None,
-        targets: Targets,
-        run: Run,
-        snapshot: Snapshot,
-        watched: Mapping[str, Mapping[str, Any]],
-        namespace: str,
-        runtime: str,
-    ) -> Any:
-        """Prepare this plugin's state for a Run, before any Pod is looked at.
-
-        request: the Run's complete request, which always contains `runs`.
-        labels: the Run's labels.
-        affinity: the Run's compiled `spec.affinity`.
-        workspace: the PersistentWorkspace that the Run refers to, or None. Its phase is `MISSING` if it does
-        not exist, and `FORBIDDEN` if the scheduler may not read workspaces.
-        targets: the active and assumed Runs of the namespace, by label set.
-        run: the whole Run. A `prefilter` that takes it is called for each Run.
-        snapshot: the Runtime's Pods, the namespace's targets and workspaces, and the time. A `prefilter` that
-        takes it is called in every cycle.
-        watched: for each name in the plugin's `watches`, the kept values by `name` or `namespace/name`, or
-        by the `index` of the `Watch`. It can be read only during the call, and counts as changed only if a
-        key that was read has changed.
-        namespace, runtime: those of the Run. Unlike `run`, they let equal Runs share one call.
-
-        Returns: None, or the state that the plugin's later hooks get. If states are hashable and equal by
-        value, Runs with equal states share the results of these hooks. Even a `Reject` is only a state: to
-        reject the Run, use `admit`.
-        Raises: `InvalidRun(reason, message)` for a Run that can never be scheduled.
-        """
-
-    @hookspec
-    def admit(
-        self,
-        state: Any,
-        usage: Usage,
-        watched: Mapping[str, Mapping[str, Any]],
-        namespace: str,
-        runtime: str,
-        now: datetime,
-    ) -> Reject | None:
-        """Decide whether a Run may be placed now, regardless of the Pod. This is the hook for quotas.
-
-        Called in each plan before the filters, in the configured order of plugins, until the first rejection.
-        A Run that is rejected here gets no hold.
-
-        state: what this plugin's `prefilter` returned.
-        usage: what the Runs of the namespace use now. The scheduler notes what the plugin reads of it and of
-        `watched`. It places the Run only if that is unchanged, and tries a rejected Run again if it changes.
-        namespace, runtime: those of the Run.
-        now: the time, aware and UTC. Its passing wakes no Run, so give a rejection that ends with time its
-        `retry_at`. An explanation may call the hook with a time in the future.
-        Returns: None to admit the Run, or `Reject(reason)` with a reason from the plugin's `reasons`.
-        """
-
-    @hookspec
-    def filter(
-        self,
-        pod: RuntimePod,
-        state: Any,
-        run: Run,
-        snapshot: Snapshot,
-        watched: Mapping[str, Mapping[str, Any]],
-    ) -> Reject | None:
-        """Decide whether a Run may be placed on a Pod.
-
-        Called for each Pod of the Runtime, ready or not, in the configured order of plugins, until
-        the first rejection.
-
-        pod: the Pod, with its usage and targets.
-        state: what this plugin's `prefilter` returned.
-        Returns: None to accept the Pod, or `Reject(reason)` with a reason from the plugin's `reasons`.
-        """
-
-    @hookspec
     def postfilter(
         self,
         run: Run,
@@ -316,97 +305,18 @@ class SchedulerHooks:
         Pod, and `can_start` is true for it.
         """
 
-    @hookspec
-    def score(
-        self,
-        pod: RuntimePod,
-        state: Any,
-        run: Run,
-        snapshot: Snapshot,
-        watched: Mapping[str, Mapping[str, Any]],
-    ) -> Any:
-        """Return a score for a feasible Pod. Higher is better, and no score rules a Pod out.
-
-        pod: a Pod that passed every filter.
-        state: what this plugin's `prefilter` returned.
-        Returns: an int 0..100; if the same plugin has a `normalize`, any value that can be compared with the
-        others.
-        """
-
-    @hookspec
-    def normalize(self, scores: Sequence[Any], state: Any, run: Run, snapshot: Snapshot) -> Sequence[int]:
-        """Scale this plugin's raw scores of all feasible Pods to 0..100, where higher is better.
-
-        Called once in a plan, when all raw scores are known. A cycle may plan again, for example after a
-        `reserve` rejected the best Pod. The scheduler may skip the call if it cannot change which Pod is
-        chosen (see `normalize_keeps_best`).
-
-        scores: the raw scores of the feasible Pods.
-        Returns: one int 0..100 for each score, in the given order.
-        """
-
-    @hookspec
-    def reserve(self, pod: RuntimePod, state: Any, run: Run, dry_run: bool, now: datetime) -> Reject | None:
-        """Reserve something of the plugin's own, from the choice of a Run's Pod to the end of its bind.
-
-        Called in the configured order of plugins, after the scheduler has reserved capacity. `unreserve`
-        follows at the bind, and no hook is called when the Run ends. Use `admit` to limit what Runs use while
-        they last.
-
-        pod: the chosen Pod, as it was when the Run was reserved on it.
-        dry_run: True if no real bind will follow, as in a plan, a simulation or a dry run. Give the same
-        result then, but change nothing outside of the plugin's instance. A plan or dry run on a live cluster
-        skips both `reserve` and `unreserve` of a plugin if one of them does not take this parameter.
-        now: the time, aware and UTC. A `reserve` that takes it may record the start for the plugin's own
-        `admit`, without `stateful`. Each rejection that follows from such records must have a `retry_at`,
-        because nothing else wakes the Run. Explanations do not call such a plugin.
-        Returns: None, or `Reject(reason)`. After a rejection the reservation ends, and the scheduler tries
-        the next best Pod in the same cycle. If none is left, the Run backs off, at most until the earliest
-        `retry_at`.
-        """
-
-    @hookspec
-    def unreserve(self, pod: RuntimePod, state: Any, run: Run, bound: bool, dry_run: bool) -> None:
-        """Release what `reserve` reserved.
-
-        Called when the reservation ends, in reverse order of plugins, exactly once for each `reserve` that
-        was called, even if that `reserve` rejected the Pod or raised. It must be idempotent. A plugin that
-        has this hook but no `reserve` loads with a warning, because the hook would never be called.
-
-        pod: the Pod for which `reserve` was called.
-        bound: True when the Run is bound, and the snapshot shows it on its Pod; False when the bind was
-        refused, the Run or its Pod went away, leadership was lost, or a plan ends. When the scheduler stops,
-        it is True only if the API server has confirmed the bind.
-        dry_run: the same value as for `reserve`.
-        """
-
 
 GROUP_HOOKS = ("group_key", "group_cost")
 FLOW_ARGUMENTS = frozenset({"last_in_order", "overtaken"})
 """The arguments of `queue_key` for which the scheduler has to track flows."""
 SINGLE_HOOKS = {("queue_key",): "order the queue", GROUP_HOOKS: "order groups", ("postfilter",): "hold Pods"}
 """The hooks that only one plugin may implement, each with the words that errors use for its job."""
-HOST_APIS = ("1.0", "1.1", "1.2", "1.3", "1.4", "1.5")
-"""The versions of the host API. Each only adds to the one before."""
-NEWER_HOOKS = {"group_key": "1.1", "admit": "1.1", "postfilter": "1.1", "group_cost": "1.2"}
-"""The version that added each hook. An older plugin may use these names for functions of its own."""
-NEWER_ARGUMENTS = {"watched": "1.1", "durations": "1.2", "last_of_group": "1.2", "dry_run": "1.2"}
-NEWER_ARGUMENTS |= dict.fromkeys(sorted(FLOW_ARGUMENTS), "1.3") | {"replaceable": "1.5"}
-NEWER_USES = dict.fromkeys(
-    [(hook, name) for hook in ("prefilter", "admit") for name in ("namespace", "runtime")]
-    + [(hook, "watched") for hook in ("queue_key", "group_key", "postfilter")]
-    + [("queue_key", "group")],
-    "1.2",
-) | {("admit", "now"): "1.3", ("reserve", "now"): "1.3"}
-"""For a (hook, argument), the version that added it to that hook, if `NEWER_ARGUMENTS` does not tell."""
-WATCH_INDEX = "the index of a watch"
-NEWER_FEATURES = {WATCH_INDEX: "1.5"}
-"""The version that added each feature that is neither a hook nor an argument, by its name in messages."""
 
 
 def hook_names() -> tuple[str, ...]:
-    """Return the names of all hooks, in the order in which they are declared."""
-    return tuple(name for name in vars(SchedulerHooks) if not name.startswith("_"))
+    """Return the names of all hooks, in the order in which the scheduler calls them for a Run."""
+    before_scoring = ("queue_key", *GROUP_HOOKS, "prefilter", "admit", "filter", "postfilter")
+    return (*before_scoring, "score", "normalize", "reserve", "unreserve")
 
 
 def argument_names(hook: str) -> tuple[str, ...]:

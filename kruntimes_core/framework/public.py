@@ -1,6 +1,7 @@
 """The only list of the names that a plugin may rely on. The package `kruntimes_core` exports them."""
 
-from kruntimes_core.framework.hookspecs import InvalidRun, Nomination, Reject, hookimpl
+from kruntimes_core.framework.hook_results import InvalidRun, Nomination, Reject
+from kruntimes_core.framework.hookspecs import hookimpl
 from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.hold import Hold, needed_holds

@@ -16,7 +16,7 @@ from kruntimes_core.framework.configuration import (
     build_profiles,
 )
 from kruntimes_core.framework.configuration.models import Origin
-from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile
 from kruntimes_core.model.metadata import is_retired

@@ -1,6 +1,6 @@
 """The hooks and their parameters are a promise to plugin authors, so they are pinned here."""
 
-from kruntimes_core.framework.hookspecs import argument_names, hook_names
+from kruntimes_core.framework.hookspecs import SchedulerHooks, argument_names, hook_names
 
 # The arguments that each hook may name (docs/reference/plugin-api.md).
 PROMISED = {
@@ -32,7 +32,7 @@ PROMISED = {
     ),
     "admit": ("state", "usage", "watched", "namespace", "runtime", "now"),
     "filter": ("pod", "state", "run", "snapshot", "watched"),
-    "postfilter": ("run", "hold", "holds", "candidates", "now", "durations", "watched"),
+    "postfilter": ("run", "hold", "holds", "candidates", "now", "durations", "watched", "replaceable"),
     "score": ("pod", "state", "run", "snapshot", "watched"),
     "normalize": ("scores", "state", "run", "snapshot"),
     "reserve": ("pod", "state", "run", "dry_run", "now"),
@@ -42,6 +42,7 @@ PROMISED = {
 
 def test_the_hooks_are_these_in_the_order_of_a_cycle() -> None:
     assert hook_names() == tuple(PROMISED)
+    assert {name for name in vars(SchedulerHooks) if not name.startswith("_")} == set(PROMISED)
 
 
 def test_each_hook_may_take_exactly_these_arguments() -> None:

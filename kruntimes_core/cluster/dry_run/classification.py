@@ -19,7 +19,7 @@ from kruntimes_core.cluster.dry_run.report import (
 )
 from kruntimes_core.engine.decisions import Decision, Outcome
 from kruntimes_core.engine.plugin_work import EvaluateWork, Evaluation, EvaluationInput
-from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import PluginFailure, PodScores
 from kruntimes_core.framework.runtime.plugin_calls import safe_str

@@ -24,16 +24,18 @@ from pydantic import BaseModel
 from kruntimes_core.framework.hookspecs import (
     FLOW_ARGUMENTS,
     GROUP_HOOKS,
+    PROJECT,
+    SchedulerHooks,
+    argument_names,
+    hook_names,
+)
+from kruntimes_core.framework.host_api import (
     HOST_APIS,
     NEWER_ARGUMENTS,
     NEWER_FEATURES,
     NEWER_HOOKS,
     NEWER_USES,
-    PROJECT,
     WATCH_INDEX,
-    SchedulerHooks,
-    argument_names,
-    hook_names,
 )
 from kruntimes_core.framework.plugin_registry.errors import HOST_API, InvalidPlugin, plugin_code
 from kruntimes_core.framework.plugin_registry.lost_hooks import misdeclared

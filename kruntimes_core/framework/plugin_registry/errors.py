@@ -10,7 +10,7 @@ from types import CodeType
 from typing import NamedTuple
 
 from kruntimes_core import __version__
-from kruntimes_core.framework.hookspecs import HOST_APIS
+from kruntimes_core.framework.host_api import HOST_APIS
 from kruntimes_core.framework.runtime.plugin_calls import describe
 from kruntimes_core.model.messages import InputError
 

@@ -20,7 +20,8 @@ from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 from types import ModuleType
 
-from kruntimes_core.framework.hookspecs import NEWER_HOOKS, hook_names
+from kruntimes_core.framework.hookspecs import hook_names
+from kruntimes_core.framework.host_api import NEWER_HOOKS
 from kruntimes_core.framework.plugin_registry.collectors import replacing_collectors
 from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
 from kruntimes_core.framework.plugin_registry.lost_hooks import without_prefix

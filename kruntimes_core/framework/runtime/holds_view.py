@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
-from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.runtime.waiting_message import ROOM_HELD
 from kruntimes_core.model.hold import Hold, keeps_off
 from kruntimes_core.model.run import Run

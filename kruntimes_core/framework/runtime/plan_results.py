@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime.admission import UsageReads
 from kruntimes_core.framework.runtime.prefilter import InvalidRunResult, PreFilterState

@@ -20,7 +20,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from kruntimes_core.framework.hookspecs import InvalidRun, Nomination, Reject
+from kruntimes_core.framework.hook_results import InvalidRun, Nomination, Reject
 from kruntimes_core.framework.profile import (
     ActivePlugin,
     Hook,

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 from weakref import WeakKeyDictionary
 
-from kruntimes_core.framework.hookspecs import Nomination
+from kruntimes_core.framework.hook_results import Nomination
 from kruntimes_core.framework.profile import InvalidResultError, Profile
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.filter import CachedVerdicts, Filters

@@ -11,7 +11,7 @@ from operator import attrgetter
 from typing import Any
 from weakref import WeakValueDictionary, ref
 
-from kruntimes_core.framework.hookspecs import InvalidRun
+from kruntimes_core.framework.hook_results import InvalidRun
 from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.state_equality import StateKey, share_key

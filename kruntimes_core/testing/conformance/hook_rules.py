@@ -9,7 +9,8 @@ from itertools import cycle, pairwise, product
 from typing import Any
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import greatest
-from kruntimes_core.framework.hookspecs import GROUP_HOOKS, InvalidRun, Nomination, Reject
+from kruntimes_core.framework.hook_results import InvalidRun, Nomination, Reject
+from kruntimes_core.framework.hookspecs import GROUP_HOOKS
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.runtime.plugin_calls import describe
 from kruntimes_core.model.messages import counted

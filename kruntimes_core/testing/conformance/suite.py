@@ -13,7 +13,8 @@ from dataclasses import replace
 from typing import Any
 
 from kruntimes_core.framework.configuration.arguments import masked
-from kruntimes_core.framework.hookspecs import HOST_APIS, hook_names
+from kruntimes_core.framework.hookspecs import hook_names
+from kruntimes_core.framework.host_api import HOST_APIS
 from kruntimes_core.framework.plugin_registry import (
     LoadedPlugin,
     LoadError,

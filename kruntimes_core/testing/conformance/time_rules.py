@@ -11,7 +11,7 @@ from datetime import datetime
 from itertools import combinations
 from typing import Any
 
-from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.runtime.admission import ReadUsage
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.usage import NO_USAGE

@@ -13,7 +13,8 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import check_key
-from kruntimes_core.framework.hookspecs import GROUP_HOOKS, InvalidRun, Nomination, Reject
+from kruntimes_core.framework.hook_results import InvalidRun, Nomination, Reject
+from kruntimes_core.framework.hookspecs import GROUP_HOOKS
 from kruntimes_core.framework.profile import (
     ActivePlugin,
     CurrentCall,

@@ -2,6 +2,7 @@
 
 import weakref
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -127,7 +128,7 @@ def waiting_class(given=None, left=None, changes=None, awake=False):
     first = SimpleNamespace(holder=False, arrival=1)
     pods = [None if names is None else frozenset(names) for names in (given, left)]
     turn = None if changes is None else HoldTurn(1, changes, *pods, {})
-    return SimpleNamespace(first=lambda: first, hold_turn=turn, awake=awake)
+    return Mock(spec=[], first=lambda: first, hold_turn=turn, awake=awake)
 
 
 def search_of(*classes):

@@ -1,0 +1,86 @@
+"""What hooks return or raise: a rejection, the nomination of a Pod, and an invalid Run."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+
+from kruntimes_core.model.deprecated import renamed, warn
+
+
+@dataclass(frozen=True, slots=True, init=False)
+class Reject:
+    """A plugin's result that a Pod cannot take the Run. From `admit`, it means that no Pod may.
+
+    reason: a CamelCase name from the plugin's own `reasons`.
+    detail: free text for the record of the decision only, never in a status or a metric.
+    retry_at: a time with a time zone, at which the Pod may become feasible even if nothing else changes.
+    pinned_elsewhere: the Run is tied to a different Pod, so this rejection does not explain why the
+    Run waits.
+    permanent: for `admit` only; waiting does not help this Run, which is then in the tier `never`.
+    """
+
+    reason: str
+    detail: str | None = None
+    retry_at: datetime | None = None
+    pinned_elsewhere: bool = False
+    permanent: bool = field(default=False, repr=False)
+
+    again_at = renamed("again_at", "retry_at")
+    elsewhere = renamed("elsewhere", "pinned_elsewhere")
+
+    def __init__(
+        self,
+        reason: str,
+        detail: str | None = None,
+        retry_at: datetime | None = None,
+        pinned_elsewhere: bool = False,
+        *,
+        permanent: bool = False,
+        again_at: datetime | None = None,
+        elsewhere: bool | None = None,
+    ) -> None:
+        """again_at, elsewhere: deprecated names of `retry_at` and `pinned_elsewhere`."""
+        if again_at is not None:
+            warn("Reject(again_at=)", "retry_at")
+            retry_at = again_at
+        if elsewhere is not None:
+            warn("Reject(elsewhere=)", "pinned_elsewhere")
+            pinned_elsewhere = elsewhere
+        object.__setattr__(self, "reason", reason)
+        object.__setattr__(self, "detail", detail)
+        object.__setattr__(self, "retry_at", retry_at)
+        object.__setattr__(self, "pinned_elsewhere", pinned_elsewhere)
+        object.__setattr__(self, "permanent", permanent)
+
+
+@dataclass(frozen=True, slots=True)
+class Nomination:
+    """The result of `postfilter`.
+
+    pod: the name of the Pod that is held for the Run from now on; None for no hold.
+    retry_at: a time with a time zone, at which the plugin wants to be called again even if nothing changes.
+    expected_duration: how long a Run without a timeout is expected to take at most. Such a Run may use the
+    held Pod if it would then end in time, and once it has lasted longer, it is expected to stay. Give it also
+    without a Pod, because it decides which Pods the Run waits for. With None, only timeouts count.
+    takes_over: the new hold must not add to the number of holds. If its Pod was not held, the last hold of
+    the parameter `replaceable` ends.
+    """
+
+    pod: str | None = None
+    retry_at: datetime | None = None
+    expected_duration: timedelta | None = None
+    takes_over: bool = field(default=False, repr=False)
+
+
+class InvalidRun(Exception):  # noqa: N818 - a public name
+    """Raised by `prefilter` for a Run that can never be scheduled: the Run ends as Failed.
+
+    reason: a CamelCase name, at most 1,024 characters: the reason of the Run's conditions.
+    message: what is wrong and what to do about it, for the owner of the Run.
+    """
+
+    def __init__(self, reason: str, message: str) -> None:
+        super().__init__(reason, message)
+        self.reason = reason
+        self.message = message
