@@ -1,7 +1,8 @@
-"""`python tests/support/figures.py` measures the figures of docs/performance.md, and writes them there.
+"""`python tests/support/figures.py` measures the figures of docs/performance.md, and prints that page.
 
-With `--go-scheduler` it measures the README's comparison instead. It starts its own etcd and kube-apiserver,
-and needs a quiet machine. With `--tiny` it only tries every command at a tiny size, and prints the page.
+With `--go-scheduler` it measures the comparison too, and writes the page and the README. So their figures
+always come from one run. It starts its own etcd and kube-apiserver, and needs a quiet machine. With `--tiny`
+it only tries every command at a tiny size, and writes nothing.
 """
 
 from __future__ import annotations
@@ -104,13 +105,14 @@ def _api_server() -> Iterator[Path]:
         yield cluster.kubeconfig
 
 
-def compared(kubeconfig: Path, go_scheduler: str, *, tiny: bool) -> tuple[dict[str, Report], ...]:
-    """The reports of our scheduler and of the Go scheduler, which take turns at each command."""
+def measured(kubeconfig: Path, go_scheduler: str | None, *, tiny: bool) -> tuple[dict[str, Report], ...]:
+    """Return our reports and the Go scheduler's. Each compared command runs for both, one after the other."""
     ours, go = {}, {}
-    start_go = shlex.quote(f"{shlex.quote(go_scheduler)} {_GO_FLAGS}")
-    for command in dict.fromkeys(command for command, _, _ in COMPARED.values()):
+    for command in COMMANDS:
         ours[command] = _report(command, kubeconfig, tiny=tiny)
-        go[command] = _report(f"{command} --scheduler-cmd {start_go}", kubeconfig, tiny=tiny)
+        if go_scheduler and any(command == compared for compared, _, _ in COMPARED.values()):
+            start_go = shlex.quote(f"{shlex.quote(go_scheduler)} {_GO_FLAGS}")
+            go[command] = _report(f"{command} --scheduler-cmd {start_go}", kubeconfig, tiny=tiny)
     return ours, go
 
 
@@ -161,14 +163,14 @@ def rewritten(page: str, reports: Mapping[str, Report]) -> str:
     return re.sub(r"(?m)^Hardware: .*", lambda _: _hardware(reports[BACKLOG]), page)
 
 
-def with_comparison(readme: str, ours: Mapping[str, Report], go: Mapping[str, Report]) -> str:
-    """The README with the figures of both schedulers in the table of its comparison."""
+def with_comparison(page: str, ours: Mapping[str, Report], go: Mapping[str, Report]) -> str:
+    """The page with the figures of both schedulers in the table of its comparison."""
     table = _lines(
         [title, *(_cell(reports[command]["summary"][key], factor) for reports in (ours, go))]
         for title, (command, key, factor) in COMPARED.items()
     )
-    heading = r"(## Compared with the Go scheduler\n(?s:.*?)\| --- .*\n)(?:\|.*\n)*"
-    return re.sub(heading, lambda found: found[1] + table, readme)
+    heading = r"(\| this scheduler \| the Go scheduler \|\n.*\n)(?:\|.*\n)*"
+    return re.sub(heading, lambda found: found[1] + table, page)
 
 
 def _lines(rows: Iterable[Sequence[str]]) -> str:
@@ -249,18 +251,14 @@ def _hardware(report: Report) -> str:
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--tiny", action="store_true")
-    parser.add_argument("--go-scheduler", metavar="PROGRAM", help="measure the README's comparison instead")
+    parser.add_argument("--go-scheduler", metavar="PROGRAM", help="compare with it, and write the pages")
     given = parser.parse_args()
     with _api_server() as server:
-        if given.go_scheduler:
-            path = ROOT / "README.md"
-            text = with_comparison(path.read_text(), *compared(server, given.go_scheduler, tiny=given.tiny))
-        else:
-            path = ROOT / "docs/performance.md"
-            text = rewritten(
-                path.read_text(), {one: _report(one, server, tiny=given.tiny) for one in COMMANDS}
-            )
-    if given.tiny:
-        sys.stdout.write(text)
+        both = measured(server, given.go_scheduler, tiny=given.tiny)
+    path, readme = ROOT / "docs/performance.md", ROOT / "README.md"
+    text = rewritten(path.read_text(), both[0])
+    if given.go_scheduler and not given.tiny:
+        path.write_text(with_comparison(text, *both))
+        readme.write_text(with_comparison(readme.read_text(), *both))
     else:
-        path.write_text(text)
+        sys.stdout.write(text)
