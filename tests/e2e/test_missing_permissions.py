@@ -12,6 +12,7 @@ from virtual.calls import status
 
 from faultproxy.faults import Fault, Match
 from faultproxy.proxy import FaultProxy, fault_proxy
+from kruntimes_core.cluster.informers.event_handler import WITHOUT_OPTIONAL
 from kruntimes_core.cluster.permissions import REQUIRED, Permission
 from realcluster.access import (
     ELECTING_RULES,
@@ -161,6 +162,10 @@ def test_a_revoked_permission_is_reported_until_it_is_granted_again(
     use(site, right)
     named = f"cannot {right.verb} {right.title} in {site.work.namespace}: forbidden"
     site.scheduler.wait_until(lambda: named in site.checks())
+    if right.resource == "persistentworkspaces":
+        # After a broken watch, a 403 counts as a restart of the API server until it has lasted.
+        site.scheduler.wait_until(lambda: WITHOUT_OPTIONAL in site.checks(), LONGEST_SECONDS)
+        assert f"{named}: grant the verb" in site.checks()
     status, why = site.scheduler.get("probes", "/readyz")
     needed = right.resource not in ("events", "persistentworkspaces")
     told = f"cannot {right.verb} {right.title}: forbidden"

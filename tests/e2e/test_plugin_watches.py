@@ -72,6 +72,7 @@ def test_runs_wait_for_permission_resource_and_label_and_go_on_without_a_restart
 
     work.wait_for("py", placed)
     work.wait_for("torch", mentioning("list and watch nodes (see `kruntimes config rbac`)"))
+    scheduler.says_like("cannot list nodes: forbidden: grant the verb")  # once the refusal has lasted
     status, probe = scheduler.get("probes", "/readyz?verbose")
     assert (status, "cannot list nodes: forbidden" in probe, "kruntimes config rbac" in probe) == (
         200,
@@ -81,7 +82,6 @@ def test_runs_wait_for_permission_resource_and_label_and_go_on_without_a_restart
     assert work.namespace not in probe
     assert "permission to list and watch nodes" in scheduler.get("debug", "/queue")[1]
     assert scheduler.metric("missing_permissions", verb="list", resource="nodes") == 1
-    scheduler.says_like("cannot list nodes: forbidden")
 
     whom = f"--serviceaccount={account.namespace}:{account.name}"
     printed = site.run("config", "rbac", "--config", tmp_path / "scheduler.yaml", "-o", "manifests", whom)

@@ -260,11 +260,14 @@ class Injector:
         self._reload(replace(self._deployment.rules, label=random.choice(LABELS)))
 
     def _watch_forbidden(self, fault: Fault, random: Random) -> None:
-        """An open watch outlives its permission, so it is cut."""
+        """An open watch outlives its permission, so it is ended or cut.
+
+        After a cut, the scheduler takes a brief 403 for a restart of the API server, and keeps its objects.
+        """
         plural, verbs = random.choice(_WATCHED), random.choice((("watch",), ("list", "watch", "version")))
         self._open("permission withdrawn", fault, tuple((verb, plural) for verb in verbs))
         for stream in self._streams(plural):
-            stream.cut()
+            random.choice((stream.end, stream.end, stream.cut))()
 
     def _open(self, kind: str, fault: Fault, subjects: tuple[object, ...] | None) -> None:
         window = Window(fault, now() + fault.seconds, None, subjects, chance=1.0)

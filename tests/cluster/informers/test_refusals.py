@@ -217,3 +217,16 @@ async def test_a_list_of_one_namespace_keeps_the_cached_runs_of_the_others(site:
     await site.passes(2)
     assert site.scheduler.engine.sizes["runs"] == 2
     assert site.server.list(RUNS).objects
+
+
+@pytest.mark.parametrize("broken", [True, False])
+@scheduler_scene()
+async def test_refused_workspaces_count_as_a_brief_outage_only_after_a_broken_watch(site, broken):
+    await started(site)
+    site.api.faults.append(always(("watch", "persistentworkspaces"), status(403, "Forbidden")))
+    stream = site.api.stream_of("persistentworkspaces")
+    (stream.cut if broken else stream.end)()
+    await site.passes(5)
+    assert site.scheduler.deciding is not broken
+    await site.passes(15)
+    assert (site.scheduler.deciding, site.why_not_ready()) == (True, [])
