@@ -228,7 +228,7 @@ def test_a_scheduler_without_any_plugin_works_and_says_what_is_missing(
     listed = bare.run("plugins", "list")
     assert (listed.returncode, listed.stdout) == (1, "")
     assert all(f" {distribution}" in listed.stderr for distribution in SUPPLIED.values())
-    assert bare.run("--version").stdout == "kruntimes 0.6.0\n"
+    assert bare.run("--version").stdout == "kruntimes 0.7.0\n"
     config = configured("allowNoCapacityFilter: true\nplugins: {disabled: ['*']}")
     document = json.loads(bare.run("plan", "-f", file, "--config", config, "-o", "json").stdout)
     assert document["plugins"] == []
