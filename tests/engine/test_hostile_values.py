@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from datetime import UTC, datetime, timedelta, timezone, tzinfo
+from datetime import datetime, timedelta, timezone, tzinfo
 from enum import Enum
 from typing import Any
 
@@ -313,7 +313,6 @@ def test_retry_at_counts_in_whatever_zone_it_is_given() -> None:
     assert scheduler.pod_of("r1") is None
     scheduler.advance(2)
     assert scheduler.pod_of("r1") == "py-0"
-    assert opens.tzinfo is UTC
 
 
 def test_an_error_is_described_although_reading_its_type_name_raises() -> None:

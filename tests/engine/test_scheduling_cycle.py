@@ -265,10 +265,10 @@ def test_two_runs_with_self_affinity_that_are_planned_together_go_to_one_pod(
     scheduler: SteppedScheduler,
 ) -> None:
     """Both plans see no target. The first placement makes the second plan outdated."""
-    scheduler.pod("py-0", runs=4)
-    scheduler.pod("py-1", runs=4)
+    scheduler.pod("py-0", runs=4, capacity={"cpu": "2"})
+    scheduler.pod("py-1", runs=4, capacity={"cpu": "8"})
     scheduler.run("r1", **COHORT)
-    scheduler.run("r2", **COHORT)
+    scheduler.run("r2", requests={"cpu": 2}, **COHORT)  # by itself, it would choose py-1
     scheduler.observe()
     first, second = scheduler.take(), scheduler.take()
     scheduler.finish(first)

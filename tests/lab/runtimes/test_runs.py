@@ -216,4 +216,4 @@ def test_the_duration_and_failure_of_a_run_do_not_depend_on_the_order_of_runs(se
     assert [behaviour.fate("default", f"r{number}", 1) for number in reversed(range(400))] == fates[::-1]
     assert all(1.0 <= seconds <= 5.0 for seconds, _ in fates)
     assert 120 < sum(fails for _, fails in fates) < 280
-    assert fates != [Behaviour(run=(1.0, 5.0), seed=seed + 9).fate("default", "r0", 1)] * 400
+    assert fates[0] != Behaviour(run=(1.0, 5.0), failure_rate=0.5, seed=seed + 9).fate("default", "r0", 1)
