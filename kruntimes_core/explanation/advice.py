@@ -84,7 +84,7 @@ _ABOUT_PATCH = (
 )
 _ABOUT_SCALE = (
     "If a manifest sets `replicas`, raise it there too, or its next apply removes the added Pods."
-    " Without the guard, that ends their Runs"
+    " Without the guard, removing those Pods ends their Runs"
 )
 # `kubectl describe` shows the reason of the Deployment's condition, but not its message.
 _ABOUT_DEPLOYMENT = "The reason FailedCreate means that a quota or a policy refuses its Pods"

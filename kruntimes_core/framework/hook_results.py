@@ -63,8 +63,8 @@ class Nomination:
     expected_duration: how long a Run without a timeout is expected to take at most. Such a Run may use the
     held Pod if it would then end in time, and once it has lasted longer, it is expected to stay. Give it also
     without a Pod, because it decides which Pods the Run waits for. With None, only timeouts count.
-    takes_over: the new hold must not add to the number of holds. If its Pod was not held, the last hold of
-    the parameter `replaceable` ends.
+    takes_over: if this is true and the Pod is not held, the last hold in the parameter `replaceable` ends. It
+    has no effect if `replaceable` is empty, so check your own limit on holds first.
     """
 
     pod: str | None = None

@@ -1,9 +1,9 @@
 """The hooks. Their docstrings are the contract between the scheduler and every plugin.
 
-An implementation declares only the parameters that it needs, and **its result is reused until one of those
-arguments changes**. It must be a plain function: no defaults, no `*args`, no keyword-only arguments, no
-coroutine, no generator, no pluggy wrapper, no `tryfirst` or `trylast`. It must not change its arguments, talk
-to Kubernetes, or read a clock (the time is `now` or `snapshot.now`).
+An implementation declares only the parameters that it needs, and **the result of `prefilter`, `filter` or
+`score` is reused until one of those arguments changes**. It must be a plain function: no defaults, no
+`*args`, no keyword-only arguments, no coroutine, no generator, no pluggy wrapper, no `tryfirst` or `trylast`.
+It must not change its arguments, talk to Kubernetes, or read a clock (the time is `now` or `snapshot.now`).
 
 Any exception other than `InvalidRun` from `prefilter` is a plugin error. The cycle then ends, the scheduler
 reserves and writes nothing, and it tries the Run again after a backoff.
@@ -298,9 +298,10 @@ class SchedulerHooks:
         the Pod that lacks least. They are computed only if they are read, and have no length or index.
         `needed_holds` selects those that would help the Run.
         durations: as for `queue_key`. watched: as for `prefilter`.
-        replaceable: those of `holds` that the Run may take over now, because it may pass them, in the order
-        of their Runs in the queue. If the hook takes this parameter, their Pods can be candidates too.
-        Nominating such a Pod ends the other Run's hold.
+        replaceable: those of `holds` that the Run may pass because of its queue key, and so may take over,
+        in the order of their Runs in the queue. It is empty if the Run has a hold, or may not begin one now.
+        If the hook takes this parameter, these Pods can be `candidates` although they are held. Nominating
+        one of them ends the other Run's hold.
         Returns: a `Nomination`, or None for no hold. A hold lasts only as long as each call nominates its
         Pod, and `can_start` is true for it.
         """

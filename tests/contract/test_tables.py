@@ -35,7 +35,7 @@ def test_a_table_of_runs(site: RecordingClient) -> None:
 
 
 @contract
-def test_tables_in_pages_and_with_whole_objects(site: RecordingClient) -> None:
+def test_tables_in_pages_and_with_whole_objects_are_served(site: RecordingClient) -> None:
     for name in ("a", "b", "c"):
         site.made(RUNS, run_body(name))
     page = site.send("GET", site.path(RUNS), accept=TABLE, limit=2).body

@@ -27,5 +27,5 @@ def helps(answer: AnswerDocument) -> list[str]:
 
 SCALE_CAUTIONS = (
     "If a manifest sets `replicas`, raise it there too, or its next apply removes the added Pods."
-    " Without the guard, that ends their Runs:"
+    " Without the guard, removing those Pods ends their Runs:"
 )

@@ -198,7 +198,7 @@ def test_each_caution_has_its_own_line_between_the_action_and_the_command(profil
     assert shown(asked(full(profiles), after=90)).splitlines()[-4:] == [
         "  Or double the number of Pods, to shorten the wait.",
         "  - If a manifest sets `replicas`, raise it there too, or its next apply removes the added Pods.",
-        "  - Without the guard, that ends their Runs.",
+        "  - Without the guard, removing those Pods ends their Runs.",
         "      kruntimes scale py --add 2 -n team-a",
     ]
 
