@@ -27,7 +27,7 @@ from kruntimes_core.engine.watched_values import WatchedValues
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.model.fields import Object
-from kruntimes_core.model.kept_values import KeepFailure, KeptValues, MissingObjects, Overview, Watched
+from kruntimes_core.model.kept_values import KeepFailure, KeptValues, MissingObjects, Watched, WholeWatch
 from kruntimes_core.model.status_patches import WAITING_PREFIX
 from kruntimes_core.model.watch import RBAC_COMMAND, Source, Watch, object_key, selects, source_of
 
@@ -287,7 +287,7 @@ class Watches:
             store.missing = None
             self._publish(store, [])
 
-    def _publish(self, store: WatchStore, changed: list[str | Overview]) -> None:
+    def _publish(self, store: WatchStore, changed: list[str | WholeWatch]) -> None:
         """Make the store's values visible to plans, and wake the Runs that depend on the `changed` keys.
 
         If the reason why objects are missing has changed, wake all Runs of the profile. The keys of the

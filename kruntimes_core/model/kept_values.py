@@ -96,7 +96,7 @@ def checked_for_index(value: Any, index: str | None) -> Any:
     return KeepFailure(f"returned {shown}; return None, or a dict with a string under the index {index!r}")
 
 
-class Overview(Enum):
+class WholeWatch(Enum):
     """What a hook can depend on in a watch, other than the value of one key."""
 
     FAILURES = auto()
@@ -126,9 +126,9 @@ class KeptValues:
         """Return the map in which hooks look up their keys."""
         return self.by_key if self.index is None else self.rows
 
-    def read(self, key: str | Overview) -> Any:
+    def read(self, key: str | WholeWatch) -> Any:
         """Return the value, `KeepFailure` or row of `key`, or else None; or return all failures."""
-        return self.failures if key is Overview.FAILURES else self.for_hooks.get(key)
+        return self.failures if key is WholeWatch.FAILURES else self.for_hooks.get(key)
 
     def replacing(self, key: str, value: Any) -> KeptValues:
         """Return a copy in which an object has this frozen value or `KeepFailure`, or none if it is None.
@@ -152,13 +152,13 @@ class KeptValues:
             mark = mark.after(row, len(by_key))
         return KeptValues(index, by_key, failures, rows, mark)
 
-    def changed_since(self, former: KeptValues) -> list[str | Overview]:
+    def changed_since(self, former: KeptValues) -> list[str | WholeWatch]:
         """Return the keys for which `read` may return something else than it does for `former`."""
         changed = self.mark.since(former.mark)
         if changed is None:
             now, before = self.for_hooks, former.for_hooks
             changed = sorted(key for key in {*now, *before} if not same_value(now.get(key), before.get(key)))
-        return [*changed, *([] if self.failures is former.failures else [Overview.FAILURES])]
+        return [*changed, *([] if self.failures is former.failures else [WholeWatch.FAILURES])]
 
 
 NO_VALUES = KeptValues()

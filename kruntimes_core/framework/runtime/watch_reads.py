@@ -10,10 +10,17 @@ from types import MappingProxyType
 from typing import Any
 
 from kruntimes_core.framework.profile import ActivePlugin
-from kruntimes_core.model.kept_values import NO_VALUES, KeepFailure, KeptValues, Overview, Watched, same_value
+from kruntimes_core.model.kept_values import (
+    NO_VALUES,
+    KeepFailure,
+    KeptValues,
+    Watched,
+    WholeWatch,
+    same_value,
+)
 from kruntimes_core.model.messages import did_you_mean
 
-ReadKey = tuple[str, str, str | Overview | None]
+ReadKey = tuple[str, str, str | WholeWatch | None]
 """(plugin name, watch name, key). The key is None if the hook iterated over or counted all objects."""
 
 
@@ -137,7 +144,7 @@ class _Values(Mapping[str, Any]):
             raise RuntimeError("`watched` was read after its call: take it as an argument of this hook")
         argument.reads[argument.plugin.name, self._name, key] = value
         if self._kept.index is not None:
-            failures = argument.reads[argument.plugin.name, self._name, Overview.FAILURES] = (
+            failures = argument.reads[argument.plugin.name, self._name, WholeWatch.FAILURES] = (
                 self._kept.failures
             )
             if failures:
