@@ -130,7 +130,8 @@ def assert_reuse_changes_nothing(
     unhashable: bool = False,
 ) -> None:
     """unhashable: a filter's states are equal only if they are one object, so only reuse joins their Runs in
-    one class. Rejections are counted for each class that is tried, and may differ from then on.
+    one class. Rejections are counted for each class that is tried, and may differ from then on. So may the
+    waiting messages and the records of the tries that found no Pod, but no placement, hold or other write.
     """
     joined = False
     reusing, asking = (player(SteppedScheduler(build(), reuse=reuse)) for reuse in (True, False))
@@ -142,13 +143,17 @@ def assert_reuse_changes_nothing(
         assert holds(reusing.scheduler) == holds(asking.scheduler)
         tallies = [one.scheduler.engine.counters.filter_rejections for one in (reusing, asking)]
         classes = [one.scheduler.engine.sizes["classes"] for one in (reusing, asking)]
-        joined |= unhashable and classes[0] < classes[1]
+        joined |= unhashable and (classes[0] < classes[1] or tallies[0] < tallies[1])
         assert joined or tallies[0] == tallies[1]
     texts = [[write.body["status"] for write in one.scheduler.server.accepted] for one in (reusing, asking)]
+    shown = [records(one.scheduler) for one in (reusing, asking)]
+    if joined:
+        texts = [[status for status in some if status.get("phase") != "Pending"] for some in texts]
+        shown = [[one for one in some if any(pod["verdict"] == "chosen" for pod in one)] for some in shown]
     assert texts[0] == texts[1]
     assert reusing.scheduler.engine.counters.rescues == 0
     assert not reusing.scheduler.engine.counters.recoveries
-    assert records(reusing.scheduler) == records(asking.scheduler)
+    assert shown[0] == shown[1]
 
 
 def holds(scheduler: SteppedScheduler) -> list[tuple[object, ...]]:

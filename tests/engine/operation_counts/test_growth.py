@@ -31,6 +31,10 @@ from kruntimes_core.lab.bench.engine.workloads import WORKLOADS, Timed
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
+# A change copies one part of each map of Pods. Parts grow with the square root of the number of Pods, and
+# vary with the hashes. Even a plain list of the 600 further Pods would take 4,800 bytes.
+SPARE_FOR_PODS = 4_000
+
 # The tests of growth would see a loop: a plugin with one makes a placement cost more in a larger cluster.
 
 
@@ -57,7 +61,7 @@ def test_the_measurement_detects_a_plugin_that_loops_over_all_pods(
         measured(slow, placements, shape) for shape in (FEW_STATES, replace(FEW_STATES, pods=1_600))
     )
     more_lines = large.lines > small.lines * LINES
-    assert more_lines or large.peak_bytes > small.peak_bytes + SPARE_BYTES
+    assert more_lines or large.peak_bytes > small.peak_bytes + SPARE_FOR_PODS
 
 
 # Profiles that other Runtimes have cost a placement nothing, however many there are.
@@ -123,7 +127,7 @@ def test_an_operation_costs_no_more_in_a_cluster_of_twice_the_size(
 ) -> None:
     small, large = (efforts(kind, shape) for shape in SIZES[dimension])
     assert large.lines <= small.lines * LINES
-    assert large.peak_bytes <= small.peak_bytes + SPARE_BYTES
+    assert large.peak_bytes <= small.peak_bytes + (SPARE_FOR_PODS if dimension == "pods" else SPARE_BYTES)
 
 
 @pytest.fixture(scope="module")

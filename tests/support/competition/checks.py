@@ -3,7 +3,7 @@
 1. **Idle capacity.** Whenever the engine rests, a waiting Run fits on no Pod, unless a hold or a limit keeps
    it out.
 2. **Broken promises.** The time by which timeouts let a holder start never gets later, unless a Run that may
-   pass the hold is placed on its Pod.
+   pass the hold is placed on its Pod or takes the hold over.
 3. **Unused plugins.** Without the plugins that have nothing to act on, every placement is the same.
 4. **Priorities.** With PrioritySort, no Run takes the place of a Run of its group that has a higher priority,
    or the same priority and an earlier arrival, unless a hold or a limit keeps that Run out.
@@ -171,6 +171,9 @@ class Watch:
             passing = [other for other in new if rules.may_pass(player, other, run)]
             if any(other.arrival.stream.priority > run.arrival.stream.priority for other in passing):
                 holding.passed = min(holding.passed, player.seconds)
+            successor = player.runs[holds[holding.pod].run.name] if holding.pod in holds else run
+            if successor is not run and rules.may_pass(player, successor, run):
+                holding.promised = inf  # its hold was taken over, and it has begun another
             if pod != holding.pod:
                 self._verdict.reached["a hold moves"] += 1
                 holding.pod, holding.passed = pod, inf
