@@ -16,6 +16,7 @@ import pytest
 import trustme
 
 from kruntimes_core.cli.main import main
+from realcluster.processes import free_ports
 
 Capture = pytest.CaptureFixture[str]
 OFF = ("--metrics-bind-address=0", "--health-probe-bind-address=0")
@@ -101,10 +102,10 @@ def test_a_port_in_use_is_named_with_its_option(
 
 
 def test_a_port_in_use_is_reported_when_metrics_and_probes_have_overlapping_addresses(
-    site: StubServers, capsys: Capture, taken: str
+    site: StubServers, capsys: Capture
 ) -> None:
     """Metrics and probes may share one address. Addresses that only overlap fail when they are bound."""
-    port = taken.rpartition(":")[2]
+    (port,) = free_ports(1)
     both = (f"--metrics-bind-address=:{port}", f"--health-probe-bind-address=127.0.0.1:{port}")
     assert "the port is in use" in refused(capsys, site.kubeconfig(site.server()), *both)
 

@@ -53,7 +53,7 @@ def test_defaults_are_applied_inside_the_given_fields(site: RecordingClient) -> 
 
 
 @contract
-def test_unknown_fields_and_nulls_are_dropped(site: RecordingClient) -> None:
+def test_unknown_fields_are_kept_only_where_the_schema_allows_them(site: RecordingClient) -> None:
     spec = {
         "surprise": {"a": 1},
         "mode": {"task": {"entrypoint": "m.py"}, "also": True},

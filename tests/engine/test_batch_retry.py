@@ -43,8 +43,13 @@ def gone(scene: Scene) -> None:
     scene.scheduler.delete("py-0", kind=PODS)
 
 
-def not_ready(scene: Scene) -> None:
+def without_gpus(scene: Scene) -> None:
     scene.gpus(0)
+
+
+def not_ready(scene: Scene) -> None:
+    status = {"conditions": [{"type": "Ready", "status": "False"}]}
+    scene.scheduler.server.change(PODS, NAMESPACE, "py-0", {"status": status})
 
 
 def terminating(scene: Scene) -> None:
@@ -52,7 +57,7 @@ def terminating(scene: Scene) -> None:
     scene.scheduler.server.change(PODS, NAMESPACE, "py-0", going)
 
 
-@pytest.mark.parametrize("change", [gone, replaced, not_ready, terminating])
+@pytest.mark.parametrize("change", [gone, replaced, without_gpus, not_ready, terminating])
 def test_no_run_is_bound_to_a_pod_that_became_unusable_during_the_batch(
     scene: Scene, change: Callable[[Scene], None]
 ) -> None:
@@ -65,7 +70,7 @@ def test_no_run_is_bound_to_a_pod_that_became_unusable_during_the_batch(
     assert scene.placed == []
 
 
-@pytest.mark.parametrize("change", [gone, replaced, not_ready, terminating])
+@pytest.mark.parametrize("change", [gone, replaced, without_gpus, not_ready, terminating])
 def test_a_queued_bind_is_dropped_if_its_pod_becomes_unusable(
     scene: Scene, change: Callable[[Scene], None]
 ) -> None:

@@ -11,8 +11,10 @@ from hypothesis import example, given, settings
 from harness import SteppedScheduler
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.decisions import candidates_document
+from kruntimes_core.engine.message_corrections import MessageCorrections
 from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Profiles
+from kruntimes_core.framework.runtime.result_cache import PodResults
 from kruntimes_core.testing.harness import RUNS
 from lines import examples
 from tests.engine.random_histories.history import History, placements
@@ -86,9 +88,13 @@ HELD_AND_LIMITED = [
     *(("end", name) for name in ("r4", "r0", "r5", "r1", "r2")),
 ]
 
+# With `late_filter`, `r0` and `r1` share a class only with the cache, so the message of `r1` lags behind.
+SHARED_CLASS = [_run("r0", "b"), _run("r1", "b"), ("pod", "py-0", 3)]
+
 
 @pytest.mark.parametrize("kind", COMPETITION)
 @example(history=HELD_AND_LIMITED)
+@example(history=SHARED_CLASS)
 @settings(max_examples=examples(8))
 @given(histories())
 def test_the_result_cache_changes_no_decision_with_holds_shares_and_limits(
@@ -97,6 +103,31 @@ def test_the_result_cache_changes_no_decision_with_holds_shares_and_limits(
     assert_reuse_changes_nothing(
         lambda: with_plugin(profiles, *COMPETITION[kind]()), history, unhashable="late" in kind
     )
+
+
+def test_the_comparison_detects_a_message_that_is_never_corrected(profiles, monkeypatch):
+    monkeypatch.setattr(MessageCorrections, "class_tried", lambda *_: None)
+    with pytest.raises(AssertionError, match="waiting for Early"):
+        assert_reuse_changes_nothing(
+            lambda: with_plugin(profiles, UNUSUAL["late_filter"]()), SHARED_CLASS, unhashable=True
+        )
+
+
+def test_the_comparison_detects_outdated_results_after_runs_have_shared_a_class(profiles, monkeypatch):
+    take_due = PodResults.take_due
+
+    def ignoring_changes(results, pods, among):
+        return 0 if results.size else take_due(results, pods, among)
+
+    def compare(history):
+        assert_reuse_changes_nothing(
+            lambda: with_plugin(profiles, UNUSUAL["late_filter"]()), history, unhashable=True
+        )
+
+    monkeypatch.setattr(PodResults, "take_due", ignoring_changes)
+    compare(SHARED_CLASS)
+    with pytest.raises(AssertionError):
+        compare([*SHARED_CLASS, ("ready", "py-0", False)])
 
 
 # Runs wait for keys that are absent, come, go and come again, also while nobody may watch them.
@@ -129,9 +160,11 @@ def assert_reuse_changes_nothing(
     player: Callable[[SteppedScheduler], History] = History,
     unhashable: bool = False,
 ) -> None:
-    """unhashable: a filter's states are equal only if they are one object, so only reuse joins their Runs in
-    one class. Rejections are counted for each class that is tried, and may differ from then on. So may the
-    waiting messages and the records of the tries that found no Pod, but no placement, hold or other write.
+    """Play a history with and without the result cache, and compare what the two schedulers did.
+
+    unhashable: a filter's states are equal only if they are one object, so only reuse joins their Runs in one
+    class. From then on, there may be fewer tries that find no Pod, and waiting messages may lag behind. The
+    messages are therefore compared once the scheduler has had time to correct them.
     """
     joined = False
     reusing, asking = (player(SteppedScheduler(build(), reuse=reuse)) for reuse in (True, False))
@@ -154,6 +187,16 @@ def assert_reuse_changes_nothing(
     assert reusing.scheduler.engine.counters.rescues == 0
     assert not reusing.scheduler.engine.counters.recoveries
     assert shown[0] == shown[1]
+    if joined:
+        assert corrected_messages(reusing) == corrected_messages(asking)
+
+
+def corrected_messages(played: History) -> list[str | None]:
+    """Return each Run's message after 80 s: a heartbeat goes stale in 30 s, and a correction waits 30 s."""
+    for _ in range(4):
+        played.play(("advance", 20.0))
+        played.scheduler.settle()
+    return [run["status"].get("message") for run in played.scheduler.server.all(RUNS)]
 
 
 def holds(scheduler: SteppedScheduler) -> list[tuple[object, ...]]:

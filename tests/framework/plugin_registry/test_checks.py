@@ -137,7 +137,9 @@ FAILS_WHEN_LOOKED_AT = [
 def test_inspecting_a_plugin_that_raises_does_not_crash_the_registry(environment: Any, code: str) -> None:
     body = "".join(f"    {line}\n" for line in f"{code}\n@hookimpl\ndef filter(self, pod): ...".splitlines())
     environment.install("Plugin", f"class Plugin:\n{body}\nready = Plugin()", value=":ready")
-    assert "\n" not in str(environment.registry().error("Plugin"))
+    error = environment.registry().error("Plugin")
+    assert error.cause.startswith(("inspecting it raises an error", "stateful is a V that cannot be shown"))
+    assert "\n" not in str(error)
 
 
 def test_an_exception_whose_str_fails_is_reported_by_its_class(environment: Any) -> None:
