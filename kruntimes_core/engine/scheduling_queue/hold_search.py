@@ -38,8 +38,10 @@ _NO_RESOURCES: frozenset[str] = frozenset()
 class HoldSearch:
     """The state of the search in one Runtime. Where a set of Pods is expected, None stands for all Pods."""
 
-    def __init__(self, classes: WaitingClasses) -> None:
+    def __init__(self, classes: WaitingClasses, may_take_over: bool = False) -> None:
         self._classes = classes
+        self._may_take_over = may_take_over
+        """Whether the plugin lets a Run take a hold over."""
         self._changed_at: dict[str, int] = {}
         """For each Pod that has changed, the value of `WaitingRuntime.changes` at its last change."""
         self._all_sizes: list[_Size] | None = None
@@ -96,7 +98,9 @@ class HoldSearch:
             self._order_version, self._asked = self._classes.version, None
             self._left, self._queued, self._sizes = None, {}, None
             self._remaining = self._classes.matching(self._large_enough)
-            self._takeovers = self._possible_takeovers(holds, groups) if groups else {}
+            self._takeovers = (
+                self._possible_takeovers(holds, groups) if groups and self._may_take_over else {}
+            )
         waiting = self._asked or self._following()
         while waiting is not None and self._pass(waiting, pods, changes):
             self._takeovers.pop(waiting, None)

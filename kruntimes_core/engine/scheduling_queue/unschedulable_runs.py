@@ -356,7 +356,7 @@ class UnschedulableRuns:
         waiting = EquivalenceClass(key, dependencies, outcome.waiting_message, need, pace)
         self._classes[key] = waiting
         if key.runtime_key not in self._runtimes:
-            self._runtimes[key.runtime_key] = WaitingRuntime(key, self._groups, dependencies.holds)
+            self._runtimes[key.runtime_key] = WaitingRuntime(key, self._groups, dependencies)
         self._runtimes[key.runtime_key].classes[waiting] = None
         if dependencies.any_change:
             self._any_change.setdefault(key.namespace, {})[waiting] = None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from kruntimes_core.engine.counters import WakeupSource
+from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue.capacity_offer import CapacityOffer
 from kruntimes_core.engine.scheduling_queue.equivalence_class import ClassKey, EquivalenceClass, HoldTurn
@@ -15,14 +16,14 @@ from kruntimes_core.framework.runtime import HoldsView, Unschedulable
 class WaitingRuntime:
     """The classes of one Runtime, and the changes of its Pods for which they have not been woken yet."""
 
-    def __init__(self, key: ClassKey, groups: Groups, holds: bool) -> None:
+    def __init__(self, key: ClassKey, groups: Groups, dependencies: ProfileDependencies) -> None:
         self.key = key.runtime_key
         self.classes: dict[EquivalenceClass, None] = {}
         self.woken_by_any_change: dict[EquivalenceClass, None] = {}
         """The classes whose `wakes_at` is ANY_CHANGE."""
         self.order = WaitingClasses(groups)
         self.offer = CapacityOffer(self.order)
-        self.search = HoldSearch(self.order) if holds else None
+        self.search = HoldSearch(self.order, dependencies.takeovers) if dependencies.holds else None
         self.changes = 0
         """The number of changes of its Pods and holds, which shows whether a class's result is current."""
         self.pod_changed: WakeupSource | None = None

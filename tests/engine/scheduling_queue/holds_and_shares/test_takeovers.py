@@ -101,6 +101,21 @@ def test_a_plugin_without_the_parameter_sees_the_hold_and_is_not_offered_its_pod
     assert (holds(scheduler), seen) == ({"low": "py-0"}, {("low",)})
 
 
+def test_a_plugin_without_the_parameter_is_not_called_only_for_a_takeover():
+    asked = []
+
+    def postfilter(run, hold, holds, candidates):
+        asked.append(run.name)
+        return None if holds else Nomination("py-0")
+
+    scheduler = with_a_holder(
+        fake_plugin("Older", postfilter=postfilter), fair_share(), pods=("py-0", "py-1")
+    )
+    submit(scheduler, "other", 8, tenant="b")
+    submit(scheduler, "urgent", 8, labels=URGENT)
+    assert (holds(scheduler), asked.count("urgent")) == ({"low": "py-0"}, 1)  # for its first plan
+
+
 def test_a_run_keeps_the_hold_that_it_took_over_if_its_bind_is_refused():
     scheduler = with_a_holder(backfill())
     submit(scheduler, "urgent", 7, timeout=50, labels=URGENT)
