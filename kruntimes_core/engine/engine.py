@@ -385,6 +385,7 @@ class Engine:
         self._leads = False
         self.stranded.start_over()
         self._undo_unsent_decisions(self.runs)
+        self._schedule_one.cycle.end_obsolete()
 
     def pause(self, namespace: str, now: Now) -> None:
         """Begin no cycle and hand out no API call for a namespace, until `resume`.

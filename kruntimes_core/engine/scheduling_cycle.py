@@ -118,6 +118,12 @@ class SchedulingCycle:
             self.end(work.cycle)
         return None
 
+    def end_obsolete(self) -> None:
+        """End the obsolete cycles whose next work is queued. A standby never calls `next`, which would."""
+        for work in [work for work in self._due if work.cycle.void]:
+            self._due.discard(work)
+            self.end(work.cycle)
+
     def finish(self, work: CycleWork, result: CycleResult) -> None:
         """Continue a cycle with the result of its work, and queue its next work or end it.
 

@@ -86,6 +86,25 @@ def test_a_queued_bind_is_dropped_if_its_pod_becomes_unusable(
     assert scene.scheduler.status("c1-0")["message"] == full_or_none[change is gone]
 
 
+@pytest.mark.parametrize("leads_again", [False, True])
+def test_a_former_leader_ends_a_cycle_whose_next_work_was_still_queued(scene, leads_again):
+    scheduler = scene.scheduler
+    scene.gpus(1)
+    work = scene.offered()
+    scene.gpus(2)  # the chosen Pod has changed, so the cycle must filter it again
+    scheduler.observe()
+    scheduler.finish(work)
+    scheduler.engine.stand_down(scheduler.now)
+    if leads_again:
+        scheduler.engine.lead(scheduler.now)
+        scheduler.settle()
+        assert scene.placed == ["c2-0"]
+    for name in ALL:
+        scheduler.delete(name)
+    scheduler.settle()
+    assert scheduler.engine.sizes["classes"] == 0
+
+
 def test_capacity_that_was_taken_meanwhile_is_not_given_twice(scene: Scene) -> None:
     scene.gpus(4)
     work = scene.offered()

@@ -36,6 +36,8 @@ FAILED_ONCE = {
     "test_a_tenant_with_a_cost_goes_first_once_it_is_behind_by_half_a_minute_of_that_cost",
     3801023: "engine/scheduling_queue/holds_and_shares/test_hold_ends.py::"
     "test_a_resumed_hold_ends_the_hold_on_its_pod_and_leaves_an_older_hold_in_place",
+    41279936: "engine/test_batch_retry.py::"
+    "test_a_former_leader_ends_a_cycle_whose_next_work_was_still_queued",
 }
 """Each with the scripted test of its fault: any change to a delay gives a seed another history."""
 COINCIDENCES = (
