@@ -98,7 +98,10 @@ class Recovery:
     def _restart_the_unaware(self) -> None:
         """No client can notice a rewind once the versions have caught up: the operator must restart it."""
         for replica in self._deployment.living:
-            if self._unaware(replica) and all(one.passes for one in replica.scheduler.ready()):
+            # An earlier refused write can fail `permissions` for minutes, which says nothing about a rewind.
+            if self._unaware(replica) and all(
+                one.passes or one.name == "permissions" for one in replica.scheduler.ready()
+            ):
                 self._record.count("apart: rewind unnoticed")
                 replica.kill()
 
