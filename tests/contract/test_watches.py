@@ -150,7 +150,7 @@ def test_a_watch_list_sends_initial_events_and_then_a_bookmark(site: RecordingCl
 def test_a_watch_from_a_version_that_is_too_old_ends(site: RecordingClient) -> None:
     site.made(RUNS, run_body())
     with site.watching(RUNS, resourceVersion="1", timeoutSeconds=1) as watch:
-        watch.rest()
+        assert [kind for kind, _ in watch.rest()] == ["ERROR"]
 
 
 @contract
