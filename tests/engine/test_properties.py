@@ -62,8 +62,16 @@ FEASIBLE_LATER = [
     ("create", "r1", {"labels": {"app": "a"}}),
 ]
 
+# With `late_filter` and without the cache, the new Pod restarts the delay of the message's correction.
+CORRECTED_LATER = [
+    ("pod", "py-0", 3),
+    ("create", "r0", {"labels": {"app": "b"}, "requests": {"runs": "2"}}),
+    *(("ready", "py-0", False), ("advance", 20.0), ("pod", "py-1", 1), ("advance", 20.0)),
+]
+
 
 @pytest.mark.parametrize("kind", UNUSUAL)
+@example(history=CORRECTED_LATER)
 @example(history=FEASIBLE_LATER)
 @settings(max_examples=examples(15))
 @given(histories())
@@ -162,11 +170,11 @@ def assert_reuse_changes_nothing(
 ) -> None:
     """Play a history with and without the result cache, and compare what the two schedulers did.
 
-    unhashable: a filter's states are equal only if they are one object, so only reuse joins their Runs in one
-    class. From then on, there may be fewer tries that find no Pod, and waiting messages may lag behind. The
-    messages are therefore compared once the scheduler has had time to correct them.
+    unhashable: a filter's states are equal only if they are one object. Without the cache, each plan then
+    gives its Run a new class. That can cause more tries that find no Pod, and changes when a waiting message
+    is corrected. So the messages are compared once both schedulers have had time to correct them.
     """
-    joined = False
+    tries_differ = False
     reusing, asking = (player(SteppedScheduler(build(), reuse=reuse)) for reuse in (True, False))
     for step in history:
         for one in (reusing, asking):
@@ -176,18 +184,19 @@ def assert_reuse_changes_nothing(
         assert holds(reusing.scheduler) == holds(asking.scheduler)
         tallies = [one.scheduler.engine.counters.filter_rejections for one in (reusing, asking)]
         classes = [one.scheduler.engine.sizes["classes"] for one in (reusing, asking)]
-        joined |= unhashable and (classes[0] < classes[1] or tallies[0] < tallies[1])
-        assert joined or tallies[0] == tallies[1]
+        tries_differ |= unhashable and (classes[0] < classes[1] or tallies[0] < tallies[1])
+        tries_differ |= unhashable and messages(reusing) != messages(asking)
+        assert tries_differ or tallies[0] == tallies[1]
     texts = [[write.body["status"] for write in one.scheduler.server.accepted] for one in (reusing, asking)]
     shown = [records(one.scheduler) for one in (reusing, asking)]
-    if joined:
+    if tries_differ:
         texts = [[status for status in some if status.get("phase") != "Pending"] for some in texts]
         shown = [[one for one in some if any(pod["verdict"] == "chosen" for pod in one)] for some in shown]
     assert texts[0] == texts[1]
     assert reusing.scheduler.engine.counters.rescues == 0
     assert not reusing.scheduler.engine.counters.recoveries
     assert shown[0] == shown[1]
-    if joined:
+    if tries_differ:
         assert corrected_messages(reusing) == corrected_messages(asking)
 
 
@@ -196,6 +205,10 @@ def corrected_messages(played: History) -> list[str | None]:
     for _ in range(4):
         played.play(("advance", 20.0))
         played.scheduler.settle()
+    return messages(played)
+
+
+def messages(played: History) -> list[str | None]:
     return [run["status"].get("message") for run in played.scheduler.server.all(RUNS)]
 
 
