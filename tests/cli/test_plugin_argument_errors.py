@@ -15,7 +15,7 @@ NO_TENANT = "is no label value, so no Run has this tenant"
         ("weights: {team a: 2}", f"weights: 'team a' {NO_TENANT}"),
     ],
 )
-def test_the_line_names_the_value_once(tmp_path, capsys, arguments, said):
+def test_an_argument_error_reports_the_invalid_value_once(tmp_path, capsys, arguments, said):
     path = tmp_path / "config.yaml"
     path.write_text(f"plugins: {{enabled: [{{name: FairShare, arguments: {{{arguments}}}}}]}}")
     assert main(["config", "validate", str(path)]) == 2

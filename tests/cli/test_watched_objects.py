@@ -231,7 +231,7 @@ def test_an_error_in_the_keep_function_of_a_watch_ends_a_simulation(command):
     assert (code, "failed in keep: for n0 of the watch nodes: KeyError" in errors) == (2, True)
 
 
-def test_the_engine_bench_places_runs_with_such_a_plugin(command):
+def test_the_engine_bench_places_runs_with_a_plugin_that_watches_nodes(command):
     Path("gpu.py").write_text(PLUGIN.replace('else Reject("NoGpu")', "else None"))
     sizes = "--pods 4 --runs 4 --known 0 --waiting 0 --repeat 1"
     code, _, errors = command(f"bench engine --workload placements --workload restart {sizes}")

@@ -63,7 +63,7 @@ def test_the_documented_keys_match_the_json_of_the_bench(document: dict[str, Any
     assert {"passed", "summary"} <= set(named) <= {*document, *document["summary"]["perSecond"]}
 
 
-def test_the_rules_are_the_invariants() -> None:
+def test_the_documented_placement_rules_match_the_invariants_in_the_code() -> None:
     assert first_column(HOW_TO.section("Rules of placement")) == [rule.value for rule in Invariant]
 
 

@@ -15,12 +15,16 @@ METRICS = page("docs/reference/metrics-and-events.md")
 
 
 @pytest.mark.parametrize(("label", "values"), [("state", PendingState), ("tier", Tier)])
-def test_the_labels_of_pending_runs_are_closed_sets(label: str, values: type[PendingState | Tier]) -> None:
+def test_the_documented_labels_of_pending_runs_match_the_code(
+    label: str, values: type[PendingState | Tier]
+) -> None:
     assert first_column(METRICS.section(label)) == list(values)
 
 
 @pytest.mark.parametrize("labels", [SyncResult, ConflictStage, WakeupSource])
-def test_labels_are_closed_sets(labels: type[SyncResult | ConflictStage | WakeupSource]) -> None:
+def test_the_documented_label_values_match_the_code(
+    labels: type[SyncResult | ConflictStage | WakeupSource],
+) -> None:
     metric, label = re.findall(r"`(\w+)\{(\w+)\}`", labels.__doc__ or "")[0]
     assert first_column(METRICS.section(label)) == [value.value for value in labels]
     assert f"| `{metric}` | `{label}` |" in METRICS.text

@@ -34,7 +34,7 @@ def scheduler(log: Log) -> SteppedScheduler:
 # A Pod that a `reserve` turns down is left out, and the next best is taken.
 
 
-def test_a_pod_that_a_reserve_turns_down_is_left_out_and_the_next_best_is_taken(log: Log) -> None:
+def test_the_next_best_pod_is_chosen_if_reserve_rejects_the_best(log: Log) -> None:
     scheduler = scheduler_of(Keeper("A", log).plugin(), Keeper("B", log, {"py-0"}).plugin())
     scheduler.pod("py-0", runs=1)
     scheduler.pod("py-1", runs=1)
@@ -62,7 +62,7 @@ def test_with_no_pod_left_the_run_waits_with_growing_backoff_and_without_a_loop(
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_a_pod_that_was_turned_down_is_tried_again_in_the_next_cycle(log: Log) -> None:
+def test_a_pod_that_reserve_rejected_is_tried_again_in_the_next_cycle(log: Log) -> None:
     keeper = Keeper("A", log, {"py-0", "py-1"})
     scheduler = scheduler_of(keeper.plugin())
     scheduler.pod("py-0", runs=1)
@@ -74,7 +74,7 @@ def test_a_pod_that_was_turned_down_is_tried_again_in_the_next_cycle(log: Log) -
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_a_run_in_backoff_after_a_refused_reserve_does_not_block_its_class() -> None:
+def test_a_run_in_backoff_after_a_rejected_reservation_does_not_block_its_class() -> None:
     refused = {"r1"}
 
     def reserve(run: Run) -> Reject | None:
@@ -88,7 +88,7 @@ def test_a_run_in_backoff_after_a_refused_reserve_does_not_block_its_class() -> 
     assert [scheduler.pod_of(name) for name in ("r1", "r2", "r3")] == [None, "py-0", None]
 
 
-def test_capacity_that_a_turned_down_reservation_used_is_offered_to_others() -> None:
+def test_the_capacity_of_a_rejected_reservation_is_offered_to_other_runs() -> None:
     def reserve(run: Run) -> Reject | None:
         return Reject("Kept") if run.name == "r1" else None
 
@@ -163,7 +163,7 @@ def test_if_reserve_hangs_that_plugin_and_the_earlier_ones_are_unreserved(log: L
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_an_unreserve_that_raises_is_counted_and_the_others_are_asked(log: Log) -> None:
+def test_an_unreserve_that_raises_is_counted_and_the_others_are_still_called(log: Log) -> None:
     def unreserve(bound: bool) -> None:
         raise RuntimeError("no")
 
@@ -275,7 +275,7 @@ def test_a_run_that_is_cancelled_or_being_deleted_during_reserve_is_not_bound(
 # However a reservation ends, `unreserve` is called once for each plugin, in reverse order.
 
 
-def test_unreserve_is_asked_when_the_assignment_is_seen_and_not_before(
+def test_unreserve_is_called_when_the_assignment_is_seen_and_not_before(
     scheduler: SteppedScheduler, log: Log
 ) -> None:
     scheduler.observe()
@@ -336,7 +336,7 @@ def test_a_bind_that_waits_is_dropped_when_leadership_is_lost(scheduler: Stepped
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_a_bind_that_waits_behind_a_message_is_dropped_when_leadership_is_lost(log: Log) -> None:
+def test_a_bind_queued_behind_a_message_write_is_dropped_when_leadership_is_lost(log: Log) -> None:
     scheduler = scheduler_of(Keeper("A", log).plugin())
     scheduler.run("r")
     scheduler.disturb("r", defer_request)

@@ -26,7 +26,7 @@ def plan_of(reserving: ReserveWork) -> PlanWork:
     return PlanWork(cycle=cycle, run=cycle.run, profile=reserving.profile, snapshot=cycle.snapshot)
 
 
-def test_a_stuck_plugin_gets_its_unreserve_when_it_can() -> None:
+def test_unreserve_is_deferred_until_the_plugins_stuck_call_returns() -> None:
     release = threading.Event()
     release.set()
     heard: list[bool] = []

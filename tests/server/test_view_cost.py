@@ -107,7 +107,7 @@ def deciding(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.slow
 @pytest.mark.benchmark
-def test_a_view_costs_less_than_decoding_the_pods_and_little_on_the_loop() -> None:
+def test_a_view_costs_less_than_decoding_the_pods_and_blocks_the_event_loop_only_briefly() -> None:
     async def measure() -> None:
         (yardstick, decoding_lines), site = decoding(), large_site(map(run_of, range(RUNS)))
         sys.stdout.write(f"\ndecoding the Pods: {yardstick:.1f} ms, {decoding_lines} lines")

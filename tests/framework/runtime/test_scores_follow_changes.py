@@ -23,7 +23,7 @@ def other(pod: RuntimePod) -> int:
 
 @pytest.mark.parametrize("levels", [2, 5, 100])
 @pytest.mark.parametrize("scorers", [1, 2])
-def test_the_best_follows_the_scores_as_they_change(scorers: int, levels: int) -> None:
+def test_the_pod_with_the_highest_current_score_is_chosen(scorers: int, levels: int) -> None:
     """Few Pods and many levels, many Pods and few levels, and Pods that take the place of others."""
     random, run = Random(levels), make_run("r")
     plugins = [fake_plugin("Level", score=level), fake_plugin("Other", score=other)]

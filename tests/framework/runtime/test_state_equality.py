@@ -36,7 +36,7 @@ class Neither:
 @pytest.mark.parametrize(
     ("kind", "shared"), [(HashAlone, False), (EqualityAlone, False), (Neither, False), (Both, True)]
 )
-def test_equal_states_have_equal_keys_where_their_type_says_so(kind: type, shared: bool) -> None:
+def test_states_are_shared_only_if_their_class_defines_eq_and_hash(kind: type, shared: bool) -> None:
     state = kind()
     assert (share_key(state) == share_key(state)) is shared
     assert (share_key(kind()) == share_key(kind())) is shared
