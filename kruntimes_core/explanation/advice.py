@@ -77,8 +77,8 @@ _CHECK_SCHEDULER = _Action("if it stays Pending, check that a scheduler is runni
 _DISABLE = "have the plugin {plugin} disabled, which affects all Runs"
 # Nothing tells us whether a guard runs, so the command keeps its drain.
 _ABOUT_PATCH = (
-    "New Runs then wait until the rollout has ended, so check first that the quota and the nodes"
-    " allow one more Pod."
+    "New Runs then wait until the rollout has ended."
+    " Check first that the quota and the nodes allow one more Pod."
     " If the guard is installed, you need only the part of the command after `--`."
     " If the Runtime has a manifest, change that too, because its next apply undoes the patch"
 )

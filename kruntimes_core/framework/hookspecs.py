@@ -5,8 +5,8 @@ An implementation declares only the parameters that it needs, and **the result o
 `*args`, no keyword-only arguments, no coroutine, no generator, no pluggy wrapper, no `tryfirst` or `trylast`.
 It must not change its arguments, talk to Kubernetes, or read a clock (the time is `now` or `snapshot.now`).
 
-Any exception other than `InvalidRun` from `prefilter` is a plugin error. The cycle then ends, the scheduler
-reserves and writes nothing, and it tries the Run again after a backoff.
+`prefilter` may raise `InvalidRun`. Any other exception from a hook is a plugin error. The cycle then ends,
+the scheduler reserves and writes nothing, and it tries the Run again after a backoff.
 """
 
 from __future__ import annotations
@@ -136,9 +136,10 @@ class SchedulerHooks:
         dry_run: True if no real bind will follow, as in a plan, a simulation or a dry run. Give the same
         result then, but change nothing outside of the plugin's instance. A plan or dry run on a live cluster
         skips both `reserve` and `unreserve` of a plugin if one of them does not take this parameter.
-        now: the time, aware and UTC. A `reserve` that takes it may record the start for the plugin's own
-        `admit`, without `stateful`. Each rejection that follows from such records must have a `retry_at`,
-        because nothing else wakes the Run. Explanations do not call such a plugin.
+        now: the time, aware and UTC. A `reserve` that takes it may record when it was called, for use in
+        `admit`, as a rate limit does. The plugin then need not declare `stateful`. Each rejection that
+        follows from such records must have a `retry_at`, because nothing else wakes the Run. Explanations do
+        not call such a plugin.
         Returns: None, or `Reject(reason)`. After a rejection the reservation ends, and the scheduler tries
         the next best Pod in the same cycle. If none is left, the Run backs off, at most until the earliest
         `retry_at`.
@@ -219,7 +220,7 @@ class SchedulerHooks:
         got their keys. A Run does not count as waiting in backoff, or if at its last try it could never fit.
         overtaken: the keys of the waiting Runs that the Run with the key `last_of_group` overtook in its
         flow, in that order. It has only the first 1,000.
-        durations: how many seconds each of the last 200 Runs took that ended in the Runtime, the latest last.
+        durations: the durations in seconds of the Runtime's last 200 ended Runs, the oldest first.
         watched: as for `prefilter`. No Run of any profile gets a key or a Pod before the plugin's objects are
         listed. A later change does not alter the keys that were given.
         Returns: a key that can be compared with all other keys of this plugin. Two keys that cannot are

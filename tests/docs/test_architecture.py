@@ -36,7 +36,7 @@ def test_each_step_lists_the_supplied_plugins_that_have_its_hooks() -> None:
 def test_the_file_and_the_tests_of_each_step_exist() -> None:
     for *_, file, tests in rows(MAP.section("The way of one Run")):
         assert (ROOT / "kruntimes_core" / file).is_file()
-        assert (ROOT / "tests" / tests).exists()
+        assert all((ROOT / "tests" / path).exists() for path in tests.split(", "))
 
 
 def test_the_layers_are_those_that_are_enforced() -> None:

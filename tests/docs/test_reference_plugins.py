@@ -9,7 +9,7 @@ import yaml
 
 import kruntimes_core
 from kruntimes_core.framework.configuration import SUPPLIED, Configuration, build_profiles, load_configuration
-from kruntimes_core.framework.hookspecs import hook_names
+from kruntimes_core.framework.hookspecs import SINGLE_HOOKS, hook_names
 from kruntimes_core.framework.plugin_registry import HOST_API, PluginRegistry
 from kruntimes_core.framework.plugin_registry import checks as declared
 from kruntimes_core.testing import run_object
@@ -77,7 +77,7 @@ def test_the_readme_of_an_optional_plugin_is_true(name: str) -> None:
 
 def test_the_table_of_hooks_says_which_only_one_plugin_may_implement() -> None:
     said = {row[0].partition("]")[0][1:]: row[2] for row in rows(API.text.partition("\n## ")[0])}
-    assert (said["queue_key"], said["postfilter"], said["filter"]) == ("one", "one", "any number")
+    assert {hook for hook in hook_names() if said[hook] != "any number"} == set().union(*SINGLE_HOOKS)
 
 
 def test_the_diagram_of_a_run_has_all_hooks_in_their_order() -> None:

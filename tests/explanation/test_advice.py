@@ -187,7 +187,7 @@ def test_advice_to_patch_includes_a_drain_and_mentions_the_guard_and_manifests(p
     scheduler = CAUSES["too large"][0](profiles)
     action = asked(scheduler)["explanation"]["actions"][-1]
     assert action["command"].startswith("kruntimes drain py -n team-a -- kubectl patch runtime py ")
-    assert "under a drain. New Runs then wait until the rollout has ended, " in action["text"]
+    assert "under a drain. New Runs then wait until the rollout has ended. Check first " in action["text"]
     assert " If the guard is installed, you need only the part of the command after `--`. " in action["text"]
     assert action["text"].endswith("its next apply undoes the patch:")
     without_command = estimated(scheduler, 50, pods=["like=py-0"])["explanation"]["actions"][-1]
