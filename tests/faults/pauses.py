@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+import re
 from collections import Counter
 from collections.abc import Sequence
 
 from virtual.calls import Target
 
+from kruntimes_core.cluster.client.resources import WORKSPACES
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork
 from tests.faults.loop import now
@@ -16,6 +18,8 @@ from tests.faults.record import Record
 _NEEDED = ("runs", "pods")
 _MOST_LOOKS = 2
 """How often a paused Run may be read, written or taken from the queue, to end what was begun before."""
+_OUTAGE_SECONDS = 40.0
+"""An outage is logged when it begins. It lasts up to 16 s here, and a 403 prolongs it by about 20 s."""
 
 
 class PauseWatch:
@@ -85,5 +89,13 @@ class PauseWatch:
         if self._record.result.counters["permission withdrawn"] or len(self._record.refused) != 1:
             return
         for check in checks:
-            if not check.passes and "forbidden" in check.why:
+            if not check.passes and "forbidden" in check.why and not self._follows_an_outage(check):
                 self._record.broken("unready", f"{self._name}: {check.why}")
+
+    def _follows_an_outage(self, check: HealthCheck) -> bool:
+        """A 403 for workspaces whose watch had just failed counts as a part of that outage for a while."""
+        if check.name != WORKSPACES.title:
+            return False
+        failure = re.compile(rf" *([\d.]+) {self._name} logs WARNING cannot \w+ {check.name}(?!.*forbidden)")
+        failed_at = [float(found[1]) for found in map(failure.match, self._record.result.history) if found]
+        return bool(failed_at) and now() - failed_at[-1] < _OUTAGE_SECONDS

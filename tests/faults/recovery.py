@@ -9,6 +9,7 @@ from dataclasses import replace
 from math import inf
 
 from kruntimes_core.cluster.informers.event_handler import resource_event_handlers
+from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.model.decode import Decoder
@@ -90,7 +91,14 @@ class Recovery:
             if not replica.network.pauses.paused(self._lost.namespace):
                 yield "cache", f"{replica.name}: still watches {self._lost.namespace}"
             failing = (check for check in replica.scheduler.ready() if not check.passes)
-            yield from (("unready", f"{replica.name}: {check.name}") for check in failing)
+            yield from (
+                ("unready", f"{replica.name}: {check.name}") for check in failing if not self._lingers(check)
+            )
+
+    def _lingers(self, check: HealthCheck) -> bool:
+        """Whether it reports an earlier refused write in another namespace, which it may do for minutes."""
+        others = self._record.refused - {self._lost.namespace}
+        return check.name == "permissions" and any(f" in {one}:" in check.why for one in others)
 
     def _unaware(self, replica: Replica) -> bool:
         return min(replica.epoch, replica.epoch_of_watches) < self._cluster.rewound_in

@@ -40,6 +40,8 @@ FAILED_ONCE = {
     "test_a_former_leader_ends_a_cycle_whose_next_work_was_still_queued",
 }
 """Each with the scripted test of its fault: any change to a delay gives a seed another history."""
+AT_A_LIMIT = {41279438: [0, 1, 3, 6], 13516208: [0, 1, 3, 6, 8, 10, 17], 13516278: [1, 2]}
+"""Seeds, each with some of its faults, in which a 403 keeps a replica unready as the manual allows."""
 COINCIDENCES = (
     "unknown outcome across a change of leader",
     "reload during a batch",
@@ -99,6 +101,13 @@ def test_a_seed_that_failed_once_passes_and_has_a_scripted_test(seed: int) -> No
     if seed not in FIXED:
         result = run(seed)
         assert not result.violations, report(result)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("seed", "faults"), AT_A_LIMIT.items())
+def test_a_documented_delay_of_readiness_breaks_no_rule(seed, faults):
+    result = run(seed, faults)
+    assert not result.violations, report(result)
 
 
 @pytest.mark.slow
