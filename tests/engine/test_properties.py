@@ -78,6 +78,10 @@ CORRECTED_LATER = [
 def test_the_result_cache_changes_no_decision_with_unusual_plugins(
     profiles: Profiles, kind: str, history: list[Step]
 ) -> None:
+    compare_with_unusual_plugin(profiles, kind, history)
+
+
+def compare_with_unusual_plugin(profiles: Profiles, kind: str, history: list[Step]) -> None:
     assert_reuse_changes_nothing(
         lambda: with_plugin(profiles, UNUSUAL[kind]()), history, unhashable=kind == "late_filter"
     )
@@ -116,9 +120,7 @@ def test_the_result_cache_changes_no_decision_with_holds_shares_and_limits(
 def test_the_comparison_detects_a_message_that_is_never_corrected(profiles, monkeypatch):
     monkeypatch.setattr(MessageCorrections, "class_tried", lambda *_: None)
     with pytest.raises(AssertionError, match="waiting for Early"):
-        assert_reuse_changes_nothing(
-            lambda: with_plugin(profiles, UNUSUAL["late_filter"]()), SHARED_CLASS, unhashable=True
-        )
+        compare_with_unusual_plugin(profiles, "late_filter", SHARED_CLASS)
 
 
 def test_the_comparison_detects_outdated_results_after_runs_have_shared_a_class(profiles, monkeypatch):
@@ -127,15 +129,10 @@ def test_the_comparison_detects_outdated_results_after_runs_have_shared_a_class(
     def ignoring_changes(results, pods, among):
         return 0 if results.size else take_due(results, pods, among)
 
-    def compare(history):
-        assert_reuse_changes_nothing(
-            lambda: with_plugin(profiles, UNUSUAL["late_filter"]()), history, unhashable=True
-        )
-
     monkeypatch.setattr(PodResults, "take_due", ignoring_changes)
-    compare(SHARED_CLASS)
+    compare_with_unusual_plugin(profiles, "late_filter", SHARED_CLASS)
     with pytest.raises(AssertionError):
-        compare([*SHARED_CLASS, ("ready", "py-0", False)])
+        compare_with_unusual_plugin(profiles, "late_filter", [*SHARED_CLASS, ("ready", "py-0", False)])
 
 
 # Runs wait for keys that are absent, come, go and come again, also while nobody may watch them.
