@@ -31,27 +31,38 @@ class Deleter:
     """
 
     def __init__(
-        self, api: PodApi, cache: GuardCache, clock: Clock, log: Log, random: Random, limit_seconds: float
+        self,
+        api: PodApi,
+        cache: GuardCache,
+        clock: Clock,
+        log: Log,
+        random: Random,
+        limit_seconds: float,
+        synced: Callable[[], bool],
     ) -> None:
-        """limit_seconds: how long a retired Pod may keep its Runs, or 0 for no limit."""
+        """limit_seconds: how long a retired Pod may keep its Runs, or 0 for no limit.
+
+        synced: returns whether the watches work, apart from those of paused namespaces.
+        """
         self._api = api
         self._cache = cache
         self._clock = clock
         self._log = log
         self._limit_seconds = limit_seconds
+        self._synced = synced
         self._warn = RareWarning(log, clock)
         self._random = random
         self._turns = NamespaceTurns()
         self.deleted: Counter[str] = Counter(empty=0, time_limit=0)
 
-    async def run(self, synced: Callable[[], bool]) -> None:
-        """Work until cancelled. synced: returns whether the watches work."""
+    async def run(self) -> None:
+        """Work until cancelled."""
         tasks: dict[str, asyncio.Task[None]] = {}
         backoffs: dict[str, RetryBackoff] = {}
         async with asyncio.TaskGroup() as group:
             while True:
                 tasks = {namespace: task for namespace, task in tasks.items() if not task.done()}
-                retired = self._retired_by_namespace() if self._cache.retirements and synced() else {}
+                retired = self._retired_by_namespace() if self._cache.retirements and self._synced() else {}
                 backoffs = {name: backoffs.get(name) or RetryBackoff(self._random) for name in retired}
                 for name in sorted(retired.keys() - tasks.keys()):
                     tasks[name] = group.create_task(self._try_round(name, retired[name], backoffs[name]))
@@ -101,7 +112,9 @@ class Deleter:
     async def _write(self, namespace: str, one: Retirement) -> None:
         """Complete the retirement of a Pod or delete it, when its turn has come."""
         async with self._turns.of(namespace):
-            # The turn may have taken long, and a Run that is tied to the Pod may have come meanwhile.
+            # The wait may have been long. Meanwhile a watch may have failed, or a tied Run may have come.
+            if namespace in self._cache.paused or not self._synced():
+                return
             if not one.pod.fully_retired:
                 await self._api.retire(one.pod)
             elif self._is_due(one):

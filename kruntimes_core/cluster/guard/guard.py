@@ -47,7 +47,6 @@ class Guard(Collector):
         api, cache = PodApi(transport, clock), GuardCache(log)
         self._api, self._cache = api, cache
         self.admission = DeletionReviewer(api, cache, log, namespaces)
-        self._deleter = Deleter(api, cache, clock, log, random, limit_seconds)
         handlers = [
             # The cache is changed at once, so there is no event to handle.
             ResourceEventHandler(
@@ -78,12 +77,13 @@ class Guard(Collector):
             for one in handlers
         ]
         self._informers = Informers(reflectors, log)
+        self._deleter = Deleter(api, cache, clock, log, random, limit_seconds, lambda: self._informers.synced)
 
     async def run(self) -> None:
         """Watch, and delete retired Pods, until cancelled."""
         async with asyncio.TaskGroup() as group:
             self._informers.start(group.create_task)
-            await self._deleter.run(lambda: self._informers.synced)
+            await self._deleter.run()
 
     def _watch_changed(self, namespace: str | None) -> None:
         """Begin each wait anew after a watch has failed, because the scheduler's may have failed too.
