@@ -129,6 +129,18 @@ def test_slots_and_holds_are_shown_by_runtime_only_with_that_label(runtime_label
     play(profiles_of(*supplied_plugins(), backfill), scene, runtime_label=runtime_label)
 
 
+def test_a_run_that_a_hold_keeps_out_waits_under_the_plugin_that_made_the_hold() -> None:
+    async def scene(site: SchedulerCluster) -> None:
+        site.pod("py-0", runs=2)
+        site.start()
+        for name, slots in (("small", 1), ("large", 2), ("later", 1)):
+            site.run(name, requests={"runs": slots})
+            await site.passes(2)
+        assert without_zeros(site, "waiting_runs")["Backfill_othernow"] == 1
+
+    play(profiles_of(*supplied_plugins(), active_plugin("Backfill", {"afterSeconds": 0})), scene)
+
+
 @scheduler_scene(runtime_label=True)
 async def test_slots_of_more_than_100_runtimes_are_summed(site: SchedulerCluster) -> None:
     for number in range(103):
