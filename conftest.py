@@ -9,7 +9,7 @@ from random import Random
 import pytest
 from hypothesis import HealthCheck, settings
 
-from lines import DEPRECATIONS, ONLY_FAST, ONLY_SLOW, ORDER_SEED, TOLERATED, examples
+from lines import DEPRECATIONS, KINDS, ORDER_SEED, TOLERATED, WITHOUT_SLOW, examples
 
 # All tests in these have the marker `slow`. The first line does not even import them.
 _SLOW_PATHS = [
@@ -71,14 +71,14 @@ def pytest_xdist_auto_num_workers():
 
 
 def pytest_configure(config):
-    if ONLY_FAST:
+    if WITHOUT_SLOW:
         for category in DEPRECATIONS:
             config.addinivalue_line("filterwarnings", f"default::{category}")
 
 
 def pytest_terminal_summary(terminalreporter, config):
     """Leave the warnings of the first line for tests/support_tests/test_lines.py, which is in the second."""
-    if ONLY_FAST and hasattr(config, "cache") and not hasattr(config, "workerinput"):
+    if {"fast"} == KINDS and hasattr(config, "cache") and not hasattr(config, "workerinput"):
         config.cache.set(TOLERATED, sorted({one.message for one in terminalreporter.getreports("warnings")}))
 
 
@@ -91,7 +91,7 @@ def pytest_runtest_setup():
 
 
 def pytest_ignore_collect(collection_path):
-    return True if ONLY_FAST and collection_path in _SLOW_PATHS else None
+    return True if WITHOUT_SLOW and collection_path in _SLOW_PATHS else None
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -119,8 +119,7 @@ def _shuffle(items, random):
 
 
 def _is_in_this_line(item):
-    """A test is in one line, but the second repeats the property tests of the first with more examples."""
-    if item.get_closest_marker("slow"):
-        return not ONLY_FAST
+    """A test has one kind, but all property tests are repeated with the slow ones, on more examples."""
+    kind = next((name for name in ("slow", "heavy") if item.get_closest_marker(name)), "fast")
     # The function `is_hypothesis_test` reads this attribute, but the lowest declared version lacks it.
-    return not ONLY_SLOW or getattr(getattr(item, "obj", None), "is_hypothesis_test", False)
+    return kind in KINDS or ("slow" in KINDS and hasattr(getattr(item, "obj", None), "is_hypothesis_test"))

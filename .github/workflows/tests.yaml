@@ -28,6 +28,8 @@ jobs:
         with:
           python-version: ${{ matrix.python }}
       - run: python3 -m venv .venv && .venv/bin/pip install tox && .venv/bin/tox
+      # The second line runs these on only two Pythons.
+      - run: .venv/bin/tox -e heavy
 
   second-line:
     runs-on: ubuntu-24.04

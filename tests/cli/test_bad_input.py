@@ -241,6 +241,7 @@ def test_a_mistake_in_a_configuration_gives_a_one_line_error_with_the_path(
     assert words in line
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("text", ["", "# nothing\n", "---\n", "{}\n", "null\n", "plugins:\nprofiles:\n"])
 def test_an_empty_configuration_means_the_defaults(
     text: str, manifests: Write, configured: Configure, kruntimes: Command

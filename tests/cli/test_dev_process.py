@@ -23,6 +23,7 @@ def files(folder: Path) -> list[Path]:
     return [path for path in folder.rglob("*") if path.is_file()]
 
 
+@pytest.mark.heavy
 def test_fifty_runs_are_placed_executed_and_summed_up(tmp_path: Path) -> None:
     done = ended(tmp_path, "--runs", "50", *QUICK, "-o", "json")
     assert done.returncode == 0, done.stderr
@@ -49,6 +50,7 @@ def test_fifty_runs_are_placed_executed_and_summed_up(tmp_path: Path) -> None:
     assert files(tmp_path) == []
 
 
+@pytest.mark.heavy
 def test_it_serves_the_live_page_and_an_open_page_does_not_disturb_its_end(tmp_path: Path) -> None:
     with running(tmp_path) as dev:
         address = dev.out.wait(lambda text: "plugins:" in text).partition("live page: http://")[2].split()[0]
@@ -75,6 +77,7 @@ def test_without_the_cel_library_dev_works_and_warns_once_that_crd_rules_are_not
     assert done.stdout.splitlines()[-1].startswith("3 Runs: 3 Succeeded")
 
 
+@pytest.mark.heavy
 def test_failed_runs_give_exit_code_1(tmp_path: Path) -> None:
     done = ended(tmp_path, "--runs", "4", "--failure-rate", "1", *QUICK, "-o", "json")
     assert done.returncode == 1

@@ -144,6 +144,7 @@ def test_the_engine_leaves_no_cyclic_garbage(name: str) -> None:
     assert gc.collect() == 0
 
 
+@pytest.mark.heavy
 def test_deleted_runs_and_pods_are_freed_without_a_garbage_collection() -> None:
     site = prepared(Shape(pods=8, known=200, waiting=50), EngineSetup(installed_profiles(), Settings()))
     gc.collect()

@@ -359,6 +359,7 @@ def test_terminal_escape_sequences_in_names_are_escaped(plan: Plan) -> None:
         assert "r\\x1b[2J" in shown
 
 
+@pytest.mark.heavy
 def test_ctrl_c_ends_quietly(tmp_path: Path) -> None:
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)

@@ -152,6 +152,7 @@ def test_totals_are_the_weighted_sums_of_the_scores_and_the_highest_total_wins(p
 class TestInput:
     """One plan, however its objects are written down."""
 
+    @pytest.mark.heavy
     @pytest.mark.parametrize("seed", range(12))
     def test_yaml_json_and_python_objects_give_the_same_plan(
         self, seed: int, profiles: Profiles, manifests: Write, kruntimes: Command
@@ -190,6 +191,7 @@ class TestInput:
         assert [one["run"] for one in json.loads(result.stdout)["decisions"]] == ["r"]
         assert result.stderr.startswith("skipped 4 objects of other kinds: 2 Service, ")
 
+    @pytest.mark.heavy
     @pytest.mark.parametrize("form", ["json", "yaml", "table", "wide", "name"])
     def test_the_output_is_identical_for_any_order_of_the_objects(
         self, form: str, manifests: Write, kruntimes: Command
@@ -309,6 +311,7 @@ def test_quantities_in_yaml_are_what_kubectl_would_send(tmp_path: Path, kruntime
     assert readable == 8
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("number", ["1e3", "1000.0", "1000", '"1e3"', '"1k"', "1E+3"])
 def test_quantities_in_json_may_be_numbers(tmp_path: Path, kruntimes: Command, number: str) -> None:
     pod = pod_object("py-0", capacity={"slots": "1000"})

@@ -50,6 +50,7 @@ def test_no_garbage_is_collected_during_the_imports_but_afterwards_it_is(before_
     assert (before_serving["collections"], before_serving["collects"]) == (0, True)
 
 
+@pytest.mark.heavy
 def test_later_collections_do_not_visit_what_was_imported(before_serving):
     assert before_serving["frozen"]
 

@@ -141,6 +141,7 @@ def test_a_bad_object_is_named_if_a_plugin_needs_it(command, written, said):
     assert main(["plan", "-f", "pods.yaml", "-f", "nodes.yaml", "-f", "x.yaml"]) == 0
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("event", "expected"),
     [
@@ -208,6 +209,7 @@ def test_a_dump_keeps_the_row_of_a_value_that_was_too_large(command, gpu, expect
     assert decided(command, "-f dump.json") == expected
 
 
+@pytest.mark.heavy
 def test_a_warning_says_that_the_watched_values_of_a_dump_came_from_other_plugin_arguments(command):
     for label in ("gpu", "spot"):
         rules = [{"runs": "", "nodes": label}]
@@ -246,6 +248,7 @@ def test_simulated_pods_are_on_nodes(command):
     assert longest_wait("--trace t.csv -f pods.yaml -f nodes.yaml") == 10
 
 
+@pytest.mark.heavy
 def test_the_search_for_pods_finds_a_rare_node(command):
     Path("s.yaml").write_text(
         SCENARIO.replace("pods: 2", "pods: 30").replace("n0, ", "n0, " * 29) + "objects: nodes.yaml"

@@ -100,6 +100,7 @@ def test_the_basis_reports_the_source_of_the_explanation_and_the_reason_for_a_fa
     assert "connection refused" in planned["notes"][0]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("line", "warns"),
     [
@@ -198,6 +199,7 @@ def test_what_if_options_change_the_plan(command: Command, arguments: str, waiti
     assert [one["run"] for one in decisions if one["outcome"] == "Waiting"] == waiting
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("line", "code", "said"),
     [

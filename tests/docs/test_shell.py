@@ -46,6 +46,7 @@ def test_a_reader_has_the_supplied_plugins_and_no_example(tmp_path: Path) -> Non
     assert "ZoneSpread" not in listed.split()
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("last", "named"),
     [("sleep 999", "$ sleep 999"), ("sleep 999 &", "$ (something that was left in the background)")],
@@ -60,6 +61,7 @@ def test_a_command_that_hangs_is_reported_and_its_processes_are_killed(tmp_path,
         assert held.read() == b""  # it ends when no process has the pipe open any more
 
 
+@pytest.mark.heavy
 def test_a_command_that_prints_for_ever_is_shown_with_its_output(tmp_path):
     line = "while echo waiting; do sleep 0.1; done"
     with pytest.raises(TimeoutError) as raised:
@@ -67,6 +69,7 @@ def test_a_command_that_prints_for_ever_is_shown_with_its_output(tmp_path):
     assert raised.value.__notes__[0].startswith(f"$ {line}\nwaiting\n")
 
 
+@pytest.mark.heavy
 def test_a_property_test_of_a_page_draws_the_same_examples_each_time(tmp_path):
     test = (
         "from hypothesis import given, strategies\n"

@@ -22,6 +22,7 @@ VALUES = 1_000
 """Of one selector: 15 kB as text, 100 kB as objects."""
 
 
+@pytest.mark.heavy
 def test_large_runs_that_come_and_go_leave_nothing_behind() -> None:
     """A round is 800 kB of objects. The journal, which has a bound of its own, is left out."""
     scheduler = Scheduler(pods=3)
@@ -51,6 +52,7 @@ def test_the_journal_keeps_the_latest_decisions_within_its_bound() -> None:
 KINDS = {"waits": 0, "is placed by anti-affinity": 1, "is placed by preference": 2, "is placed by NotIn": 3}
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("kind", KINDS)
 def test_of_one_large_run_that_is_gone_nothing_is_kept_but_its_decision(kind: str) -> None:
     scheduler = Scheduler(pods=3)
@@ -67,6 +69,7 @@ def test_of_one_large_run_that_is_gone_nothing_is_kept_but_its_decision(kind: st
     assert megabytes(scheduler) - before < 0.03
 
 
+@pytest.mark.heavy
 def test_a_large_affinity_is_forgotten_while_its_run_is_active() -> None:
     scheduler = Scheduler(pods=3)
     before = megabytes(scheduler)
@@ -79,6 +82,7 @@ def test_a_large_affinity_is_forgotten_while_its_run_is_active() -> None:
     assert megabytes(scheduler) - before < 0.03
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("met", [False, True])
 def test_a_waiting_run_takes_little_more_than_the_text_of_its_terms(met: bool) -> None:
     """96 terms of 14 to 20 characters: 480,000 of them fit into 200 MB."""
@@ -103,6 +107,7 @@ def test_a_waiting_large_run_is_woken_and_placed() -> None:
     assert scheduler.placed["waits"] == scheduler.placed["wanted"]
 
 
+@pytest.mark.heavy
 def test_equal_large_runs_share_one_state() -> None:
     scheduler = Scheduler(pods=3)
     for number in range(5):
@@ -113,6 +118,7 @@ def test_equal_large_runs_share_one_state() -> None:
     assert len({id(entry.prefilter_state) for entry in entries if entry}) == 1
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     "large",
     [

@@ -28,6 +28,7 @@ from tests.engine.random_histories.watching import READERS, WatchHistory
 HISTORIES = 20
 
 
+@pytest.mark.heavy
 def test_the_generated_histories_place_enough_runs(profiles: Profiles) -> None:
     binds: list[int] = []
 
@@ -47,6 +48,7 @@ def test_the_generated_histories_place_enough_runs(profiles: Profiles) -> None:
 # Cached results give the same decisions as calling the hooks each time.
 
 
+@pytest.mark.heavy
 @settings(max_examples=examples(60))
 @given(histories())
 def test_the_result_cache_changes_no_decision(profiles: Profiles, history: list[Step]) -> None:
@@ -149,6 +151,7 @@ NODES_COME_AND_GO = [
 ]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("kind", READERS)
 @example(history=NODES_COME_AND_GO)
 @settings(max_examples=examples(6))

@@ -18,6 +18,7 @@ from kruntimes_core.testing.builders import NAMESPACE, NOW
 RUNS = 200
 
 
+@pytest.mark.heavy
 def test_the_history_costs_a_decision_less_than_a_twentieth(profiles: Profiles) -> None:
     """The steps are timed apart from the decision: the difference of two decisions drowns in their spread."""
     crowd = Surroundings(profiles)

@@ -162,6 +162,7 @@ def test_the_first_advice_for_a_run_at_its_limit_is_not_to_request_nothing(shari
     ]
 
 
+@pytest.mark.heavy
 def test_a_long_queue_for_new_pods_does_not_crowd_out_other_advice(
     scheduler: SteppedScheduler, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -220,6 +221,7 @@ def test_no_pod_is_counted_for_runs_that_a_stateful_plugin_blocks(profiles: Prof
     assert [ask(scheduler)["missingPods"][key] for key in ("pods", "notHelped")] == [0, 14]
 
 
+@pytest.mark.heavy
 def test_a_queue_too_long_to_follow_gives_no_false_advice(
     scheduler: SteppedScheduler, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -285,6 +287,7 @@ def test_counting_missing_pods_takes_linear_time_although_all_runs_differ(profil
     assert calls_for(80) < 2.2 * calls_for(40)
 
 
+@pytest.mark.heavy
 def test_pods_are_not_offered_to_a_run_that_cannot_use_them(
     scheduler: SteppedScheduler, monkeypatch: pytest.MonkeyPatch
 ) -> None:

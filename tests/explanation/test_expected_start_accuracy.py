@@ -73,6 +73,7 @@ def long_waits(folder, name, seed=0):
     return [pair for pair in zip(simulator.estimates, waits, strict=True) if pair[1] > LONG_WAIT]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_most_estimates_are_within_a_factor_of_two(name, tmp_path):
     waits = long_waits(tmp_path, name)

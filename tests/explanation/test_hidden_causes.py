@@ -141,6 +141,7 @@ def test_the_next_run_is_not_told_to_wait(why, spec):
     assert not any(word in one["text"] for one in actions for word in ("Wait", "wait until", "Backfill"))
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(("seconds", "phase"), [(30, "Scheduled"), (85, "Running")])
 def test_a_run_that_is_new_on_its_pod_or_has_started_is_not_blamed(why, seconds, phase):
     scheduler = stuck(seconds)
@@ -200,6 +201,7 @@ def test_the_plugin_is_reported_although_the_queue_is_too_long_to_replay(monkeyp
     assert "has put 3 later Runs before it" in ask(scheduler)["summary"]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("enabled", "fields"),
     [("", URGENT), ("PrioritySort", {}), ("FairQueue", {}), ("PrioritySort", {"cpu": 9, **URGENT})],

@@ -45,6 +45,7 @@ def longest_step(steps: Iterator[None]) -> int:
     return max(longest, lines() - before)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("question", [why, missing_pods])
 def test_no_step_grows_with_the_runs(question: Callable[[EngineDriver], Iterator[None]]) -> None:
     few, many = (longest_step(question(crowded(runs, 2)[0])) for runs in (200, 800))

@@ -88,6 +88,7 @@ REACHED: dict[int, Counter[str]] = {}
 """The faults and coincidences of each fixed seed that this process has simulated."""
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     "seed", [seed if seed in FAST else pytest.param(seed, marks=pytest.mark.slow) for seed in FIXED]
 )

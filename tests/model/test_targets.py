@@ -106,6 +106,7 @@ def test_two_multisets_derived_from_one_count_independently() -> None:
         assert targets.changed_by(LabelSet({"app": "a"}), 1).count(one_of(app="a")) == number
 
 
+@pytest.mark.heavy
 def test_label_sets_and_selectors_that_come_and_go_leave_nothing_behind() -> None:
     targets = make_targets([{"n": str(n)} for n in range(20)])
     for n in range(5_000):

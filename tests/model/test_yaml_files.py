@@ -155,6 +155,7 @@ def test_aliases_share_their_value() -> None:
     assert all(part is value["x3"] for part in value["x4"])
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("first", ["[a]", "{k: v}", "a"])
 @pytest.mark.parametrize("depth", [7, 30, 400])
 def test_an_alias_bomb_is_refused_before_anybody_walks_through_it(first: str, depth: int) -> None:

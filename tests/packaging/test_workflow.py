@@ -14,19 +14,20 @@ PATH = ROOT / ".github" / "workflows" / "tests.yaml"
 WORKFLOW = yaml.safe_load(PATH.read_text())
 
 
-def last_command(job):
-    return WORKFLOW["jobs"][job]["steps"][-1]["run"]
+def commands(job):
+    return [step["run"] for step in WORKFLOW["jobs"][job]["steps"] if "run" in step]
 
 
 def test_it_runs_both_test_lines_as_they_are_documented():
-    assert last_command("first-line") in (ROOT / "README.md").read_text().splitlines()
-    assert last_command("second-line") in (ROOT / "CONTRIBUTING.md").read_text().splitlines()
+    assert commands("first-line")[0] in (ROOT / "README.md").read_text().splitlines()
+    assert commands("second-line")[-1] in (ROOT / "CONTRIBUTING.md").read_text().splitlines()
 
 
-def test_the_first_line_runs_on_each_supported_python():
+def test_the_first_line_and_the_heavy_tests_run_on_each_supported_python():
     classifiers = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["classifiers"]
     supported = [one.rpartition(" ")[2] for one in classifiers if ":: Python :: 3." in one]
     assert WORKFLOW["jobs"]["first-line"]["strategy"]["matrix"]["python"] == supported
+    assert ".venv/bin/tox -e heavy" in commands("first-line")
 
 
 def test_it_may_only_read():

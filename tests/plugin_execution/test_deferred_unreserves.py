@@ -168,6 +168,7 @@ def test_a_reserve_that_was_skipped_because_a_plugin_is_stuck_gets_no_unreserve(
     planning(scene)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("hook", ["reserve", "unreserve"])
 def test_a_constructor_that_returns_after_its_call_was_abandoned_leads_to_no_further_call(hook: str) -> None:
     release, heard = threading.Event(), []

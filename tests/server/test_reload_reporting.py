@@ -416,6 +416,7 @@ def test_a_search_path_that_a_plugin_changed_is_no_change_of_packages(
     assert " INFO " in running.reload()
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("name", ["Rule", "LeastLoaded"])
 @pytest.mark.parametrize(
     "saved", [PLUGIN.replace("{score}", "2"), "def (", None], ids=["edited", "bad", "gone"]

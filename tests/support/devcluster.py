@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from lines import DEPRECATIONS, ONLY_FAST
+from lines import DEPRECATIONS, WITHOUT_SLOW
 from realcluster.scheduler import COMMAND
 
 _SECONDS = 120
@@ -109,7 +109,7 @@ class Dev:
 
 def environment(folder: Path, **more: str) -> dict[str, str]:
     """A user's environment, with files below `folder`. Only the first line hides deprecations."""
-    hidden = [f"ignore::{category}" for category in DEPRECATIONS if ONLY_FAST]
+    hidden = [f"ignore::{category}" for category in DEPRECATIONS if WITHOUT_SLOW]
     kept = {name: os.environ[name] for name in ("PATH", "PYTHONPATH", "PYTHONSAFEPATH") if name in os.environ}
     return {
         **kept,

@@ -1,16 +1,16 @@
-"""Which of the two test lines runs: that of the README has the fast tests, and the second has the slow ones.
+"""Which tests run: the README's line has the fast ones, and the second line has the heavy and the slow ones.
 
-tox says so in KRUNTIMES_TESTS. Without that variable, pytest runs all tests at their full sizes.
+tox names the kinds in KRUNTIMES_TESTS. Without that variable, pytest runs all tests at their full sizes.
 """
 
 import os
 
-_CHOSEN = os.environ.get("KRUNTIMES_TESTS", "")
-if _CHOSEN not in ("", "fast", "slow"):
-    raise ValueError(f"KRUNTIMES_TESTS is {_CHOSEN!r}: set it to fast or slow, or leave it out")
+_CHOSEN = os.environ.get("KRUNTIMES_TESTS") or "fast,heavy,slow"
+KINDS = set(_CHOSEN.split(","))
+if KINDS - {"fast", "heavy", "slow"}:
+    raise ValueError(f"KRUNTIMES_TESTS is {_CHOSEN!r}: list some of fast,heavy,slow in it, or leave it out")
 
-ONLY_FAST = _CHOSEN == "fast"
-ONLY_SLOW = _CHOSEN == "slow"
+WITHOUT_SLOW = "slow" not in KINDS
 
 ORDER_SEED = os.environ.get("KRUNTIMES_TEST_ORDER", "")
 """If it is set, the files and the tests within each file run in an order that is drawn from this seed."""
@@ -22,5 +22,5 @@ TOLERATED = "kruntimes/tolerated-warnings"
 
 
 def examples(full: int) -> int:
-    """Return how many examples a property test draws: `full`, or a quarter of that in the first line."""
-    return max(2, full // 4) if ONLY_FAST else full
+    """Return how many examples a property test draws: `full`, or a quarter without the slow tests."""
+    return max(2, full // 4) if WITHOUT_SLOW else full

@@ -1,9 +1,11 @@
 """The two test lines together run every test, and a deprecation fails only the second."""
 
 import os
+import re
 import shutil
 import subprocess
 import sys
+from configparser import ConfigParser
 from pathlib import Path
 
 import pytest
@@ -13,6 +15,8 @@ from lines import TOLERATED
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
+TOX = ConfigParser(interpolation=None)
+TOX.read(ROOT / "tox.ini")
 BEHIND_A_PROXY = {"http_proxy": "http://127.0.0.1:9", "no_proxy": "kept.example"}
 SAMPLE = """
 import warnings
@@ -28,6 +32,13 @@ def test_deprecated(): warnings.warn("old", DeprecationWarning)
 @pytest.mark.slow
 def test_marked(): pass
 
+@pytest.mark.heavy
+def test_heavy(): pass
+
+@pytest.mark.heavy
+@pytest.mark.parametrize("size", ["small", pytest.param("large", marks=pytest.mark.slow)])
+def test_sized(size): pass
+
 @given(strategies.booleans())
 def test_property(value): pass
 """
@@ -39,12 +50,13 @@ def test_the_first_line_met_no_deprecation(cache):
     assert tolerated == []
 
 
-def outcomes(project, line):
-    """Run a line, and return the outcome of each test by its name."""
+def outcomes(project, environment):
+    """Run the kinds of tests that an environment of tox has, and return the outcome of each by its name."""
+    (kinds,) = re.findall(r"KRUNTIMES_TESTS = (.*)", TOX[f"testenv:{environment}"]["set_env"])
     printed = subprocess.run(
         [sys.executable, "-m", "pytest", "-rA", "--tb=no", "tests"],
         cwd=project,
-        env=os.environ | {"KRUNTIMES_TESTS": line, "COLUMNS": "200"} | BEHIND_A_PROXY,
+        env=os.environ | {"KRUNTIMES_TESTS": kinds, "COLUMNS": "200"} | BEHIND_A_PROXY,
         capture_output=True,
         text=True,
         check=False,
@@ -63,8 +75,11 @@ def test_each_test_has_its_line_and_a_deprecation_fails_only_the_second(tmp_path
     (tmp_path / "tests/deploy/test_check.py").write_text(
         f"def test_warnings(cache): assert not cache.get({TOLERATED!r}, None)"
     )
-    assert outcomes(tmp_path, "fast") == dict.fromkeys(("new", "deprecated", "property"), "PASSED")
-    assert outcomes(tmp_path, "slow") == {
-        **dict.fromkeys(("marked", "in_a_slow_folder", "property"), "PASSED"),
+    fast, heavy = ("new", "deprecated", "property"), ("heavy", "sized[small]")
+    assert outcomes(tmp_path, "newest") == dict.fromkeys((*fast, *heavy), "PASSED")
+    assert outcomes(tmp_path, "tests") == dict.fromkeys(fast, "PASSED")
+    assert outcomes(tmp_path, "heavy") == dict.fromkeys(heavy, "PASSED")
+    assert outcomes(tmp_path, "slow-tests") == {
+        **dict.fromkeys((*heavy, "marked", "sized[large]", "in_a_slow_folder", "property"), "PASSED"),
         "warnings": "FAILED",
     }

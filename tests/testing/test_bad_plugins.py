@@ -813,6 +813,7 @@ HONEST = {
 }
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(("expected", "body"), BAD.values(), ids=BAD)
 def test_a_mistake_is_reported_once_with_its_line(
     checked: Checked, expected: str, body: str, monkeypatch: pytest.MonkeyPatch
@@ -829,6 +830,7 @@ def test_a_mistake_is_reported_once_with_its_line(
     assert not report.passes(strict=True)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("body", HONEST.values(), ids=HONEST)
 def test_a_correct_plugin_gets_no_finding(checked: Checked, body: str) -> None:
     report = checked(body)
@@ -953,6 +955,7 @@ def test_a_thread_that_would_delay_the_process_exit_is_reported(checked: Checked
     assert [one.problem for one in checked(body).findings()] == ["it starts the thread 'refresh'"]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("stateful", [False, True])
 def test_a_thread_that_refreshes_data_needs_stateful(checked: Checked, stateful: bool, monkeypatch) -> None:
     monkeypatch.setattr(f"{CONFORMANCE}.own_threads._GRACE_SECONDS", 0)

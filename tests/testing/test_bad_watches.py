@@ -258,6 +258,7 @@ HONEST = {
 }
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(("expected", "body"), BAD.values(), ids=BAD)
 def test_a_mistake_is_reported_once_with_its_line(checked, expected, body):
     (finding,) = checked(body).findings()
@@ -266,6 +267,7 @@ def test_a_mistake_is_reported_once_with_its_line(checked, expected, body):
         assert finding.place == f"rule.py:{source(body).partition(HERE)[0].count(chr(10)) + 1}"
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("body", HONEST.values(), ids=HONEST)
 def test_a_correct_plugin_gets_no_finding(checked, body):
     report = checked(body)

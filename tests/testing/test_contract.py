@@ -33,6 +33,7 @@ def test_it_has_a_test_for_each_check() -> None:
     assert ["test_host_api", *(f"test_{check}" for check in Check)] == TESTS
 
 
+@pytest.mark.heavy
 def test_a_failure_fails_its_test_and_a_warning_only_if_strict() -> None:
     failed = failures(plugin=Clocked)
     assert list(failed) == ["test_purity"]
@@ -68,6 +69,7 @@ class Guarded:
         return -1 if pod.labels.get("zone") in self._wrong else 0
 
 
+@pytest.mark.heavy
 def test_arguments_become_values_of_labels_unless_they_are_secret() -> None:
     failed = failures(plugin=Guarded, arguments={"token": "hunter2", "zone": "west"})
     assert "a Pod with the labels {'zone': 'west'}" in failed["test_answers"]

@@ -41,6 +41,7 @@ def finds_capacity(run: Run, snapshot: Snapshot) -> bool:
     return any(pod.available and pod.fits(run.request) for pod in snapshot.pods.values())
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     "situation",
     [

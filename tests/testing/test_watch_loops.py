@@ -43,6 +43,7 @@ def test_a_loop_over_all_rows_of_an_index_is_advised_to_look_one_up(checked):
     assert finding.advice.startswith("read only the rows")
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("watch", [SWITCH, '"pods", selector="runtime=py"'])
 def test_a_loop_over_a_small_watch_is_fine(checked, watch):
     assert checked(rule(NAME, LOOP, watch)).findings() == []

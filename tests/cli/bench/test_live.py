@@ -154,6 +154,7 @@ def test_invalid_options_give_a_one_line_error(
     assert words in refused(capsys, *arguments.split())
 
 
+@pytest.mark.heavy
 def test_a_remote_api_server_is_refused_with_a_one_line_error(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -250,6 +250,7 @@ def test_new_prints_steps_that_reach_its_own_environment(
     assert str(tmp_path) not in Path("kruntimes-reached/README.md").read_text()
 
 
+@pytest.mark.heavy
 def test_new_and_check_name_the_permission_of_a_watch_and_their_command_prints_it(plugins, capsys) -> None:
     def said(*words):
         assert main(list(words)) == 0

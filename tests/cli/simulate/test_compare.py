@@ -105,6 +105,7 @@ def test_one_true_condition_fails_the_command(run):
     assert (shown["waitSeconds.p99>+10%"][0], shown["waitSeconds.p99>20"][0]) == ("Failed", "Passed")
 
 
+@pytest.mark.heavy
 def test_each_side_is_the_mean_of_simulate_with_the_same_seeds(run):
     document = json.loads(run("compare spread.yaml pack.yaml random.yaml --seed 7 --seeds 2 -o json").out)
     a, b = (

@@ -174,6 +174,7 @@ def test_the_printed_command_repeats_a_simulation_without_the_cluster(command, m
     assert command(f"{repeated(errors)} -o json")[0] == out
 
 
+@pytest.mark.heavy
 def test_a_change_is_compared_with_what_runs_now_and_can_be_repeated(command):
     options = "--save saved --seeds 2 --fail-if 'waitSeconds.mean<-1%'"
     out, errors = command(f"compare {LIVE} defaults.yaml {options} -o json", 1)

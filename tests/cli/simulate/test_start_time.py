@@ -125,6 +125,7 @@ def test_the_traces_that_we_write_keep_the_time(simulate, kruntimes):
     assert simulate("--trace out.csv")[:2] == (FIVE, 2 * HOUR)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("time", "assumed"),
     [

@@ -228,6 +228,7 @@ def test_a_saved_result_with_a_damaged_key_is_refused(command, damage):
     assert (code, next(iter(damage)) in errors) == (2, True)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("line", "warns"),
     [

@@ -76,6 +76,7 @@ def reads(site: SchedulerCluster) -> None:
     texts(site)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("crowd", [texts, endings, failures, reads])
 @scheduler_scene(in_flight=16)
 async def test_a_bind_is_sent_at_once_beside_many_other_calls(site: SchedulerCluster, crowd: object) -> None:

@@ -374,6 +374,7 @@ async def _breaks(request: web.Request) -> web.StreamResponse:
     return stream
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("handler", "seconds"),
     [(_breaks, 10.0), (_hangs_up, 10.0), (_says_nothing, 0.05)],

@@ -37,6 +37,7 @@ def most_in_a_second(way: EventWay) -> int:
     return max(sum(begin <= at < begin + 1 for at in times) for begin in times)
 
 
+@pytest.mark.heavy
 @event_scene()
 async def test_many_events_are_sent_as_one_burst_and_then_at_the_rate_limit(
     site: SchedulerCluster, way: EventWay
@@ -139,6 +140,7 @@ def test_the_token_bucket_never_exceeds_its_burst_and_its_rate(per_second: float
             assert end - begin + 1 <= depth + per_second * seconds + 1 + 1e-3
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("per_second", [0.5, 1.0, 20.0])
 def test_events_are_sent_at_the_configured_rate(announced: Play, per_second: float) -> None:
     async def scene(site: SchedulerCluster, way: EventWay) -> None:

@@ -39,6 +39,7 @@ async def test_pods_of_other_namespaces_are_still_deleted(site, guard, fault):
     assert await guard.delete("py-0") is None
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("plural", ["runs", "pods"])
 @with_guard
 async def test_no_pod_of_a_paused_namespace_is_retired_or_deleted_until_the_role_is_back(site, guard, plural):

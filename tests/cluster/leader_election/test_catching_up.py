@@ -131,6 +131,7 @@ async def test_the_runs_are_listed_after_a_restore_that_the_versions_do_not_show
     assert site.pod_of("new") is None
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("end", ["cut", "end"])
 @election_scene()
 async def test_a_standby_lists_after_a_broken_watch_but_at_most_every_few_minutes(site, end):

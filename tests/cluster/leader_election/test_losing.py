@@ -45,6 +45,7 @@ async def busy(site: ReplicatedCluster, replica: Replica) -> None:
     assert replica.scheduler.dispatcher.in_flight == 1
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("trouble", TROUBLES)
 @election_scene()
 async def test_nothing_is_written_once_the_lease_cannot_be_renewed(

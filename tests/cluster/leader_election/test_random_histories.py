@@ -132,6 +132,7 @@ def _each_half_second(holds: Callable[[], bool]) -> Callable[[], bool]:
     return look
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("seed", range(4))
 def test_random_faults_cause_no_overcommitment_double_bind_or_overlap_of_terms(
     profiles: Profiles, seed: int

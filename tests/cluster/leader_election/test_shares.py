@@ -23,6 +23,7 @@ async def lose_the_lease(site):
     site.api.faults.clear()
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("event", "terms", "kept"), [(nothing, 1, True), (cut_the_watches, 1, True), (lose_the_lease, 2, False)]
 )

@@ -4,6 +4,7 @@ import asyncio
 import io
 import time
 
+import pytest
 from aiohttp import web
 
 from kruntimes_core.cluster.clock import SystemClock
@@ -11,6 +12,7 @@ from kruntimes_core.cluster.observability.http_server import BoundedServer, Requ
 from kruntimes_core.cluster.observability.log import Log
 
 
+@pytest.mark.heavy
 def test_a_response_that_ends_with_the_grace_period_is_no_failure() -> None:
     lines, clock, asked = io.StringIO(), SystemClock(), asyncio.Event()
 

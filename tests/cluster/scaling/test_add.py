@@ -115,6 +115,7 @@ def test_at_the_timeout_it_says_whether_the_pods_were_added(seconds, applied, li
     on_four_pods(scene)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(("write", "then"), [(2, 5), (3, 5), (6, 5), (7, 3)])
 def test_after_a_crashed_scale_it_adds_to_the_current_replicas(write, then):
     """The sixth write of the crashed command lowers `replicas` to 2."""

@@ -73,6 +73,7 @@ def test_the_same_rollout_without_drain_ends_runs():
         under_load(scene, 4)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("delay", [0, 2, 25])
 def test_a_rollout_ends_no_run_however_late_the_controller_reacts(delay):
     async def scene(site):
@@ -161,6 +162,7 @@ def test_if_runs_do_not_end_in_time_it_names_them_and_runs_no_command():
     on_four_pods(scene, run_seconds=100)
 
 
+@pytest.mark.heavy
 def test_the_pods_of_an_unfinished_rollout_stay_drained_and_those_of_other_runtimes_reopen():
     async def scene(site):
         site.runtime("js")
@@ -175,6 +177,7 @@ def test_the_pods_of_an_unfinished_rollout_stay_drained_and_those_of_other_runti
     on_four_pods(scene)
 
 
+@pytest.mark.heavy
 def test_a_rollout_that_began_before_the_command_is_named_as_what_it_waits_for():
     async def scene(site):
         command = Drain(site).seeing(Deployment(site, rolling=True))
@@ -185,6 +188,7 @@ def test_a_rollout_that_began_before_the_command_is_named_as_what_it_waits_for()
     on_four_pods(scene)
 
 
+@pytest.mark.heavy
 def test_the_pods_of_a_deleted_runtime_stay_drained_until_they_are_gone():
     async def scene(site):
         site.transport.lag_seconds["runtimes"] = 60
@@ -245,6 +249,7 @@ def test_the_second_ctrl_c_leaves_the_pods_drained_and_names_them(selection, lef
     on_four_pods(scene)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("applied", [False, True], ids=["the write is lost", "its response is lost"])
 @pytest.mark.parametrize("write", [1, 4, 5, 8])
 def test_an_outage_at_any_write_leaves_no_pod_drained(write, applied):

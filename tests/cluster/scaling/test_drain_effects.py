@@ -70,6 +70,7 @@ OTHER_CHANGES = {
 }
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("name", OTHER_CHANGES)
 def test_it_fails_if_a_runtime_that_nobody_drained_loses_pods(name):
     async def scene(site):
@@ -114,6 +115,7 @@ def test_a_run_that_succeeds_between_its_last_two_lists_is_not_reported():
     on_four_pods(scene, run_seconds=100)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("selection", [{"nodes": ["worker-1"]}, {"pods": ["py-1"]}])
 def test_a_deletion_that_follows_the_command_late_ends_no_run(selection):
     async def scene(site):
@@ -156,6 +158,7 @@ def add_stuck_pod(site, runtime, status):
     site.change("pods", "new", "status", status=status)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("status", "cause"),
     [

@@ -56,6 +56,7 @@ def test_a_dry_run_names_the_runs_and_makes_the_same_checks():
     on_four_pods(scene)
 
 
+@pytest.mark.heavy
 def test_problems_of_pods_that_are_not_selected_do_not_stop_drain():
     async def scene(site):
         site.runtime("js")

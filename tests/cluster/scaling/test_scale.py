@@ -56,6 +56,7 @@ def test_it_scales_down_and_up_and_every_run_succeeds() -> None:
     under_load(scene, 5)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("then", [2, 3, 4])
 @pytest.mark.parametrize("write", range(1, WRITES + 1))
 def test_after_a_crash_at_any_write_the_next_scale_reaches_its_size(write: int, then: int) -> None:
@@ -123,6 +124,7 @@ def test_a_late_reopening_cannot_open_a_pod_that_a_later_command_removes() -> No
     under_load(scene, 3)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("other", [(3, "py-0"), (4,)], ids=["down", "back"])
 @pytest.mark.parametrize("pause", [0.1, 30], ids=["overlapping", "overtaken"])
 @pytest.mark.parametrize("write", range(2, WRITES + 1))
@@ -345,6 +347,7 @@ def test_bad_input_does_not_disturb_a_command_that_is_running() -> None:
 # Outages
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("applied", [False, True], ids=["the write is lost", "its response is lost"])
 @pytest.mark.parametrize("write", range(1, WRITES + 1))
 def test_it_reaches_its_size_after_an_outage_at_any_write(write, applied):
@@ -416,6 +419,7 @@ def test_before_the_first_write_an_outage_is_an_error():
     on_four_pods(scene)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("seconds", [60, 1000])
 def test_ctrl_c_during_an_outage_reopens_the_pod_or_names_it(seconds):
     async def scene(site):

@@ -46,6 +46,7 @@ def calls_about_runs(site, since):
     ]
 
 
+@pytest.mark.heavy
 @REFUSED
 @scheduler_scene(namespaces=BOTH)
 async def test_other_namespaces_continue_and_paused_runs_are_placed_after_the_pause(site, plurals):
@@ -290,6 +291,7 @@ def cut_watches(site):
 ALL = ("runs", "pods", "persistentworkspaces")
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(("fault", "plurals"), [(hang, ALL), *((fail, (plural,)) for plural in ALL)])
 @election_scene()
 async def test_a_namespace_that_fails_in_any_way_stops_only_itself(site, fault, plurals):

@@ -176,6 +176,7 @@ def test_the_table_has_each_reason_of_the_supplied_plugins(profiles: Profiles) -
     assert declared - {(row.plugin, row.reason) for row in TABLE} == set()
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("row", TABLE, ids=lambda row: row.reason)
 @event_scene(placements=True)
 async def test_status_event_metrics_why_queue_and_page_agree(

@@ -118,6 +118,7 @@ def test_why_derives_the_latest_start_of_a_holder_from_run_timeouts(competing):
     competing(scene, timeout="60s")
 
 
+@pytest.mark.heavy
 def test_why_says_what_keeps_this_run_waiting(competing):
     async def scene(site, terminal):
         _, shown, _ = await terminal.kruntimes("why team-a/b3 -o wide")

@@ -90,6 +90,7 @@ def counted_alike(terminal: Terminal, causes: list[tuple[str, str, str, int]], d
     return notes
 
 
+@pytest.mark.heavy
 @event_scene(after=60, repeat=1800)
 async def test_metrics_log_events_and_plan_count_by_cause_and_report_an_outage_first(
     site: SchedulerCluster, way: EventWay, capsys: pytest.CaptureFixture[str], tmp_path: Path
@@ -120,6 +121,7 @@ async def test_metrics_log_events_and_plan_count_by_cause_and_report_an_outage_f
     assert site.status("etl-399")["message"] == BASE_MESSAGE, "a text changes only in the Run's own cycles"
 
 
+@pytest.mark.heavy
 @scheduler_scene()
 async def test_one_queue_and_one_why_lead_to_cause_and_remedy(
     site: SchedulerCluster, capsys: pytest.CaptureFixture[str]

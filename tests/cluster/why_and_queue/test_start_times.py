@@ -36,6 +36,7 @@ def cells(text: str, heading: str) -> list[dict[str, str]]:
     ]
 
 
+@pytest.mark.heavy
 @scheduler_scene()
 async def test_queue_and_the_page_show_estimated_starts_only_where_they_exist(
     site: SchedulerCluster, capsys: Capture

@@ -47,6 +47,7 @@ def kept(site: EngineDriver, happens: Callable[[EngineDriver, int], None]) -> fl
     return (tracemalloc.get_traced_memory()[0] - before) / SHAPE.runs
 
 
+@pytest.mark.heavy
 def test_an_ended_run_takes_little_more_memory_if_this_scheduler_placed_it(profiles: Profiles) -> None:
     site = prepared(SHAPE, EngineSetup(profiles, Settings()))
     site.engine.journal.most = 8

@@ -1,5 +1,6 @@
 """Obsolete entries leave the timers and the queue, at a cost that does not grow with their length."""
 
+import pytest
 from counting.effort import counted_lines
 
 from kruntimes_core.engine.clock import Timers
@@ -12,6 +13,7 @@ from kruntimes_core.testing import make_run
 from kruntimes_core.testing.plugins import profiles_of
 
 
+@pytest.mark.heavy
 def test_a_push_costs_the_same_in_a_long_queue():
     seen = RunObservation(run=make_run("r"))
 

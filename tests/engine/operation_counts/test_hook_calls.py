@@ -113,6 +113,7 @@ def test_filters_are_called_once_per_state_across_several_batches() -> None:
     assert judged(crowd, lambda: change(crowd, 3)) == once_each(10, 20, 3)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("small", "large", "factor"),
     [

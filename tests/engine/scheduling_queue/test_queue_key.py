@@ -62,6 +62,7 @@ def test_the_smallest_key_leaves_first_and_equal_keys_in_order_of_arrival(asked:
     assert [name for name, _ in asked] == names
 
 
+@pytest.mark.heavy
 def test_the_queue_keeps_its_order_when_entries_of_deleted_runs_are_cleaned_up() -> None:
     """The cleanup needs 1,024 entries. Here 1,100 Runs get keys, and two thirds are deleted."""
     tried: list[int] = []

@@ -98,6 +98,7 @@ CASES = {
 }
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(("defeated", "said", "advised"), CASES.values(), ids=CASES)
 def test_a_warning_says_what_to_change_and_the_change_ends_it(warnings, defeated, said, advised):
     assert warnings(defeated)[-1].endswith(said)

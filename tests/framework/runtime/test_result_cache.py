@@ -37,6 +37,7 @@ def plan(runner: Runner, snapshot: Any, state: int) -> None:
     assert isinstance(runner.plan(make_run(request={"size": state}), snapshot), ScheduleResult)
 
 
+@pytest.mark.heavy
 def test_of_more_than_thirty_two_thousand_states_those_that_were_used_last_are_kept() -> None:
     asked = Asked()
     runner, snapshot = runner_with(asked, "filter"), make_snapshot(make_pod("py-0"))
@@ -72,6 +73,7 @@ def test_a_quarter_of_a_million_results_about_many_pods_are_kept(hook: str, argu
     assert asked[1] == 2 * pods
 
 
+@pytest.mark.heavy
 def test_the_results_about_pods_that_came_later_count_too() -> None:
     """Columns that were small when they were made have grown with their Runtime."""
     asked = Asked()
@@ -89,6 +91,7 @@ def test_the_results_about_pods_that_came_later_count_too() -> None:
     assert asked[1] == 1_001
 
 
+@pytest.mark.heavy
 def test_only_the_results_of_the_latest_four_thousand_runtimes_are_kept() -> None:
     asked = Asked()
     runner = runner_with(asked, "filter")
@@ -104,6 +107,7 @@ def test_only_the_results_of_the_latest_four_thousand_runtimes_are_kept() -> Non
     assert asked == {1: 4_098}
 
 
+@pytest.mark.heavy
 def test_pods_that_come_and_go_take_no_memory() -> None:
     """As where a Deployment replaces its Pods for months: each has a new name, and a score of its own."""
     plugin = fake_plugin(

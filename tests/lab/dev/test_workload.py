@@ -112,6 +112,7 @@ def test_every_demo_run_ends_successfully_despite_retries(seen: tuple[Witness, P
     assert counts.placements == counts.created
 
 
+@pytest.mark.heavy
 def test_replicas_keep_apart(seen: tuple[Witness, PhaseCounts]) -> None:
     witness, _ = seen
     scenes = [pods for pods in witness.pods("web").values() if len(pods) == 3]

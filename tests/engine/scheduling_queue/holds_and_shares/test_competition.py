@@ -39,12 +39,14 @@ def backlog(
     return competition.slots()
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(("tenants", "slots"), [(2, 8), (2, 9), (9, 8)])
 def test_tenants_of_equal_weight_get_equal_slot_time(tenants, slots):
     used = backlog({f"t{n}": 1 for n in range(tenants)}, slots, 400)
     assert [one / slots for one in used.values()] == pytest.approx([1 / tenants] * tenants, abs=0.05)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("weights", [(1, 3), (5, 2), (1, 100), (7, 2, 1)], ids=str)
 def test_tenants_get_their_share_within_one_slot_for_any_weights(weights):
     named = {f"t{n}": weight for n, weight in enumerate(weights)}

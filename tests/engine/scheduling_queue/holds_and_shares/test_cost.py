@@ -29,6 +29,7 @@ VARIETIES = {
 }
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("variety", "plugins"),
     [
@@ -70,6 +71,7 @@ def test_the_plans_for_a_freed_slot_do_not_grow_with_the_holds():
     assert plans(32) <= plans(2) + 2
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("limit", [None, 1], ids=["shares", "limits"])
 def test_the_plans_for_a_freed_slot_do_not_grow_with_the_waiting_runs(limit):
     tenants = [f"t{n}" for n in range(50)]

@@ -38,6 +38,7 @@ def played(seed):
     return player
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("seed", "plugin"),
     [(UNUSED_FAIR_QUEUE, "FairQueue"), pytest.param(UNUSED_FAIR_SHARE, "FairShare", marks=slow)],

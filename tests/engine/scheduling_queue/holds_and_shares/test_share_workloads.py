@@ -105,6 +105,7 @@ def test_an_urgent_run_gets_the_next_slot_of_its_tenant():
     assert played(100, [fair_share(), active_plugin("FairQueue")], *streams, runs=2).wait_of("urgent") < 30
 
 
+@pytest.mark.heavy
 def test_tiny_runs_do_not_raise_the_share_that_a_tenant_gets_through_holds():
     large = runs("a", [1] * 30, 60, 90, cpu=4)
     small = [run._replace(timeout=30) for run in steady("b", 8, 20, 0, 600, cpu=1)]

@@ -103,6 +103,7 @@ def history(seed, hook, index):
     assert scheduler.engine.counters.rescues == 0
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     "hook", ["prefilter", "admit", "filter", "score", "postfilter", "queue_key", "group_key", "group_cost"]
 )

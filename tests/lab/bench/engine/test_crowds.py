@@ -14,6 +14,7 @@ from kruntimes_core.lab.bench.engine.shape import Shape
 from kruntimes_core.lab.bench.engine.variety import CROWDS, Variety, free_slots
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("crowd", CROWDS, ids=lambda crowd: crowd.name)
 def test_each_freed_slot_places_one_run_and_the_queue_keeps_its_variety(
     crowd: Crowd, means: EngineSetup

@@ -86,6 +86,7 @@ def test_in_a_pod_a_bench_loads_the_cluster_of_the_kubeconfig_and_not_the_one_th
     assert only.placed == 12
 
 
+@pytest.mark.heavy
 def test_a_drain_is_measured_from_when_the_scheduler_could_begin(
     bench: Callable[..., Results], settings: BenchSettings, place: Reachable
 ) -> None:
@@ -162,6 +163,7 @@ def test_a_scheduler_that_ignores_runtimes_or_affinity_fails_the_bench(
     assert results.broken[rule] > 0
 
 
+@pytest.mark.heavy
 def test_writes_to_runs_outside_the_load_are_counted_separately(
     bench: Callable[..., Results], settings: BenchSettings
 ) -> None:
@@ -173,6 +175,7 @@ def test_writes_to_runs_outside_the_load_are_counted_separately(
     assert 2 * 11 <= (round_.figures["writesBeside"] or 0) <= 2 * 12
 
 
+@pytest.mark.heavy
 def test_a_round_times_out_and_fails_if_no_run_is_placed(
     bench: Callable[..., Results], settings: BenchSettings, place: Reachable
 ) -> None:
@@ -184,6 +187,7 @@ def test_a_round_times_out_and_fails_if_no_run_is_placed(
     assert left(place) == []
 
 
+@pytest.mark.heavy
 def test_a_scheduler_that_exits_is_reported_with_its_last_lines(
     bench: Callable[..., Results], settings: BenchSettings, place: Reachable
 ) -> None:
@@ -215,6 +219,7 @@ def test_a_bad_command_or_configuration_is_reported_before_the_bench_begins(
     assert told == []
 
 
+@pytest.mark.heavy
 def test_a_scheduler_that_never_stops_writing_is_reported(
     bench: Callable[..., Results], settings: BenchSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -275,6 +280,7 @@ def made(place: Reachable, selector: str) -> list[str]:
     return [one["metadata"]["name"] for one in found]
 
 
+@pytest.mark.heavy
 def test_a_finalizer_on_runs_does_not_block_the_rest_of_the_cleanup(
     bench: Callable[..., Results], settings: BenchSettings, place: Reachable
 ) -> None:
@@ -292,6 +298,7 @@ def test_a_finalizer_on_runs_does_not_block_the_rest_of_the_cleanup(
     assert left(place) == []
 
 
+@pytest.mark.heavy
 def test_a_bench_passes_on_a_server_without_the_workspace_crd(
     bench: Callable[..., Results], settings: BenchSettings, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -308,6 +315,7 @@ def test_a_bench_passes_on_a_server_without_the_workspace_crd(
     assert refused
 
 
+@pytest.mark.heavy
 def test_namespaces_that_stay_terminating_are_reported(
     bench: Callable[..., Results], settings: BenchSettings
 ) -> None:
