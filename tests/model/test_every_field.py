@@ -101,6 +101,7 @@ def test_the_field_is_read_back_from_an_item_of_a_state_dump(kind, name):
 def test_a_plugin_sees_the_field_of_a_run_in_the_cluster_of_the_kit(kind, name):
     advice = f"add `{name}` to `RunFields` and to `_add_run` in kruntimes_core/testing/cluster.py"
     assert name in RunFields.__annotations__, advice
+    assert f"`{name}`" in Cluster.__doc__, f"name `{name}` in the docstring of `Cluster`"
     expected, seen = example(kind, name), []
 
     class Recorder:

@@ -6,6 +6,8 @@ from typing import Any
 
 import pytest
 
+from kruntimes_core.framework.host_api import HOST_APIS
+
 LONG = "x" * 1_025
 
 REFUSED = [
@@ -96,7 +98,7 @@ DECLARED = [
     ("on_by_default = None", "on_by_default is None"),
     ("host_api = 1", "host_api is 1: make it a version range"),
     ("host_api = 'one'", "host_api is 'one'"),
-    ("host_api = '>=2'", "it works with host API >=2, but this scheduler has 1.5"),
+    ("host_api = '>=2'", f"it works with host API >=2, but this scheduler has {HOST_APIS[-1]}"),
     ("host_api = '<1'", "it works with host API <1, but"),
     ("class Arguments: ...", "make it a subclass of pydantic.BaseModel"),
     ("Arguments = {'limit': 3}", "make it a subclass of pydantic.BaseModel"),
