@@ -53,6 +53,7 @@ UNREADABLE: dict[str, tuple[Object, str, tuple[str, ...]]] = {
 }
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("form", ["yaml", "json"])
 @pytest.mark.parametrize("mistake", UNREADABLE)
 def test_an_unreadable_run_gives_a_one_line_error_and_the_other_runs_are_planned(
@@ -136,6 +137,7 @@ def test_undecodable_bytes_give_a_one_line_error(tmp_path: Path, kruntimes: Comm
         assert str(file) in result.stderr
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     "text",
     [

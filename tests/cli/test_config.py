@@ -234,6 +234,7 @@ def test_validate_says_sets_nothing_for_a_bare_kind_but_not_for_an_explicit_defa
     assert ["sets nothing" in line for line in said] == [True, False]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("content", "advice"),
     [

@@ -48,6 +48,7 @@ def test_plan_imports_no_network_or_drawing_library(imported: Imported) -> None:
     assert not set(HEAVY) & set(names)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     "arguments",
     [

@@ -79,6 +79,7 @@ class Cyclic:
         self.itself = self
 
 
+@pytest.mark.heavy
 def test_frozen_garbage_is_eventually_freed_by_a_full_collection(collected: list[int]) -> None:
     async def main() -> tuple[bool, bool, int]:
         resting = asyncio.create_task(freeze_regularly(lambda: True))

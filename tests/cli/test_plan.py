@@ -108,6 +108,7 @@ def test_an_empty_list_does_not_cause_an_unknown_namespace_error(plan: Plan) -> 
     assert notes.endswith("no pending Runs in the namespace team-a\n")
 
 
+@pytest.mark.heavy
 def test_an_input_without_runs_or_without_pods_says_so_first(plan: Plan) -> None:
     run, workspace = run_object("r"), workspace_object()
     assert plan(POD) == (0, "", f"the input has no Runs{GIVE}no pending Runs\n")
@@ -164,6 +165,7 @@ def test_invented_uids_are_not_shown(plan: Plan) -> None:
     assert (code, made["uid"], made["pod"], made["podUID"]) == (0, None, "py-0", None)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("explain", [(), ("--explain", "r")])
 def test_an_input_with_only_a_run_manifest_gives_an_error_about_missing_pods(plan, explain):
     run = run_object("r", metadata={"creationTimestamp": None})
@@ -182,6 +184,7 @@ def test_an_input_without_timestamps_needs_the_now_option(plan: Plan) -> None:
     assert plan(run, "--now", "2026-01-02T03:04:05Z")[0] == 1
 
 
+@pytest.mark.heavy
 def test_no_time_is_needed_where_no_run_is_pending(plan: Plan) -> None:
     timeless = {"creationTimestamp": None}
     active = run_object("r", pod="py-0", metadata=timeless)
@@ -306,6 +309,7 @@ def test_a_thousand_waiting_runs_are_summarized_in_one_row_per_cause(plan: Plan)
     )
 
 
+@pytest.mark.heavy
 def test_pods_rejected_for_the_same_reason_share_a_line_unless_all_pods_is_given(plan: Plan) -> None:
     pods = [
         pod_object(f"py-{number}", capacity={"cpu": "4", "runs": "9", "gpu": "1"}) for number in range(12)
@@ -351,6 +355,7 @@ def test_a_rejection_by_the_schedulers_own_capacity_check_is_shown_with_the_amou
     assert candidate["detail"] == "cpu: 7 in use + 2 requested > 8"
 
 
+@pytest.mark.heavy
 def test_terminal_escape_sequences_in_names_are_escaped(plan: Plan) -> None:
     run = run_object("r\x1b[2J", runtime="py\n")
     for options in (["--explain"], ["-o", "wide", "--explain"], ["-o", "name"]):

@@ -228,6 +228,7 @@ class TestInput:
 class TestExitCodes:
     """0: no Run waits or fails. 1: a Run waits or fails. 2: bad input."""
 
+    @pytest.mark.heavy
     @pytest.mark.parametrize(
         ("run", "code"),
         [
@@ -258,6 +259,7 @@ class TestExitCodes:
     ) -> None:
         assert kruntimes("plan", "-f", manifests(pod_object("py-0"), run)).returncode == code
 
+    @pytest.mark.heavy
     def test_only_the_namespace_that_was_asked_about_counts(
         self, manifests: Write, kruntimes: Command
     ) -> None:

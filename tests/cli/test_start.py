@@ -160,6 +160,7 @@ def test_a_kubeconfig_that_cannot_be_read_is_named_with_its_line(site: StubServe
     assert "config:2: " in refused(capsys, f"--kubeconfig={site.folder / 'config'}", *OFF)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("environment", "arguments", "named"),
     [

@@ -95,6 +95,7 @@ RACK_CRD = {
 }
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("watch", "given", "said"),
     [
@@ -122,6 +123,7 @@ def test_only_a_namespaced_object_gets_the_default_namespace(command):
     assert decided(command, "-f pods.yaml -f moved.yaml -f switch.yaml") == "py-1"
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("written", "said"),
     [
@@ -301,6 +303,7 @@ class Needs:
 RUN_PHASES = '"runs.kruntimes.io", version="v1alpha1", keep=lambda run: run["status"].pop("phase")'
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("scope", "namespace", "key"),
     [("Namespaced", None, "default/x"), ("Cluster", "ops", "x"), (None, None, "x")],
@@ -343,6 +346,7 @@ def test_simulated_pods_join_and_leave_the_watches(command):
     assert (json.loads(out)["waitSeconds"]["max"], "the input has no" in errors) == (7, False)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("watch", "arguments", "expected"),
     [

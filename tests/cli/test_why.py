@@ -57,6 +57,7 @@ def document(command: Command, line: str) -> Any:
     return json.loads(command(f"{line} -o json")[1])
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("basis", ["", "--live", NO_SCHEDULER])
 @pytest.mark.parametrize(
     ("arguments", "code", "said"),
@@ -166,6 +167,7 @@ def test_another_version_of_a_plugin_is_named(command: Command, monkeypatch: pyt
     assert " here and kruntimes-run-affinity 9.0 there." in command("why small")[1].splitlines()[-1]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("columns", [80, 140])
 @pytest.mark.parametrize("asked", [QuestionOptions(), QuestionOptions(pod="py-1")])
 def test_wrapping_and_colours_keep_every_word_of_an_explanation(

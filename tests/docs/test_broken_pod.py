@@ -4,6 +4,8 @@ from collections import Counter
 from itertools import count
 from runpy import run_path
 
+import pytest
+
 from kruntimes_core.testing import Cluster
 from tests.docs.pages import ROOT
 
@@ -40,6 +42,7 @@ def test_by_default_a_broken_pod_gets_most_runs():
     assert Stream().play(30, broken=["py-0"])["py-0"] > 15
 
 
+@pytest.mark.heavy
 def test_a_broken_pod_is_avoided_and_gets_runs_again_after_it_has_recovered():
     assert "`weight: 2`" in AvoidFailing.__doc__
     stream = Stream(AvoidFailing)

@@ -40,6 +40,7 @@ def test_a_shell_writes_what_a_page_shows(tmp_path: Path) -> None:
     assert installed(tmp_path).run(lines) == ["", "", "$HOME 'x'\n\\n\n", f"{tmp_path}/a\n"]
 
 
+@pytest.mark.heavy
 def test_a_reader_has_the_supplied_plugins_and_no_example(tmp_path: Path) -> None:
     (listed,) = installed(tmp_path).run(["kruntimes plugins list -o name\n"])
     assert "LeastLoaded" in listed.split()

@@ -11,6 +11,7 @@ from kruntimes_core.cli.main import main
 from tests.docs.pages import ROOT, page
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("key", "differs"), [("message", False), ("laterKey", False), ("pod", True), ("outcome", True)]
 )

@@ -33,6 +33,7 @@ def test_large_runs_that_come_and_go_leave_nothing_behind() -> None:
     assert left[-1] - left[1] < 0.03
 
 
+@pytest.mark.heavy
 def test_the_journal_keeps_the_latest_decisions_within_its_bound() -> None:
     journal = Journal()
     runs = [

@@ -72,6 +72,7 @@ CORRECTED_LATER = [
 ]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("kind", UNUSUAL)
 @example(history=CORRECTED_LATER)
 @example(history=FEASIBLE_LATER)
@@ -106,6 +107,7 @@ HELD_AND_LIMITED = [
 SHARED_CLASS = [_run("r0", "b"), _run("r1", "b"), ("pod", "py-0", 3)]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("kind", COMPETITION)
 @example(history=HELD_AND_LIMITED)
 @example(history=SHARED_CLASS)
@@ -255,6 +257,7 @@ def test_waking_by_classes_places_what_trying_every_run_after_each_change_would(
     assert_nobody_is_forgotten(History(SteppedScheduler(profiles)), History(Exhaustive(profiles)), history)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("kind", ["prefilter", "admit", "filter", "all keys"])
 @example(history=NODES_COME_AND_GO)
 @settings(max_examples=examples(3))

@@ -58,6 +58,7 @@ def full_pods(profiles: Profiles, pods: int) -> Answer:
     return Answer(question, AnswerOptions())
 
 
+@pytest.mark.heavy
 def test_an_explanation_grows_with_the_pods_and_no_faster(profiles: Profiles) -> None:
     lines = []
     for pods in (100, 200):

@@ -49,6 +49,7 @@ def beat(scheduler, behind, pod="py-0"):
     scheduler.settle()
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("placed", [False, True])
 def test_a_slow_clock_is_not_called_silence(why, placed):
     scheduler = with_plugins()
@@ -62,6 +63,7 @@ def test_a_slow_clock_is_not_called_silence(why, placed):
     )
 
 
+@pytest.mark.heavy
 def test_a_slow_clock_is_reported_beside_full_pods(why):
     scheduler = with_plugins(pods=2)
     beat(scheduler, 20, "py-1")
@@ -102,6 +104,7 @@ def test_a_run_that_does_not_start_is_told_where_to_look(why):
     assert (answer["outcome"], answer["tier"]) == ("Scheduled", None), "the exit code depends on these"
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("name", ["stuck", "r"])
 def test_a_pod_that_starts_no_run_is_closed_before_it_is_deleted(why, name):
     scheduler = stuck(85)
@@ -129,6 +132,7 @@ def test_a_retried_run_that_another_scheduler_placed_is_overdue_a_minute_after_i
     assert "was placed on py-0 85s ago, but has not started." in ask(scheduler)["summary"]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("spec", [{}, {"timeout": "2m"}], ids=["no timeout", "timeout"])
 def test_the_next_run_is_not_told_to_wait(why, spec):
     scheduler = stuck(84, spec=spec)
@@ -184,6 +188,7 @@ def queue_with(later, enabled="PrioritySort", cpu=8, **fields):
     return scheduler
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("cpu", [8, 5], ids=["same request", "another request"])
 def test_the_plugin_is_reported_as_soon_as_later_runs_are_ahead(why, cpu):
     said = why(queue_with(20, cpu=cpu, **URGENT), enabled="PrioritySort")["summary"]

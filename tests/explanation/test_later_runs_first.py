@@ -63,6 +63,7 @@ def behind(runs, *plugins, **fields):
     return Line(*plugins).add(runs, **fields).add(name="r", **fields)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     "plugin",
     [
@@ -147,6 +148,7 @@ def test_a_queue_in_order_of_arrival_keeps_its_estimate(plugins, labels):
     assert line.start() == line.real_wait(arriving=1, labels=labels)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("plugins", ["FairQueue", "FairShare", "FairQueue FairShare"])
 def test_tenants_that_take_turns_keep_their_estimates(plugins):
     line = behind(12, *plugins.split(), labels={"tenant": "a"})

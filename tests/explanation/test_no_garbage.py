@@ -2,6 +2,8 @@
 
 import gc
 
+import pytest
+
 from tests.engine.scheduling_queue.holds_and_shares.schedulers import (
     backfill,
     fair_share,
@@ -11,6 +13,7 @@ from tests.engine.scheduling_queue.holds_and_shares.schedulers import (
 from tests.explanation.asking import ask
 
 
+@pytest.mark.heavy
 def test_the_queue_on_which_an_explanation_replays_the_future_is_freed_at_once():
     scheduler = scheduler_with(backfill(), fair_share())
     submit(scheduler, "on", 4, timeout=100, pod="py-0")

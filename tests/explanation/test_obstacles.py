@@ -16,6 +16,7 @@ UNDO = "kruntimes drain --pod=py-1 --undo -n team-a"
 BY_ITSELF = "starts by itself"
 
 
+@pytest.mark.heavy
 def test_a_run_that_later_runs_keep_passing_is_told_so_and_of_backfill():
     passed_by_small_runs(scheduler := with_plugins())
     text = said(scheduler)
@@ -67,6 +68,7 @@ def test_backfill_is_not_advised_if_small_runs_use_up_the_limit():
     assert "as soon as its limit leaves enough" in text  # a licence has a limit too, but no tenant
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(("enabled", "cpu"), [("", 4), (LIMIT, 2)])
 def test_functions_without_a_timeout_are_named(enabled, cpu):
     scheduler = with_plugins(enabled)
@@ -122,6 +124,7 @@ def test_a_task_that_has_run_for_long_is_named():
     assert "behind the long-running Run train, which is not expected to end soon" in said(scheduler)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("arguments", "spec", "before", "why"),
     [
@@ -148,6 +151,7 @@ def test_a_run_that_only_waits_for_its_turn_hears_nothing_of_holds():
     assert "Backfill" not in said(scheduler)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("other_pod", [False, True])
 @pytest.mark.parametrize(("mark", "command"), [(SCALE_MARK, "scale"), (DRAIN_MARK, "drain")])
 def test_the_first_line_reports_a_command_that_drains(mark, command, other_pod):

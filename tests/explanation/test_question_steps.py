@@ -52,6 +52,7 @@ def test_no_step_grows_with_the_runs(question: Callable[[EngineDriver], Iterator
     assert many <= few * 1.1
 
 
+@pytest.mark.heavy
 def test_only_the_counting_of_classes_is_done_in_one_step() -> None:
     """It takes two lines for a class, and making its group takes fifty."""
     few, many = (longest_step(groups(crowded(kinds, kinds)[0])) for kinds in (100, 200))

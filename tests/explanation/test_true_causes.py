@@ -164,6 +164,7 @@ def test_a_target_that_also_counts_against_the_limit_ends_only_once():
     assert helps(answer)[0].startswith("wait: ")
 
 
+@pytest.mark.heavy
 def test_a_target_that_stays_brings_the_warning_of_a_long_wait(scheduler):
     two_steps(scheduler)
     run_for(scheduler, 3600)
@@ -195,6 +196,7 @@ def test_only_the_term_that_waiting_does_not_meet_needs_a_new_run(scheduler):
     assert not [one for one in others if "job=nightly" in one]
 
 
+@pytest.mark.heavy
 def test_no_run_is_to_be_started_that_would_wait_for_the_same_target(scheduler):
     scheduler.pod(runs=4)
     scheduler.pod("sh-0", runtime="sh")

@@ -38,6 +38,7 @@ def test_a_new_run_that_needs_half_a_pod_is_warned_only_if_many_will_pass_it(lat
     assert (LONG_WAIT in said(scheduler)) is warned
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(("cpu", "warned"), [(8, True), (16, False)])
 def test_a_few_passing_runs_matter_only_if_the_run_needs_most_of_every_pod(cpu, warned):
     scheduler = with_plugins()

@@ -84,6 +84,7 @@ def test_the_explanation_reports_the_key_for_which_keep_failed():
     assert "failed in keep: for n1 of the watch nodes: KeyError" in ask(scheduler)["summary"]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("hooks", "objects"),
     [

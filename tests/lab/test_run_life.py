@@ -33,6 +33,7 @@ def test_every_story_has_a_recording_from_the_platform():
     assert list(recorded()) == list(STORIES)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("story", SCRIPT, ids=list(STORIES))
 def test_a_run_in_dev_has_the_same_statuses_as_on_the_platform(story):
     statuses = []

@@ -40,6 +40,7 @@ def test_values_are_shown_as_a_user_would_know_them(value: object, shown: str) -
     assert quoted(value) == shown
 
 
+@pytest.mark.heavy
 @given(st.one_of(st.text(), st.text(min_size=100), st.integers(), st.floats()))
 def test_what_is_shown_is_short_and_one_line_and_can_be_sent(value: object) -> None:
     shown = quoted(value)

@@ -48,6 +48,7 @@ def test_two_snapshots_derived_from_one_do_not_see_each_others_changes() -> None
     assert (sorted(first), sorted(second)) == (["py-0", "py-1"], ["py-0", "py-2"])
 
 
+@pytest.mark.heavy
 def test_the_log_of_changes_does_not_grow_for_ever() -> None:
     pods = Pods({name: make_pod(name) for name in NAMES})
     mark, longest = pods.mark, 0

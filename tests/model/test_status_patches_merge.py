@@ -5,6 +5,7 @@ import json
 from datetime import UTC, datetime
 from typing import Any
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -119,6 +120,7 @@ def test_a_terminal_status_changes_its_own_fields_and_nothing_else(status: dict[
         assert condition["lastTransitionTime"] == (since if unchanged else "2026-01-02T03:04:05Z")
 
 
+@pytest.mark.heavy
 @given(
     statuses, st.sampled_from(["waiting for pods", "waiting for a workspace", "waiting for " + "x" * 9_000])
 )

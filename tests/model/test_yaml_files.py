@@ -163,6 +163,7 @@ def test_an_alias_bomb_is_refused_before_anybody_walks_through_it(first: str, de
     assert message.startswith("f.yaml:3: its aliases repeat too much")
 
 
+@pytest.mark.heavy
 def test_a_large_document_with_few_aliases_is_no_bomb() -> None:
     text = "a: &a [1, 2]\nb: *a\nitems: [" + "0," * 30_000 + "0]"
     [(_, value)] = load(text)

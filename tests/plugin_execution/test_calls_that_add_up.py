@@ -49,6 +49,7 @@ def in_scheduler(work):
     return str(results[0].error)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("error_of", [in_command, in_scheduler])
 def test_calls_that_add_up_are_counted(error_of):
     called = []
@@ -62,6 +63,7 @@ def test_calls_that_add_up_are_counted(error_of):
     assert 1 < int(found[1]) <= len(called) + 1
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("error_of", [in_command, in_scheduler])
 def test_a_hang_after_some_slow_calls_is_a_hang(error_of):
     ended = threading.Event()

@@ -69,6 +69,7 @@ def test_a_command_waits_at_a_breakpoint(
     calls.close()
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("there", [True, False])
 def test_a_scheduler_waits_at_a_breakpoint(
     there: bool, stop: tuple[Callable[[], None], threading.Event], monkeypatch: pytest.MonkeyPatch
@@ -97,6 +98,7 @@ def test_a_process_without_standard_input_has_no_debugger(monkeypatch: pytest.Mo
         AttendedCalls(current, limit_seconds=LIMIT, load_seconds=LIMIT).call(build)
 
 
+@pytest.mark.heavy
 def test_a_lifted_limit_lasts_for_one_job() -> None:
     current = CurrentCall()
 

@@ -85,6 +85,7 @@ def test_each_deferred_unreserve_runs_in_its_own_turn_of_the_event_loop() -> Non
     planning(scene, moment_seconds=0.2)
 
 
+@pytest.mark.heavy
 def test_a_plugin_that_hangs_again_in_a_deferred_unreserve_leaves_the_worker_free() -> None:
     """The worker must be free when it reports the abandoned call, because no later notification follows."""
     releases = [threading.Event(), threading.Event()]

@@ -67,6 +67,7 @@ def test_a_call_that_hangs_is_abandoned_and_its_profile_is_not_called_until_it_r
     assert "an abandoned call returned plugin=Hanger" in logged
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("hook", ["keep", "group_key", "admit", "postfilter"])
 def test_the_watchdog_names_the_plugin_in_every_kind_of_call(hook: str) -> None:
     release = threading.Event()

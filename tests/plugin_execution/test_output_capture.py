@@ -43,6 +43,7 @@ def capped(options: str, code: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, check=True, timeout=50)
 
 
+@pytest.mark.heavy
 def test_the_trace_of_imports_ends_and_is_not_taken_for_output_of_plugins() -> None:
     shown = capped("-v", IMPORTING)
     assert shown.stdout == "['said']\n"

@@ -91,6 +91,7 @@ def outcome(scheduler: SteppedScheduler, name: str) -> Outcome | None:
     return entry.decision.outcome if entry is not None and entry.decision is not None else None
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("hook", HOOKS)
 def test_a_hook_that_hangs_blocks_its_profile_and_no_other(hook: str) -> None:
     release = threading.Event()
@@ -248,6 +249,7 @@ def test_a_constructor_that_fails_on_the_fresh_thread_is_tried_again() -> None:
     planning(scene)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("fails", [False, True])
 def test_a_reservation_of_the_old_instance_is_given_back_to_the_new_one(fails: bool) -> None:
     """Exactly once, also if the constructor of the new one fails at first."""

@@ -96,6 +96,7 @@ def test_a_slow_constructor_starts_but_a_reload_keeps_the_limit_of_a_hook(
     planning(scene)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("returns", [True, False])
 def test_after_a_timeout_a_slow_constructor_gets_the_time_that_it_had_at_the_start(
     returns: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

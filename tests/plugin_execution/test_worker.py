@@ -6,6 +6,7 @@ import asyncio
 import threading
 from typing import Any
 
+import pytest
 from counting.effort import counted_timers
 from virtual.time import InlinePlanner
 
@@ -64,6 +65,7 @@ async def counted_turns(planner: ThreadPluginWorker, works: list[Work]) -> tuple
     return results, told, timers[ThreadPluginWorker]
 
 
+@pytest.mark.heavy
 def test_fast_work_needs_no_callback_or_timer_on_the_event_loop() -> None:
     async def scene(planner: ThreadPluginWorker) -> None:
         works = [work_of(fake_plugin(filter=passing)) for _ in range(40)]

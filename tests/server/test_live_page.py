@@ -93,6 +93,7 @@ def test_each_view_shows_its_expected_text(address: str, text: str) -> None:
     in_cluster(scene)
 
 
+@pytest.mark.heavy
 def test_groups_of_one_reason_share_a_row_until_they_are_asked_for() -> None:
     async def scene(site: SchedulerCluster) -> None:
         for cpu in (10, 11):
@@ -109,6 +110,7 @@ def test_groups_of_one_reason_share_a_row_until_they_are_asked_for() -> None:
     in_cluster(scene)
 
 
+@pytest.mark.heavy
 def test_a_drained_pod_shows_its_heartbeat_and_the_runs_that_are_left() -> None:
     async def scene(site: SchedulerCluster) -> None:
         site.stop_beating()
@@ -207,6 +209,7 @@ def test_a_stream_asks_plugins_again_when_the_run_changes_or_after_a_while() -> 
     in_cluster(scene)
 
 
+@pytest.mark.heavy
 def test_a_stream_pauses_after_a_slow_explanation(monkeypatch: pytest.MonkeyPatch) -> None:
     asked = []
 

@@ -246,6 +246,7 @@ def test_a_reload_that_cannot_start_a_thread_is_reported_and_the_next_one_works(
     assert " INFO " in scheduler.reload()
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("first", "then"),
     [
@@ -341,6 +342,7 @@ def test_all_that_changed_is_named_in_the_line(running: Scheduler, packages: Pac
     assert running.reload().endswith(f'restart_needed_for="{changed}"')
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("version", ["1.1", None])
 def test_a_plugin_that_was_not_loaded_is_not_loaded_from_another_version(
     version: str | None, running: Scheduler, packages: Packages, tmp_path: Path
@@ -404,6 +406,7 @@ def test_the_scheduler_itself_is_named_when_it_was_upgraded(
     assert running.reload().endswith(f'restart_needed_for="kruntimes-core {installed} -> 9.9"')
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("folders", ["none", "one more", "another"])
 def test_a_search_path_that_a_plugin_changed_is_no_change_of_packages(
     running: Scheduler, packages: Packages, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, folders: str

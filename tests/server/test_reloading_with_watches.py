@@ -28,6 +28,7 @@ def send(site, method, path, body):
     assert site.api.serve(call).status < 300
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("broken", BROKEN.values(), ids=BROKEN)
 def test_the_watch_goes_on_without_a_new_list_and_the_next_reload_is_taken(broken, tmp_path, monkeypatch):
     # Virtual time does not wait for a thread.

@@ -27,6 +27,7 @@ def client(tmp_path, monkeypatch):
         yield Client(f"https://127.0.0.1:{server.getsockname()[1]}", ca_file=tmp_path / "ca.pem")
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("verb", [Client.list, Client.watch])
 def test_no_socket_is_left_open(client, verb):
     with pytest.raises(ConnectionError):

@@ -838,6 +838,7 @@ def test_a_correct_plugin_gets_no_finding(checked: Checked, body: str) -> None:
     assert report.outcome(Check.THREADS)[0] is CheckStatus.OK
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("body", "calls", "why"),
     [
@@ -904,6 +905,7 @@ def test_the_check_does_not_blame_a_plugin_for_the_pauses_between_two_threads(
     assert len(pauses) > 40
 
 
+@pytest.mark.heavy
 def test_no_trace_function_is_set_while_two_instances_run(
     checked: Checked, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -930,6 +932,7 @@ def test_a_module_is_called_from_two_threads(
     assert (report.outcome(Check.THREADS)[0], report.passes()) == (expected, True)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("result", "advice"),
     [

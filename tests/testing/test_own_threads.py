@@ -38,6 +38,7 @@ def findings(checked, monkeypatch):
     return check
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     "constructor", ["start(stop.wait)", f"start(lambda: stop.wait() and self); {FINALIZE}"]
 )
@@ -48,6 +49,7 @@ def test_a_thread_that_outlives_its_instance_is_a_warning(findings, constructor)
     )
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     "constructor",
     [f"start(stop.wait); self.cycle = self; {FINALIZE}", "len(self.stops) == 1 and start(stop.wait)"],

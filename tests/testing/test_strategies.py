@@ -21,6 +21,7 @@ def after(history: list[Step], reuse: bool = True) -> Cluster:
     return cluster
 
 
+@pytest.mark.heavy
 @settings(max_examples=examples(10))
 @given(histories(affinity=affinities(), resources=["gpu"]))
 def test_a_history_ends_alike_with_and_without_the_result_cache(history: list[Step]) -> None:
@@ -28,6 +29,7 @@ def test_a_history_ends_alike_with_and_without_the_result_cache(history: list[St
     assert [cached.run(name) for name in cached.placed] == [fresh.run(name) for name in fresh.placed]
 
 
+@pytest.mark.heavy
 def test_histories_fill_pods_and_print_as_the_lines_of_a_test() -> None:
     def crowded(cluster: Cluster) -> bool:
         return len(cluster.placed) > 3 and bool(cluster.waiting)

@@ -27,6 +27,7 @@ def warning(report):
     return finding
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     "watch", [pytest.param(f'{RUNS}, selector="repo"', marks=pytest.mark.slow), '"pods"']
 )
@@ -49,16 +50,19 @@ def test_a_loop_over_a_small_watch_is_fine(checked, watch):
     assert checked(rule(NAME, LOOP, watch)).findings() == []
 
 
+@pytest.mark.heavy
 def test_a_hook_that_raises_for_many_objects_only_gets_the_warning(checked):
     finding = warning(checked(rule(NAME, 'assert len(watched["it"]) < 100', '"pods"')))
     assert "with 10 of them" in finding.problem
 
 
+@pytest.mark.heavy
 def test_a_slow_call_is_not_repeated_with_more_objects(checked, monkeypatch):
     monkeypatch.setattr(f"{CONFORMANCE}.watch_loops._LONG_SECONDS", -1)
     assert "with 10 of them" in warning(checked(rule(NAME, LOOP, '"pods"'))).problem
 
 
+@pytest.mark.heavy
 def test_a_loop_in_queue_key_is_found_too(checked):
     body = rule(NAME, "pass", '"pods"', 'hook queue_key(self, watched): return len([*watched["it"]])')
     assert re.match("queue_key loops .* with 200 of them", warning(checked(body)).problem)

@@ -125,6 +125,7 @@ def test_a_plugin_with_quadratic_cost_is_reported_with_its_growth_exponents(
     assert not {"known", "requests"} & named.keys()
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(("waiting", "said"), [(0.0, []), (0.05, []), (0.3, ["30%"])])
 def test_time_spent_waiting_for_the_cpu_is_noted_under_the_table_of_hooks(
     monkeypatch: pytest.MonkeyPatch,
@@ -217,6 +218,7 @@ def test_the_json_document_has_exactly_the_expected_keys(run: Run, ticks: Ticks)
     assert err == ""
 
 
+@pytest.mark.heavy
 def test_the_document_is_the_same_on_any_machine_but_for_times(run: Run, ticks: Ticks) -> None:
     arguments = ("--workload", "burst", "--workload", "freed-slot", "-o", "json", "--seed", "3")
     assert run(*arguments) == run(*arguments)

@@ -206,6 +206,7 @@ def test_an_unknown_plugin_in_the_configuration_is_reported_and_the_list_is_stil
     assert shown.err.startswith(f"the scheduler would not start: {config}:1: ")
 
 
+@pytest.mark.heavy
 def test_a_missing_and_an_incomplete_plugin_cause_warnings_but_no_error(
     install: Install, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

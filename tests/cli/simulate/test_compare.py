@@ -150,6 +150,7 @@ def test_saved_results_give_the_same_figures(run):
     assert json.loads(saved.out)["figures"] == json.loads(simulated.out)["figures"]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("trace", "more", "said"),
     [
@@ -165,6 +166,7 @@ def test_results_of_different_workloads_get_a_warning(run, trace, more, said):
     assert said in run("compare a.json b.json").err
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("old", "new", "arguments", "said"),
     [
@@ -199,6 +201,7 @@ def test_the_pods_that_are_needed_depend_on_the_configuration(run):
     assert "t.csv on 2 Pods" in Path("r.html").read_text()
 
 
+@pytest.mark.heavy
 def test_the_plugin_says_why_no_number_of_pods_helps(run):
     out = run(f"simulate {ON_TRACE} --plugin picky.py --pods-for waitSeconds.p99<=2", 1).out
     assert "No number of Pods" in out

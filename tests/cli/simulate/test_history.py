@@ -81,6 +81,7 @@ def replay(command, options=""):
 FILLED = [run("f", 0, 0, spec=FUNCTION), run("g", 0, 0, spec=FUNCTION), run("task", HOUR)]
 
 
+@pytest.mark.heavy
 def test_functions_that_fill_the_only_pod_keep_a_run_out_for_good(command, record):
     notes = record(FILLED, [pod("old", slots=2)])
     assert "wrote the duration forever for 2 Runs" in notes
@@ -92,6 +93,7 @@ def test_functions_that_fill_the_only_pod_keep_a_run_out_for_good(command, recor
     assert sized["podsFor"][0]["pods"] == 2
 
 
+@pytest.mark.heavy
 def test_runs_of_the_same_second_arrive_in_the_order_of_their_real_starts(command, record):
     record([run("a", 0), run("b", 0, 1, spec=FUNCTION), run("c", 0, 0, spec=FUNCTION)], [pod("old", slots=2)])
     assert list(rows("t.csv")) == ["c", "b", "a"]

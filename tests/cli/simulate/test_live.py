@@ -228,6 +228,7 @@ def test_without_save_no_temporary_file_is_left_or_mentioned(command, monkeypatc
     assert "the default configuration" not in Path("page.html").read_text()
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("line", ["simulate --live", "compare --live defaults.yaml --seeds 1"])
 def test_without_the_scheduler_the_configuration_must_be_given(command, refusing, line):
     out, errors = command(f"{line} {refusing} --save saved", 2)

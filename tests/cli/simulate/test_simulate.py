@@ -50,6 +50,7 @@ def test_in_the_example_two_tenants_and_three_sizes_compete(simulate):
     assert all(group["waitSeconds"]["p95"] > 1 for group in result["bySize"])
 
 
+@pytest.mark.heavy
 def test_a_trace_waits_for_the_given_pods(simulate):
     pods = ("--trace", "t.csv", "--pods", "1", "--capacity", "runs=1")
     assert lives(simulate, *pods) == [(0, 10, "py-0"), (10, 20, "py-0"), (20, 30, "py-0")]
@@ -60,6 +61,7 @@ def test_a_trace_waits_for_the_given_pods(simulate):
     assert waits.split() == ["all", "3", "3", "9.67s", "10s", "19s", "19s", "19s"]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("wait", "shown"),
     [

@@ -55,6 +55,7 @@ def test_the_file_has_the_figures_and_charts_of_the_simulation(trace):
     assert "Copyright (c) 2022 Leon Sorokin" in text
 
 
+@pytest.mark.heavy
 def test_a_seed_gives_the_same_bytes(trace):
     for name, seed in (("one", "1"), ("again", "1"), ("other", "2")):
         assert main([*trace, "--duration", "1s-5s", "--seed", seed, "--html", name]) == 0

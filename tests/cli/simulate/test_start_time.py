@@ -42,6 +42,7 @@ def simulate(kruntimes, tmp_path, monkeypatch):
     return simulate
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("trace", "start"),
     [
@@ -85,6 +86,7 @@ def test_without_a_usable_time_the_clock_starts_at_midnight_and_a_note_says_so(s
     assert f"FromSeven reads the time, and the simulation starts at {DEFAULT}" in notes
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("cell", "assumed"),
     [

@@ -64,6 +64,7 @@ def test_a_limit_for_no_tenant_and_one_for_no_resource_are_reported(command):
     assert all(line in Path("r.html").read_text(encoding="utf-8") for line in lines)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("plugin", "arguments", "named", "cause"),
     [
@@ -93,6 +94,7 @@ def test_each_supplied_plugin_says_what_its_arguments_apply_to(command, plugin, 
     assert cause in entry["message"]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("plugin", "arguments"),
     [
@@ -142,6 +144,7 @@ def test_any_plugin_can_declare_what_it_applies_to(command):
     assert line.startswith("quota of Own has no effect, as no Run requests memory")
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("applies_to", ['["py"]', '{"a": {"runs": "team"}}', '{"a": {"pods": "x"}}'])
 def test_only_a_plugin_for_an_earlier_host_api_may_use_the_attribute_otherwise(command, applies_to):
     Path("own.py").write_text(PLUGIN.format(host_api=">=1.1", applies_to=applies_to))

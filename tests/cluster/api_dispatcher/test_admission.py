@@ -213,6 +213,7 @@ async def test_a_run_that_was_deleted_meanwhile_is_forgotten_without_a_warning(
     assert not warnings(site)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("code", [400, 403, 404, 409, 422, 500])
 @event_scene()
 async def test_the_servers_error_message_appears_in_log_event_and_why(

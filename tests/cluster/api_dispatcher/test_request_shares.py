@@ -152,6 +152,7 @@ def test_another_call_gets_a_turn_after_four_placements() -> None:
     assert shares.turns([], 10 * SECOND) == (PLACEMENT, OTHER)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("in_flight", [1, 8])
 @scheduler_scene(in_flight=2)
 async def test_waiting_messages_are_written_during_constant_binds(

@@ -41,6 +41,7 @@ def message(site, name):
     return site.status(name, "healthy").get("message", "")
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("verbs", "namespaces"),
     [(("get", "patch"), 1), (("patch",), 1), (("patch",), 12)],
@@ -62,6 +63,7 @@ async def test_a_run_is_placed_at_once_while_binds_hang_elsewhere(site, verbs, n
     assert all(site.pod_of(*run) for run in stuck)
 
 
+@pytest.mark.heavy
 @scheduler_scene()
 async def test_backlogs_that_begin_to_hang_together_delay_a_run_only_once(site):
     await started(site, 4)
@@ -104,6 +106,7 @@ async def test_with_one_request_at_a_time_a_write_waits_only_for_the_one_in_flig
     assert "waiting" in message(site, "waits")
 
 
+@pytest.mark.heavy
 @scheduler_scene()
 async def test_a_namespace_may_use_all_requests_again_once_it_has_recovered(site):
     await started(site)

@@ -471,6 +471,7 @@ print(json.dumps({{"apiVersion": "client.authentication.k8s.io/v1", "kind": "Exe
 """
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("trouble", ["", "fails", "hangs"])
 def test_a_token_that_expires_soon_is_fetched_anew_and_no_request_waits_for_it(
     tmp_path: Path, trouble: str, capfd: pytest.CaptureFixture[str]

@@ -122,6 +122,7 @@ def used_capacity(site: SchedulerCluster) -> dict[str, int]:
     return {pod["metadata"]["name"]: used[pod["metadata"]["uid"]] for pod in site.server.all(PODS)}
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("seed", range(3, 13))
 @dry_run_scene()
 async def test_nothing_is_written_and_nothing_is_reserved_for_ever(

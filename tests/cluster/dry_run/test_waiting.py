@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+import pytest
 from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.dry_run.report import DifferenceKind, Hint
@@ -129,6 +130,7 @@ async def test_a_run_that_was_left_waiting_releases_its_reservation(
     assert other.counts() == (1, 1, {})
 
 
+@pytest.mark.heavy
 def test_a_run_that_was_left_waiting_is_reported_once_and_retried_with_backoff(profiles: Profiles) -> None:
     longest_backoff = 60
 

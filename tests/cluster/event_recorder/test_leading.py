@@ -87,6 +87,7 @@ async def test_nothing_is_sent_after_the_renew_deadline(site: ReplicatedCluster)
     assert max(at for at, _ in first.calls) > lost - 1
 
 
+@pytest.mark.heavy
 @election_scene()
 async def test_a_leader_that_was_suspended_past_the_deadline_sends_no_event(site: ReplicatedCluster) -> None:
     first, _ = await two(site)

@@ -306,6 +306,7 @@ def observe(conditions: PendingConditions, *names: str, at: int = 0) -> None:
         conditions.observe(("a", name), name, ConditionKind.BROKEN, at)
 
 
+@pytest.mark.heavy
 def test_all_tracked_runs_are_scanned_periodically_and_before_their_event_is_sent() -> None:
     conditions = PendingConditions(60 * SECOND, 1_800 * SECOND, no_waiting_runs())
     names = [f"r{number}" for number in range(1_000)]

@@ -1,11 +1,14 @@
 """`drain` and `scale` neither count nor reopen a retired Pod."""
 
+import pytest
+
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from tests.cluster.guard.scene import REPLICA_SET, RUN_SECONDS, with_guard
 from tests.cluster.scaling.scene import Change, Client, Drain, annotations, place
 from tests.lab.runtimes.scene import passes
 
 
+@pytest.mark.heavy
 @with_guard
 async def test_drain_waits_for_a_pod_that_is_retired_meanwhile_and_does_not_reopen_it(site, guard):
     place(site, "long", "py-0")

@@ -3,6 +3,7 @@
 import asyncio
 from dataclasses import replace
 
+import pytest
 from virtual.calls import target
 
 from kruntimes_core.cluster.guard.namespace_turns import TURNS
@@ -36,6 +37,7 @@ def retire_ghosts(guard, namespace, number):
         cache.put_pod(replace(cache.pods[NAMESPACE, "py-1"], **fields))
 
 
+@pytest.mark.heavy
 @with_guard
 async def test_deletions_that_hang_take_turns_and_each_is_tried(site, guard):
     hanging = Hanging(guard, lambda what: (what.verb, what.namespace) == ("delete", "other"))

@@ -59,6 +59,7 @@ def listed(pages: Pages) -> ResourceList:
     return run_virtual(main())
 
 
+@pytest.mark.heavy
 def test_pages_of_large_objects_are_short_and_those_of_small_ones_long() -> None:
     large, small = Pages(200, SOURCE), Pages(1_500, 10)
     assert len(listed(large).observations) == 200
@@ -67,6 +68,7 @@ def test_pages_of_large_objects_are_short_and_those_of_small_ones_long() -> None
     assert small.limits == [100, 1_000, 1_000]
 
 
+@pytest.mark.heavy
 def test_a_page_that_is_far_too_long_is_requested_again_in_parts() -> None:
     pages = Pages(30, 1_400_000)
     assert len(listed(pages).observations) == 30

@@ -91,6 +91,7 @@ def test_keep_gets_the_same_fields_from_lists_and_from_watch_events():
     assert shapes == [("coordination.k8s.io/v1", "Lease", False)] * 2
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("verbs", "answer", "said", "reason"),
     [
@@ -189,6 +190,7 @@ def test_a_failure_of_keep_is_counted_for_each_object_and_logged_once_for_each_c
     play(gated(gate(leases(keep))), scene)
 
 
+@pytest.mark.heavy
 def test_a_watched_object_is_not_retained_after_keep_returns():
     listed = []
     gc.collect()

@@ -123,6 +123,7 @@ async def test_workspaces_count_as_absent_until_their_resource_is_served(site: S
     assert site.pod_of("tied") == "py-0"
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("verb", ["list", "watch"])
 @scheduler_scene()
 async def test_without_permission_to_read_workspaces_only_runs_that_use_one_wait(

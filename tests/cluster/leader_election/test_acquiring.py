@@ -95,6 +95,7 @@ async def test_the_renew_time_in_a_lease_does_not_decide_when_it_expires(
     assert waited >= 15
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("skew", [600, -600])
 @election_scene()
 async def test_a_standby_with_clock_skew_takes_the_lease_only_after_the_leader_crashes(

@@ -115,6 +115,7 @@ async def test_a_replica_that_cannot_list_is_not_ready_and_does_not_take_the_lea
     assert site.pod_of("r1") == "py-0"
 
 
+@pytest.mark.heavy
 @election_scene()
 async def test_a_leader_whose_lists_and_watches_keep_failing_gives_up_the_lease(
     site: ReplicatedCluster,

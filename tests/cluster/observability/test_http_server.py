@@ -154,6 +154,7 @@ def test_too_many_connections_close_the_oldest_so_that_a_probe_gets_a_response()
     assert served(client, connections=8) == ""
 
 
+@pytest.mark.heavy
 def test_clients_that_do_not_read_do_not_block_a_new_client() -> None:
     async def large(request: web.BaseRequest) -> web.Response:
         return web.Response(body=b"x" * 20_000_000)

@@ -213,6 +213,7 @@ def failed(error: PluginError) -> Decision:
     )
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("hooks", "minutes", "said"),
     [(["filter"], 5, 5), (["filter", "score"], 3, 6)],

@@ -105,6 +105,7 @@ def test_it_says_what_it_does_and_reopens_soon_after_the_rollout():
     on_four_pods(scene)
 
 
+@pytest.mark.heavy
 def test_a_bind_that_was_in_flight_is_waited_for():
     async def scene(site):
         change = Change()
@@ -118,6 +119,7 @@ def test_a_bind_that_was_in_flight_is_waited_for():
     on_four_pods(scene)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("spec", "line"),
     [
@@ -216,6 +218,7 @@ def test_ctrl_c_before_the_command_reopens_at_once():
     under_load(scene, 4)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("seconds", [0, 20], ids=["during the rollout", "during the command"])
 def test_the_first_ctrl_c_waits_for_the_rollout(seconds):
     async def scene(site):
@@ -268,6 +271,7 @@ def test_an_outage_at_any_write_leaves_no_pod_drained(write, applied):
     under_load(scene, 4)
 
 
+@pytest.mark.heavy
 def test_an_outage_does_not_count_as_time_in_which_the_controller_could_react():
     async def scene(site):
         command, rollout = rolling_out(site, delay=50)
@@ -281,6 +285,7 @@ def test_an_outage_does_not_count_as_time_in_which_the_controller_could_react():
     under_load(scene, 4)
 
 
+@pytest.mark.heavy
 def test_it_names_a_run_that_reached_a_new_pod_during_an_outage_and_ended_with_it():
     async def scene(site):
         command, change = Drain(site), Change(seconds=10)
@@ -444,6 +449,7 @@ def test_an_unknown_name_is_bad_input(selection, message):
 # Selections, and other commands
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("namespace", "selection", "expected"),
     [
@@ -484,6 +490,7 @@ def test_deleting_a_pod_awaits_no_rollout():
     under_load(scene, 4)
 
 
+@pytest.mark.heavy
 def test_it_reopens_no_pod_that_an_operator_or_another_drain_has_drained():
     async def scene(site):
         annotate(site, "py-0", {UNSCHEDULABLE: "true"})
@@ -513,6 +520,7 @@ def test_it_stops_if_somebody_reopens_a_pod_before_the_command():
     on_four_pods(scene)
 
 
+@pytest.mark.heavy
 def test_scale_and_drain_refuse_while_the_other_is_at_work():
     async def scene(site):
         task = Drain(site).start(Change())

@@ -31,6 +31,7 @@ async def give_up(site):
     return stuck
 
 
+@pytest.mark.heavy
 def test_a_revert_reopens_the_pods_of_a_drain_that_has_given_up():
     async def scene(site):
         stuck = await give_up(site)
@@ -40,6 +41,7 @@ def test_a_revert_reopens_the_pods_of_a_drain_that_has_given_up():
     on_four_pods(scene)
 
 
+@pytest.mark.heavy
 def test_pods_of_an_abandoned_drain_stay_drained_until_a_drain_sees_the_rollout_end():
     async def scene(site):
         stuck = await give_up(site)
@@ -85,6 +87,7 @@ def test_it_fails_if_a_runtime_that_nobody_drained_loses_pods(name):
     on_four_pods(scene)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(("namespace", "title"), [(NAMESPACE, "py-2"), (None, f"{NAMESPACE}/py-2")])
 def test_it_fails_if_the_command_deletes_another_busy_pod(namespace, title):
     async def scene(site):

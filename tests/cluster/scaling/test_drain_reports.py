@@ -72,6 +72,7 @@ def test_problems_of_pods_that_are_not_selected_do_not_stop_drain():
     on_four_pods(scene)
 
 
+@pytest.mark.heavy
 def test_it_says_how_to_reopen_and_undo_says_what_it_did():
     async def scene(site):
         annotate(site, "py-0", {UNSCHEDULABLE: "true"})
@@ -158,6 +159,7 @@ def test_it_stops_if_it_cannot_drain_a_new_pod_during_the_rollout():
     on_four_pods(scene)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("pod", "phase", "deleted", "lost"),
     [
@@ -186,6 +188,7 @@ def test_it_reports_only_a_new_run_that_may_have_ended_with_a_selected_pod(pod, 
     on_four_pods(scene)
 
 
+@pytest.mark.heavy
 def test_it_advises_to_wait_for_a_sync_only_if_no_runtime_has_changed():
     async def scene(site):
         site.runtime("js")

@@ -67,6 +67,7 @@ def test_after_a_crash_at_any_write_the_next_scale_reaches_its_size(write: int, 
     under_load(scene, then)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("write", range(1, WRITES + 1))
 def test_ctrl_c_during_any_write_undoes_all_unless_replicas_is_lowered(write: int) -> None:
     async def scene(site: RuntimeCluster) -> None:

@@ -122,6 +122,7 @@ def test_a_rollout_that_begins_before_its_first_write_stops_it():
     on_four_pods(scene)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("phase", "deleted", "error"),
     [

@@ -96,6 +96,7 @@ def test_an_explanation_that_times_out_falls_back_to_what_the_engine_knows(profi
     play(profiles, scene)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("interruptible", [True, False])
 def test_a_plugin_call_that_hangs_in_an_explanation_is_reported_and_not_repeated(
     profiles: Profiles, interruptible: bool

@@ -200,6 +200,7 @@ def test_a_queue_key_that_hangs_blocks_the_profile_of_its_run(profiles: Profiles
     play(ordered, scene, plugin_worker=worker)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("returns", [True, False])
 @election_scene()
 async def test_a_blocked_leader_gives_up_the_lease_and_does_not_campaign_until_the_call_returns(

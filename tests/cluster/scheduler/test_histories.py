@@ -118,6 +118,7 @@ async def test_a_cancelled_run_frees_its_capacity_for_the_next_run(site: Schedul
     assert site.pod_of("r2") == "py-0"
 
 
+@pytest.mark.heavy
 @scheduler_scene()
 async def test_nothing_remains_of_runs_that_are_gone(site: SchedulerCluster) -> None:
     site.pod("py-0", runs=30)

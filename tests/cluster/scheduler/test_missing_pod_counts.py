@@ -29,6 +29,7 @@ async def in_queue(site: SchedulerCluster) -> list[dict[str, Any]]:
     return list(json.loads(text)["missingPods"])
 
 
+@pytest.mark.heavy
 def test_missing_pods_are_counted_only_if_the_count_is_read_and_the_cluster_changed(
     profiles: Profiles,
 ) -> None:

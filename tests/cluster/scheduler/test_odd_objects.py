@@ -48,6 +48,7 @@ def unusual_metadata(request, monkeypatch):
     monkeypatch.setattr(DirectTransport, "stream", changed_stream)
 
 
+@pytest.mark.heavy
 @pytest.mark.usefixtures("unusual_metadata")
 @scheduler_scene()
 async def test_unusual_json_in_an_unused_field_changes_nothing(site):

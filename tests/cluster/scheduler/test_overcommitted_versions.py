@@ -333,6 +333,7 @@ def test_where_nothing_is_ever_overcommitted_there_is_no_alarm(
     assert watcher.alarms == []
 
 
+@pytest.mark.heavy
 @SCOPES
 @given(history=histories)
 def test_each_alarm_is_true_and_each_pod_that_stays_overcommitted_is_reported(
@@ -361,6 +362,7 @@ def test_versions_that_cannot_be_ordered_are_never_an_alarm_until_a_list() -> No
     assert watcher.alarms == ["u"]
 
 
+@pytest.mark.heavy
 @SCOPES
 @given(history=histories)
 def test_listing_the_lagging_resource_settles_a_suspected_overcommitment(

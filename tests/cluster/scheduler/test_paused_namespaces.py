@@ -77,6 +77,7 @@ async def test_a_brief_refusal_after_a_restart_pauses_without_advice(site):
     assert not any(advice in said + site.log for advice in ("helm", "grant", "verbs_needed"))
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("refused", "add_capacity", "pod"),
     [
@@ -116,6 +117,7 @@ async def test_a_refused_write_before_the_watches_end_leaves_the_replica_ready(s
     assert len(site.why_not_ready()) == 1
 
 
+@pytest.mark.heavy
 @scheduler_scene(namespaces=BOTH)
 async def test_a_bind_with_an_unknown_outcome_keeps_its_reservation_during_a_pause(site):
     await started(site, slots=1)
@@ -177,6 +179,7 @@ async def test_a_replica_that_can_serve_no_namespace_is_not_ready(site, fault):
     assert "cannot watch pods" in site.scheduler.leadership.why_not_begin()
 
 
+@pytest.mark.heavy
 @election_scene()
 async def test_a_replica_that_starts_during_the_pause_takes_over(site):
     for namespace in BOTH:
@@ -196,6 +199,7 @@ async def test_a_replica_that_starts_during_the_pause_takes_over(site):
     await site.until(lambda: site.pod_of("r", "c"), 10)
 
 
+@pytest.mark.heavy
 def test_no_events_are_sent_for_a_paused_namespace(profiles):
     way = EventWay()
 
@@ -210,6 +214,7 @@ def test_no_events_are_sent_for_a_paused_namespace(profiles):
     play(profiles, scene, namespaces=BOTH, events=way.sink())
 
 
+@pytest.mark.heavy
 def test_commands_page_log_and_probe_report_the_pause(profiles, capsys):
     async def scene(site):
         await started(site)
@@ -250,6 +255,7 @@ async def test_a_pause_gives_up_the_binds_that_were_not_sent(site):
     assert assumed() == sent
 
 
+@pytest.mark.heavy
 @scheduler_scene(namespaces=BOTH)
 async def test_the_periodic_retry_leaves_out_a_paused_namespace(site):
     await started(site)
@@ -358,6 +364,7 @@ async def test_an_outage_does_not_give_a_forbidden_namespace_another_cause_in_th
     assert "a list or watch of it fails" not in site.log
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("fault", [refuse_connection, hang])
 @election_scene()
 async def test_an_outage_of_the_whole_server_is_not_reported_as_pauses(site, fault):
@@ -377,6 +384,7 @@ async def test_an_outage_of_the_whole_server_is_not_reported_as_pauses(site, fau
     assert not any(word in said + only.log for word in ("paused", "forbidden", "Role"))
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("fault", [without_role("c"), in_namespace("c", fail, *ALL)])
 @election_scene()
 async def test_a_long_pause_does_not_end_the_term_when_the_other_namespace_fails_briefly(site, fault):

@@ -34,6 +34,7 @@ async def is_ever_ready(site, seconds):
     return False
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("verbs", [("list", "version", "watch"), ("watch",)])
 def test_a_new_replica_is_unready_until_the_permission_is_granted(verbs):
     async def scene(site):

@@ -98,6 +98,7 @@ class SlowWorker(InlinePlanner):
         asyncio.get_running_loop().call_later(self.seconds if self._dawdled else self.usual, tell)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("hook", HOOKS)
 def test_a_slow_hook_delays_no_run_of_another_profile(profiles: Profiles, hook: str) -> None:
     worker = SlowWorker()
@@ -118,6 +119,7 @@ def test_a_slow_hook_delays_no_run_of_another_profile(profiles: Profiles, hook: 
     play(with_bad(profiles, plugin_with(hook, worker.dawdle)), scene, plugin_worker=worker)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("hook", "owner", "seconds"),
     [
@@ -193,6 +195,7 @@ def test_slow_explanations_delay_no_run_and_no_explanation_of_another_profile(pr
     play(with_bad(profiles, plugin_with("filter", worker.dawdle)), scene, plugin_worker=worker)
 
 
+@pytest.mark.heavy
 def test_a_slow_profile_yields_to_a_busy_one_but_is_not_starved(profiles: Profiles) -> None:
     """It gives way for 9 s after each call of 1 s, while the other profile has work for 13.5 s."""
     worker = SlowWorker(1.0, usual=0.09)
@@ -276,6 +279,7 @@ def test_another_profile_places_its_run_while_a_plugin_call_hangs(
     on_threads(with_bad(profiles, plugin_with(hook, trouble)), scene, limit=600)
 
 
+@pytest.mark.heavy
 def test_a_queue_key_that_hangs_for_one_profile_is_still_called_for_the_others(profiles: Profiles) -> None:
     trouble = Trouble(spins=False)
 
@@ -294,6 +298,7 @@ def test_a_queue_key_that_hangs_for_one_profile_is_still_called_for_the_others(p
     assert "hook=queue_key profile=bad" in logged.partition("abandoned a call")[2]
 
 
+@pytest.mark.heavy
 def test_a_slow_call_is_named_in_the_probe_the_metrics_and_the_log(profiles: Profiles) -> None:
     trouble = Trouble(spins=False)
     series = 'kruntimes_scheduler_plugin_slow_calls_total{hook="score",plugin="Trouble"}'

@@ -38,6 +38,7 @@ def drain(site, pod, drained=True):
     site.server.change(PODS, NAMESPACE, pod, {"metadata": {"annotations": annotations}})
 
 
+@pytest.mark.heavy
 @scheduler_scene(settings=LISTED)
 async def test_listed_tenants_have_series_and_all_other_runs_share_one(site: SchedulerCluster) -> None:
     site.start()

@@ -106,6 +106,7 @@ def test_the_listing_numbers_runs_per_tenant_and_includes_every_tenant(competing
     competing(scene)
 
 
+@pytest.mark.heavy
 def test_why_derives_the_latest_start_of_a_holder_from_run_timeouts(competing):
     async def scene(site, terminal):
         answer = await terminal.document("why team-a/large")
@@ -135,6 +136,7 @@ def test_why_says_what_keeps_this_run_waiting(competing):
     competing(scene)
 
 
+@pytest.mark.heavy
 def test_the_page_shows_holds_limits_and_shares_and_escapes_tenant_names(competing):
     async def scene(site, terminal):
         text = text_of(await view(site, "/"))
@@ -152,6 +154,7 @@ def test_the_page_shows_holds_limits_and_shares_and_escapes_tenant_names(competi
     competing(scene)
 
 
+@pytest.mark.heavy
 def test_a_plan_on_files_says_which_run_holds_which_pod(tmp_path, capsys):
     objects = [pod_object("py-0", capacity=CAPACITY)]
     objects += [run_object(name, pod="py-0", **fields(tenant, cpu)) for name, tenant, cpu in ACTIVE]

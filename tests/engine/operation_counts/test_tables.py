@@ -170,6 +170,7 @@ def test_delays_of_runs_that_are_gone_leave_nothing_behind(profiles: Profiles) -
     assert scheduler.engine.sizes == before
 
 
+@pytest.mark.heavy
 def test_retry_delays_end_in_order_after_obsolete_timers_were_removed(profiles: Profiles) -> None:
     scheduler, random = SteppedScheduler(profiles), Random(7)
     left: dict[str, int] = {}

@@ -267,6 +267,7 @@ def test_a_freed_slot_is_one_decision_and_one_patch(crowd: Crowd, waiting: int) 
     assert done.asked["filter"] <= 2 * FILTERS
 
 
+@pytest.mark.heavy
 def test_an_enlarged_pod_costs_one_bind_per_new_slot_and_one_extra_cycle(full: Crowd) -> None:
     done = full.count(lambda: full.see_pod("py-0004", runs=9))
     assert done.kinds == {WriteKind.BIND: 8}
@@ -274,6 +275,7 @@ def test_an_enlarged_pod_costs_one_bind_per_new_slot_and_one_extra_cycle(full: C
     assert done.pods == {"py-0004"}
 
 
+@pytest.mark.heavy
 def test_a_new_pod_with_one_slot_costs_one_bind_and_two_cycles(full: Crowd) -> None:
     done = full.count(lambda: full.see_pod("py-0010", runs=1))
     assert done.kinds == {WriteKind.BIND: 1}
@@ -281,6 +283,7 @@ def test_a_new_pod_with_one_slot_costs_one_bind_and_two_cycles(full: Crowd) -> N
     assert done.pods == {"py-0010"}
 
 
+@pytest.mark.heavy
 def test_a_change_of_a_pod_that_stays_full_costs_one_cycle(full: Crowd) -> None:
     done = full.count(lambda: full.see_pod("py-0004", runs=1, annotations={"a": "b"}))
     assert done.writes == ()
@@ -288,12 +291,14 @@ def test_a_change_of_a_pod_that_stays_full_costs_one_cycle(full: Crowd) -> None:
     assert done.asked["filter"] <= FILTERS
 
 
+@pytest.mark.heavy
 def test_one_more_run_that_waits_is_one_cycle_and_one_message(full: Crowd) -> None:
     done = full.count(lambda: full.see_run("late"))
     assert (done.cycles, done.kinds) == (1, {WriteKind.MESSAGE: 1})
     assert done.asked == {}
 
 
+@pytest.mark.heavy
 def test_relabelling_a_waiting_run_costs_one_cycle_and_no_write(full: Crowd) -> None:
     message = full.runs["team-a", "r-00777"].message
     done = full.count(lambda: full.see_run("r-00777", labels={"a": "b"}, message=message))
@@ -301,11 +306,13 @@ def test_relabelling_a_waiting_run_costs_one_cycle_and_no_write(full: Crowd) -> 
     assert done.asked["filter"] == 0
 
 
+@pytest.mark.heavy
 def test_relabelling_an_active_run_on_a_full_pod_costs_no_cycle(full: Crowd) -> None:
     done = full.count(lambda: full.see_run("x-4", pod="py-0004", labels={"a": "b"}))
     assert (done.writes, done.reads, done.cycles) == ((), 0, 0)
 
 
+@pytest.mark.heavy
 def test_deleting_a_waiting_run_costs_no_work(full: Crowd) -> None:
     assert full.count(lambda: full.forget("r-00777")).nothing
 
@@ -322,6 +329,7 @@ def placed_here(crowd: Crowd) -> None:
     crowd.see_run("new")
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("change", [freed_here, changed_here, placed_here])
 @pytest.mark.parametrize("elsewhere", [{"runtime": "node"}, {"namespace": "team-b"}], ids=["runtime", "ns"])
 def test_waiting_runs_of_another_runtime_or_namespace_add_no_work(

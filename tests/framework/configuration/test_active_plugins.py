@@ -94,6 +94,7 @@ def test_an_entry_for_a_default_replaces_it_where_it_stands(supplied: Any) -> No
     ]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("seed", range(20))
 def test_the_order_in_which_plugins_were_installed_decides_nothing(supplied: Any, seed: int) -> None:
     for name in ("FilterB", "FilterA", "ScoreB"):

@@ -105,6 +105,7 @@ def test_a_warning_says_what_to_change_and_the_change_ends_it(warnings, defeated
     assert warnings(advised) == []
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("name", "runs", "waits"),
     [

@@ -110,6 +110,7 @@ def test_the_version_that_comes_first_on_the_path_is_compared(environment, put, 
     ]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("name", ["pydantic", "pydantic-core", "kruntimes-core"])
 def test_nobody_is_told_to_replace_a_package_of_the_scheduler(environment, put, name):
     put("acme", f"{name}<0.1")

@@ -56,6 +56,7 @@ def test_of_more_than_thirty_two_thousand_states_those_that_were_used_last_are_k
     assert Counter(asked.values()) == {1: 32_900, 2: 100}
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(("hook", "arguments"), [("score", {}), ("filter", {"keeps_verdicts": True})])
 def test_a_quarter_of_a_million_results_about_many_pods_are_kept(hook: str, arguments: Any) -> None:
     """Scores, and verdicts that are recorded, take memory for each Pod: states times Pods is what counts."""

@@ -21,6 +21,7 @@ def other(pod: RuntimePod) -> int:
     return int(pod.annotations["other"])
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("levels", [2, 5, 100])
 @pytest.mark.parametrize("scorers", [1, 2])
 def test_the_pod_with_the_highest_current_score_is_chosen(scorers: int, levels: int) -> None:

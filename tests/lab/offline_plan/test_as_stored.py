@@ -62,6 +62,7 @@ def test_an_integer_field_accepts_a_whole_float():
     assert read(DUMP.replace("attempt: 2", "attempt: 2.0")).runs[0].run.attempt == 2
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("right", "wrong", "said"),
     [

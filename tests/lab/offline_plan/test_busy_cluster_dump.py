@@ -95,6 +95,7 @@ def test_the_plan_reports_its_time_and_plugins(document: dict[str, Any]) -> None
     ]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("namespace", NAMESPACES)
 def test_every_run_gets_the_expected_pod_or_reason(document: dict[str, Any], namespace: str) -> None:
     made = decided(document, namespace)
@@ -106,12 +107,14 @@ def test_every_run_gets_the_expected_pod_or_reason(document: dict[str, Any], nam
     assert [run for run, one in made.items() if one["never"]] == ["needs-gpu"]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("namespace", NAMESPACES)
 def test_runs_are_decided_in_the_order_of_arrival(document: dict[str, Any], namespace: str) -> None:
     # A waiting Run that is woken would stand where it was decided last, but nothing wakes one here.
     assert list(decided(document, namespace)) == list(PENDING)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("namespace", NAMESPACES)
 def test_the_scores_match_the_derived_values(document: dict[str, Any], namespace: str) -> None:
     made = decided(document, namespace)

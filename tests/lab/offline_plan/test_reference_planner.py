@@ -83,6 +83,7 @@ def test_any_small_cluster_is_planned_as_the_rules_say(random: Random, profiles:
     assert differs(Clusters(random).cluster(), profiles) is None
 
 
+@pytest.mark.heavy
 def test_the_random_clusters_cover_the_outcomes_and_wakeups() -> None:
     clusters = Clusters(Random(0))
     outcomes: dict[str, int] = {}

@@ -44,6 +44,7 @@ class TestHeartbeats:
     ) -> None:
         assert plan(pod_object("py-0"), RUN, now=NOW + age)["r"]["reason"] == reason
 
+    @pytest.mark.heavy
     @pytest.mark.parametrize(
         ("offset", "code"),
         [("20Z", 0), ("20.000Z", 0), ("20.001Z", 1), ("20.000000001Z", 0), ("20.000001Z", 1), ("21Z", 1)],

@@ -81,6 +81,7 @@ def test_utilization_is_searched_beyond_the_peak():
     assert answer["pods"] == 40
 
 
+@pytest.mark.heavy
 def test_a_run_that_fits_no_pod_ends_the_search_with_the_reason():
     workload = Workload(pods=pods(runs=1, cpu=2), arrivals=[*burst(5), *burst(1, cpu=3)])
     *_, (answer,) = sized(workload, "waitSeconds.max<=1000")
@@ -90,6 +91,7 @@ def test_a_run_that_fits_no_pod_ends_the_search_with_the_reason():
     ]
 
 
+@pytest.mark.heavy
 def test_a_wait_that_pods_do_not_shorten_ends_the_search():
     *_, (answer,) = sized(Workload(pods=pods(), arrivals=burst(4), start_latency=3), "waitSeconds.max<=2")
     assert answer["pods"] is None

@@ -7,6 +7,7 @@ from tests.engine.scheduling_queue.holds_and_shares.schedulers import backfill, 
 from tests.engine.scheduling_queue.holds_and_shares.streams import Competition, runs
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     "others", [(), ("FairShare",), ("FairShare", "FairQueue"), ("PrioritySort",)], ids=str
 )
@@ -54,6 +55,7 @@ def test_tenants_get_their_share_within_one_slot_for_any_weights(weights):
     assert [used[name] for name in named] == pytest.approx([9 * w / sum(weights) for w in weights], abs=1)
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("small", [{"cpu": 1}, {}], ids=["one cpu", "one slot"])
 def test_holds_do_not_give_a_tenant_with_large_runs_more_than_its_share(small):
     arrivals = runs("a", [0] * 500, 3, **small) + runs("b", [0] * 50, 20, runs=2, cpu=2)

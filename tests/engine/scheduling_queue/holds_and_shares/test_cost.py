@@ -60,6 +60,7 @@ def test_the_plans_for_a_freed_slot_do_not_grow_with_the_kinds_of_runs_that_queu
     assert plans(100) <= plans(5)
 
 
+@pytest.mark.heavy
 def test_the_plans_for_a_freed_slot_do_not_grow_with_the_holds():
     def plans(holds):
         """Each Pod has a Run that outlasts the test, and a stream of short Runs fills the gaps."""

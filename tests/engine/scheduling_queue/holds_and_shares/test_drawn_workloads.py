@@ -19,6 +19,7 @@ SLOW_SEEDS = [TIED_CALLS, GPU_QUEUE, URGENT_RUNS, LONG_RUNS, UNUSED_FAIR_QUEUE, 
 SLOW_SEEDS += [MISSED_TURNS, STARVED_BY_PRIORITY]
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     "seed",
     [1, *(pytest.param(seed, marks=slow) for seed in SLOW_SEEDS)],
@@ -27,6 +28,7 @@ def test_a_workload_passes_all_checks(seed):
     assert judge(seed).faults == []
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("seed", [12, 48, *(pytest.param(seed, marks=slow) for seed in (0, 24, 52, 68))])
 def test_tenants_keep_their_shares_of_the_gpus_and_their_order_across_runtimes(seed):
     assert tenants.draw(seed).faults() == []
@@ -55,6 +57,7 @@ def test_a_longer_workload_has_the_same_pods_streams_and_plugins():
     assert len(long.arrivals) > 3 * len(short.arrivals)
 
 
+@pytest.mark.heavy
 def test_the_checks_find_a_hold_that_blocks_the_calls_of_a_sandbox(monkeypatch):
     monkeypatch.setattr(hold, "is_exempt", lambda *_: False)
     (fault,) = judge(TIED_CALLS).faults
@@ -145,6 +148,7 @@ def test_a_backlog_behind_a_burst_is_excused_only_if_it_shrinks(seconds, found):
     assert {NOT_EXCUSED, "it piled up behind another stream's burst"} <= waited.keys()
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("flow", "small_runs", "play", "found"),
     [

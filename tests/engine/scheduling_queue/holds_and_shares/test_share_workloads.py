@@ -17,6 +17,7 @@ def test_a_heavy_tenant_gets_its_weight_beside_more_tenants_than_slots():
     assert result.share("a", since=100) == pytest.approx(2 / 3, abs=0.05)
 
 
+@pytest.mark.heavy
 def test_weights_apply_even_with_only_two_slots():
     streams = steady("a", 1, 5, 0, 500), steady("b", 2, 5, 0, 500)
     result = played(500, [fair_share(weights={"b": 7})], *streams, runs=2)
@@ -114,6 +115,7 @@ def test_tiny_runs_do_not_raise_the_share_that_a_tenant_gets_through_holds():
     assert 4 * used["a"] / (4 * used["a"] + used["b"]) == pytest.approx(0.5, abs=0.12)
 
 
+@pytest.mark.heavy
 def test_capacity_that_a_limited_tenant_cannot_use_is_shared_by_weight():
     shares = fair_share(weights={"a": 50, "b": 3}, limits={"a": {"runs": 2}})
     used = played(300, [shares], *(steady(t, 4, 12, 0, 300) for t in "abc"), runs=6).slots(since=60)

@@ -53,6 +53,7 @@ def test_a_node_status_change_costs_no_plan_and_a_label_change_filters_only_its_
     assert (scheduler.cycles, sorted(asked)) == (plans + 1, ["py-1", "py-2"])
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("hook", ["filter", "admit"])
 def test_a_list_of_watched_objects_does_not_compare_each_changed_key_with_each_class(hook):
     def lines(size):

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from contextlib import closing
 
+import pytest
+
 from embedded.bodies import NAMESPACE, run_body
 from embedded.place import serving
 from kruntimes_core.lab.apiserver.http.embedded import EmbeddedServer
 from realcluster.client import RUNS, Client, Watch
 
 
+@pytest.mark.heavy
 def test_bookmarks_are_sent_periodically_but_not_at_the_end_of_a_quiet_watch() -> None:
     def watched(server: EmbeddedServer) -> Watch:
         client = Client(server.url)

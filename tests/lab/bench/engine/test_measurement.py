@@ -68,6 +68,7 @@ def test_a_filter_that_scans_all_pods_has_growth_exponent_two(suspect: Suspect, 
     assert hook["exponent"] == pytest.approx(2, abs=0.02)
 
 
+@pytest.mark.heavy
 def test_a_scorer_of_constant_cost_grows_with_pods_but_not_with_known_runs(
     suspect: Suspect, ticks: Ticks
 ) -> None:

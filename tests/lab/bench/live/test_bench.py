@@ -229,6 +229,7 @@ def test_a_scheduler_that_never_stops_writing_is_reported(
     assert any(line.startswith("the scheduler keeps writing") for line in told)
 
 
+@pytest.mark.heavy
 def test_a_cancelled_bench_cleans_up(settings: BenchSettings, place: Reachable, tmp_path: Path) -> None:
     async def run() -> None:
         work: asyncio.Task[Results]
