@@ -47,6 +47,7 @@ nav:
       - limits.md
   - Operate:
       - operate/install.md
+      - operate/install-from-git.md
       - Chart values: operate/chart.md
       - operate/configure.md
       - operate/ship-plugins.md
@@ -80,6 +81,7 @@ nav:
       - reference/testing-kit.md
       - reference/formats.md
       - reference/traces.md
+      - reference/dry-run-report.md
       - reference/metrics-and-events.md
   - Design:
       - design/scheduling.md

@@ -30,6 +30,7 @@ from kruntimes_core.testing.builders import make_run
 from tests.docs.pages import first_column, page, rows
 
 REPORT = page("docs/operate/dry-run.md")
+REFERENCE = page("docs/reference/dry-run-report.md")
 HOW_TO = page("docs/operate/replace-the-go-scheduler.md")
 
 
@@ -39,18 +40,18 @@ HOW_TO = page("docs/operate/replace-the-go-scheduler.md")
 def test_the_tables_list_all_kinds_hints_and_reasons_for_not_comparing(
     title: str, words: type[StrEnum]
 ) -> None:
-    assert first_column(REPORT.section(title)) == [word.value for word in words]
+    assert first_column(REFERENCE.section(title)) == [word.value for word in words]
 
 
 def test_the_table_of_kinds_says_which_differences_are_attributed_to_a_plugin() -> None:
     assert {
-        DifferenceKind(row[0]) for row in rows(REPORT.section("Kinds")) if not row[2].startswith("none")
+        DifferenceKind(row[0]) for row in rows(REFERENCE.section("Kinds")) if not row[2].startswith("none")
     } == BLAMED
 
 
 def test_the_documented_wait_for_the_other_scheduler_matches_the_code() -> None:
     said = f"{PATIENCE_SECONDS:g} s"
-    table = {row[0]: row[1] for row in rows(REPORT.section("Kinds"))}
+    table = {row[0]: row[1] for row in rows(REFERENCE.section("Kinds"))}
     assert all(
         f"within {said}" in table[kind] for kind in (DifferenceKind.LEFT_WAITING, DifferenceKind.LEFT_UNENDED)
     )
@@ -99,14 +100,14 @@ def test_the_table_that_is_shown_is_the_one_that_is_printed(document: dict[str, 
 
 
 def keys(title: str) -> list[str]:
-    return [key for cell in first_column(REPORT.section(title)) for key in cell.split(", ")]
+    return [key for cell in first_column(REFERENCE.section(title)) for key in cell.split(", ")]
 
 
 def test_the_json_report_has_the_documented_keys(document: dict[str, Any]) -> None:
     assert keys("document") == list(document)
     assert keys("differences") == list(document["differences"][0])
     assert keys("latest") == list(document["latest"][0])
-    assert f"`{API_VERSION}`" in REPORT.section("document")
+    assert f"`{API_VERSION}`" in REFERENCE.section("document")
 
 
 def test_the_documented_role_has_exactly_the_read_permissions_except_on_leases() -> None:
