@@ -20,6 +20,8 @@ def test_the_manual_installs_and_ships_a_rule_by_the_commands_of_the_readme() ->
     installing, shipping = (block.text for block in page("README.md").blocks if block.role == ROLE)
     assert installing in INSTALL.section("Install with Helm")
     assert shipping in SHIPPING.section("Ship a plugin file")
+    (naming,) = (block.text for block in page("README.md").blocks if block.role == "set in")
+    assert naming in SHIPPING.section("Ship a plugin file")
 
 
 def test_the_sequences_follow_the_manual() -> None:
