@@ -98,7 +98,7 @@ class Counters:
         self.early_retries: Counter[str] = Counter()
         """By plugin: how often its `retry_at` was sooner than `SMALLEST_PAUSE` allows."""
         self.rescues = 0
-        """Runs that only the sweep placed; stays 0 unless a wakeup was lost."""
+        """Runs that only the sweep placed, because a plugin reads outside data or a wakeup was lost."""
         self.recoveries: Counter[str] = Counter()
         """Stuck Runs, by stage; stays empty unless a result, a response or a watch event was lost."""
 
@@ -165,5 +165,5 @@ class Counters:
         self.recoveries[stage] += 1
 
     def rescued(self) -> None:
-        """Count a Run that only the periodic sweep placed, which shows that a wakeup was lost."""
+        """Count a Run that only the periodic sweep placed."""
         self.rescues += 1

@@ -25,7 +25,7 @@ from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.profile import ActivePlugin, PluginError, Profile
 from kruntimes_core.framework.runtime import Explainer, PodScores, Verdict, WaitingMessage
 from kruntimes_core.framework.runtime.plugin_calls import safe_str
-from kruntimes_core.model.bounded import MIB
+from kruntimes_core.model.bounded import KIB, MIB
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.pod import Capacity, RuntimePod, typical_pods
 from kruntimes_core.model.run import Request, Run, run_size
@@ -182,7 +182,7 @@ def with_refusal(history: History, reason: str, at: datetime) -> History:
 
 
 JOURNAL_BYTES = 8 * MIB
-"""The limit on the total size of the Runs whose decisions the journal keeps."""
+"""The limit on the total size of the Runs in the journal, and of the old watched values that it keeps."""
 
 
 class Journal:
@@ -193,6 +193,7 @@ class Journal:
         self._histories: deque[History] = deque()
         """For each of the latest decisions, the history of its Run up to it."""
         self.most = kept
+        self._sizes: deque[int] = deque()
         self._bytes = 0
         self.listeners: list[Callable[[Decision], None]] = []
         """Called with each decision at once: the planner collects them, and the scheduler logs them."""
@@ -211,12 +212,19 @@ class Journal:
             return
         self.latest.append(decision)
         self._histories.append(history)
-        self._bytes += run_size(decision.run)
+        self._sizes.append(run_size(decision.run))
+        self._bytes += self._sizes[-1]
         while len(self.latest) > self.most or self._bytes > JOURNAL_BYTES:
-            self._bytes -= run_size(self.latest.popleft().run)
-            self._histories.popleft()
+            self._bytes -= self._sizes.popleft()
+            del self.latest[0], self._histories[0]
         for listener in self.listeners:
             listener(decision)
+
+    def count_replaced(self, value: object) -> None:
+        """Count a value that a watch no longer has, because the snapshots of the decisions still have it."""
+        if self._sizes:
+            self._sizes[-1] += (size := KIB + len(repr(value)))
+            self._bytes += size
 
     def correct(self, run: Run, history: History) -> None:
         """Replace the history that is stored with a Run's last decision; do nothing if the journal has none.

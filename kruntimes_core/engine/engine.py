@@ -7,7 +7,7 @@ A driver calls it in a loop: `handle` for each event; `take` for the next work, 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Set
+from collections.abc import Callable, Iterable, Set
 from dataclasses import dataclass
 
 from kruntimes_core.engine import events
@@ -29,6 +29,7 @@ from kruntimes_core.engine.counters import NO_TENANTS, Counters, ListedTenants, 
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import Journal
 from kruntimes_core.engine.dry_run import DryRun
+from kruntimes_core.engine.expiry import Expiry
 from kruntimes_core.engine.failure_handling import FailureHandler
 from kruntimes_core.engine.keep_work import KeepWork
 from kruntimes_core.engine.message_corrections import MessageCorrections
@@ -67,6 +68,7 @@ class Settings:
     backoff_initial: int = ticks(_DEFAULTS.backoff.initial_seconds)
     backoff_max: int = ticks(_DEFAULTS.backoff.max_seconds)
     sweep_interval: int = ticks(_DEFAULTS.sweep_interval_seconds)
+    expiry_interval: int = 300 * SECOND
     message_delay: int = 0
     """How long the write of a waiting message is delayed.
 
@@ -131,7 +133,13 @@ class Engine:
             counters=counters,
         )
         self.watches = Watches(
-            profiles=current, values=watched, queue=queue, clock=clock, timers=timers, counters=counters
+            profiles=current,
+            values=watched,
+            queue=queue,
+            clock=clock,
+            timers=timers,
+            counters=counters,
+            journal=journal,
         )
         self._kept_last = False
         """Whether the last work was for `keep`."""
@@ -220,6 +228,7 @@ class Engine:
             queue=queue,
             cycles=cycles,
             batch_retry=batch,
+            expiry=Expiry(profiles=current, cache=cache, queue=queue, cycles=cycles, watched=watched),
             failures=failures,
             journal=journal,
             paused=runs.paused,
@@ -238,7 +247,8 @@ class Engine:
         self._kinds_seen: set[type] = set()
         """The types of the events that were handled so far."""
         self._leads = False
-        self._arm_sweep()
+        self._every(settings.sweep_interval, self._sweep)
+        self._every(settings.expiry_interval, self._expire)
 
     # Events
 
@@ -277,7 +287,7 @@ class Engine:
     def tick(self, now: Now) -> None:
         """Advance the clock, mark stale heartbeats, and run all timers that are due.
 
-        The timers end delays and backoffs, queue delayed calls, and begin the periodic sweep.
+        The timers end delays and backoffs, queue delayed calls, and begin the periodic sweep and expiry.
         """
         self._advance_to_decide(now)
         self.pending.drop_expired(now)
@@ -580,11 +590,18 @@ class Engine:
     def _count_usage(self) -> None:
         self.cache.count_usage(self.groups if self.current_profiles.counts_usage else None)
 
-    def _arm_sweep(self) -> None:
-        def sweep() -> None:
+    def _every(self, interval: int, action: Callable[[], None]) -> None:
+        def repeat() -> None:
             if self.deciding:
-                self._schedule_one.sweep()
-                self.stuck_runs.look(self._settings.sweep_interval)
-            self._arm_sweep()
+                action()
+            self._every(interval, action)
 
-        self._timers.at(self._clock.now.ticks + self._settings.sweep_interval, lambda: True, sweep)
+        self._timers.at(self._clock.now.ticks + interval, lambda: True, repeat)
+
+    def _sweep(self) -> None:
+        self._schedule_one.sweep()
+        self.stuck_runs.look(self._settings.sweep_interval)
+
+    def _expire(self) -> None:
+        self._schedule_one.expiry.begin()
+        self._schedule_one.sweep()

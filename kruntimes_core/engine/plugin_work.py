@@ -22,10 +22,12 @@ from kruntimes_core.engine.scheduling_queue import DueGroups, Group, GroupResult
 from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.hookspecs import GROUP_HOOKS
 from kruntimes_core.framework.profile import (
+    CURRENT_CALL,
     ActivePlugin,
     Hook,
     PluginError,
     Profile,
+    while_time_is_left,
 )
 from kruntimes_core.framework.runtime import (
     Explainer,
@@ -45,7 +47,7 @@ from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.kept_values import Watched
 from kruntimes_core.model.pod import Capacity
 from kruntimes_core.model.run import Run
-from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.model.snapshot import Pods, Snapshot
 
 T_co = TypeVar("T_co", covariant=True)
 
@@ -268,18 +270,22 @@ class BatchRetryWork(RunWork):
         """Plan the retries in order and then `next_plan`, and return their outcomes.
 
         Stop early, with fewer outcomes, after the first retry whose outcome is not `Unschedulable`, or once
-        the batch has made more than `_BATCH_CALLS` plugin calls.
+        the batch has made more than `_BATCH_CALLS` plugin calls or is hurried.
         """
         runner = runners.of(self.profile)
         outcomes: list[PlanOutcome] = []
-        limit = runner.calls + _BATCH_CALLS
+        limit, current = runner.calls + _BATCH_CALLS, CURRENT_CALL.get()
         for retry in self.retries:
             try:
                 outcome = runner.plan(retry.run, retry.snapshot, before=retry.before, holds=retry.holds)
             except PluginError as error:
                 return [*outcomes, PluginFailure(error)]
             outcomes.append(outcome)
-            if not isinstance(outcome, Unschedulable) or runner.calls > limit:
+            if (
+                not isinstance(outcome, Unschedulable)
+                or runner.calls > limit
+                or (current and current.hurried)
+            ):
                 return outcomes
         return outcomes if self.next_plan is None else [*outcomes, self.next_plan.execute(runners)]
 
@@ -366,9 +372,44 @@ class UnreserveWork:
         return or_failure(unreserve)
 
 
-Work = (
-    KeepWork | QueueKeyWork | GroupWork | PlanWork | BatchRetryWork | CheckWork | ReserveWork | UnreserveWork
-)
+@dataclass(frozen=True, slots=True)
+class ExpireWork:
+    """Let the caches of a profile expire. The other fields are the arguments of `Runner.expire`."""
+
+    profile: Profile
+    runtimes: Mapping[tuple[str, str], Pods]
+    watched: Watched
+    warned: set[str]
+
+    def execute(self, runners: Runners) -> PluginFailure | None:
+        """Call no hook. Return a `PluginFailure` only if the plugins cannot be built."""
+        return or_failure(lambda: runners.of(self.profile).expire(self.runtimes, self.watched, self.warned))
+
+
+@dataclass(frozen=True, slots=True)
+class RenewWork:
+    """Renew the prefilter states of some waiting Runs after an expiry. Their cycles never begin."""
+
+    profile: Profile
+    cycles: Sequence[Cycle]
+    same: list[bool] = field(default_factory=list)
+    """For each Run that was reached, whether it still belongs in its class. False if a plugin failed."""
+
+    def execute(self, runners: Runners) -> PluginFailure | None:
+        """Fill `same`, until the time is used up or a plugin fails."""
+
+        def renew() -> None:
+            for cycle in while_time_is_left(self.cycles):
+                self.same.append(False)
+                state = runners.of(self.profile).prefilters.run(cycle.run, cycle.snapshot, cycle.before)
+                if cycle.before is not None and not isinstance(state, InvalidRunResult):
+                    self.same[-1] = state.class_key == cycle.before.class_key
+
+        return or_failure(renew)
+
+
+_SchedulingWork = QueueKeyWork | GroupWork | PlanWork | BatchRetryWork | CheckWork | ReserveWork
+Work = _SchedulingWork | KeepWork | UnreserveWork | ExpireWork | RenewWork
 CycleResult = PlanOutcome | ReserveResult | None
 """The result of a `PlanWork`, a `CheckWork` or a `ReserveWork`."""
 WorkResult = CycleResult | list[PlanOutcome] | QueueKeyResult | GroupResults

@@ -19,6 +19,7 @@ from kruntimes_core.model.bounded import KIB
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import TERMINAL_PHASES, Phase, Run, RunObservation, run_identity
 from kruntimes_core.model.selectors import affinity_size
+from kruntimes_core.model.snapshot import Snapshot
 
 # Bytes. A larger affinity is discarded when its Run is active or has ended.
 _LARGE_AFFINITY = 4 * KIB
@@ -331,6 +332,11 @@ class RunEntry:
         former, self.decision = self.decision, decision
         self.history = with_decision(self.history, decision, at, self.woken_by)
         journal.note(former, decision, self.history)
+
+    def renew_snapshot(self, snapshot: Snapshot) -> None:
+        """Replace the snapshot in a waiting Run's decision, which keeps deleted objects in memory."""
+        if self.decision is not None:
+            self.decision = replace(self.decision, snapshot=snapshot)
 
     def show(self, waiting_text: str) -> None:
         """Store the message that the Run should show while it waits. This does not queue a write."""

@@ -13,15 +13,18 @@ from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.decisions import RETRY_DELAY, Decision, Journal, Outcome
+from kruntimes_core.engine.expiry import Expiry
 from kruntimes_core.engine.failure_handling import FailureHandler
 from kruntimes_core.engine.plugin_work import (
     BatchRetryWork,
     CycleResult,
+    ExpireWork,
     GroupResults,
     GroupWork,
     PlanWork,
     QueueKeyResult,
     QueueKeyWork,
+    RenewWork,
     UnreserveWork,
     Work,
     WorkResult,
@@ -31,10 +34,10 @@ from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_cycle import CycleWork, SchedulingCycles
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass, SchedulingQueue
 from kruntimes_core.engine.scheduling_queue.queue_sort import clash_error
-from kruntimes_core.framework.runtime import PluginFailure
+from kruntimes_core.framework.runtime import PluginFailure, Unschedulable
 from kruntimes_core.model.run import Phase
 
-# The sweep gets one in this many cycles, even if the queue is never empty.
+# The sweep gets one in this many cycles, even if the queue is never empty. So does an expiry.
 _SWEEP_SHARE = 16
 # What the groups use may change faster than the plugin can be called. After this many calls in a row, a Run
 # is scheduled with the ranks that the groups have then.
@@ -52,6 +55,7 @@ class ScheduleOne:
     queue: SchedulingQueue
     cycles: SchedulingCycles
     batch_retry: BatchRetry
+    expiry: Expiry
     failures: FailureHandler
     journal: Journal
     paused: Set[str]
@@ -65,16 +69,17 @@ class ScheduleOne:
     def take(self, busy: Set[str], later: Set[str]) -> Work | None:
         """Return the next piece of scheduling work, or None if nothing can be tried now.
 
-        Cycles that have begun come first, then queue keys, then the groups' keys, and then the next Run or
+        Cycles that have begun come first, then an expiry, queue keys, the groups' keys, and the next Run or
         class. On the way, Runs that need no plan are ignored, cancelled, delayed or failed.
 
         busy, later: see `Engine.take`.
         """
-        self._taken += 1
         while self.queue.clashes and (plugin := self.profiles.queue_plugin) is not None:
             self.failures.report_error(clash_error(plugin, *self.queue.clashes.popleft()))
         without = busy | later if later else busy
         work: Work | None = self.cycles.next(without)
+        if work is None and self.expiry.due:
+            work = self.expiry.take_caches(without)
         if work is None and self.profiles.current.queue_plugin is not None:
             work = self._take_queue_key(busy, later)
         if work is not None or not self.profiles.groups:
@@ -141,8 +146,16 @@ class ScheduleOne:
         due = self.queue.groups.take_due(without)
         return GroupWork.of(due, self.cache.watched(due.runtime)) if due is not None else None
 
-    def _take_run(self, without: Set[str]) -> PlanWork | BatchRetryWork | None:
+    def _take_run(self, without: Set[str]) -> Work | None:
+        work: Work | None
+        self._taken += 1
         if self._taken % _SWEEP_SHARE == 0 and (work := self._take_swept(without)):
+            return work
+        if (
+            self._taken % _SWEEP_SHARE == 1
+            and self.expiry.waiting
+            and (work := self.expiry.take_runs(without))
+        ):
             return work
         while (target := self.queue.pop(without)) is not None:
             if isinstance(target, EquivalenceClass):
@@ -151,7 +164,8 @@ class ScheduleOne:
                 work = self._start(target) if target.run.namespace not in self.paused else None
             if work is not None:
                 return work
-        return self._take_swept(without) if self._sweeping else None
+        work = self._take_swept(without) if self._sweeping else None
+        return work or (self.expiry.take_runs(without) if self.expiry.waiting else None)
 
     def _take_swept(self, without: Set[str]) -> PlanWork | BatchRetryWork | None:
         while (waiting := self._sweeping.pop(without)) is not None:
@@ -218,17 +232,23 @@ class ScheduleOne:
     def finish(self, work: Work, result: WorkResult) -> None:
         """Pass the result of a piece of work to the part that handles it.
 
-        For `unreserve`, only count a failure. Raise `TypeError` if the result is of another kind of work.
+        Raise `TypeError` if the result is of another kind of work.
         """
         if isinstance(work, CycleWork) and isinstance(result, CycleResult):
             self.cycles.finish(work, result)
+            unfinished = type(result) is Unschedulable and result.used_expired
+            # As a part of the sweep, the rest does not keep other Runs waiting.
+            if unfinished and isinstance(waiting := work.cycle.entry.equivalence_class, EquivalenceClass):
+                self._sweeping.add(waiting.key.profile, waiting)
         elif isinstance(work, BatchRetryWork) and isinstance(result, (list, PluginFailure)):
             self.batch_retry.finish(work, result)
         elif isinstance(work, QueueKeyWork) and isinstance(result, (QueueKeyResult, PluginFailure)):
             self._keyed(work, result)
         elif isinstance(work, GroupWork) and isinstance(result, (GroupResults, PluginFailure)):
             self._ranked(work, result)
-        elif isinstance(work, UnreserveWork):
+        elif isinstance(work, RenewWork):
+            self.expiry.finish(work)
+        elif isinstance(work, UnreserveWork | ExpireWork):
             if isinstance(result, PluginFailure):
                 self.failures.count_error(result.error)
         else:

@@ -21,6 +21,7 @@ from kruntimes_core.engine import events
 from kruntimes_core.engine.clock import SECOND, EngineClock, Timers
 from kruntimes_core.engine.counters import Counters
 from kruntimes_core.engine.current_profiles import CurrentProfiles
+from kruntimes_core.engine.decisions import Journal
 from kruntimes_core.engine.keep_work import KeepWork
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.engine.watched_values import WatchedValues
@@ -117,6 +118,7 @@ class Watches:
         clock: EngineClock,
         timers: Timers,
         counters: Counters,
+        journal: Journal,
     ) -> None:
         self._profiles = profiles
         self._values = values
@@ -124,6 +126,7 @@ class Watches:
         self._clock = clock
         self._timers = timers
         self._counters = counters
+        self._journal = journal
         self.wrong_keys = values.wrong_keys
         self.stores: list[WatchStore] = []
         self.reload()
@@ -299,7 +302,9 @@ class Watches:
     def _apply(self, store: WatchStore, values: Mapping[str, object]) -> None:
         former = store.values
         for key, value in values.items():
-            store.values = store.values.replacing(key, value)
+            before, store.values = store.values, store.values.replacing(key, value)
+            if store.values is not before and store.missing is None:
+                self._journal.count_replaced(before.by_key.get(key))
         if not store.pending and not store.values.by_key:
             store.keep_has_worked = True
         if store.missing is None:

@@ -71,6 +71,8 @@ class Facts(NamedTuple):
     """See `Question`."""
     advertised: frozenset[str] = frozenset()
     """The resources that any Pod of the Runtime advertises."""
+    outdated: bool = False
+    """Whether the plugin that rejected the Run accepts it now, although nothing has woken the Run."""
 
 
 class _Action(NamedTuple):
@@ -82,6 +84,10 @@ class _Action(NamedTuple):
 
 
 _CHECK_SCHEDULER = _Action("if it stays Pending, check that a scheduler is running")
+_FOR_OUTDATED = (
+    _Action("wait, because the scheduler calls the plugin again within about five minutes"),
+    _Action("have the plugin use a watch for outside data and `retry_at` for a time, which avoids the delay"),
+)
 _DISABLE = "have the plugin {plugin} disabled, which affects all Runs"
 # Nothing tells us whether a guard runs, so the command keeps its drain.
 _ABOUT_PATCH = (
@@ -135,7 +141,7 @@ _ENABLE_HOLDS = "ask an operator to enable the plugin Backfill{unless}, so that 
 
 def advice(answer: AnswerDocument, facts: Facts) -> list[ActionDocument]:
     """Return what to do, the best action first. Each has a `text`, and a `command` or None."""
-    return _documents(_actions(answer, facts))
+    return _documents(_FOR_OUTDATED if facts.outdated else _actions(answer, facts))
 
 
 def advice_for_reason(answer: AnswerDocument, *, limits_usage: bool, fits: bool) -> list[ActionDocument]:

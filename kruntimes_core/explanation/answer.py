@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
@@ -93,6 +94,8 @@ class _Findings:
     complete: bool = True
     new_pod_fits: bool = False
     """See `Facts`."""
+    outdated: bool = False
+    """See `Facts`."""
     crowded: bool = False
     """Whether a replay was given up, because too many Runs go first."""
     backlog: Backlog = field(default_factory=Backlog)
@@ -166,7 +169,7 @@ class Answer(Sliced[AnswerDocument]):
             if (
                 found.decision.outcome is Outcome.WAITING
                 and found.decision.reason != QUEUED
-                and not self._lacking
+                and not (self._lacking or found.outdated)
             ):
                 yield from self._find_obstacles(replays.surveyor, found)
                 yield from self._count_pods(Replays(replays.surveyor, replays.hurried), found)
@@ -298,8 +301,18 @@ class Answer(Sliced[AnswerDocument]):
                 new, reason=INSUFFICIENT_CAPACITY, message=waiting_text(BASE_COMPLETION, run.runtime)
             )
         if not self._changes or found.crowded:
-            return new
+            return new if self._changes else self._queued_or_outdated(found, new)
         return replace(new, outcome=Outcome.SCHEDULED, reason="Assigned", pod=snapshot.pods[survey.best])
+
+    def _queued_or_outdated(self, found: _Findings, queued: Decision) -> Decision:
+        """Return `queued`, unless the Run still waits for a rejection that its plugin no longer gives."""
+        now = Counter((no.plugin, no.reject.reason) for no in found.survey.rejected.values())
+        for (name, reason), number in self._question.rejections.items():
+            if number > now[name, reason]:
+                plugin = next(one for one in self._question.profile.plugins if one.name == name)
+                found.outdated, text = True, waiting_text(plugin.reasons[reason], queued.run.runtime)
+                return replace(queued, reason=reason, message=text, plugin=name)
+        return queued
 
     def _search(self, replays: Replays, found: _Findings, errors: list[PluginError]) -> Pausing[None]:
         """Store in `found` the sets of changes that would place the Run.
@@ -409,8 +422,8 @@ class Answer(Sliced[AnswerDocument]):
         question, runtime, pods = self._question, found.situation.run.runtime, found.situation.snapshot.pods
         staying = (pod for pod in pods.values() if pod.unavailable is not Unavailability.TERMINATING)
         replicas = sum(pod.name not in question.ended and not is_retired(pod.labels) for pod in staying)
-        if found.decision.outcome is not Outcome.WAITING:
-            return Facts(replicas, stale_heartbeats=question.stale_heartbeats)
+        if found.decision.outcome is not Outcome.WAITING or found.outdated:
+            return Facts(replicas, stale_heartbeats=question.stale_heartbeats, outdated=found.outdated)
         rejecting = next((one for one in question.profile.plugins if one.name == found.decision.plugin), None)
         admit = rejecting.hooks.get("admit") if rejecting else None
         never = tier_of(found.decision) is Tier.NEVER

@@ -102,6 +102,8 @@ class Question:
     """For a Run in the phase Scheduled: `POD_GONE`, or the `Unavailability` of its Pod."""
     write_failure: str = ""
     """Why the last write failed, if the Run has not changed since."""
+    rejections: Mapping[tuple[str, str], int] = field(default_factory=dict)
+    """How often each (plugin, reason) rejected a waiting Run. It is empty if something has woken the Run."""
 
     @property
     def recorded(self) -> dict[str, PodRejection]:
@@ -159,6 +161,7 @@ class Questions:
         self._profiles = engine.current_profiles
         self._pending = engine.pending
         self._stranded = engine.stranded
+        self._unschedulable = engine.queue.unschedulable
         self._holds = engine.holds
         self._groups = engine.groups
         self._competition = Competition(engine)
@@ -245,6 +248,7 @@ class Questions:
             ),
             stale_heartbeats=self._stale_heartbeats(seen.run, now) if waits or problem else {},
             pod_problem=problem,
+            rejections=self._unschedulable.standing_rejections(entry, now.wall),
             write_failure=failure.text if failure and failure.version == seen.version else "",
         )
 

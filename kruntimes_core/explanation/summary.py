@@ -48,6 +48,10 @@ from kruntimes_core.model.run import Phase
 from kruntimes_core.model.times import format_duration
 from kruntimes_core.model.watch import source_of
 
+_OUTDATED = (
+    "The plugin {plugin} rejected the Run, and would accept it now."
+    " The scheduler saw no change, so the plugin decides by outside data or by the time"
+)
 _NAME_RULE = (
     "The name becomes part of an annotation's key, so it can have at most 54 letters, digits, `-`, `_`"
     " and `.`, and no slash"
@@ -58,6 +62,7 @@ def explanation(answer: AnswerDocument, facts: Facts) -> ExplanationDocument:
     """Return the key `explanation`: the `sentences` about the Run, and the `actions`, the best one first."""
     obstacles = facts.obstacles
     sentences = [_opening(answer, obstacles), retired_sentence(obstacles), facts.watched]
+    sentences += [_OUTDATED.format(plugin=answer["plugin"]) if facts.outdated else None]
     sentences += [_NAME_RULE if impossible_resources(answer) else None, *elsewhere_sentences(obstacles)]
     sentences += [_heartbeat(answer, facts.stale_heartbeats), *_outlook(answer, obstacles)]
     return {

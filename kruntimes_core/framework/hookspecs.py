@@ -121,7 +121,7 @@ class SchedulerHooks:
         chosen (see `normalize_keeps_best`).
 
         scores: the raw scores of the feasible Pods.
-        Returns: one int 0..100 for each score, in the given order.
+        Returns: one int 0..100 for each score, in the given order, as a sequence or a NumPy array.
         """
 
     @hookspec

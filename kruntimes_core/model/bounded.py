@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Hashable
+from collections.abc import Callable, Hashable
 from typing import Generic, TypeVar
 
 K = TypeVar("K", bound=Hashable)
@@ -44,6 +44,11 @@ class BoundedCache(Generic[K, V]):
     def items(self) -> list[tuple[K, V]]:
         """Return all keys and values, the oldest first."""
         return [(key, value) for key, (value, _) in list(self._entries.items())]
+
+    def keep_only(self, wanted: Callable[[V], bool]) -> None:
+        """Drop the values that are not wanted."""
+        self._entries = OrderedDict(item for item in self._entries.items() if wanted(item[1][0]))
+        self.size = sum([size for _, size in self._entries.values()])
 
     def keep(self, key: K, value: V, size: int) -> None:
         """Cache a value, unless it is too large. size: the bytes that the value and its key take."""

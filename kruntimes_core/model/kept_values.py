@@ -105,7 +105,7 @@ class WholeWatch(Enum):
     """The failures of `keep` whose row is unknown. Each read of an index needs this."""
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@dataclass(frozen=True, slots=True, eq=False, weakref_slot=True)
 class KeptValues:
     """The values of one watch of one plugin, and a log of the keys that changed lately.
 

@@ -19,7 +19,7 @@ class SortedMap(Mapping[str, V]):
     the list of parts. No part is changed once its map has been returned, so any thread may read a map.
     """
 
-    __slots__ = ("_limits", "_parts", "_size")
+    __slots__ = ("__weakref__", "_limits", "_parts", "_size")
 
     def __init__(self) -> None:
         self._parts: list[dict[str, V]] = [{}]

@@ -212,3 +212,6 @@ class Records(logging.Handler):
         if record.name == "py.warnings":  # without the line of the source
             text = text.partition("\n")[0]
         self._tell(record.levelno, record.name, text.strip())
+        if record.exc_info and record.exc_info[2] is not None:
+            for line in "".join(traceback.format_exception(*record.exc_info)).splitlines():
+                self._tell(record.levelno, record.name, line)

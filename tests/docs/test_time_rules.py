@@ -40,8 +40,16 @@ def profiles() -> Profiles:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["rate_limit", "business_hours"])
-def test_an_example_passes_the_strict_checks(name: str) -> None:
+def test_an_example_passes_the_strict_checks(name: str, capsys) -> None:
     assert main(["plugins", "check", "--strict", str(EXAMPLES / f"{name}.py")]) == 0
+    assert "gives back" not in capsys.readouterr().out  # neither has `unreserve`
+
+
+def test_the_rate_limit_forgets_a_tenant_whose_starts_no_longer_count() -> None:
+    limit = RATE_LIMIT()
+    for tenant, time in {"a": "09:00:00", "b": "09:00:30", "c": "09:01:00"}.items():
+        limit.reserve(tenant, utc(f"2026-01-05T{time}"), dry_run=False)
+    assert list(limit.ends) == ["b", "c"]
 
 
 def test_each_tenant_starts_ten_runs_a_minute() -> None:

@@ -204,10 +204,13 @@ def megabytes(scheduler: object) -> float:
     Not what the process has allocated: that includes other tests' threads and the interpreter's own tables.
     """
     gc.collect()
-    todo = [
-        scheduler,
-        *(vars(module) for name, module in sys.modules.copy().items() if name.startswith(_PACKAGES)),
-    ]
+    modules = [vars(module) for name, module in sys.modules.copy().items() if name.startswith(_PACKAGES)]
+    return sum(map(sys.getsizeof, reachable(scheduler, *modules))) / 1_000_000
+
+
+def reachable(*roots: object) -> list[object]:
+    """All that the roots refer to, except through modules and classes."""
+    todo = list(roots)
     found = {id(vars(builtins)): None}
     while todo:
         value = todo.pop()
@@ -217,7 +220,7 @@ def megabytes(scheduler: object) -> float:
         todo += (value.__closure__ or ()) if isinstance(value, FunctionType) else gc.get_referents(value)
         if isinstance(value, dict):
             todo += value  # the collector does not visit keys that are strings
-    return sum(map(sys.getsizeof, found.values())) / 1_000_000
+    return list(found.values())
 
 
 def resident() -> float:

@@ -6,11 +6,14 @@ from collections.abc import Callable
 from functools import partial
 
 import pytest
-from hypothesis import example, given, settings
+from hypothesis import HealthCheck, example, given, settings
+from hypothesis import strategies as st
 
 from harness import SteppedScheduler
+from kruntimes_core.engine.clock import ticks
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.decisions import candidates_document
+from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.message_corrections import MessageCorrections
 from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Profiles
@@ -162,6 +165,28 @@ def test_the_result_cache_changes_no_decision_with_watched_objects(
     profiles: Profiles, kind: str, history: list[Step]
 ) -> None:
     assert_reuse_changes_nothing(lambda: profiles, history, partial(WatchHistory, kind=kind))
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize("kind", [*UNUSUAL, *READERS, *COMPETITION])
+@settings(max_examples=examples(4), suppress_health_check=list(HealthCheck))
+@given(data=st.data())
+def test_an_expiry_changes_no_decision_and_reports_no_correct_plugin(profiles, kind, caplog, data) -> None:
+    def played(expiry_seconds: float) -> History:
+        own = with_plugin(profiles, UNUSUAL[kind]()) if kind in UNUSUAL else profiles
+        own = with_plugin(profiles, *COMPETITION[kind]()) if kind in COMPETITION else own
+        times = Settings(sweep_interval=ticks(2), expiry_interval=ticks(expiry_seconds))
+        scheduler = SteppedScheduler(own, settings=times)
+        return WatchHistory(scheduler, kind=kind) if kind in READERS else History(scheduler)
+
+    often, never = played(2), played(1e6)
+    for step in data.draw(histories(watch_steps) if kind in READERS else histories()):
+        for one in (often, never):
+            one.play(step)
+            one.scheduler.advance(1)
+        assert placements(often.scheduler) == placements(never.scheduler)
+        assert holds(often.scheduler) == holds(never.scheduler)
+    assert not caplog.records
 
 
 def assert_reuse_changes_nothing(

@@ -90,6 +90,10 @@ async def all_cancelled_and_deleted(site: Site) -> None:
     site.waiting.clear()
 
 
+async def results_expire(site: Site) -> None:
+    await asyncio.sleep(300)
+
+
 ALL = (
     outage,
     role_deleted,
@@ -102,4 +106,5 @@ ALL = (
     heartbeats_stop,
     pods_replaced,
     all_cancelled_and_deleted,
+    results_expire,
 )

@@ -81,3 +81,17 @@ def test_a_line_that_is_written_during_the_search_for_the_plugin_starts_no_other
     with PluginOutput(lambda level, source, text: told.append(text)).install():
         printed("outer")
     assert (told, capfd.readouterr().out) == (["outer"], "inner\n")
+
+
+def test_a_logged_exception_has_its_traceback() -> None:
+    told = []
+    with PluginOutput(lambda *line: told.append(line)).install():
+        try:
+            int("many")
+        except ValueError:
+            logging.getLogger("acme").exception("no load")
+    texts = [text.strip() for _, _, text in told]
+    assert {line[:2] for line in told} == {(logging.ERROR, "acme")}
+    assert texts[0].startswith("no load (ValueError: ")
+    assert texts[1] == "Traceback (most recent call last):"
+    assert 'int("many")' in texts

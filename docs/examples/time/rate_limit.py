@@ -23,4 +23,5 @@ class RateLimit:
 
     @hookimpl
     def reserve(self, state: str, now: datetime, dry_run: bool) -> None:
+        self.ends = {tenant: ends for tenant, ends in self.ends.items() if ends[-1] > now}
         self.ends[state] = [*self.ends.get(state, []), now + PERIOD][-LIMIT:]

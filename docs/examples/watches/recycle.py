@@ -13,6 +13,7 @@ class Recycle:
     stateful = True
     reasons = {"PodUsedUp": "a runtime pod that has had fewer than three runs"}
     watches = {"runs": Watch("runs.kruntimes.io", keep=placement, index="pod")}
+    most_pods = 10_000
 
     def __init__(self) -> None:
         self.placed: dict[str, set[str]] = {}
@@ -25,6 +26,8 @@ class Recycle:
     @hookimpl
     def reserve(self, pod: RuntimePod, run: Run, dry_run: bool) -> None:
         self.placed.setdefault(pod.uid, set()).add(run.uid)
+        if len(self.placed) > self.most_pods:
+            del self.placed[next(iter(self.placed))]
 
     @hookimpl
     def unreserve(self, pod: RuntimePod, run: Run, bound: bool, dry_run: bool) -> None:

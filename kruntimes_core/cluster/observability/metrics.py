@@ -241,7 +241,7 @@ class Metrics(Collector):
         )
         self.counter(
             "sweep_rescues",
-            "Runs that only the safety sweep placed; each is a lost wakeup.",
+            "Runs that only the sweep placed, because a plugin reads outside data or a wakeup was lost.",
             (),
             lambda: {(): counters.rescues},
         )

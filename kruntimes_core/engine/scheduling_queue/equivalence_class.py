@@ -31,6 +31,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Container, Hashable, Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from enum import Enum
 from typing import NamedTuple
 
@@ -128,6 +129,9 @@ class EquivalenceClass:
     pace: Pace
     former_message: str | None = None
     """The waiting message from the plan before the latest one."""
+    rejections: Mapping[tuple[str, str], int] = field(default_factory=dict)
+    rejected_until: datetime | None = None
+    """The `rejections` and the `retry_at` of the latest plan."""
     wakes_at: WakesAt = WakesAt.ENOUGH_CAPACITY
     tried_at: int = -1
     """The value of `WaitingRuntime.changes` when a plan last showed that none of its Runs finds a Pod."""
@@ -256,6 +260,7 @@ class EquivalenceClass:
         The previous message becomes `former_message`.
         """
         self.former_message, self.message = self.message.text, outcome.waiting_message
+        self.rejections, self.rejected_until = outcome.rejections, outcome.retry_at
         self.usage_reads = outcome.usage_reads
         self.wakes_at = wakes_at
 

@@ -11,7 +11,8 @@ is taken. So 100 changes of one Runtime's Pods wake a class at most once (docs/d
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
+from datetime import datetime
 from typing import Final
 
 from kruntimes_core.engine.clock import EngineClock
@@ -178,6 +179,17 @@ class UnschedulableRuns:
         """Return whether a capacity offer is under way in a class's Runtime, and may still wake it."""
         runtime = self._runtimes.get(waiting.key.runtime_key)
         return runtime is not None and bool(runtime.offer)
+
+    def standing_rejections(self, entry: RunEntry, now: datetime) -> Mapping[tuple[str, str], int]:
+        """Return how often each (plugin, reason) rejected the Run, unless a retry of it is due by now."""
+        waiting = entry.equivalence_class
+        if not isinstance(waiting, EquivalenceClass) or waiting.awake or waiting.in_cycle:
+            return {}
+        runtime, message = self._runtimes[waiting.key.runtime_key], waiting.message
+        changed = runtime.offer or runtime.anything_changed or entry.run.namespace in self._changed_namespaces
+        if changed or (waiting.rejected_until is not None and waiting.rejected_until <= now):
+            return {}
+        return waiting.rejections if message.limit is None else {(message.plugin or "", message.reason): 1}
 
     def ends_offer(self, waiting: EquivalenceClass) -> bool:
         """Return whether this is the last class that the capacity offer in its Runtime has woken so far.

@@ -244,7 +244,8 @@ def check_normalized_scores(plugin: ActivePlugin, result: Any, expected: int) ->
 
     Raises `PluginError` unless it is a sequence of `expected` integers from 0 to 100.
     """
-    if not isinstance(result, Sequence) or isinstance(result, str | bytes):
+    is_array = hasattr(type(result), "__array__") and getattr(result, "ndim", None) == 1  # such as NumPy's
+    if not (is_array or isinstance(result, Sequence)) or isinstance(result, str | bytes):
         raise InvalidResultError(
             plugin, "normalize", f"returned {safe_repr(result)}", "return a sequence of ints"
         )

@@ -28,6 +28,7 @@ from kruntimes_core.model.hold import (
     needed_holds,
     queued_resources,
 )
+from kruntimes_core.model.kept_values import Watched
 from kruntimes_core.model.pod import RuntimePod, lacks_capacity, offers_capacity
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.snapshot import Pods
@@ -94,6 +95,13 @@ class PostFilter:
         if view.own is not None or not view.asked:
             return HoldResult(), retry_at
         return self._left_for_others(inputs, view, nomination.expected_duration), retry_at
+
+    def expire(self, watched: Watched, warned: set[str]) -> None:
+        """See `Runner.expire`."""
+        self._filters.expire(warned)
+        self._cache.release(watched)
+        for pods, facts in self._facts.items():
+            facts.follow(pods)
 
     def open_to(self, inputs: PlanInputs, view: HoldsView) -> int:
         """Return the set of the Pods on which the queue allows the Run to have a hold.

@@ -6,7 +6,7 @@ Runs with equal inputs share their states.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from typing import Any
 from weakref import WeakValueDictionary, ref
@@ -17,6 +17,7 @@ from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.state_equality import StateKey, share_key
 from kruntimes_core.framework.runtime.watch_reads import WatchedArgument, WatchReads
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
+from kruntimes_core.model.kept_values import Watched
 from kruntimes_core.model.persistent_map import PersistentMap
 from kruntimes_core.model.run import Run, run_size
 from kruntimes_core.model.selectors import LabelSelector, LabelSet
@@ -111,7 +112,7 @@ class ReadTargets(Targets):
         return self._targets._counts
 
 
-@dataclass(frozen=True, slots=True, weakref_slot=True)
+@dataclass(slots=True, weakref_slot=True)
 class PreFilterState:
     """The results of all prefilters for a Run: each plugin's state, and the inputs that it depends on.
 
@@ -135,6 +136,8 @@ class PreFilterState:
     """The parts of the Run and the workspace that it was computed from. Empty if it cannot be shared."""
     own_results: dict[Any, Any] = field(default_factory=dict, compare=False, repr=False)
     """The filter and score results for these states, if the states are too large for the result cache."""
+    period: int = field(default=0, compare=False, repr=False)
+    """How often the cache had expired when the prefilters last returned these states."""
 
     @property
     def reads(self) -> TargetReads:
@@ -189,6 +192,20 @@ class PreFilters:
         # A state keeps its inputs alive, so their ids cannot be reused while it exists.
         self._known: WeakValueDictionary[tuple[int, ...], PreFilterState] = WeakValueDictionary()
         self._latest: BoundedCache[tuple[int, ...], PreFilterState] = BoundedCache(STATE_BYTES, LARGEST_RUN)
+        self._period = 0
+
+    def expire(self, watched: Watched) -> None:
+        """Make later plans call the prefilters again, and drop the results that may keep old objects."""
+
+        def is_current(result: PreFilterState | _PreFilterResult) -> bool:
+            has_targets = result.reads is not None and result.reads.whole is not None
+            return not has_targets and (not result.watch_reads or result.watch_reads.is_valid_for(watched))
+
+        self._period += 1
+        self._latest.keep_only(is_current)
+        for prefilter in filter(None, self._prefilters):
+            prefilter.period = self._period
+            prefilter.results.keep_only(is_current)
 
     def run(
         self, run: Run, snapshot: Snapshot, before: PreFilterState | None = None
@@ -201,17 +218,26 @@ class PreFilters:
         workspace = named_workspace(snapshot, run.workspace)
         if not self._reusable:
             return self._call(run, snapshot, workspace)
+        known: PreFilterState | None
         if before is not None and before.workspace == workspace and before.is_valid_for(snapshot):
-            return before
-        inputs = (*self._of_the_run(run), workspace)
-        key = tuple(map(id, inputs))
-        known = self._known.get(key)
-        if known is not None and known.is_valid_for(snapshot):
+            known, inputs = before, before.inputs
+        else:
+            inputs = (*self._of_the_run(run), workspace)
+            found = self._known.get(tuple(map(id, inputs)))
+            known = found if found is not None and found.is_valid_for(snapshot) else None
+        if known is not None and known.period == self._period:
             return known
         result = self._call(run, snapshot, workspace, inputs)
-        if isinstance(result, PreFilterState):
-            self._known[key] = result
-            self._latest.keep(key, result, run_size(run) + result.key.size + _ENTRY_BYTES)
+        if isinstance(result, InvalidRunResult):
+            return result
+        if known is not None and all(
+            map(StateKey.may_equal, filter(None, known.keys), filter(None, result.keys))
+        ):
+            # The waiting Runs and the results of filters belong to the old object, so renew that one.
+            known.states, known.period = result.states, self._period
+            return known
+        self._known[key := tuple(map(id, inputs))] = result
+        self._latest.keep(key, result, run_size(run) + result.key.size + _ENTRY_BYTES)
         return result
 
     def _call(
@@ -238,6 +264,7 @@ class PreFilters:
             ),
             watch_reads=WatchReads(read for reads in watched for read in reads.items()) if watched else None,
             inputs=inputs,
+            period=self._period,
         )
 
 
@@ -252,6 +279,7 @@ class _PreFilterResult:
     key: StateKey
     reads: TargetReads | None
     watch_reads: WatchReads | None
+    period: int
 
     def is_valid_for(self, snapshot: Snapshot) -> bool:
         """Return whether the targets and watched values that the prefilter read are unchanged."""
@@ -269,7 +297,8 @@ class _PluginPreFilter:
         self._names = hook.names
         self.of_the_run = [name for name in hook.names if name not in (*_TRACKED, "snapshot", "workspace")]
         self.reusable = reuse and not plugin.stateful and "snapshot" not in hook.names
-        self._results: BoundedCache[Hashable, _PreFilterResult] = BoundedCache(RESULT_BYTES, LARGEST_RUN)
+        self.period = 0
+        self.results: BoundedCache[Hashable, _PreFilterResult] = BoundedCache(RESULT_BYTES, LARGEST_RUN)
 
     def call(
         self, run: Run, snapshot: Snapshot, workspace: Workspace | None
@@ -280,12 +309,15 @@ class _PluginPreFilter:
         if not self.reusable:
             return self._call(run, given | {"snapshot": snapshot}, snapshot)
         key = tuple([given[name] for name in self._names if name not in _TRACKED])
-        known = self._results.get(key)
-        if known is not None and known.is_valid_for(snapshot):
+        known = self.results.get(key)
+        known = known if known is not None and known.is_valid_for(snapshot) else None
+        if known is not None and known.period == self.period:
             return known
         result = self._call(run, given, snapshot)
         if isinstance(result, _PreFilterResult):
-            self._results.keep(key, result, run_size(run) + result.key.size + _ENTRY_BYTES)
+            if known is not None and known.key.may_equal(result.key):
+                result = replace(result, key=known.key)  # a new key would lose the results for all Pods
+            self.results.keep(key, result, run_size(run) + result.key.size + _ENTRY_BYTES)
         return result
 
     def _call(
@@ -304,8 +336,9 @@ class _PluginPreFilter:
                 # The plugin kept the targets for a later hook, which may read any of them.
                 key, reads = (key, targets), TargetReads(whole=targets)
             target_reads = reads if "targets" in self._names else None
+            watch_reads = watched.reads if watched else None
             return _PreFilterResult(
-                state, StateKey(key, run_size(run)), target_reads, watched.reads if watched else None
+                state, StateKey(key, run_size(run)), target_reads, watch_reads, self.period
             )
         except InvalidRun as invalid:
             reason, message = plugin_calls.check_invalid_run(self._plugin, invalid)

@@ -11,6 +11,7 @@ invariants always apply:
 - A hook is called only when a plan needs its result, and so only for Pods that the earlier filters accepted.
   Ten changes of a Pod between two plans cause one call.
 - A call that raises or returns an invalid result is not cached, and the next plan repeats it.
+- A rejection expires after a few minutes, in case the filter reads outside data (`engine/expiry.py`).
 - The cache is bounded. Discarding results causes more calls, but never changes a decision.
 
 For example, a Runtime has the Pods a, b and c, and a filter's state is the Run's request. For the first Run
@@ -34,14 +35,21 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, ClassVar, Generic, TypeVar
 
-from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile, counted_calls
+from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile, counted_calls, while_time_is_left
 from kruntimes_core.framework.runtime import plugin_calls
-from kruntimes_core.framework.runtime.pod_set import PodSet, members
+from kruntimes_core.framework.runtime.pod_set import PodSet, bits_of, members
 from kruntimes_core.framework.runtime.prefilter import PreFilterState
 from kruntimes_core.framework.runtime.state_equality import StateKey
 from kruntimes_core.framework.runtime.waiting_message import WaitingMessage
-from kruntimes_core.framework.runtime.watch_reads import NO_WATCHES, PodReads, ReadKey, WatchedArgument
+from kruntimes_core.framework.runtime.watch_reads import (
+    NO_WATCHES,
+    PodReads,
+    Readers,
+    ReadKey,
+    WatchedArgument,
+)
 from kruntimes_core.model.bounded import KIB, MIB
+from kruntimes_core.model.kept_values import Watched
 from kruntimes_core.model.run import Run, run_size
 from kruntimes_core.model.snapshot import Snapshot
 
@@ -74,6 +82,8 @@ class PlanInputs:
     """The keys of `watched` that the hooks after `prefilter` have read so far."""
     idle_retry_times: tuple[datetime, ...] = ()
     """The `retry_at` times of the rejections that keep the Run from holding a Pod."""
+    used_expired: bool = False
+    """Whether the plan had no time to renew all expired rejections."""
 
 
 class PodResults(ABC):
@@ -164,7 +174,7 @@ class HookCache(Generic[A]):
         self._kept: dict[tuple[PodSet, StateKey | None, Run | None], A] = {}
         self._size = 0
         self._state_bytes = 0
-        self._reads = 0
+        self._readers = Readers()
 
     def __len__(self) -> int:
         """Return the number of cached entries, each of which is for one state on one Runtime."""
@@ -190,65 +200,79 @@ class HookCache(Generic[A]):
                 self._state_bytes += size
         return results
 
-    def update(self, results: A, inputs: PlanInputs, among: int) -> None:
-        """Call the hook for the due Pods in the set `among`, and store what it returns in `results`.
+    def update(self, results: A, inputs: PlanInputs, among: int, expired: Sequence[int] = ()) -> int:
+        """Call the hook for the due Pods in the set `among`, store its results, and return their set.
 
         Also records the number of calls and the watched keys in `inputs`. Raises `PluginError` if a call
         fails, and all of these Pods then stay due.
+
+        expired: if no Pod is due, call the hook for these positions instead, as far as the time allows.
         """
         pods = inputs.pods
-        if self._watching:
-            if results.reads is None:
-                results.reads = PodReads(inputs.snapshot.watched)
-            results.put_back(results.reads.take_outdated(self.plugin, inputs.snapshot.watched))
+        if self._watching and not expired:
+            self._readers.follow(self.plugin, inputs.snapshot.watched)
+            if results.reads is None or not results.reads.followed:
+                results.reads = PodReads()
+                results.put_back(pods.present)
+            results.put_back(results.reads.outdated)
+            results.reads.outdated = 0
             inputs.watch_reads += (results.reads,)
         taken = results.take_due(pods, among)
-        if not taken:
-            return
-        due = members(taken)
-        inputs.calls += len(due)
+        if not taken and not expired:
+            return 0
+        due = members(taken) if taken else expired
         try:
-            state = inputs.state.states[self.place]
+            # Most plans ask about the one Pod that has changed, and a single call cannot add up.
+            positions = while_time_is_left(due) if not taken else counted_calls(due) if len(due) > 1 else due
             if results.reads is None:
-                # Most plans ask about the one Pod that has changed, and a single call cannot add up.
-                positions = counted_calls(due) if len(due) > 1 else due
+                state = inputs.state.states[self.place]
                 given = self._call(pods.pods, positions, state, inputs.run, inputs.snapshot)
             else:
-                given = self._call_recording(results, results.reads, inputs, due)
-            if len(due) == 1 and results.knows(due[0], given[0]):
-                return
+                given = self._call_recording(results.reads, inputs, positions)
+            due = due if taken else due[: len(given)]
+            called = taken or bits_of(due)
+            inputs.calls += len(due)
+            if not due or (len(due) == 1 and results.knows(due[0], given[0])):
+                return called
             given = results.check(self.plugin, given)
             if results.size < len(pods.pods):
                 if results.shared:
                     self._size += len(pods.pods) - results.size
                 results.grow(len(pods.pods))
-            results.learn(due, taken, given)
+            results.learn(due, called, given)
         except BaseException as error:  # noqa: BLE001 - whatever a plugin's code raises is its own error
             results.put_back(taken)
             raise plugin_calls.plugin_error(self.plugin, self._hook, error) from None
+        return called
 
-    def _call_recording(
-        self, results: A, reads: PodReads, inputs: PlanInputs, due: Sequence[int]
-    ) -> list[Any]:
+    def _call_recording(self, reads: PodReads, inputs: PlanInputs, due: Iterable[int]) -> list[Any]:
         """Call a hook that takes `watched` for each due Pod, record its reads, and return its results."""
         call = plugin_calls.positional(self.plugin.hooks[self._hook], plugin_calls.FILTER)
-        watched, known = WatchedArgument(self.plugin, inputs.snapshot.watched), len(reads)
+        watched = WatchedArgument(self.plugin, inputs.snapshot.watched)
         state, given = inputs.state.states[self.place], []
         try:
-            for at in counted_calls(due):
+            for at in due:
                 given.append(call(inputs.pods.pods[at], state, inputs.run, inputs.snapshot, watched.value))
                 for key in watched.reads:
+                    if self._reusable and key not in reads:
+                        self._readers.add(key, reads)
                     reads[key] = reads.get(key, 0) | 1 << at
                 watched.reads.clear()
         finally:
             watched.close()
-            self._reads += len(reads) - known if results.shared else 0
         return given
+
+    def release(self, watched: Watched) -> None:
+        """Let go of old versions of the watches and of the targets, which the limits do not count."""
+        self._readers.follow(self.plugin, watched)
+        for key in [key for key in self._kept if key[1] is not None and key[1].has_targets]:
+            self._size -= self._kept.pop(key).size
+            self._state_bytes -= _state_bytes(key)
 
     @property
     def overfull(self) -> bool:
         """Whether this cache exceeds one of its limits."""
-        if self._reads > KEPT_READS:
+        if self._readers.size > KEPT_READS:
             return True
         return self._size > self._new.most or self._state_bytes > STATE_BYTES or len(self._kept) > KEPT_STATES
 
@@ -256,14 +280,15 @@ class HookCache(Generic[A]):
         """Discard the least recently used results, until the cache is well below all of its limits."""
         by_use = sorted(self._kept.items(), key=lambda kept: kept[1].last_used, reverse=True)
         self._kept.clear()
-        self._size = self._state_bytes = self._reads = 0
+        self._size = self._state_bytes = reads = 0
         for key, results in by_use[: KEPT_STATES // 2]:
             size, state_bytes = self._size + results.size, self._state_bytes + _state_bytes(key)
-            reads = self._reads + len(results.reads or ())
+            reads += len(results.reads or ())
             if max(size / self._new.most, state_bytes / STATE_BYTES, reads / KEPT_READS) > 3 / 4:
                 break
             self._kept[key] = results
-            self._size, self._state_bytes, self._reads = size, state_bytes, reads
+            self._size, self._state_bytes = size, state_bytes
+        self._readers.keep_only({id(results.reads) for results in self._kept.values()})
 
 
 def _state_bytes(key: tuple[PodSet, StateKey | None, Run | None]) -> int:
@@ -376,15 +401,22 @@ class ResultCache(Generic[F, S]):
         results.mark_used()
         return results
 
+    def release(self, watched: Watched) -> None:
+        """See `HookCache.release`."""
+        self._clear_index()
+        for cache in self._hooks:
+            cache.release(watched)
+
     def _evict(self) -> None:
         """If any limit is exceeded, clear the index and shrink each hook's cache that is too large."""
         overfull = [cache for cache in self._hooks if cache.overfull]
-        full = len(self._known) > KEPT_COMBINATIONS or self._state_bytes > STATE_BYTES
-        if not overfull and not full:
-            return
+        if overfull or len(self._known) > KEPT_COMBINATIONS or self._state_bytes > STATE_BYTES:
+            self._clear_index()
+        for cache in overfull:
+            cache.evict()
+
+    def _clear_index(self) -> None:
         for results in self._known.values():
             results.mark_used()
         self._known.clear()
         self._state_bytes = 0
-        for cache in overfull:
-            cache.evict()

@@ -6,7 +6,7 @@ A `Runner` belongs to one worker thread, because no lock guards its caches. When
 
 from __future__ import annotations
 
-from collections.abc import Set
+from collections.abc import Mapping, Set
 from dataclasses import replace
 
 from kruntimes_core.framework.hook_results import Reject
@@ -27,9 +27,9 @@ from kruntimes_core.framework.runtime.waiting_message import (
     WaitingMessage,
     waiting_text,
 )
-from kruntimes_core.model.kept_values import MissingObjects
+from kruntimes_core.model.kept_values import MissingObjects, Watched
 from kruntimes_core.model.run import Run
-from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.model.snapshot import Pods, Snapshot
 
 Results = CachedResults[CachedVerdicts, CachedScores]
 
@@ -53,7 +53,7 @@ class Runner:
         self.profile = profile
         self._reuse = reuse
         self._keeps_verdicts = keeps_verdicts or not profile.repeatable
-        self._prefilters = PreFilters(profile, reuse)
+        self.prefilters = PreFilters(profile, reuse)
         self._admission = Admission(profile)
         self._filters = Filters(profile, reuse, self._keeps_verdicts)
         self._postfilter = PostFilter(profile, reuse) if profile.implementing("postfilter") else None
@@ -86,9 +86,22 @@ class Runner:
         if isinstance(inputs, InvalidRunResult):
             return inputs
         outcome = self._plan(inputs, excluded, holds)
-        if inputs.watch_reads and isinstance(outcome, Unschedulable):
-            return replace(outcome, watch_reads=inputs.watch_reads)
+        if (inputs.watch_reads or inputs.used_expired) and isinstance(outcome, Unschedulable):
+            return replace(outcome, watch_reads=inputs.watch_reads, used_expired=inputs.used_expired)
         return outcome
+
+    def expire(self, runtimes: Mapping[tuple[str, str], Pods], watched: Watched, warned: set[str]) -> None:
+        """Make later plans renew rejections and states, and let go of all but these Pods and values.
+
+        warned: the plugins of which the log has said that they read outside data. Plans add to this set.
+        """
+        for key, pods in self._pod_sets.items():
+            pods.follow(runtimes.get(key) or Pods())
+        self.prefilters.expire(watched)
+        self._filters.expire(warned)
+        self._cache.release(watched)
+        if self._postfilter is not None:
+            self._postfilter.expire(watched, warned)
 
     def _plan(
         self, inputs: PlanInputs, excluded: Set[str], holds: HoldsView | None
@@ -146,7 +159,7 @@ class Runner:
     def _prefilter(
         self, run: Run, snapshot: Snapshot, before: PreFilterState | None = None
     ) -> PlanInputs | InvalidRunResult:
-        state = self._prefilters.run(run, snapshot, before)
+        state = self.prefilters.run(run, snapshot, before)
         if isinstance(state, InvalidRunResult):
             return state
         return PlanInputs(run, snapshot, state, self._pod_set(snapshot))
@@ -230,7 +243,7 @@ class Runner:
             pods = PodSet()
             if self._reuse:
                 if len(self._pod_sets) >= KEPT_POD_SETS:
-                    del self._pod_sets[next(iter(self._pod_sets))]
+                    self._pod_sets.pop(next(iter(self._pod_sets))).follow(Pods())  # cache keys still have it
                 self._pod_sets[key] = pods
         pods.follow(snapshot.pods)
         return pods

@@ -14,6 +14,7 @@ from typing import Any
 
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.selectors import AffinityTerm, LabelSelector, WeightedTerm, selector_size
+from kruntimes_core.model.targets import Targets
 
 # Types whose equal values are indistinguishable. A float is not one of them: 0.0 == -0.0.
 _PLAIN = (str, bytes, int, bool, type(None))
@@ -43,6 +44,19 @@ class StateKey:
 
     def __hash__(self) -> int:
         return self._hash
+
+    @property
+    def has_targets(self) -> bool:
+        """Whether this is the key of one plugin's state that keeps all targets, which `size` leaves out."""
+        return type(self._key) is tuple and type(self._key[-1]) is Targets
+
+    def may_equal(self, other: StateKey) -> bool:
+        """Return whether the states are equal, or neither can be compared, as with two lists."""
+        return self == other or (_has_unshared(self._key) and _has_unshared(other._key))
+
+
+def _has_unshared(key: object) -> bool:
+    return any(map(_has_unshared, key)) if isinstance(key, tuple | frozenset) else type(key) is Unshared
 
 
 class Unshared:

@@ -8,10 +8,12 @@ from collections.abc import Container, ItemsView, Iterable, Iterator, KeysView, 
 from contextlib import contextmanager
 from types import MappingProxyType
 from typing import Any
+from weakref import ref
 
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.model.kept_values import (
     NO_VALUES,
+    NOTHING_WATCHED,
     KeepFailure,
     KeptValues,
     Watched,
@@ -19,9 +21,11 @@ from kruntimes_core.model.kept_values import (
     same_value,
 )
 from kruntimes_core.model.messages import did_you_mean
+from kruntimes_core.model.sorted_map import SortedMap
 
 ReadKey = tuple[str, str, str | WholeWatch | None]
 """(plugin name, watch name, key). The key is None if the hook iterated over or counted all objects."""
+_LARGE = (KeptValues, SortedMap)
 
 
 class _ByName(dict[str, Mapping[str, Any]]):
@@ -41,13 +45,15 @@ class WatchReads(dict[ReadKey, Any]):
     """The value that hooks saw for each key that they read.
 
     It is what `KeptValues.read` returned, and the whole `KeptValues` if a hook read all objects of a watch.
+    That and the row of an index may be of any size, so the table has only a weak reference to them.
     """
 
     def is_valid_for(self, watched: Watched) -> bool:
         """Return whether every recorded read would give the same value in `watched`."""
         for (plugin, watch, key), known in self.items():
             kept = watched.values.get((plugin, watch), NO_VALUES)
-            if not (kept is known if key is None else same_value(kept.read(key), known)):
+            now = kept if key is None else kept.read(key)
+            if not (now is not None and now is known() if type(known) is ref else same_value(now, known)):
                 return False
         return True
 
@@ -152,7 +158,7 @@ class _Values(Mapping[str, Any]):
         argument = self._argument
         if not argument.open:
             raise RuntimeError("`watched` was read after its call: take it as an argument of this hook")
-        argument.reads[argument.plugin.name, self._name, key] = value
+        argument.reads[argument.plugin.name, self._name, key] = ref(value) if type(value) in _LARGE else value
         if self._kept.index is not None:
             failures = argument.reads[argument.plugin.name, self._name, WholeWatch.FAILURES] = (
                 self._kept.failures
@@ -199,26 +205,47 @@ class PodReads(dict[ReadKey, int]):
     only after its change has woken the Runs, and is added again before they go back to waiting.
     """
 
-    __slots__ = ("_followed",)
+    outdated = 0
+    """The set of the Pods for which a key was read that has changed since."""
+    followed = True
+    """False once `Readers` has dropped this table, so that `outdated` is incomplete."""
 
-    def __init__(self, watched: Watched) -> None:
-        super().__init__()
-        self._followed = watched
 
-    def take_outdated(self, plugin: ActivePlugin, watched: Watched) -> int:
-        """Return the set of the Pods for which a key was read that has changed since the previous call.
+class Readers:
+    """An index from each key of `watched` to the `PodReads` of one hook that have it.
 
-        The changed keys are removed, and `watched` is remembered for the next call.
-        """
-        former, self._followed, outdated = self._followed, watched, 0
-        if watched is former:
-            return 0
-        for name in plugin.watches:
+    It passes each change on to them, so that no cached result needs an old version of a watch to compare.
+    """
+
+    def __init__(self) -> None:
+        self.size = 0
+        """How many keys the tables have in all."""
+        self._watched = NOTHING_WATCHED
+        self._by_key: dict[ReadKey, list[PodReads]] = {}
+
+    def add(self, key: ReadKey, reads: PodReads) -> None:
+        """Note that a table gets a key that it lacks."""
+        self._by_key.setdefault(key, []).append(reads)
+        self.size += 1
+
+    def follow(self, plugin: ActivePlugin, watched: Watched) -> None:
+        """Remove the keys that changed since the last call from the tables, and mark their Pods outdated."""
+        former, self._watched = self._watched, watched
+        for name in plugin.watches if watched is not former and self.size else ():
             before, now = (one.values.get((plugin.name, name), NO_VALUES) for one in (former, watched))
-            if now is not before:
-                for key in [None, *now.changed_since(before)]:
-                    outdated |= self.pop((plugin.name, name, key), 0)
-        return outdated
+            for changed in [None, *now.changed_since(before)] if now is not before else ():
+                for reads in self._by_key.pop(key := (plugin.name, name, changed), ()):
+                    reads.outdated |= reads.pop(key)
+                    self.size -= 1
+
+    def keep_only(self, wanted: Container[int]) -> None:
+        """Drop the tables whose `id` is not among the wanted ones."""
+        former, self._by_key, self.size = self._by_key, {}, 0
+        for key, tables in former.items():
+            for reads in tables:
+                reads.followed = id(reads) in wanted
+                if reads.followed:
+                    self.add(key, reads)
 
 
 class ChangedKeys:

@@ -313,7 +313,10 @@ class _Suite:
         if "reserve" not in self._plugin.hooks:
             report.skip(Check.UNRESERVE, "it has no reserve")
         elif any(results.feasible for results in played):
-            report.done(Check.UNRESERVE, "gives back what reserve took, and only once")
+            if "unreserve" in self._plugin.hooks:
+                report.done(Check.UNRESERVE, "gives back what reserve took, and only once")
+            else:
+                report.done(Check.UNRESERVE, "it has none, and reserve kept accepting as many Runs")
             report.done(Check.PURITY, "no clock; no I/O outside of reserve and unreserve")
         else:
             report.skip(Check.UNRESERVE, "no Pod passed its filter")

@@ -121,3 +121,20 @@ def test_a_time_of_another_class_counts_by_its_value() -> None:
     outcome = planned(filter=lambda pod: Reject("Full", retry_at=moment))
     assert isinstance(outcome, Unschedulable)
     assert (type(outcome.retry_at), outcome.retry_at) == (datetime, later)
+
+
+@pytest.mark.slow  # the first line does not install NumPy
+def test_normalize_may_return_a_numpy_array_of_integers() -> None:
+    import numpy as np
+
+    found = scores(score=lambda pod: 8, normalize=lambda scores: np.array(scores) * 10)
+    assert [(type(part), part) for part in found] == [(int, 80)] * 4
+    for wrong in (
+        np.array([0.5, 1]),
+        np.array([True, False]),
+        np.array([[1], [2]]),
+        np.int64(1),
+        {0: 1, 1: 1},
+    ):
+        with pytest.raises(PluginError, match="ints"):
+            scores(score=lambda pod: 8, normalize=(lambda result: lambda scores: result)(wrong))

@@ -30,7 +30,11 @@ from kruntimes_core.testing.builders import NAMESPACE, NOW, make_affinity, make_
 _NEVER = 10**18
 # Without the sweep, a wakeup that the engine misses stays visible. Heartbeats and messages only cost time.
 _SETTINGS = Settings(
-    heartbeat_staleness=_NEVER, sweep_interval=_NEVER, message_delay=_NEVER, correction_delay=None
+    heartbeat_staleness=_NEVER,
+    sweep_interval=_NEVER,
+    expiry_interval=_NEVER,
+    message_delay=_NEVER,
+    correction_delay=None,
 )
 _registry = cache(PluginRegistry)
 
