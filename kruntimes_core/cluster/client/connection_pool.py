@@ -13,7 +13,7 @@ import socket
 from contextlib import suppress
 from functools import partial
 from typing import Any
-from weakref import WeakSet
+from weakref import WeakKeyDictionary
 
 import aiohttp
 
@@ -42,24 +42,27 @@ class ConnectionPool(aiohttp.TCPConnector):
     def __init__(self, silence_seconds: int = COMMAND_SILENCE_SECONDS, **options: Any) -> None:
         """silence_seconds: a connection fails once its peer has acknowledged nothing for this long."""
         super().__init__(socket_factory=partial(_probing_socket, silence_seconds), **options)
-        self._transports: WeakSet[asyncio.Transport] = WeakSet()
-        self._distrusted: WeakSet[asyncio.Transport] = WeakSet()
+        self.uses = 0
+        """How often a connection was given to a request."""
+        self._last_use: WeakKeyDictionary[asyncio.Transport, int] = WeakKeyDictionary()
+        self._trusted_from = 0
         self._was_refused = False
 
-    def distrust(self) -> None:
-        """Begin no further request on the connections that exist now, because one of them has failed.
+    def distrust(self, uses: int) -> None:
+        """Begin no further request on the connections that have been unused since `uses` had this value.
 
-        The others may lead to the same server, which is gone or has lost its etcd. Requests under way go on.
+        They may lead to a server that is gone or has lost its etcd. The others stay, or a few hanging writes
+        would cost a TLS handshake for nearly every bind. Requests under way go on.
         """
-        self._distrusted.update(self._transports)
-        self._transports.clear()
+        self._trusted_from = max(self._trusted_from, uses)
 
     async def connect(self, *args: Any, **kwargs: Any) -> aiohttp.connector.Connection:
         """Return a connection for a request: a new one, or an idle one that is still trusted."""
-        while (connection := await super().connect(*args, **kwargs)).transport in self._distrusted:
+        while (transport := (connection := await super().connect(*args, **kwargs)).transport) is not None:
+            if self._last_use.get(transport, self.uses) >= self._trusted_from:
+                self._last_use[transport], self.uses = self.uses, self.uses + 1
+                break
             connection.close()
-        if connection.transport is not None:
-            self._transports.add(connection.transport)
         return connection
 
     async def _wrap_create_connection(self, *args: Any, **kwargs: Any) -> Any:
@@ -88,7 +91,7 @@ class ConnectionPool(aiohttp.TCPConnector):
         and forgets the connection. Its socket stays open until the server responds, so it would leak if the
         loop ended first. aiohttp's `enable_cleanup_closed` prevents that only on older versions of Python.
         """
-        for transport in (*self._transports, *self._distrusted):
+        for transport in list(self._last_use):
             if transport.is_closing():
                 transport.abort()
         await super().close(abort_ssl=abort_ssl)

@@ -116,14 +116,14 @@ class HttpTransport:
     async def request(self, call: Call) -> Response:
         """Send the call once and return the response, whatever its status. Raises `TransportError`."""
         headers = dict(call.headers)
-        body = self._body(call, headers)
+        body, earlier_uses = self._body(call, headers), self._pool.uses
         try:
             await self._authorize(headers)
             async with asyncio.timeout(call.timeout_seconds):
                 response = await _read(await self._open(call, headers, body), call.most_bytes)
             await self._renew_if_refused(response)
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
-            self._pool.distrust()
+            self._pool.distrust(earlier_uses)
             sent = body is None or body.handed_over
             raise _transport_error(_without_frames(error), call, sent=sent) from error
         return response
@@ -150,7 +150,7 @@ class HttpTransport:
             finally:
                 response.close()
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
-            self._pool.distrust()
+            self._pool.distrust(self._pool.uses)
             raise _transport_error(_without_frames(error), call, sent=True) from error
         finally:
             self._streams -= 1

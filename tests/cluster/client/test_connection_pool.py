@@ -29,7 +29,10 @@ class Site:
         """So many of the next connection attempts never get an answer."""
 
     async def handle(self, request):
-        if request.path == "/break":
+        if request.path == "/hang":
+            self.hangs.set()
+            await self.go_on.wait()
+        if request.path in ("/break", "/hang"):
             response = web.StreamResponse()
             await response.prepare(request)
             request.transport.abort()
@@ -115,6 +118,41 @@ def test_a_request_under_way_outlasts_the_failure_of_another_but_its_connection_
         site.go_on.set()
         assert await slow == port
         assert await site.port() != port
+
+    play(scene)
+
+
+async def ports_around_a_late_failure(site, fail, meanwhile=None):
+    """Return the ports of the requests that are made while another one hangs, and after it has failed."""
+    site.go_on, site.hangs = asyncio.Event(), asyncio.Event()
+    hung = asyncio.create_task(fail("/hang"))
+    await site.hangs.wait()
+    during = await asyncio.gather(*(site.port() for _ in range(8)))
+    with suppress(TransportError):
+        await (meanwhile or site.port())
+    site.go_on.set()
+    with pytest.raises(TransportError):
+        await hung
+    return set(during), set(await asyncio.gather(*(site.port() for _ in range(8))))
+
+
+def test_a_hung_request_costs_at_most_two_new_connections():
+    async def scene(site):
+        ports = set()
+        for _ in range(10):
+            ports.update(*await ports_around_a_late_failure(site, site.port))
+        assert len(ports) <= 8 + 2 * 10
+
+    play(scene)
+
+
+def test_a_broken_watch_ends_the_trust_in_busy_connections_too():
+    async def scene(site):
+        during, after = await ports_around_a_late_failure(site, site.port_of_watch)
+        assert not during & after
+        # The failure of an older request does not restore that trust.
+        during, after = await ports_around_a_late_failure(site, site.port, site.port_of_watch("/break"))
+        assert not during & after
 
     play(scene)
 
