@@ -119,14 +119,14 @@ groups:
       runbook: docs/runbooks.md#runsnotstarted
       summary: A Run was placed {{ $value | humanizeDuration }} ago, and its Pod has not started it.
     expr: |-
-      max by (cluster, job, namespace) (kruntimes_scheduler_oldest_unstarted_seconds{job="kruntimes-scheduler-host",namespace="kruntimes-system"}) > 60
-      or max by (cluster, job, namespace) (max_over_time(kruntimes_scheduler_oldest_unstarted_seconds{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[2m])) > 60
+      max by (cluster, job, namespace) (kruntimes_scheduler_oldest_unstarted_seconds{job="kruntimes-scheduler-host",namespace="kruntimes-system"}) > 300
+      or max by (cluster, job, namespace) (max_over_time(kruntimes_scheduler_oldest_unstarted_seconds{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[2m])) > 300
       unless on (cluster, job, namespace) (
         kruntimes_scheduler_deciding{job="kruntimes-scheduler-host",namespace="kruntimes-system"} == 1
         and kruntimes_scheduler_deciding{job="kruntimes-scheduler-host",namespace="kruntimes-system"} offset 1m == 1
         unless process_start_time_seconds{job="kruntimes-scheduler-host",namespace="kruntimes-system"} != process_start_time_seconds{job="kruntimes-scheduler-host",namespace="kruntimes-system"} offset 1m
       )
-    for: 9m
+    for: 5m
     labels:
       severity: warning
   - alert: KruntimesSchedulerPluginErrors

@@ -108,7 +108,9 @@ _ABOUT_SCALE = (
 # `kubectl describe` shows the reason of the Deployment's condition, but not its message.
 _ABOUT_DEPLOYMENT = "The reason FailedCreate means that a quota or a policy refuses its Pods"
 _ABOUT_RUNTIMED = (
-    "Read the log of its container runtimed."
+    "If the Pod still starts other Runs, it is only slow, and a new Pod would be too:"
+    " runtimed clones sources and uploads artifacts one at a time."
+    " Otherwise, read the log of its container runtimed."
     " Check that runtimed has as many --workers as the Pod advertises `runs`"
 )
 _ABOUT_REPLACING = (
@@ -116,7 +118,8 @@ _ABOUT_REPLACING = (
     " Repeat `{look}` until none of the Pod's Runs is Running or Ready, and none has changed for 10 seconds."
     " Only then run `{delete}`, which the guard does not check."
     " Its Scheduled Runs are then placed again, unless takeBackStrandedRuns is off."
-    " If the Pod has a workspace or a function, or a rollout is stuck, first read the runbook RunsNotStarted"
+    " If the Pod is retired or has a workspace or a function, or if a rollout is stuck,"
+    " first read the runbook RunsNotStarted"
 )
 
 # What this package knows about the supplied plugins and their reasons stands here, and nowhere else.
@@ -253,7 +256,7 @@ def _for_overdue_start(answer: AnswerDocument, pod: str, run: str) -> Iterator[_
     look = _command(answer, "kubectl", "get", "runs.kruntimes.io")
     delete = _command(answer, "kubectl", "delete", "pod", pod, "--force")
     yield _Action(
-        f"replace {pod}, because runtimed can lose its workers while a Pod is unready",
+        f"replace {pod} if it is not just slow, because runtimed can lose its workers while a Pod is unready",
         _command(answer, "kubectl", "annotate", "pod", pod, f"{UNSCHEDULABLE}=true", "--overwrite"),
         _ABOUT_REPLACING.format(look=look, delete=delete),
     )

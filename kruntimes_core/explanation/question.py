@@ -36,7 +36,7 @@ POD_GONE = "PodGone"
 """The reason of a Scheduled Run whose Pod is not among the Runtime Pods, or has ended."""
 WAITS = (Outcome.WAITING, Outcome.BACKOFF)
 START_DUE_SECONDS = 60
-"""runtimed starts a Run as soon as it sees the bind, so a Run that stays Scheduled this long is stuck."""
+"""runtimed usually starts a Run at once, so a Pod that has not done so by this time is slow or stuck."""
 _MOST_RUNTIMES = 3
 
 

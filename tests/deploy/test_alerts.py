@@ -579,13 +579,21 @@ def test_each_reason_for_a_standstill_fires_its_alert_in_time(promtool: Any) -> 
     promtool(*cases)
 
 
+def test_pods_that_need_three_minutes_for_each_run_raise_no_alert_but_a_stuck_run_does(promtool: Any) -> None:
+    def case(name: str, ages: str, minutes: Mapping[float, bool]) -> Object:
+        series = GUARD_IS_UP | {sample("deciding"): "1x60", sample("oldest_unstarted_seconds"): ages}
+        return timeline(name, series, "RunsNotStarted", minutes)
+
+    promtool(case("slow", "180x60", {12: False, 30: False}), case("stuck", "0+30x60", {10: False, 11: True}))
+
+
 ABOUT_WAITING: list[tuple[str, str, Mapping[str, str], int, int]] = [
     ("RunsWaitTooLong", "oldest_waiting_seconds", {"tier": "now"}, 5, 0),
     ("RunsWaitTooLong", "oldest_waiting_seconds", {"tier": "error"}, 2, 0),
     ("RunsNeverFit", "oldest_waiting_seconds", {"tier": "never"}, 5, 0),
     ("HeartbeatsStale", "waiting_runs", {"reason": "HeartbeatStale"}, 2, 0),
     ("NoPodReady", "waiting_runs", {"reason": "PodNotReady"}, 12, 2),
-    ("RunsNotStarted", "oldest_unstarted_seconds", {}, 9, 0),
+    ("RunsNotStarted", "oldest_unstarted_seconds", {}, 5, 0),
 ]
 """Each alert and its series, the minutes of its `for`, and the minutes by which it outlasts its cause."""
 

@@ -1,11 +1,8 @@
 """A leader with many namespaces keeps its Lease and places its Runs, on the CPU that the chart requests."""
 
-import signal
-import threading
 import time
-from contextlib import closing, contextmanager, nullcontext
+from contextlib import closing, nullcontext
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
@@ -18,6 +15,7 @@ from realcluster.scheduler import running_scheduler
 from realcluster.workload import now_text
 from tests.e2e.electing import LONG
 from tests.e2e.impatient import IMPATIENT
+from tests.e2e.throttling import tenth_of_a_core
 from timed import TIMED
 
 NAMESPACES = 100 if TIMED else 12
@@ -31,31 +29,6 @@ def namespace_with_a_run(client):
     client.patch(PODS, "py-0", {"status": status}, namespace, "status")
     client.create(RUNS, run_body(), namespace)
     return namespace
-
-
-@contextmanager
-def tenth_of_a_core(scheduler):
-    """Stop the process, again and again, for nine times the CPU time that it has just used."""
-    done = threading.Event()
-
-    def used_seconds():
-        return int(Path(f"/proc/{scheduler.pid}/schedstat").read_text().split()[0]) / 1e9
-
-    def throttle():
-        used = used_seconds()
-        while not done.wait(0.01):
-            scheduler.send(signal.SIGSTOP)
-            before, used = used, used_seconds()
-            done.wait(9 * (used - before))
-            scheduler.send(signal.SIGCONT)
-
-    thread = threading.Thread(target=throttle)
-    thread.start()
-    try:
-        yield
-    finally:
-        done.set()
-        thread.join()
 
 
 @needs.PROC

@@ -100,6 +100,7 @@ def test_a_run_that_does_not_start_is_told_where_to_look(why):
     answer = why(stuck(85), "stuck")
     assert "was placed on py-0 85s ago, but has not started." in answer["summary"]
     assert "container runtimed" in answer["summary"]
+    assert "clones sources and uploads artifacts one at a time" in answer["summary"]
     assert answer["explanation"]["actions"][0]["command"] == DESCRIBE
     assert (answer["outcome"], answer["tier"]) == ("Scheduled", None), "the exit code depends on these"
 

@@ -66,7 +66,7 @@ def broken_pods(platform, tmp_path_factory):
     """One for each test. They are broken together, because the platform takes a minute to give up Runs."""
     client, pods = platform.cluster.client(), []
     with ExitStack() as undo:
-        for _ in range(3):
+        for _ in range(4):
             namespace = make_namespace(client)
             ledger = undo.enter_context(closing(Ledger(client, namespace)))
             undo.callback(client.delete, RUNTIMES, "py", namespace)
@@ -117,6 +117,27 @@ def test_the_runbook_removes_a_pod_that_the_guard_keeps(platform, pod):
             platform.run("kubectl", "delete", "pod", pod.name, "-n", pod.runtime.namespace)
         follow_the_runbook(platform, pod)
         pod.check_cured()
+
+
+def test_on_a_retired_pod_the_runbook_ends_once_no_more_tied_runs_arrive(platform, pod):
+    namespace = pod.runtime.namespace
+    term = {"labelSelector": {"matchLabels": {"job": "a"}}, "topologyKey": "kruntimes.io/runtime-pod"}
+    affinity = {"runAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}
+    platform.run("kubectl", "label", "runs.kruntimes.io", "retried", "job=a", "-n", namespace)
+    commands = ["/bin/bash", "-c", CURE.replace("team-a", namespace).replace("py-0", pod.name)]
+    with guarded(platform):
+        with pytest.raises(AssertionError, match="retried"):
+            platform.run("kubectl", "delete", "pod", pod.name, "-n", namespace)
+        pod.end_busy()
+        with subprocess.Popen(commands, env=platform.environment, stdout=subprocess.PIPE, text=True) as shell:
+            for number in range(10):
+                pod.runtime.submit(f"tied-{number}", "sleep 3", affinity=affinity)
+                pod.wait_for({f"tied-{number}": "Succeeded"})
+            assert shell.poll() is None
+            assert "ends only when no more tied Runs arrive" in shell.stdout.read()
+        assert shell.returncode == 0
+        assert pod.runtime.ledger.now["tied-9"]["assignedPod"] == pod.name
+        assert pod.runtime.outcomes() == {"Succeeded": 13, "Failed": 2}
 
 
 def test_the_steps_of_why_replace_the_pod(platform, pod):

@@ -105,10 +105,11 @@ unless on (cluster, job, namespace) (
     summary: Runs have waited for over 10 minutes because no Pod of their Runtime is ready.
     description: The Pods do not start or keep crashing, for example because of a bad image. The runbook shows which Runtime it is.
 - alert: KruntimesSchedulerRunsNotStarted
-  # Most of the time is in `for`, because a new replica counts the age of a retried Run from 0.
+  # A healthy Pod may need minutes, because runtimed clones sources and uploads artifacts one at a time.
+  # The rest of the time is in `for`, because a new replica counts the age of a retried Run from 0.
   expr: |-
-    {{- include "kruntimes-scheduler.leaderGaugeAbove" (list $s "max by (cluster, job, namespace)" (printf "oldest_unstarted_seconds{%s}" $s) 60) | nindent 4 }}
-  for: 9m
+    {{- include "kruntimes-scheduler.leaderGaugeAbove" (list $s "max by (cluster, job, namespace)" (printf "oldest_unstarted_seconds{%s}" $s) 300) | nindent 4 }}
+  for: 5m
   labels: {severity: warning}
   annotations:
     summary: A Run was placed {{ "{{ $value | humanizeDuration }}" }} ago, and its Pod has not started it.

@@ -313,10 +313,16 @@ class Drainer:
         try:
             if failure := await change.run():
                 self._say(f"the command {failure}")
-            self._deadline = loop_time() + NO_CHANGE_SECONDS + timeout_seconds
-            async with asyncio.timeout_at(self._deadline):
+            ended = loop_time()
+
+            def allow(start_seconds: float) -> None:
+                self._deadline = ended + start_seconds + timeout_seconds
+                limit.reschedule(self._deadline)
+
+            async with asyncio.timeout(None) as limit:
+                allow(NO_CHANGE_SECONDS)
                 # A command that failed may have changed something too.
-                await effects.wait(marking)
+                await effects.wait(marking, allow)
                 marking.cancel()
                 lost = await self._lost_runs(effects.witness)
         except TimeoutError as error:
@@ -324,7 +330,7 @@ class Drainer:
                 self._say(harm)
             # Pods that appear from now on are not drained, and another change would delete them.
             advice = "let the rollout end, or repair or revert the change under another kruntimes drain"
-            raise self._progress.timed_out(NO_CHANGE_SECONDS + timeout_seconds, advice) from error
+            raise self._progress.timed_out(self._deadline - ended, advice) from error
         finally:
             marking.cancel()
             await asyncio.gather(marking, return_exceptions=True)

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 
 from kruntimes_core.cluster.clock import loop_time
 from kruntimes_core.cluster.drains import Key, some
 from kruntimes_core.cluster.scaling import emptying
 from kruntimes_core.cluster.scaling.progress import Progress, all_pods
-from kruntimes_core.cluster.scaling.rollouts import NO_CHANGE_SECONDS, Rollouts
+from kruntimes_core.cluster.scaling.rollouts import NO_CHANGE_SECONDS, NO_REACTION_SECONDS, Rollouts
 from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
 from kruntimes_core.cluster.scaling.state import Deployment, Pod
 from kruntimes_core.cluster.scaling.witness import Witness
@@ -40,8 +40,11 @@ class Effects:
         self._endangered: set[Key] = set()
         """The Runtimes that have changed although their Pods were not drained."""
 
-    async def wait(self, marking: asyncio.Future[None]) -> None:
-        """Return when no Pod is at risk any more. marking: the task that drains new Pods, which may fail."""
+    async def wait(self, marking: asyncio.Future[None], allow: Callable[[float], None]) -> None:
+        """Return when no Pod is at risk any more.
+
+        marking: the task that drains new Pods, which may fail. allow: sets the time for a rollout to start.
+        """
         rollouts, ended = self.rollouts, loop_time()
         while True:
             if marking.done():
@@ -55,7 +58,11 @@ class Effects:
             self._endangered.update(self.witness.endangered(runtimes, deployments))
             left = [pod.title for pod in self._not_deleted(pods)]
             self.awaits_deletion = bool(left) and loop_time() - since < NO_CHANGE_SECONDS
-            if rollouts.under_way:
+            if rollouts.late:
+                allow(NO_REACTION_SECONDS)
+                late = f"{self._the_runtimes(rollouts.late)}, up to {NO_REACTION_SECONDS:g} s"
+                self._progress.wait_for(f"the platform's controller to react to the change of {late}")
+            elif rollouts.under_way:
                 self._progress.wait_for(self._the_rollouts(deployments))
             elif rollouts.unfinished:
                 self._progress.wait_for(
@@ -93,8 +100,8 @@ class Effects:
             pods = [pod for pod in selected if pod.runtime in ignored]
             say(
                 f"warning: a change of {self._the_runtimes(ignored)} caused no rollout of its own within"
-                f" {_WITHIN}. If the platform's controller is down, it will replace or delete these Pods"
-                f" later: {all_pods(pods)}"
+                f" {min(ignored.values()):g} s. If the platform's controller is down, it will replace or"
+                f" delete these Pods later: {all_pods(pods)}"
             )
 
     def _not_deleted(self, pods: Sequence[Pod]) -> list[Pod]:

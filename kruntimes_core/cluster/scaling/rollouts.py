@@ -11,6 +11,8 @@ from kruntimes_core.cluster.scaling.state import Deployment, Pod, Runtime, State
 
 NO_CHANGE_SECONDS = 30.0
 """A Deployment looks finished until the platform's controller reacts, which usually takes about 2 s."""
+NO_REACTION_SECONDS = 90.0
+"""The wait once a Runtime has changed. The controller needs up to 50 s to leave a vanished API server."""
 
 _Revision = tuple[str, int] | None
 
@@ -28,6 +30,21 @@ class _Changes:
 
     The controller may make one change of two, which only costs a longer wait.
     """
+    reacted: bool = False
+    """Whether a change of the Deployment has followed any change of the Runtime."""
+
+    @property
+    def ignored(self) -> bool:
+        """Whether both objects exist, and a change of the Runtime has had no effect of its own."""
+        return bool(self.unanswered and self.runtime and self.deployment)
+
+    @property
+    def patience(self) -> float:
+        """For how many seconds after the last change the Deployment may still change."""
+        if self.ignored and not self.reacted:
+            return NO_REACTION_SECONDS
+        # Even after a reaction, a second change of the same command may still be on its way.
+        return QUIET_SECONDS if self.any and not self.unanswered else NO_CHANGE_SECONDS
 
     @property
     def any(self) -> bool:
@@ -38,15 +55,10 @@ class _Changes:
         """Count the changes up to these revisions."""
         asked, answered = _steps(self.runtime, runtime), _steps(self.deployment, deployment)
         self.runtime, self.deployment = runtime, deployment
+        self.reacted |= bool(answered and self.unanswered + asked)
         self.unanswered = max(self.unanswered + asked - answered, 0)
         if asked or answered:
             self.seen_at = at
-
-    def may_go_on(self, at: float, since: float) -> bool:
-        """Return whether the Deployment may still change. For the times, see `Rollouts.observe`."""
-        # Even after a reaction, a second change of the same command may still be on its way.
-        patience = QUIET_SECONDS if self.any and not self.unanswered else NO_CHANGE_SECONDS
-        return at - max(since, self.seen_at) < patience
 
 
 class Rollouts:
@@ -62,6 +74,8 @@ class Rollouts:
         """The Runtimes whose Pods Kubernetes may still delete."""
         self.under_way: set[Key] = set()
         """Those of them that wait for a rollout, and not just for a change that may yet arrive."""
+        self.late: set[Key] = set()
+        """Those of them that have waited a few seconds for the controller's first reaction."""
 
     @property
     def unchanged(self) -> list[Key]:
@@ -69,11 +83,9 @@ class Rollouts:
         return [key for key, one in self._changes.items() if not one.any]
 
     @property
-    def without_reaction(self) -> list[Key]:
-        """The Runtimes with a change that had no effect of its own on their Deployments."""
-        return [
-            key for key, one in self._changes.items() if one.unanswered and one.runtime and one.deployment
-        ]
+    def without_reaction(self) -> dict[Key, float]:
+        """The Runtimes with a change that had no effect of its own, and the seconds that it had for that."""
+        return {key: one.patience for key, one in self._changes.items() if one.ignored}
 
     def observe(
         self,
@@ -92,14 +104,17 @@ class Rollouts:
         for pod in pods:
             if pod.is_replica:
                 replicas.setdefault(pod.runtime, []).append(pod)
-        self.unfinished, self.under_way = set(), set()
+        self.unfinished, self.under_way, self.late = set(), set(), set()
         for key, changes in self._changes.items():
             changes.note(_revision(runtimes, key), _revision(deployments, key), at)
             loses_pods = _loses_pods(runtimes.get(key), deployments, replicas.get(key, ()))
-            if loses_pods or changes.may_go_on(at, since):
+            waited = at - max(since, changes.seen_at)
+            if loses_pods or waited < changes.patience:
                 self.unfinished.add(key)
                 if loses_pods or changes.any:
                     self.under_way.add(key)
+                if not loses_pods and changes.patience == NO_REACTION_SECONDS and waited > QUIET_SECONDS:
+                    self.late.add(key)
 
 
 def _steps(before: _Revision, after: _Revision) -> int:

@@ -74,12 +74,14 @@ def test_the_same_rollout_without_drain_ends_runs():
 
 
 @pytest.mark.heavy
-@pytest.mark.parametrize("delay", [0, 2, 25])
+@pytest.mark.parametrize("delay", [0, 2, 25, 60])
 def test_a_rollout_ends_no_run_however_late_the_controller_reacts(delay):
     async def scene(site):
         command, rollout = rolling_out(site, delay=delay, pause=3)
-        await command.start(rollout)
+        await command.start(rollout, timeout=25)
         assert rollout.rolling.done()
+        late = "waiting for the platform's controller to react to the change of Runtime py, up to 90 s"
+        assert command.lines.count(late) == (delay > 3)
         assert drained(site) == []
         assert not any("nothing changed" in line or "warning" in line for line in command.lines)
 
@@ -121,19 +123,19 @@ def test_a_bind_that_was_in_flight_is_waited_for():
 
 @pytest.mark.heavy
 @pytest.mark.parametrize(
-    ("spec", "line"),
+    ("spec", "seconds", "line"),
     [
-        ({}, "nothing changed in Runtime py within 30 s"),
-        ({"port": 9000}, "warning: a change of Runtime py"),
+        ({}, 30, "nothing changed in Runtime py within 30 s"),
+        ({"port": 9000}, 90, "warning: a change of Runtime py caused no rollout of its own within 90 s"),
     ],
 )
-def test_without_a_rollout_it_reopens_after_30_seconds_and_says_so(spec, line):
+def test_without_a_rollout_it_reopens_after_its_wait_and_says_so(spec, seconds, line):
     async def scene(site):
         change = Change(lambda: site.change("runtimes", "py", spec=spec), seconds=50)
         command = Drain(site).seeing(Deployment(site))
         task = command.start(change, timeout=10)
         await change.started.wait()
-        await passes(50 + 29)
+        await passes(50 + seconds - 1)
         assert drained(site) == ALL
         await asyncio.wait_for(task, 3)
         assert command.lines[-5].startswith(line)

@@ -194,7 +194,7 @@ def test_it_advises_to_wait_for_a_sync_only_if_no_runtime_has_changed():
         site.runtime("js")
         command = Drain(site, None, all_runtimes=True).seeing(Deployment(site))
         await command.start(Change(lambda: site.change("runtimes", "py", spec={"port": 9000})))
-        nothing, warning = (line for line in command.lines if "within 30 s" in line)
+        nothing, warning = (line for line in command.lines if " within " in line)
         assert nothing == "nothing changed in Runtime default/js within 30 s"
         assert warning.endswith(f"later: {', '.join(f'default/{name}' for name in ALL)}")
 

@@ -26,14 +26,28 @@ class Following:
 def test_without_any_change_it_waits_30_seconds():
     one = Following()
     assert [one.at(second) for second in (100, 129, 130)] == ["may begin", "may begin", "over"]
-    assert (one.rollouts.unchanged, one.rollouts.without_reaction) == ([PY], [])
+    assert (one.rollouts.unchanged, one.rollouts.without_reaction) == ([PY], {})
 
 
-def test_the_controller_gets_30_seconds_from_the_change_of_the_runtime():
+def test_the_controller_gets_90_seconds_from_the_change_of_the_runtime():
     one = Following()
     one.at(110, runtimes={PY: runtime(generation=2)})
-    assert [one.at(139), one.at(140)] == ["under way", "over"]
-    assert (one.rollouts.unchanged, one.rollouts.without_reaction) == ([], [PY])
+    assert [one.at(second) and one.rollouts.late for second in (113, 114)] == [set(), {PY}]
+    assert [one.at(199), one.at(200)] == ["under way", "over"]
+    assert (one.rollouts.unchanged, one.rollouts.without_reaction) == ([], {PY: 90})
+
+
+def test_an_earlier_change_of_the_deployment_is_no_reaction():
+    one = Following()
+    one.at(109, deployments={PY: deployment(generation=2)})
+    one.at(110, runtimes={PY: runtime(generation=2)})
+    assert one.at(199) == "under way"
+
+
+def test_the_wait_for_a_new_size_has_no_limit_to_announce():
+    one = Following()
+    one.at(110, runtimes={PY: runtime(generation=2, replicas=1)})
+    assert (one.at(500), one.rollouts.late) == ("under way", set())
 
 
 @pytest.mark.parametrize("runtime_changes_at", [None, 105, 110])
@@ -44,7 +58,7 @@ def test_the_wait_ends_three_seconds_after_the_deployment_has_reacted(runtime_ch
         change = {"runtimes": {PY: runtime(generation=2)}}
         one.at(runtime_changes_at, **change, **reaction if runtime_changes_at == 110 else {})
     assert [one.at(110, **reaction), one.at(112), one.at(113)] == ["under way", "under way", "over"]
-    assert (one.rollouts.unchanged, one.rollouts.without_reaction) == ([], [])
+    assert (one.rollouts.unchanged, one.rollouts.without_reaction) == ([], {})
 
 
 def test_a_second_change_of_the_runtime_restarts_the_wait_for_the_deployment():
@@ -88,10 +102,10 @@ def test_a_pod_outside_the_deployment_does_not_prolong_the_wait():
 def test_no_reaction_is_expected_of_a_deployment_whose_runtime_is_deleted():
     one = Following()
     one.at(100, runtimes={}, pods=())
-    assert (one.at(130), one.rollouts.without_reaction) == ("over", [])
+    assert (one.at(130), one.rollouts.without_reaction) == ("over", {})
 
 
 def test_no_reaction_is_expected_without_a_deployment():
     rollouts = Rollouts([PY], {PY: runtime()}, {})
     rollouts.observe({PY: runtime(generation=2)}, {}, PODS, at=100, since=100)
-    assert (rollouts.unfinished, rollouts.without_reaction) == ({PY}, [])
+    assert (rollouts.unfinished, rollouts.without_reaction) == ({PY}, {})

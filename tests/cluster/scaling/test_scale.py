@@ -614,3 +614,12 @@ def test_partial_keeps_the_pods_of_functions_and_of_tied_runs():
         assert site.names("pods") == ["py-1", "py-3"]
 
     on_four_pods(scene, run_seconds=1000)
+
+
+@pytest.mark.heavy
+def test_a_controller_that_is_two_minutes_late_ends_no_run():
+    async def scene(site):
+        site.transport.lag_seconds["runtimes"] = 120
+        await Command(site, 3).start()
+
+    under_load(scene, 3)

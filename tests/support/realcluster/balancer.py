@@ -46,6 +46,7 @@ class _Link:
 
     server: int
     client: asyncio.StreamWriter
+    delay_seconds: float
     flowing: asyncio.Event = field(default_factory=asyncio.Event)
 
     def filter(self, program: _Filter) -> None:
@@ -60,10 +61,19 @@ class _Link:
         with suppress(OSError):
             while data := await source.read(2**16):
                 await self.flowing.wait()
+                if self.delay_seconds:
+                    asyncio.get_running_loop().call_later(self.delay_seconds, _write_if_open, target, data)
+                    continue
                 target.write(data)
                 await target.drain()
         await self.flowing.wait()
+        await asyncio.sleep(self.delay_seconds)
         target.close()
+
+
+def _write_if_open(target: asyncio.StreamWriter, data: bytes) -> None:
+    if not target.is_closing():
+        target.write(data)
 
 
 class Balancer:
@@ -73,6 +83,8 @@ class Balancer:
         self.url = f"{urlsplit(urls[0]).scheme}://{_HOST}:{listener.getsockname()[1]}"
         self.accepted = 0
         """How many connections there were so far."""
+        self.round_trip_seconds = 0.0
+        """The delay of the data on new connections, in both directions together."""
         self._ports = [urlsplit(url).port for url in urls]
         self._listener = listener
         self._loop = asyncio.get_running_loop()
@@ -146,7 +158,7 @@ class Balancer:
         servers = [one for one in range(len(self._ports)) if one not in self._removed]
         if not servers:
             return
-        link = _Link(servers[self.accepted % len(servers)], writer)
+        link = _Link(servers[self.accepted % len(servers)], writer, self.round_trip_seconds / 2)
         link.flowing.set()
         self._links.add(link)
         try:

@@ -34,8 +34,13 @@ def replaced(path: str, value: object) -> Object:
 
 
 @contextmanager
-def status_webhook(cluster: Cluster, namespace: str, kind: str, review: Review) -> Iterator[None]:
-    """A webhook on `runs/status`, in force until the block ends. kind: `Mutating` or `Validating`."""
+def status_webhook(
+    cluster: Cluster, namespace: str, kind: str, review: Review, **fields: object
+) -> Iterator[None]:
+    """A webhook on `runs/status`, in force until the block ends. kind: `Mutating` or `Validating`.
+
+    fields: further fields of the webhook.
+    """
     client, authority = cluster.client(), trustme.CA()
     configurations = Resource(_GROUP, "v1", f"{kind.lower()}webhookconfigurations")
     with _serving(authority, review) as url:
@@ -47,6 +52,7 @@ def status_webhook(cluster: Cluster, namespace: str, kind: str, review: Review) 
             "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
             "sideEffects": "None",
             "admissionReviewVersions": ["v1"],
+            **fields,
         }
         made = client.create(configurations, {"metadata": {"name": namespace}, "webhooks": [webhook]})
         assert made.status == 201, made
