@@ -6,7 +6,7 @@ That is because the `kruntimes` command is in this package too, and it must star
 that it can exit quietly at Ctrl-C.
 """
 
-__version__ = "0.9.0"
+__version__ = "0.10.0"
 
 # This replaces `typing.TYPE_CHECKING`, because importing `typing` would take a tenth of the start-up time.
 TYPE_CHECKING = False

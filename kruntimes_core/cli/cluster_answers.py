@@ -16,8 +16,8 @@ from kruntimes_core.framework.configuration import (
     plugins_document,
 )
 from kruntimes_core.framework.plugin_registry import PluginFile
-from kruntimes_core.lab.offline_plan.last_word_documents import with_idle_namespace, with_last_word
-from kruntimes_core.model.messages import InputError, counted, wrong_format
+from kruntimes_core.lab.offline_plan.last_word_documents import with_idle_namespace
+from kruntimes_core.model.messages import InputError, wrong_format
 from kruntimes_core.model.run import Phase
 from kruntimes_core.server.answer_query import QuestionOptions
 
@@ -98,18 +98,12 @@ class ClusterAnswers:
         # Plugins may change the working directory and more, so read the cluster before loading them.
         world = self._access.read(namespace).world
         run = world.find(namespace, name)
-        plan = self._here.planned(self._access, world, namespace, run)
-        answer = self._here.calls.call(lambda: plan.planner.answer(run, self._options, BasisSource.LIVE))
-        answer["basis"]["notes"] += [*plan.planner.skipped_reserves, *plan.words.events_note(run)]
-        reported = plan.words.reported.get(run.uid)
-        others = sum(one.run.runtime == run.runtime for one in plan.left_out)
-        if others and answer["outcome"] == "Waiting" and not (reported and reported.word.overrules):
-            blocked = f"{counted(others, 'Run')} that the scheduler blocks for other reasons"
-            answer["basis"]["notes"].append(f"this plan does not count {blocked}")
-        if reported:
-            trial = self._here.is_trial or bool(self._options.what_if.changes)
-            return with_last_word(answer, reported, self._options, trial=trial), False
-        return answer, run.uid in plan.words.silent
+        planner, words = self._here.planned(self._access, world, namespace, run)
+        answer = self._here.calls.call(lambda: planner.answer(run, self._options, BasisSource.LIVE))
+        answer["basis"]["notes"] += [*planner.skipped_reserves, *words.events_note(run)]
+        trial = self._here.is_trial or bool(self._options.what_if.changes)
+        silent = run.uid in words.silent and run.uid not in words.reported
+        return words.completed(answer, run, self._options, trial), silent
 
     def _theirs(self) -> _Setup | None:
         try:

@@ -8,15 +8,17 @@ from dataclasses import dataclass, replace
 from kruntimes_core.cli.cluster_access import ClusterAccess
 from kruntimes_core.cli.commands import with_time_limit
 from kruntimes_core.engine.engine import Settings
+from kruntimes_core.explanation import AnswerDocument, AnswerOptions
 from kruntimes_core.framework.configuration import Configuration, build_profiles, configuration_from
 from kruntimes_core.framework.configuration.active_plugins import configured_plugins
 from kruntimes_core.framework.configuration.models import configured_profiles
 from kruntimes_core.framework.plugin_registry import LoadedPlugin, PluginFile, PluginRegistry
 from kruntimes_core.framework.profile import Profiles
+from kruntimes_core.lab.offline_plan.last_word_documents import with_last_word
 from kruntimes_core.lab.offline_plan.last_words import ReportedRun, last_words
 from kruntimes_core.lab.offline_plan.live_events import RunEvent
 from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
-from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.messages import InputError, counted
 from kruntimes_core.model.run import Phase, Run
 from kruntimes_core.model.status_patches import is_waiting_text
 
@@ -31,6 +33,19 @@ class LastWords:
     """Why the Events could not be read; empty if they were read or not needed."""
     silent: frozenset[str]
     """The UIDs of the Pending Runs that have no waiting message."""
+    left_out: Sequence[ReportedRun]
+    """The Runs with a last word that the plan does not get, the oldest first."""
+
+    def completed(
+        self, answer: AnswerDocument, run: Run, options: AnswerOptions, trial: bool
+    ) -> AnswerDocument:
+        """Return a plan's answer together with the last word on its Run. trial: see `with_last_word`."""
+        reported = self.reported.get(run.uid)
+        others = sum(one.run.runtime == run.runtime for one in self.left_out)
+        if others and answer["outcome"] == "Waiting" and not (reported and reported.word.overrules):
+            blocked = f"{counted(others, 'Run')} that the scheduler blocks for other reasons"
+            answer["basis"]["notes"].append(f"this plan does not count {blocked}")
+        return with_last_word(answer, reported, options, trial=trial) if reported else answer
 
     def differing(self, placed: Container[str | None]) -> list[ReportedRun]:
         """Return the Runs whose last word overrules a plan or contradicts it. placed: the UIDs it places."""
@@ -41,16 +56,6 @@ class LastWords:
         if self.unread_events and (run.uid in self.silent if run else self.silent):
             return [f"only Events would show an error of the scheduler's: {self.unread_events}"]
         return []
-
-
-@dataclass(frozen=True, slots=True)
-class LivePlan:
-    """A planner that has decided, and what the scheduler has said about the same Runs."""
-
-    planner: Planner
-    words: LastWords
-    left_out: Sequence[ReportedRun]
-    """The Runs with a last word that the planner did not get, the oldest first."""
 
 
 class LivePlanner:
@@ -65,46 +70,41 @@ class LivePlanner:
         """Whether the user chose the plugins, and so wants to see what those would decide."""
 
     def planned(
-        self, access: ClusterAccess, world: PlanInput, namespace: str | None, asked: Run | None = None
-    ) -> LivePlan:
-        """Return a plan with new instances of the plugins. Raises `InputError`.
-
-        Unless this is a trial, Runs are left out if the scheduler's last word on them overrules the plan.
-        They would otherwise take capacity that is free in fact. asked: a Run that is never left out.
-        """
-        profiles = self.calls.call(lambda: build_profiles(self.configuration, self.registry))
-        world = access.with_watched(world, profiles)
-        now = world.time.at(Settings.of(self.configuration).heartbeat_staleness)
-        words = read_last_words(access, world, profiles, self.configuration, self.registry)
-        overruled = {
-            uid: one for uid, one in words.reported.items() if one.word.overrules and not self.is_trial
-        }
-        overruled.pop(asked.uid if asked else "", None)
-        world = replace(world, runs=tuple(seen for seen in world.runs if seen.run.uid not in overruled))
-        planner = Planner(
-            world, profiles, self.configuration, now, namespace, self.registry.current, live=True
-        )
+        self, access: ClusterAccess, world: PlanInput, namespace: str | None, *asked: Run
+    ) -> tuple[Planner, LastWords]:
+        """Return a planner that has decided with new instances of the plugins. Raises `InputError`."""
+        configuration, registry, kept = self.configuration, self.registry, None if self.is_trial else asked
+        profiles = self.calls.call(lambda: build_profiles(configuration, registry))
+        world, words = live_input(access, world, profiles, configuration, registry, kept)
+        now = world.time.at(Settings.of(configuration).heartbeat_staleness)
+        planner = Planner(world, profiles, configuration, now, namespace, registry.current, live=True)
         self.calls.call(lambda: list(planner.decisions()))
-        return LivePlan(planner, words, list(overruled.values()))
+        return planner, words
 
 
-def read_last_words(
+def live_input(
     access: ClusterAccess,
     world: PlanInput,
     profiles: Profiles,
     configuration: Configuration,
     registry: PluginRegistry,
-) -> LastWords:
-    """Return the last words on the Runs of `world`, from their messages and the cluster's Events.
+    kept: Sequence[Run] | None,
+) -> tuple[PlanInput, LastWords]:
+    """Return `world` with what the profiles watch, and the last words from the Runs' messages and Events.
 
-    profiles: those of the plan, which were built from `configuration` and `registry`.
+    A Run whose last word overrules the plan is left out, because it would take capacity that is free in fact.
+    kept: the Runs that stay all the same, or None for all.
     """
+    world = access.with_watched(world, profiles)
     pending = [seen for seen in world.runs if seen.phase is Phase.PENDING]
     events, unread = _events(access, {seen.run.namespace for seen in pending}) if pending else ([], "")
     now = world.time.at(Settings.of(configuration).heartbeat_staleness)
     reported = last_words(world, events, now, profiles, _imported(configuration, registry)) if now else {}
     silent = frozenset(seen.run.uid for seen in pending if not is_waiting_text(seen.message))
-    return LastWords(reported, unread, silent)
+    uids = reported.keys() if kept is None else {run.uid for run in kept}
+    left_out = {uid: one for uid, one in reported.items() if one.word.overrules and uid not in uids}
+    world = replace(world, runs=tuple(seen for seen in world.runs if seen.run.uid not in left_out))
+    return world, LastWords(reported, unread, silent, list(left_out.values()))
 
 
 def _imported(configuration: Configuration, registry: PluginRegistry) -> list[LoadedPlugin]:

@@ -219,11 +219,7 @@ def _answers(
     answers = []
     for run in (find(world.find) for find in named):
         answer = planner.answer(run, plain, source, options.what_if)
-        if words and (reported := words.reported.get(run.uid)):
-            from kruntimes_core.lab.offline_plan.last_word_documents import with_last_word
-
-            answer = with_last_word(answer, reported, plain, trial=trial)
-        answers.append(answer)
+        answers.append(words.completed(answer, run, plain, trial) if words else answer)
     return answers
 
 
@@ -314,10 +310,11 @@ def _planned(
         world, profiles = changed_objects(world, what_if, runs, at), changed_profiles(profiles, what_if)
     words = None
     if access is not None:
-        from kruntimes_core.cli.live_planner import read_last_words
+        from kruntimes_core.cli.live_planner import live_input
 
-        world = access.with_watched(world, profiles)
-        words = read_last_words(access, world, profiles, configuration, registry)
+        # The table shows every Run. An explanation leaves out the same Runs as `why` does.
+        kept = runs if runs and config is None and not plugin_files else None
+        world, words = live_input(access, world, profiles, configuration, registry, kept)
     else:
         print_notes([*world.watched.absent(profiles), *world.watched.guessed_keys(profiles)])
         print_notes(world.watched.doubtful(profiles, lambda: effective_document(configuration, registry)))

@@ -437,7 +437,8 @@ def _step(answer: AnswerDocument, change: ChangeDocument, facts: Facts) -> _Acti
         case "WaitUntil":
             action = _Action(f"wait {time_until(answer, change['time'])}, until {change['time']}")
         case "StartTargets":
-            action = _Action(f"make sure that {change['text']}, as its affinity requires")
+            targets, _, pod = change["text"].rpartition(" on ")
+            action = _Action(f"make sure that {targets} on a Pod that can take this Run too, such as {pod}")
         case "AddPod" | "ReplacePod":
             action = _new_pods(answer, change, facts)
         case "RepairPod":

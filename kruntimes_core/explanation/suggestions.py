@@ -53,7 +53,7 @@ from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.metadata import can_be_advertised, is_retired
 from kruntimes_core.model.pausing import Pausing
-from kruntimes_core.model.pod import RuntimePod, Unavailability, typical_pods
+from kruntimes_core.model.pod import DEFAULT_RUNS, RuntimePod, Unavailability, typical_pods
 from kruntimes_core.model.selectors import LabelSelector
 from kruntimes_core.model.workspace import WorkspacePhase
 
@@ -67,8 +67,6 @@ _MOST_LONG_REPLAYS = 10
 _MOST_SHORT_REPLAYS = 100
 """The same limit for short replays, which are used for moves whose full replay was given up before."""
 _NAMED_RUNS = 5
-_USUAL_SLOTS = 2
-"""The capacity of `runs` that a Pod has if it advertises none."""
 _FURTHER_CHANGES = 2
 """A suggestion may have this many more changes than the smallest one."""
 
@@ -455,7 +453,7 @@ class HelpSearch:
         if not all(map(can_be_advertised, more)):
             return None
         if not like and self._backlog.lines:  # the number of Pods depends on their slots, so state these
-            more["runs"] = max(self._run.request.get("runs", 1), _USUAL_SLOTS)
+            more["runs"] = max(self._run.request.get("runs", 1), DEFAULT_RUNS)
         return (ReplacePod if like in self._ended else AddPod)(like or None, more)
 
     def _idle(self, name: str) -> Change | None:

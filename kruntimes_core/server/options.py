@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from kruntimes_core.cluster.leader_election import LEASE_SECONDS, RENEW_DEADLINE_SECONDS, RETRY_SECONDS
+
 if TYPE_CHECKING:
     from kruntimes_core.framework.plugin_registry import PluginFile
 
@@ -14,10 +16,10 @@ class SchedulerOptions:
     """The options of `kruntimes scheduler`."""
 
     leader_elect: bool = False
-    leader_elect_lease_duration: float = 15.0
+    leader_elect_lease_duration: float = LEASE_SECONDS
     """In seconds, like the next two fields."""
-    leader_elect_renew_deadline: float = 10.0
-    leader_elect_retry_period: float = 2.0
+    leader_elect_renew_deadline: float = RENEW_DEADLINE_SECONDS
+    leader_elect_retry_period: float = RETRY_SECONDS
     lease_namespace: str | None = None
     metrics_bind_address: str = ":8080"
     health_probe_bind_address: str = ":8081"

@@ -82,7 +82,7 @@ def _parent() -> socket.socket:
     with theirs:
         process = subprocess.Popen(
             [sys.executable, "-P", __file__, str(theirs.fileno())],
-            env={**os.environ, "PYTHONPATH": "", "PYTHONIOENCODING": "utf-8", "NO_COLOR": "1"},
+            env={**os.environ, "PYTHONPATH": "", "PYTHONIOENCODING": "utf-8"},
             pass_fds=[theirs.fileno()],
             stdin=subprocess.DEVNULL,
             # Pipes, because the forks inherit the streams of `sys`, which remember their kind of file.

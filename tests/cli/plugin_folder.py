@@ -43,7 +43,7 @@ def run_command(
     stdin: str | None = None,
 ) -> Completed:
     """The installed `kruntimes` in a process of its own. path: folders to find more distributions in."""
-    environment = {**os.environ, "NO_COLOR": "1", "PYTHONIOENCODING": "utf-8", **(variables or {})}
+    environment = {**os.environ, "PYTHONIOENCODING": "utf-8", **(variables or {})}
     environment["PYTHONPATH"] = os.pathsep.join(map(str, path))
     return subprocess.run(
         [COMMAND, *arguments],
@@ -64,7 +64,7 @@ def run_together(sites: Mapping[str, PluginFolder], *arguments: str | Path) -> d
 
 
 def _run_in(site: PluginFolder, arguments: tuple[str | Path, ...]) -> Completed:
-    environment = {**os.environ, "NO_COLOR": "1", "PYTHONPATH": str(site.root), "HOME": str(site.root)}
+    environment = {**os.environ, "PYTHONPATH": str(site.root), "HOME": str(site.root)}
     if arguments[0] == "plan":
         return run_forked([COMMAND, *arguments], environment)
     return subprocess.run(
@@ -115,7 +115,7 @@ class PluginFolder:
 
     def plan(self, *arguments: str | Path) -> Completed:
         """Like `run("plan", ...)`, but much quicker: the process is a fork that has imported the command."""
-        environment = {**os.environ, "NO_COLOR": "1", "PYTHONPATH": str(self.root)}
+        environment = {**os.environ, "PYTHONPATH": str(self.root)}
         return run_forked([COMMAND, "plan", *arguments], environment)
 
 
@@ -142,7 +142,7 @@ class Without:
 
     def run(self, *arguments: str | Path) -> Completed:
         """`kruntimes`, told to look for packages in `root` and in the standard library alone."""
-        environment = {**os.environ, "NO_COLOR": "1", "PYTHONPATH": str(self.root)}
+        environment = {**os.environ, "PYTHONPATH": str(self.root)}
         return subprocess.run(
             [sys.executable, "-S", "-P", "-m", "kruntimes_core.cli", *arguments],
             env=environment,

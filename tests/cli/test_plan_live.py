@@ -47,3 +47,16 @@ def test_the_table_comes_with_a_warning(plan):
 def test_no_warning_without_a_last_word_or_for_what_a_what_if_changes(plan, arguments):
     code, _, notes = plan(*arguments)
     assert (code, DIFFERS in notes) == (0, False)
+
+
+def test_a_run_that_the_scheduler_blocks_takes_no_capacity_from_the_explained_one_as_in_why(
+    here, plan, capsys
+):
+    for name in "abcdefgh":
+        here.create("runs", "team-a", run_body(name))
+        status = {"phase": "Pending", "message": LICENCE}
+        ResourceClient(here.api, "runs").merge(name, {"status": status}, "status")
+    code, shown, _ = plan("", "--explain", "r")
+    assert code == main(["why", "r", "--live"]) == 0
+    for answer in (shown, capsys.readouterr().out):
+        assert "r is Pending, and a scheduler would place it on py-0" in answer

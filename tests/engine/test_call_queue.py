@@ -228,3 +228,11 @@ def test_calls_that_stayed_in_their_lines_during_pauses_are_queued_only_once(cal
     for _ in range(3):
         calls.resume(entry.run.namespace)
     assert (reads(calls), writes(calls)) == ([entry], [message])
+
+
+def test_the_end_of_a_pause_queues_no_read_twice(calls, entry):
+    calls.read(entry)
+    for _ in range(3):
+        calls.resume(entry.run.namespace)
+    assert calls.next_read(OTHER) is entry
+    assert not calls.waits(OTHER)

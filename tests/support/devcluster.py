@@ -108,7 +108,7 @@ class Dev:
 
 
 def environment(folder: Path, **more: str) -> dict[str, str]:
-    """A user's environment, with files below `folder`. Only the first line hides deprecations."""
+    """A user's environment, with files below `folder`. Only the slow tests show deprecations."""
     hidden = [f"ignore::{category}" for category in DEPRECATIONS if WITHOUT_SLOW]
     kept = {name: os.environ[name] for name in ("PATH", "PYTHONPATH", "PYTHONSAFEPATH") if name in os.environ}
     return {

@@ -83,3 +83,9 @@ def test_each_test_has_its_line_and_a_deprecation_fails_only_the_second(tmp_path
         **dict.fromkeys((*heavy, "marked", "sized[large]", "in_a_slow_folder", "property"), "PASSED"),
         "warnings": "FAILED",
     }
+
+
+@pytest.mark.parametrize(("cores", "workers"), [(2, 3), (64, 8)])
+def test_a_large_host_gets_at_most_eight_workers(pytestconfig, monkeypatch, cores, workers):
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: range(cores), raising=False)
+    assert pytestconfig.hook.pytest_xdist_auto_num_workers(config=pytestconfig) == workers

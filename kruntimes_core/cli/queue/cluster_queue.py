@@ -45,12 +45,12 @@ class ClusterQueue:
 
     def by_plan(self) -> QueueDocument:
         """The queue by the scheduler's last words and the local plugins. Raises `InputError`."""
-        plan = self.planner.planned(self.access, self.access.read(self.namespace).world, self.namespace)
-        planner = plan.planner
-        document = self.planner.calls.call(lambda: planner.queue(self.runs, reported_groups(plan.left_out)))
+        world = self.access.read(self.namespace).world
+        planner, words = self.planner.planned(self.access, world, self.namespace)
+        document = self.planner.calls.call(lambda: planner.queue(self.runs, reported_groups(words.left_out)))
         notes = document["basis"]["notes"]
         placed = {one["uid"] for one in planner.decision_documents() if one["pod"]}
-        notes += [*last_word_notes(plan.words.differing(placed)), *plan.words.events_note()]
+        notes += [*last_word_notes(words.differing(placed)), *words.events_note()]
         notes.append("planned on live objects: the scheduler may have other plugins or settings")
         if document["states"][PendingState.QUEUED]:
             notes.append("the queued Runs fit now: if they stay Pending, check that a scheduler is running")

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter, defaultdict
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from random import Random
 
 from kruntimes_core.cluster.client.errors import ApiFailure
@@ -62,7 +62,7 @@ class Deleter:
         async with asyncio.TaskGroup() as group:
             while True:
                 tasks = {namespace: task for namespace, task in tasks.items() if not task.done()}
-                retired = self._retired_by_namespace() if self._cache.retirements and self._synced() else {}
+                retired = self._retired_by_namespace()
                 backoffs = {name: backoffs.get(name) or RetryBackoff(self._random) for name in retired}
                 for name in sorted(retired.keys() - tasks.keys()):
                     tasks[name] = group.create_task(self._try_round(name, retired[name], backoffs[name]))
@@ -73,12 +73,15 @@ class Deleter:
         return max((self._clock.now().wall - pod.retired_at).total_seconds(), 0) if pod.retired_at else 0
 
     def _retired_by_namespace(self) -> dict[str, list[Retirement]]:
-        """Return the retired Pods of each namespace that has some, and is not paused."""
+        """Return the retired Pods of each namespace that has some, and whose watches work."""
         retired = defaultdict(list)
         for (namespace, _), one in self._cache.retirements.items():
-            if namespace not in self._cache.paused:
-                retired[namespace].append(one)
-        return retired
+            retired[namespace].append(one)
+        return {namespace: retired[namespace] for namespace in self._with_working_watches(retired)}
+
+    def _with_working_watches(self, namespaces: Collection[str]) -> list[str]:
+        unpaused = [one for one in namespaces if one not in self._cache.paused]
+        return unpaused if unpaused and self._synced() else []
 
     async def _try_round(self, namespace: str, retired: list[Retirement], backoff: RetryBackoff) -> None:
         if await self._round(namespace, retired):
@@ -113,7 +116,7 @@ class Deleter:
         """Complete the retirement of a Pod or delete it, when its turn has come."""
         async with self._turns.of(namespace):
             # The wait may have been long. Meanwhile a watch may have failed, or a tied Run may have come.
-            if namespace in self._cache.paused or not self._synced():
+            if not self._with_working_watches([namespace]):
                 return
             if not one.pod.fully_retired:
                 await self._api.retire(one.pod)

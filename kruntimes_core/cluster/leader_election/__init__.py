@@ -3,3 +3,6 @@
 A scheduler leads by its own clock alone: until the renew deadline after the last renewal that it sent. No
 fence stops a write that the network delays; `docs/design/leader-election.md` says what then happens.
 """
+
+# The defaults of Go electors. They stand here because the command's help must not import the elector.
+LEASE_SECONDS, RENEW_DEADLINE_SECONDS, RETRY_SECONDS = 15.0, 10.0, 2.0

@@ -30,6 +30,7 @@ from kruntimes_core.cluster.client.lasting_refusal import RefusalTimer
 from kruntimes_core.cluster.client.resources import LEASE_VERBS
 from kruntimes_core.cluster.client.transport import Gate, Transport
 from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.leader_election import LEASE_SECONDS, RENEW_DEADLINE_SECONDS, RETRY_SECONDS
 from kruntimes_core.cluster.leader_election.lease_lock import (
     OUTCOMES,
     Lease,
@@ -55,13 +56,13 @@ _SHORTEST_WRITE_SECONDS = 1.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LeaseDurations:
-    """The three durations of an election, in seconds; the defaults are those of Go electors."""
+    """The three durations of an election, in seconds."""
 
-    lease: float = 15.0
+    lease: float = LEASE_SECONDS
     """How long a record must be unchanged before another elector acquires the Lease."""
-    deadline: float = 10.0
+    deadline: float = RENEW_DEADLINE_SECONDS
     """How long the holder writes after it sent the last renewal that was applied."""
-    retry: float = 2.0
+    retry: float = RETRY_SECONDS
     """How often it renews."""
 
     def check(self) -> None:

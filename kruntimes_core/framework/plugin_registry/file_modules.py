@@ -70,7 +70,7 @@ class FileModules:
             return
         finders = [finder for finder in sys.meta_path if not isinstance(finder, FileModules)]
         # Built-in and frozen modules keep their precedence.
-        finders.insert(finders.index(PathFinder), self)
+        finders.insert(finders.index(PathFinder) if PathFinder in finders else len(finders), self)
         sys.meta_path[:] = finders
         for name in {file.path.stem for file in self._files}:
             if "__plugin_file__" in getattr(sys.modules.get(name), "__dict__", ()):

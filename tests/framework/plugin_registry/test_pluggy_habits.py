@@ -1,7 +1,10 @@
 """Habits from other pluggy projects that do not work here get an error or a warning."""
 
 import sys
+from importlib.machinery import PathFinder
+from types import SimpleNamespace
 
+import pluggy
 import pytest
 
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
@@ -131,3 +134,28 @@ def test_an_entry_point_in_a_similar_group_is_reported_and_not_loaded(environmen
     registry = environment.registry()
     assert [one.name for one in registry.ignored] == ignored
     assert registry.names == (("A",) if "[kruntimes.plugins]" in entry_points else ())
+
+
+@pytest.mark.parametrize("option", ["", "tryfirst=True", "specname='filter'"])
+def test_the_options_are_read_if_pluggy_keeps_them_in_an_object(registry_of, monkeypatch, option):
+    create = pluggy.HookImpl.__init__
+
+    def with_an_object(self, *arguments):
+        create(self, *arguments)
+        if isinstance(self.opts, dict):
+            self.opts = SimpleNamespace(**self.opts)
+
+    monkeypatch.setattr(pluggy.HookImpl, "__init__", with_an_object)
+    error = registry_of(CLASS.replace("@hookimpl", f"@hookimpl({option})")).error("Rule")
+    assert option.partition("=")[0] in error.cause if option else error is None
+
+
+def test_a_wrong_marker_is_found_if_it_leaves_an_object(registry_of):
+    source = "class Rule:\n  def filter(self, pod): ...\n  filter.kruntimes_core_impl = object()\n"
+    assert MARKER in registry_of(source).error("Rule").cause
+
+
+def test_a_plugin_loads_if_python_has_another_finder_for_paths(registry_of, monkeypatch):
+    other = type("Other", (PathFinder,), {})
+    monkeypatch.setattr(sys, "meta_path", [other if one is PathFinder else one for one in sys.meta_path])
+    assert registry_of(CLASS).error("Rule") is None
