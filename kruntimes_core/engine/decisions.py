@@ -194,6 +194,7 @@ class Journal:
         """For each of the latest decisions, the history of its Run up to it."""
         self.most = kept
         self._sizes: deque[int] = deque()
+        self._replaced: set[object] = set()
         self._bytes = 0
         self.listeners: list[Callable[[Decision], None]] = []
         """Called with each decision at once: the planner collects them, and the scheduler logs them."""
@@ -212,6 +213,7 @@ class Journal:
             return
         self.latest.append(decision)
         self._histories.append(history)
+        self._replaced.clear()
         self._sizes.append(run_size(decision.run))
         self._bytes += self._sizes[-1]
         while len(self.latest) > self.most or self._bytes > JOURNAL_BYTES:
@@ -220,9 +222,10 @@ class Journal:
         for listener in self.listeners:
             listener(decision)
 
-    def count_replaced(self, value: object) -> None:
-        """Count a value that a watch no longer has, because the snapshots of the decisions still have it."""
-        if self._sizes:
+    def count_replaced(self, key: object, value: object) -> None:
+        """Count a watched value that only snapshots still have: its key's first after each decision."""
+        if self._sizes and self._sizes[-1] <= JOURNAL_BYTES and key not in self._replaced:
+            self._replaced.add(key)
             self._sizes[-1] += (size := KIB + len(repr(value)))
             self._bytes += size
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Set
 from dataclasses import dataclass, field
+from datetime import datetime
 
 from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.counters import WakeupSource
@@ -47,19 +48,21 @@ class Expiry:
     def begin(self) -> None:
         """Begin an expiry. A profile that has not finished with its waiting Runs continues with those."""
         self.due = {profile.name for profile in self.profiles.current.all}
+        self.queue.unschedulable.restart_hold_searches()
         unfinished = self.due.intersection(self.waiting)
         self.waiting = {name: entries for name, entries in self.waiting.items() if name in unfinished}
         for one in self.queue.unschedulable.classes():
             if one.key.profile not in unfinished:
                 self.waiting.setdefault(one.key.profile, deque()).extend(one.members())
 
-    def take_caches(self, without: Set[str]) -> ExpireWork | None:
+    def take_caches(self, without: Set[str], now: datetime) -> ExpireWork | None:
         """Return the work for the caches of the next due profile that is not in `without`, or None."""
         for profile in self.profiles.current.all:
             if profile.name in self.due and profile.name not in without:
                 self.due.remove(profile.name)
                 watched = self.watched.by_profile.get(profile.name, NOTHING_WATCHED)
-                return ExpireWork(profile, self.cache.runtimes(), watched, self._warned)
+                snapshots = {key: self.cache.snapshot(*key, now) for key in self.cache.runtimes()}
+                return ExpireWork(profile, snapshots, watched, self._warned)
         return None
 
     def take_runs(self, without: Set[str]) -> RenewWork | None:

@@ -47,7 +47,7 @@ from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.kept_values import Watched
 from kruntimes_core.model.pod import Capacity
 from kruntimes_core.model.run import Run
-from kruntimes_core.model.snapshot import Pods, Snapshot
+from kruntimes_core.model.snapshot import Snapshot
 
 T_co = TypeVar("T_co", covariant=True)
 
@@ -377,13 +377,13 @@ class ExpireWork:
     """Let the caches of a profile expire. The other fields are the arguments of `Runner.expire`."""
 
     profile: Profile
-    runtimes: Mapping[tuple[str, str], Pods]
+    snapshots: Mapping[tuple[str, str], Snapshot]
     watched: Watched
     warned: set[str]
 
     def execute(self, runners: Runners) -> PluginFailure | None:
         """Call no hook. Return a `PluginFailure` only if the plugins cannot be built."""
-        return or_failure(lambda: runners.of(self.profile).expire(self.runtimes, self.watched, self.warned))
+        return or_failure(lambda: runners.of(self.profile).expire(self.snapshots, self.watched, self.warned))
 
 
 @dataclass(frozen=True, slots=True)

@@ -79,7 +79,7 @@ class ScheduleOne:
         without = busy | later if later else busy
         work: Work | None = self.cycles.next(without)
         if work is None and self.expiry.due:
-            work = self.expiry.take_caches(without)
+            work = self.expiry.take_caches(without, self.clock.now.wall)
         if work is None and self.profiles.current.queue_plugin is not None:
             work = self._take_queue_key(busy, later)
         if work is not None or not self.profiles.groups:

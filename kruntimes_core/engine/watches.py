@@ -304,7 +304,7 @@ class Watches:
         for key, value in values.items():
             before, store.values = store.values, store.values.replacing(key, value)
             if store.values is not before and store.missing is None:
-                self._journal.count_replaced(before.by_key.get(key))
+                self._journal.count_replaced((id(store), key), before.by_key.get(key))
         if not store.pending and not store.values.by_key:
             store.keep_has_worked = True
         if store.missing is None:

@@ -166,7 +166,7 @@ class CurrentCall:
         self.hurried = False
         """Set by the watchdog once the call should put off what can wait. See `while_time_is_left`."""
         self.renews = False
-        """Whether the call has begun to renew expired results, for which it gets a second time limit."""
+        """Whether the call renews expired results. It is then interrupted only if a hook hangs."""
 
     @property
     def calling(self) -> bool:

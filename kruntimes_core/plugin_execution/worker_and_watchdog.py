@@ -385,7 +385,10 @@ class ThreadPluginWorker:
 
     def _overdue(self, call: PluginCall, first: bool = True) -> None:
         loop = asyncio.get_running_loop()
-        if self.in_debugger or self._may_go_on_building(call) or (first and call.thread.current.renews):
+        current = call.thread.current
+        renewing = current.renews and (first or current.added_up())
+        if self.in_debugger or self._may_go_on_building(call) or renewing:
+            current.note_progress(self._limit)
             call.limit(loop.call_later(self._limit, self._overdue, call, False))
             return
         call.interrupt()

@@ -123,7 +123,7 @@ class Image:
         for name, body in _SHIMS.items():
             shim = folder / name
             if not shim.exists():
-                shim.write_text(f"#!/bin/sh\n{body.format(python=sys.executable)}\n")
+                shim.write_text(f"#!/bin/sh\n{body.format(python=shlex.quote(sys.executable))}\n")
                 shim.chmod(0o755)
         return folder
 

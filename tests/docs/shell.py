@@ -182,7 +182,7 @@ def newcomer(folder: Path) -> Shell:
     bin_folder, session = (folder / ".library" / name for name in (".bin", ".session"))
     for made in (bin_folder, session):
         made.mkdir(mode=0o700)
-    (bin_folder / "python3").write_text(f'#!/bin/sh\nexec {sys.executable} "$@"\n')
+    (bin_folder / "python3").write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} "$@"\n')
     (bin_folder / "python3").chmod(0o755)
     return Shell(
         folder,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -38,7 +39,7 @@ class Place:
     @contextmanager
     def dry(self, *arguments: str) -> Iterator[Scheduler]:
         """A dry run with rights to read alone; it prints its report into a file."""
-        program = ("/bin/sh", "-c", f'exec {COMMAND} "$@" >{self.report}', "sh")
+        program = ("/bin/sh", "-c", f'exec {shlex.quote(str(COMMAND))} "$@" >{self.report}', "sh")
         with self._running("dry", self._reader.token, "--dry-run", *arguments, program=program) as scheduler:
             yield scheduler
 

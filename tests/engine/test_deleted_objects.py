@@ -103,8 +103,9 @@ def test_the_limit_of_the_journal_counts_replaced_values(monkeypatch):
     cluster.enable(fake_plugin(watches={"maps": Watch("configmaps", keep=lambda obj: obj["data"])}))
     cluster.pods("py-0", runs=10)
     for name in "abcdef":
-        for _ in range(3):  # an unchanged value costs nothing
-            cluster.config_map("large", {"text": name * 40_000})
+        cluster.config_map("unchanged", {"text": "x" * 40_000})
+        for version in "123":  # only the last one is in a snapshot
+            cluster.config_map("large", {"text": name * 40_000 + version})
         cluster.place(name)
     assert [made.run.name for made in held_by(cluster)[0].journal.latest] == ["d", "e", "f"]
 

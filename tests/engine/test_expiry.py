@@ -1,7 +1,5 @@
 """A hook that reads outside data causes a delay, but loses no Pod and no Run."""
 
-from types import SimpleNamespace
-
 import pytest
 
 from harness import SteppedScheduler, watched
@@ -13,6 +11,14 @@ from kruntimes_core.testing import Cluster
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
 
 NO = Reject("Closed")
+
+
+class Plain:
+    def __init__(self, pods):
+        self.pods = set(pods)
+
+    def __contains__(self, pod):
+        return pod in self.pods
 
 
 def outside(**hooks):
@@ -31,7 +37,9 @@ RULES = {
     "filter with run": lambda closed: outside(filter=lambda pod, run: NO if pod.name in closed else None),
     "shared state": by_state(frozenset),
     "list": by_state(list),
-    "object": by_state(lambda closed: SimpleNamespace(pods=set(closed)), lambda state: state.pods),
+    "object": by_state(Plain, lambda state: state.pods),
+    "function": by_state(lambda closed: set(closed).copy, lambda state: state()),
+    "closure": by_state(lambda closed: lambda pods=frozenset(closed): pods, lambda state: state()),
     "large state": by_state(lambda closed: [*closed, *map(str, range(500))]),
     "a list and then a tuple": by_state(lambda closed: list(closed) or ()),
 }
@@ -79,7 +87,6 @@ def test_the_search_for_a_hold_uses_the_pod_again():
     assert cluster.holds == {}
     closed.clear()
     cluster.advance(300)
-    cluster.pods("too-small")  # any change begins a new search
     assert cluster.holds == {"large": "py-0"}
 
 
@@ -123,6 +130,17 @@ def test_a_prefilter_that_begins_to_fail_for_one_run_stops_no_other(error, reaso
     assert reasons == {"a": "Closed", "b": reason, "c": "Assigned"}
 
 
+def test_a_changed_state_gets_no_result_of_the_former_one(caplog):
+    cluster = Cluster()
+    cluster.enable(RULES["list"](closed := ["py-2"]))
+    cluster.pods("py-0", "py-1", "py-2")
+    assert cluster.place("a").pod == "py-0"
+    closed[0] = "py-1"
+    cluster.advance(300)
+    assert cluster.place("b").pod == "py-2"
+    assert not caplog.records
+
+
 def test_the_log_reports_the_plugin_once(caplog):
     scheduler = quiet(RULES["filter"](closed := {"py-0", "py-1"}))
     for name in sorted(closed):
@@ -162,7 +180,7 @@ def test_a_changed_argument_after_an_expiry_is_not_reported(change, most_reads, 
     assert not caplog.records
 
 
-@pytest.mark.parametrize("state", [tuple, list])
+@pytest.mark.parametrize("state", [tuple, list, Plain])
 def test_an_expiry_costs_equal_runs_one_call_for_each_rejection_and_no_write(state):
     profiles, calls = watched(profiles_of(*supplied_plugins(), by_state(state)({"py-0", "py-1"})))
     scheduler = SteppedScheduler(profiles)

@@ -170,7 +170,7 @@ class Reader:
         elif text.startswith("create a Runtime like py"):
             self.runtime("new", self.capacity["py"] | amounts)
             self.submit_again(runtime="new")
-        elif found := re.match(r"make sure that a Run with \S+ starts on ([\w-]+),", text):
+        elif found := re.match(r"make sure that a Run with \S+ starts on a Pod .*, such as ([\w-]+)", text):
             self.scheduler.run("target", pod=found[1], labels=amounts)
         elif text == "ask an operator to raise the limit of the tenant y in the plugin FairShare":
             self.reload(limited(4))

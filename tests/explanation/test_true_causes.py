@@ -191,8 +191,8 @@ def test_only_the_term_that_waiting_does_not_meet_needs_a_new_run(scheduler):
     scheduler.run("r", labels=JOB, affinity=both)
     scheduler.settle()
     first, *others = actions(ask(scheduler))
-    assert first.startswith("Make sure that a Run with app=db starts on py-0")
-    assert first.endswith("wait until the Run step-1 ends.")
+    assert first.startswith("Make sure that a Run with app=db starts on a Pod that can take this Run too")
+    assert first.endswith("such as py-0, and wait until the Run step-1 ends.")
     assert not [one for one in others if "job=nightly" in one]
 
 

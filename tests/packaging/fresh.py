@@ -8,6 +8,7 @@ used and not declared is missing, and an installer that looks for one of our nam
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -107,7 +108,8 @@ class FreshEnvironment:
 
     def install(self, wheel: Path) -> None:
         """Install a wheel of ours, with what it declares."""
-        self.set_up(f"{sys.executable} -m uv pip install --no-index --compile-bytecode -p bin/python {wheel}")
+        python = shlex.quote(sys.executable)
+        self.set_up(f"{python} -m uv pip install --no-index --compile-bytecode -p bin/python {wheel}")
 
     def run(self, script: str, folder: Path) -> subprocess.CompletedProcess[str]:
         """Run a line of bash in `folder`, by a user whose home cannot be written to."""

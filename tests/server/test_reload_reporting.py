@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import io
+import json
 import shutil
 import sys
 from collections.abc import Callable, Iterator
@@ -229,7 +230,7 @@ def test_an_unexpected_exception_is_logged_with_its_source_location(
     path = tmp_path / "config.yaml"
     path.write_text("")
     line = Scheduler(path, fail).reload()
-    assert f'not reloaded why="{type(error).__name__}: {error} (at {__file__}:' in line
+    assert f'not reloaded why="{type(error).__name__}: {error} (at {json.dumps(__file__)[1:-1]}:' in line
 
 
 def test_a_reload_that_cannot_start_a_thread_is_reported_and_the_next_one_works(

@@ -6,6 +6,7 @@ It ignores capacity: it gives Runs to the Pods in turn. FAULT is one of `FAULTS`
 from __future__ import annotations
 
 import json
+import shlex
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from itertools import count
@@ -125,7 +126,8 @@ FAULTS: Mapping[str, Callable[[BadScheduler, str], None]] = {
 
 def bad_scheduler(fault: str) -> str:
     """The command of a scheduler that does one thing wrong."""
-    return f"{sys.executable} -m badscheduler {fault} --kubeconfig {{kubeconfig}} --namespace {{namespaces}}"
+    python = shlex.quote(sys.executable)
+    return f"{python} -m badscheduler {fault} --kubeconfig {{kubeconfig}} --namespace {{namespaces}}"
 
 
 def _scheduled(since: str) -> Object:

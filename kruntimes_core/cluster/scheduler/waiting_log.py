@@ -24,8 +24,8 @@ async def log_waiting_runs(
     before: Counter[str] = Counter()
     while True:
         await asyncio.sleep(_INTERVAL_SECONDS)
-        rows = await groups() or ()
-        before = await in_short_slices(_write(log, rows, before, clock.now().wall), clock)
+        # A variable would keep each row's Run in memory until the next line, even after its deletion.
+        before = await in_short_slices(_write(log, await groups() or (), before, clock.now().wall), clock)
 
 
 def _write(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
@@ -96,10 +96,10 @@ class PostFilter:
             return HoldResult(), retry_at
         return self._left_for_others(inputs, view, nomination.expected_duration), retry_at
 
-    def expire(self, watched: Watched, warned: set[str]) -> None:
+    def expire(self, watched: Watched, targets: Container[int], warned: set[str]) -> None:
         """See `Runner.expire`."""
         self._filters.expire(warned)
-        self._cache.release(watched)
+        self._cache.release(watched, targets)
         for pods, facts in self._facts.items():
             facts.follow(pods)
 

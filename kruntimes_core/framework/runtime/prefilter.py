@@ -5,7 +5,7 @@ Runs with equal inputs share their states.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable
+from collections.abc import Callable, Container, Hashable, Iterable
 from dataclasses import dataclass, field, replace
 from operator import attrgetter
 from typing import Any
@@ -14,7 +14,7 @@ from weakref import WeakValueDictionary, ref
 from kruntimes_core.framework.hook_results import InvalidRun
 from kruntimes_core.framework.profile import ActivePlugin, Hook, Profile
 from kruntimes_core.framework.runtime import plugin_calls
-from kruntimes_core.framework.runtime.state_equality import StateKey, share_key
+from kruntimes_core.framework.runtime.state_equality import StateKey, same_state, share_key
 from kruntimes_core.framework.runtime.watch_reads import WatchedArgument, WatchReads
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 from kruntimes_core.model.kept_values import Watched
@@ -138,6 +138,8 @@ class PreFilterState:
     """The filter and score results for these states, if the states are too large for the result cache."""
     period: int = field(default=0, compare=False, repr=False)
     """How often the cache had expired when the prefilters last returned these states."""
+    changed: bool = field(default=False, compare=False, repr=False)
+    """Whether a state then differed from the expired one, so that its hooks are due for all Pods at once."""
 
     @property
     def reads(self) -> TargetReads:
@@ -194,12 +196,13 @@ class PreFilters:
         self._latest: BoundedCache[tuple[int, ...], PreFilterState] = BoundedCache(STATE_BYTES, LARGEST_RUN)
         self._period = 0
 
-    def expire(self, watched: Watched) -> None:
-        """Make later plans call the prefilters again, and drop the results that may keep old objects."""
+    def expire(self, watched: Watched, targets: Container[int]) -> None:
+        """Make later plans call the prefilters again, and drop the results that keep old objects."""
 
         def is_current(result: PreFilterState | _PreFilterResult) -> bool:
-            has_targets = result.reads is not None and result.reads.whole is not None
-            return not has_targets and (not result.watch_reads or result.watch_reads.is_valid_for(watched))
+            if result.reads and result.reads.whole is not None and id(result.reads.whole) not in targets:
+                return False
+            return not result.watch_reads or result.watch_reads.is_valid_for(watched)
 
         self._period += 1
         self._latest.keep_only(is_current)
@@ -230,12 +233,13 @@ class PreFilters:
         result = self._call(run, snapshot, workspace, inputs)
         if isinstance(result, InvalidRunResult):
             return result
-        if known is not None and all(
-            map(StateKey.may_equal, filter(None, known.keys), filter(None, result.keys))
+        if known is not None and (
+            known.key == result.key or all(map(same_state, known.states, result.states))
         ):
             # The waiting Runs and the results of filters belong to the old object, so renew that one.
-            known.states, known.period = result.states, self._period
+            known.period, known.changed = self._period, False
             return known
+        result.changed |= known is not None
         self._known[key := tuple(map(id, inputs))] = result
         self._latest.keep(key, result, run_size(run) + result.key.size + _ENTRY_BYTES)
         return result
@@ -265,6 +269,7 @@ class PreFilters:
             watch_reads=WatchReads(read for reads in watched for read in reads.items()) if watched else None,
             inputs=inputs,
             period=self._period,
+            changed=any(result.changed for result in results if result is not None),
         )
 
 
@@ -280,6 +285,7 @@ class _PreFilterResult:
     reads: TargetReads | None
     watch_reads: WatchReads | None
     period: int
+    changed: bool = False
 
     def is_valid_for(self, snapshot: Snapshot) -> bool:
         """Return whether the targets and watched values that the prefilter read are unchanged."""
@@ -315,8 +321,10 @@ class _PluginPreFilter:
             return known
         result = self._call(run, given, snapshot)
         if isinstance(result, _PreFilterResult):
-            if known is not None and known.key.may_equal(result.key):
-                result = replace(result, key=known.key)  # a new key would lose the results for all Pods
+            if known is not None and (known.key == result.key or same_state(known.state, result.state)):
+                result = replace(result, state=known.state, key=known.key)  # keeps the results for the Pods
+            elif known is not None:
+                result = replace(result, changed=True)
             self.results.keep(key, result, run_size(run) + result.key.size + _ENTRY_BYTES)
         return result
 

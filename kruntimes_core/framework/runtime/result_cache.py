@@ -262,12 +262,13 @@ class HookCache(Generic[A]):
             watched.close()
         return given
 
-    def release(self, watched: Watched) -> None:
+    def release(self, watched: Watched, targets: Container[int]) -> None:
         """Let go of old versions of the watches and of the targets, which the limits do not count."""
         self._readers.follow(self.plugin, watched)
-        for key in [key for key in self._kept if key[1] is not None and key[1].has_targets]:
-            self._size -= self._kept.pop(key).size
-            self._state_bytes -= _state_bytes(key)
+        for key in list(self._kept):
+            if key[1] is not None and (kept := key[1].targets) is not None and id(kept) not in targets:
+                self._size -= self._kept.pop(key).size
+                self._state_bytes -= _state_bytes(key)
 
     @property
     def overfull(self) -> bool:
@@ -401,11 +402,11 @@ class ResultCache(Generic[F, S]):
         results.mark_used()
         return results
 
-    def release(self, watched: Watched) -> None:
+    def release(self, watched: Watched, targets: Container[int]) -> None:
         """See `HookCache.release`."""
         self._clear_index()
         for cache in self._hooks:
-            cache.release(watched)
+            cache.release(watched, targets)
 
     def _evict(self) -> None:
         """If any limit is exceeded, clear the index and shrink each hook's cache that is too large."""

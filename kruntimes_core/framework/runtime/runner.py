@@ -10,7 +10,7 @@ from collections.abc import Mapping, Set
 from dataclasses import replace
 
 from kruntimes_core.framework.hook_results import Reject
-from kruntimes_core.framework.profile import ActivePlugin, Profile
+from kruntimes_core.framework.profile import CURRENT_CALL, ActivePlugin, Profile
 from kruntimes_core.framework.runtime.admission import Admission, UsageReads
 from kruntimes_core.framework.runtime.filter import CachedVerdicts, FilterResult, Filters
 from kruntimes_core.framework.runtime.holds_view import HoldsView
@@ -90,18 +90,22 @@ class Runner:
             return replace(outcome, watch_reads=inputs.watch_reads, used_expired=inputs.used_expired)
         return outcome
 
-    def expire(self, runtimes: Mapping[tuple[str, str], Pods], watched: Watched, warned: set[str]) -> None:
-        """Make later plans renew rejections and states, and let go of all but these Pods and values.
+    def expire(
+        self, snapshots: Mapping[tuple[str, str], Snapshot], watched: Watched, warned: set[str]
+    ) -> None:
+        """Make later plans renew rejections and states, and let go of objects that are not current.
 
+        snapshots: one for each namespace and Runtime that has Pods.
         warned: the plugins of which the log has said that they read outside data. Plans add to this set.
         """
         for key, pods in self._pod_sets.items():
-            pods.follow(runtimes.get(key) or Pods())
-        self.prefilters.expire(watched)
+            pods.follow(snapshots[key].pods if key in snapshots else Pods())
+        targets = {id(snapshot.targets) for snapshot in snapshots.values()}
+        self.prefilters.expire(watched, targets)
         self._filters.expire(warned)
-        self._cache.release(watched)
+        self._cache.release(watched, targets)
         if self._postfilter is not None:
-            self._postfilter.expire(watched, warned)
+            self._postfilter.expire(watched, targets, warned)
 
     def _plan(
         self, inputs: PlanInputs, excluded: Set[str], holds: HoldsView | None
@@ -162,6 +166,8 @@ class Runner:
         state = self.prefilters.run(run, snapshot, before)
         if isinstance(state, InvalidRunResult):
             return state
+        if state.changed and (current := CURRENT_CALL.get()) is not None:
+            current.renews = True
         return PlanInputs(run, snapshot, state, self._pod_set(snapshot))
 
     def _not_admitted(

@@ -46,17 +46,16 @@ class StateKey:
         return self._hash
 
     @property
-    def has_targets(self) -> bool:
-        """Whether this is the key of one plugin's state that keeps all targets, which `size` leaves out."""
-        return type(self._key) is tuple and type(self._key[-1]) is Targets
-
-    def may_equal(self, other: StateKey) -> bool:
-        """Return whether the states are equal, or neither can be compared, as with two lists."""
-        return self == other or (_has_unshared(self._key) and _has_unshared(other._key))
+    def targets(self) -> Targets | None:
+        """The targets that one plugin's state keeps for its later hooks, which `size` leaves out."""
+        return self._key[-1] if type(self._key) is tuple and type(self._key[-1]) is Targets else None
 
 
-def _has_unshared(key: object) -> bool:
-    return any(map(_has_unshared, key)) if isinstance(key, tuple | frozenset) else type(key) is Unshared
+def same_state(one: object, other: object) -> bool:
+    """Return whether two calls with the same arguments gave the same state, even an unhashable one."""
+    if type(one) is type(other) and type(one).__eq__ is object.__eq__ and not callable(one):
+        one, other = getattr(one, "__dict__", one), getattr(other, "__dict__", other)
+    return _Declared(one, 0) == _Declared(other, 0)
 
 
 class Unshared:

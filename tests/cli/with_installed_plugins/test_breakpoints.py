@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import pty
+import shlex
 import signal
 import subprocess
 import termios
@@ -40,7 +41,11 @@ class Session:
         ended.callback(os.close, self.keys)
         self.process = subprocess.Popen(
             # The first terminal that the leader of a session opens becomes its own.
-            ["/bin/sh", "-c", f"exec <{os.ttyname(theirs)}; exec {COMMAND} {line} --plugin rule.py"],
+            [
+                "/bin/sh",
+                "-c",
+                f"exec <{os.ttyname(theirs)}; exec {shlex.quote(str(COMMAND))} {line} --plugin rule.py",
+            ],
             stdout=theirs,
             stderr=theirs,
             cwd=folder,
@@ -82,7 +87,7 @@ def start(tmp_path: Path) -> Iterator[Start]:
 
 def test_a_breakpoint_hides_the_progress_bar_and_q_ends_the_plan(start: Start, tmp_path: Path) -> None:
     (tmp_path / "hold").touch()
-    session = start(f"plan -f {EXAMPLE}")
+    session = start(f"plan -f {shlex.quote(str(EXAMPLE))}")
     session.screen.wait(lambda text: "planning" in text)
     (tmp_path / "hold").unlink()
     first = session.type("print(pod.name, threading.current_thread().debugged)\n")
@@ -94,7 +99,7 @@ def test_a_breakpoint_hides_the_progress_bar_and_q_ends_the_plan(start: Start, t
 
 @pytest.mark.parametrize("key", ["\x03", "\x04"], ids=["Ctrl-C", "Ctrl-D"])
 def test_a_control_key_ends_a_plan(start: Start, key: str) -> None:
-    session = start(f"plan -f {EXAMPLE}")
+    session = start(f"plan -f {shlex.quote(str(EXAMPLE))}")
     session.type(key)
     assert session.end() in ((130, ""), (130, "^C"))
 
@@ -102,7 +107,7 @@ def test_a_control_key_ends_a_plan(start: Start, key: str) -> None:
 def test_debugging_with_redirected_input_and_output_leaves_the_json_valid(
     start: Start, tmp_path: Path
 ) -> None:
-    session = start(f"plan -f - -o json <{EXAMPLE} >plan.json")
+    session = start(f"plan -f - -o json <{shlex.quote(str(EXAMPLE))} >plan.json")
     assert "rule.py(" in session.type("r\n")
     assert "--Return--" in session.type("n\n")
     assert session.end() == (1, "n")
@@ -165,7 +170,7 @@ def filter(pod):
 
 def test_a_second_thread_stops_only_after_the_first_continues(start: Start, tmp_path: Path) -> None:
     (tmp_path / "rule.py").write_text(TWO_THREADS)
-    session = start(f"plan -f {EXAMPLE}")
+    session = start(f"plan -f {shlex.quote(str(EXAMPLE))}")
     assert "filter()" in session.type("other.start(); time.sleep(0.3)\n")
     assert "second()" not in session.type("c\n")
     assert "second()" in session.type("c\n")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -169,7 +170,11 @@ def test_the_output_is_intact_if_standard_error_is_closed_or_full(tmp_path: Path
         kinds += ["the descriptor", "a child"]
     site, _ = install(tmp_path, all_of(kinds, "in_hook"))
     ended = subprocess.run(
-        ["/bin/sh", "-c", f"{COMMAND} plan -f {cluster_file(tmp_path)} -o name {redirected}"],
+        [
+            "/bin/sh",
+            "-c",
+            f"{shlex.quote(str(COMMAND))} plan -f {cluster_file(tmp_path)} -o name {redirected}",
+        ],
         env={**os.environ, "PYTHONPATH": str(site.root)},
         stdout=subprocess.PIPE,
         text=True,
@@ -185,7 +190,7 @@ def test_plugin_output_does_not_reach_a_file_opened_while_standard_output_is_clo
 ) -> None:
     opens = "opened = open(__file__ + '.opened', 'w'); os.write(1, b'said')"
     site, _ = install(tmp_path, Kind("at_import", opens, "said"))
-    arguments = f"{COMMAND} plan -f {cluster_file(tmp_path)} {redirected}"
+    arguments = f"{shlex.quote(str(COMMAND))} plan -f {cluster_file(tmp_path)} {redirected}"
     environment = {**os.environ, "PYTHONPATH": str(site.root)}
     ended = subprocess.run(
         ["/bin/sh", "-c", arguments], env=environment, stderr=subprocess.PIPE, check=False, timeout=50

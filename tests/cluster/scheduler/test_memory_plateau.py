@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
+import gc
 from functools import partial
 
 import pytest
 from plateau import MakeRun, rounds_of, with_affinity
 from virtual.time import run_virtual
 
+from kruntimes_core.engine.pending_runs import PendingGroup
 from kruntimes_core.framework.runtime import prefilter, result_cache
 from kruntimes_core.model import frozen, selectors
 from tests.engine.large_selectors import megabytes
@@ -54,3 +57,20 @@ def test_nothing_is_kept_of_deleted_runs_once_the_caches_are_full(values: int) -
 @pytest.mark.parametrize("write_status", [403, 500], ids=["refused", "outcome unknown"])
 def test_failed_writes_are_forgotten_although_nobody_reads_the_metrics(write_status: int) -> None:
     assert _bytes_kept_of_each_run(partial(with_affinity, values=1), write_status) < 150
+
+
+def test_the_line_about_waiting_runs_keeps_no_run_until_the_next_one() -> None:
+    def rows() -> int:
+        gc.collect()
+        return sum(type(one) is PendingGroup for one in gc.get_objects())
+
+    async def main() -> None:
+        async with rounds_of(partial(with_affinity, values=1), pods=0) as rounds:
+            before = rows()
+            await rounds.server.send("ADDED", 0)
+            await asyncio.sleep(65)
+            await rounds.server.send("DELETED", 0)
+            await asyncio.sleep(45)
+            assert rows() <= before
+
+    run_virtual(main())

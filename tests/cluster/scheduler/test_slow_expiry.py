@@ -1,5 +1,6 @@
 """Results that a slow hook gave one by one expire together, under the real watchdog in virtual time."""
 
+from itertools import count
 from random import Random
 from types import SimpleNamespace
 
@@ -113,3 +114,27 @@ def test_a_call_that_hangs_in_a_renewal_is_interrupted():
         await site.passes(311)
 
     assert play_with(scene, filter=lambda pod: takes(next(seconds, 0)) or NO)[1] == [("Fake", "filter")]
+
+
+@pytest.mark.parametrize("kind", ["targets", "changes", "changes for one Run", "large Run"])
+def test_a_new_state_or_one_with_the_targets_causes_no_timeout(kind, monkeypatch):
+    if kind == "large Run":
+        monkeypatch.setattr("kruntimes_core.framework.runtime.prefilter.LARGEST_RUN", 0)
+    closed, numbers = [f"py-{number:02}" for number in range(40)], count()
+    prefilters = {
+        "targets": lambda targets: targets,
+        "large Run": lambda namespace: next(numbers),
+        "changes": lambda namespace: next(numbers),
+        "changes for one Run": lambda run: next(numbers),
+    }
+
+    async def scene(site):
+        site.run("r")
+        for name in closed:
+            site.pod(name, beating=False)
+            await site.passes(1)
+        closed.pop()
+        await site.passes(300)
+        assert site.pod_of("r") == "py-39"
+
+    assert play_with(scene, prefilter=prefilters[kind], filter=closing(closed, 0.4))[1] == []
