@@ -26,7 +26,8 @@ from timed import TIMED
 
 pytestmark = [pytest.mark.benchmark, pytest.mark.timeout(600), needs.PROC]
 
-SECONDS, BACKLOG = 30, 2_000
+SECONDS = 60
+"""Hung binds time out together every ten seconds, so a shorter count depends on where it begins."""
 TRUSTING = """
 from kruntimes_core.cli.start import start
 from kruntimes_core.cluster.client.connection_pool import ConnectionPool
@@ -46,11 +47,12 @@ class Trial:
             stack.enter_context(workload_in(cluster.client(), make_namespace(cluster.client()))) for _ in "ab"
         ]
         healthy, other = (work.namespace for work in self.works)
+        self.backlog = 1_000 if whole_namespace else 3_000
         sick, ended = other if whole_namespace else healthy, threading.Event()
         with closing(KeptClient(cluster.client())) as client:
-            for number in range(BACKLOG):
+            for number in range(self.backlog):
                 client.create(RUNS, run_body(f"healthy-{number:04}"), healthy)
-                if number % (10 if whole_namespace else 50) == 0:
+                if number % (5 if whole_namespace else 50) == 0:
                     client.create(RUNS, run_body(f"hangs-{number:04}"), sick)
 
         def review(new, _):
@@ -101,6 +103,6 @@ if TIMED:
             )
             lost = [leader.said("not leading any more") for leader in leaders]
             print(f"placed {ours} / {theirs}, connections {connections} / {their_connections}, {lost=}")  # noqa: T201
-            assert max(trial.placed() for trial in trials) < BACKLOG, "the backlog is too short"
+            assert all(trial.placed() < trial.backlog for trial in trials), "the backlog is too short"
             assert not lost[0]
             assert ours >= 0.8 * theirs > 0
