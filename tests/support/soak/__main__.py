@@ -23,8 +23,6 @@ def main() -> int:
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--slower", type=float, default=1.0, help="stretch the pauses of faults and load")
     asked = parser.parse_args()
-    # A request passes several threads of this process, and each would wait up to 5 ms for its turn.
-    sys.setswitchinterval(0.0005)
     plan = partial(Soak.run, seconds=asked.minutes * 60, slower=asked.slower)
     with tempfile.TemporaryDirectory(prefix="kruntimes-soak-") as folder:
         figures = soak(plan, asked.seed, _say, Path(folder), asked.slower)

@@ -22,8 +22,7 @@ from realcluster.server_pair import ServerPair, server_pair
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, now_text
 
-LEASE_SECONDS = 7.0
-"""It leaves 2 s for a request. In a burst of binds, the proxies and balancers need more than one."""
+LEASE_SECONDS = 6.0
 _ELECTION = (
     "--leader-elect",
     f"--leader-elect-lease-duration={LEASE_SECONDS:g}s",
