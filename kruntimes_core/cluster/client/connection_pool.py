@@ -93,7 +93,8 @@ class ConnectionPool(aiohttp.TCPConnector):
         """
         for transport in list(self._last_use):
             if transport.is_closing():
-                transport.abort()
+                with suppress(AttributeError):  # from Python 3.11.2, if aiohttp has closed it twice
+                    transport.abort()
         await super().close(abort_ssl=abort_ssl)
         await asyncio.sleep(0)  # lets the aborted sockets close
 

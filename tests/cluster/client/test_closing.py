@@ -10,7 +10,7 @@ import trustme
 
 from kruntimes_core.cluster.client.connection import Connection
 from kruntimes_core.cluster.client.http import HttpTransport
-from kruntimes_core.cluster.client.transport import Call, ResponseTooLongError
+from kruntimes_core.cluster.client.transport import Call, ResponseTooLongError, TransportError
 from tests.cluster.client.credentials import Token, trusting
 
 CALL = Call(method="GET", path="/apis/x", timeout_seconds=20)
@@ -86,3 +86,30 @@ def test_no_socket_outlives_the_transport(use, response, monkeypatch):
                     writer.transport.abort()
 
     assert asyncio.run(main()) == [-1]
+
+
+def test_closing_does_not_hide_the_error_for_a_response_that_is_not_http():
+    """Aiohttp closes such a connection twice, after which the Python of Debian 12 fails to abort it."""
+    authority, context = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.issue_cert("127.0.0.1").configure_cert(context)
+
+    async def main():
+        closed = asyncio.Event()
+
+        async def respond(reader, writer):
+            await reader.readuntil(b"\r\n\r\n")
+            writer.write(b"220 another protocol\r\n\r\n")
+            await reader.read()
+            writer.close()
+            await writer.wait_closed()
+            closed.set()
+
+        async with await asyncio.start_server(respond, "127.0.0.1", ssl=context) as server:
+            address = "https://{}:{}".format(*server.sockets[0].getsockname())
+            connection = Connection(server=address, credentials=Token("x"), tls=trusting(authority))
+            with pytest.raises(TransportError):
+                async with HttpTransport(connection, user_agent="test/1", connections=1) as transport:
+                    await transport.request(CALL)
+            await closed.wait()
+
+    asyncio.run(main())

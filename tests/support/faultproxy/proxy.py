@@ -81,7 +81,7 @@ class Streams:
         def cut() -> None:
             for stream in self.open:
                 stream.left = after_bytes
-                if not after_bytes:
+                if not after_bytes and not stream.transport.is_closing():
                     stream.transport.abort()
 
         self._loop.call_soon_threadsafe(cut)
