@@ -11,15 +11,19 @@ from itertools import pairwise
 
 import pytest
 
-import needs
 from realcluster.access import make_namespace
+from realcluster.balancer import can_lose_packets
 from realcluster.scheduler import Scheduler, running_scheduler
 from realcluster.server_pair import server_pair
 from realcluster.workload import Workload, placed, workload_in
 from tests.e2e.electing import LONG, standby
 from timed import TIMED
 
-pytestmark = [pytest.mark.benchmark, pytest.mark.timeout(600), needs.PROC]
+pytestmark = [
+    pytest.mark.benchmark,
+    pytest.mark.timeout(600),
+    pytest.mark.skipif(not can_lose_packets(), reason="this system lacks socket filters for this user"),
+]
 
 FAILING, HEALTHY = 0, 1
 TRIALS = 3 if TIMED else 1

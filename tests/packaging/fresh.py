@@ -43,7 +43,8 @@ def built(source: Path, target: str, folder: Path) -> Path:
 def unpacked(sdist: Path, folder: Path) -> Path:
     """The source tree in an sdist."""
     with tarfile.open(sdist) as archive:
-        archive.extractall(folder, filter="data")
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12 has no filters
+        archive.extractall(folder)  # noqa: S202 - we built it
     (tree,) = folder.iterdir()
     return tree
 

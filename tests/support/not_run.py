@@ -1,4 +1,4 @@
-"""The last lines of `tox -m slow`: which tests did not run, because this machine lacks a program."""
+"""The last lines of `tox -m slow`: which tests did not run, because this machine lacks something."""
 
 import sys
 from collections.abc import Iterator
@@ -6,6 +6,7 @@ from shutil import which
 
 from programs import PROGRAMS
 from realcluster.assets import TOOLS, AssetsError, require
+from realcluster.balancer import can_lose_packets
 
 _NOT_DOWNLOADED = {
     "chromium or chromium-browser": "the tests of the live page in a browser",
@@ -15,7 +16,7 @@ _NOT_DOWNLOADED = {
 
 
 def not_run() -> Iterator[str]:
-    """Yield a line for each missing program."""
+    """Yield a line for each missing program or permission."""
     tests_of = dict.fromkeys(TOOLS, "the tests on a real API server") | {one: one.tests for one in PROGRAMS}
     for tool, tests in tests_of.items():
         try:
@@ -25,6 +26,8 @@ def not_run() -> Iterator[str]:
     for program, tests in _NOT_DOWNLOADED.items():
         if not any(map(which, program.split(" or "))):
             yield f"NOT RUN: {tests}: install {program}\n"
+    if not can_lose_packets():
+        yield "NOT RUN: the test of a vanished API server: run it as root on Linux, for its socket filter\n"
 
 
 if __name__ == "__main__":

@@ -116,3 +116,11 @@ def test_tox_ends_with_the_tests_that_did_not_run() -> None:
     assert "the tests of the chart" in "".join(not_run.not_run())
     program(cached(HELM))
     assert "the tests of the chart" not in "".join(not_run.not_run())
+
+
+def test_tox_says_when_the_kernel_refuses_a_socket_filter(monkeypatch) -> None:
+    def refuse(*_):
+        raise PermissionError
+
+    monkeypatch.setattr("socket.socket.setsockopt", refuse)
+    assert "NOT RUN: the test of a vanished API server" in "".join(not_run.not_run())

@@ -23,8 +23,12 @@ class Policy(asyncio.DefaultEventLoopPolicy):
     def new_event_loop(self):
         raise RuntimeError("no loop")
 
+def new_folder():
+    os.chmod(folder := tempfile.mkdtemp(), 0o700)  # under the strict umask, only root could use it
+    return folder
+
 def vendor(*modules):
-    folder = tempfile.mkdtemp()
+    folder = new_folder()
     for module in modules:
         with open(folder + "/" + module + ".py", "w") as file:
             file.write("raise ImportError('of another version')")
@@ -50,7 +54,7 @@ class {{name}}:
 """
 CHANGES = {
     "the working directory": "os.chdir('/')",
-    "a working directory that is gone": "os.chdir(tempfile.mkdtemp()); os.rmdir(os.getcwd())",
+    "a working directory that is gone": "os.chdir(new_folder()); os.rmdir(os.getcwd())",
     "no environment": "os.environ.clear()",
     "another environment": (
         "os.environ.update(dict.fromkeys(['HOME', 'KUBECONFIG', 'TMPDIR', 'SSL_CERT_FILE', 'SSL_CERT_DIR',"

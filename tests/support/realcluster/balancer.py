@@ -2,7 +2,7 @@
 
 A proxy that merely stops forwarding still acknowledges what it receives. Here a socket filter drops the
 packets before TCP sees them, so the client's kernel gets neither an acknowledgement nor a reset. That needs
-Linux, but no privileges.
+Linux, and with some kernels also root.
 """
 
 from __future__ import annotations
@@ -190,6 +190,14 @@ def _attach(target: socket.socket, program: _Filter) -> None:
     code = array("B", b"".join(struct.pack("HBBI", *instruction) for instruction in program))
     address, _ = code.buffer_info()
     target.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("HP", len(program), address))
+
+
+def can_lose_packets() -> bool:
+    """Return whether this user may attach a filter to a TCP socket."""
+    with socket.socket() as probe, suppress(OSError):
+        _attach(probe, _PASS)
+        return True
+    return False
 
 
 @contextmanager
