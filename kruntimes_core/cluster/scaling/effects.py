@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Callable, Collection, Mapping, Sequence
 
 from kruntimes_core.cluster.clock import loop_time
@@ -53,7 +54,10 @@ class Effects:
             deployments = await self._api.deployments() if rollouts.followed else {}
             runtimes = await self._api.runtimes() if rollouts.followed else {}
             pods, since = await self._api.pods(), max(ended, self._api.outages.caught_up_at)
+            was_late = bool(rollouts.late)
             rollouts.observe(runtimes, deployments, pods, at=loop_time(), since=since)
+            if was_late and not rollouts.late:  # the rollout does not get the rest of the controller's time
+                allow(max(NO_CHANGE_SECONDS, math.ceil(loop_time() - ended)))
             self.witness.note(pods)
             self._endangered.update(self.witness.endangered(runtimes, deployments))
             left = [pod.title for pod in self._not_deleted(pods)]

@@ -154,6 +154,18 @@ def test_a_failed_command_may_have_begun_a_rollout():
     under_load(scene, 4)
 
 
+@pytest.mark.heavy
+@pytest.mark.parametrize(("delay", "limit"), [(5, "40"), (60, "7[01]")])
+def test_a_late_controller_extends_the_timeout_only_by_the_time_that_it_took(delay, limit):
+    async def scene(site):
+        command, rollout = rolling_out(site, delay=delay, pause=1000)
+        with pytest.raises(StoppedError, match=f"timed out after {limit} s of waiting for the rollout"):
+            await command.start(rollout, timeout=10)
+        rollout.rolling.cancel()
+
+    on_four_pods(scene)
+
+
 def test_if_runs_do_not_end_in_time_it_names_them_and_runs_no_command():
     async def scene(site):
         place(site, "long", "py-2")
