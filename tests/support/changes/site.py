@@ -87,7 +87,13 @@ class Site:
 
     def spawn(self, work: Any) -> asyncio.Task[None]:
         task = self._group.create_task(work)
-        self.cleanup.callback(task.cancel)
+
+        def cancel() -> None:
+            # On a busy machine, a task can outlive its first cancellation, and the sequence would never end.
+            if task.cancel():
+                task.get_loop().call_later(30, cancel)
+
+        self.cleanup.callback(cancel)
         return task
 
     def note(self, text: str) -> None:
