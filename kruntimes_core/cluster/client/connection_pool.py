@@ -78,11 +78,19 @@ class ConnectionPool(aiohttp.TCPConnector):
         if isinstance(addresses := kwargs.get("addr_infos"), list) and not self._was_refused:
             kwargs["addr_infos"] = (addresses * ATTEMPTS)[: max(ATTEMPTS, len(addresses))]
         self._was_refused = False
+        cancellations, transport = _cancellations(), None
         try:
-            return await super()._wrap_create_connection(*args, **kwargs)
+            transport, *_ = connection = await super()._wrap_create_connection(*args, **kwargs)
         except OSError as error:
             self._was_refused = error.errno == errno.ECONNREFUSED
             raise
+        finally:
+            # While the race ends its losers, it swallows a cancellation, and so also a request's timeout.
+            if _cancellations() > cancellations:
+                if transport is not None:
+                    transport.abort()
+                raise asyncio.CancelledError
+        return connection
 
     async def close(self, *, abort_ssl: bool = False) -> None:
         """Close all connections, without waiting for the server to confirm the TLS shutdowns under way.
@@ -97,6 +105,11 @@ class ConnectionPool(aiohttp.TCPConnector):
                     transport.abort()
         await super().close(abort_ssl=abort_ssl)
         await asyncio.sleep(0)  # lets the aborted sockets close
+
+
+def _cancellations() -> int:
+    task = asyncio.current_task()
+    return task.cancelling() if task else 0
 
 
 def _probing_socket(silence_seconds: int, address: aiohttp.AddrInfoType) -> socket.socket:

@@ -180,6 +180,34 @@ def test_further_attempts_race_one_that_gets_no_answer():
     play(scene)
 
 
+@pytest.mark.parametrize("tls_fails", [False, True])
+def test_a_cancellation_at_the_end_of_a_race_is_not_lost(tls_fails):
+    async def scene(site):
+        loop = asyncio.get_running_loop()
+        attempt = loop.sock_connect
+
+        async def cancel_on_losing(sock, address):
+            try:
+                await attempt(sock, address)
+            except asyncio.CancelledError:
+                request.cancel()
+                raise
+
+        async def fail(*_, sock, **__):
+            sock.close()
+            raise ConnectionResetError
+
+        if tls_fails:
+            loop.create_connection = fail
+        loop.sock_connect, site.unanswered = cancel_on_losing, 1
+        request = asyncio.create_task(site.port())
+        with pytest.raises(asyncio.CancelledError):
+            await request
+        assert {sock.fileno() for sock in site.attempts} == {-1}
+
+    play(scene)
+
+
 def test_only_the_racing_is_lost_if_aiohttp_renames_the_argument(monkeypatch):
     async def newer(connector, *, addresses):
         return addresses

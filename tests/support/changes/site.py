@@ -87,13 +87,7 @@ class Site:
 
     def spawn(self, work: Any) -> asyncio.Task[None]:
         task = self._group.create_task(work)
-
-        def cancel() -> None:
-            # On a busy machine, a task can outlive its first cancellation, and the sequence would never end.
-            if task.cancel():
-                task.get_loop().call_later(30, cancel)
-
-        self.cleanup.callback(cancel)
+        self.cleanup.callback(task.cancel)
         return task
 
     def note(self, text: str) -> None:
