@@ -101,7 +101,8 @@ class ConnectionPool(aiohttp.TCPConnector):
         """
         for transport in list(self._last_use):
             if transport.is_closing():
-                with suppress(AttributeError):  # from Python 3.11.2, if aiohttp has closed it twice
+                # The Python of Debian 12 raises this if aiohttp has closed the transport twice.
+                with suppress(AttributeError):
                     transport.abort()
         await super().close(abort_ssl=abort_ssl)
         await asyncio.sleep(0)  # lets the aborted sockets close

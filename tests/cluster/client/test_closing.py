@@ -2,7 +2,7 @@
 
 import asyncio
 import ssl
-from contextlib import suppress
+from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
 
 import pytest
@@ -16,6 +16,15 @@ from tests.cluster.client.credentials import Token, trusting
 CALL = Call(method="GET", path="/apis/x", timeout_seconds=20)
 UNFINISHED = b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n3\r\none\r\n"
 LAST = b"HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 0\r\n\r\n"
+
+
+@asynccontextmanager
+async def tls_server(respond):
+    authority, context = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    authority.issue_cert("127.0.0.1").configure_cert(context)
+    async with await asyncio.start_server(respond, "127.0.0.1", ssl=context) as server:
+        address = "https://{}:{}".format(*server.sockets[0].getsockname())
+        yield Connection(server=address, credentials=Token("x"), tls=trusting(authority))
 
 
 async def cancel_when(event, work):
@@ -55,9 +64,6 @@ async def read_all(transport, received):
     ids=["cancelled watch", "cancelled request", "response too long", "connection: close"],
 )
 def test_no_socket_outlives_the_transport(use, response, monkeypatch):
-    authority, context = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    authority.issue_cert("127.0.0.1").configure_cert(context)
-
     async def main():
         loop, received, sockets, accepted = asyncio.get_running_loop(), asyncio.Event(), [], []
         connect = loop.sock_connect
@@ -74,9 +80,7 @@ def test_no_socket_outlives_the_transport(use, response, monkeypatch):
             received.set()
 
         monkeypatch.setattr(loop, "sock_connect", note_and_connect)
-        async with await asyncio.start_server(respond_and_stop_reading, "127.0.0.1", ssl=context) as server:
-            address = "https://{}:{}".format(*server.sockets[0].getsockname())
-            connection = Connection(server=address, credentials=Token("x"), tls=trusting(authority))
+        async with tls_server(respond_and_stop_reading) as connection:
             try:
                 async with HttpTransport(connection, user_agent="test/1", connections=1) as transport:
                     await use(transport, received)
@@ -90,8 +94,6 @@ def test_no_socket_outlives_the_transport(use, response, monkeypatch):
 
 def test_closing_does_not_hide_the_error_for_a_response_that_is_not_http():
     """Aiohttp closes such a connection twice, after which the Python of Debian 12 fails to abort it."""
-    authority, context = trustme.CA(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    authority.issue_cert("127.0.0.1").configure_cert(context)
 
     async def main():
         closed = asyncio.Event()
@@ -104,9 +106,7 @@ def test_closing_does_not_hide_the_error_for_a_response_that_is_not_http():
             await writer.wait_closed()
             closed.set()
 
-        async with await asyncio.start_server(respond, "127.0.0.1", ssl=context) as server:
-            address = "https://{}:{}".format(*server.sockets[0].getsockname())
-            connection = Connection(server=address, credentials=Token("x"), tls=trusting(authority))
+        async with tls_server(respond) as connection:
             with pytest.raises(TransportError):
                 async with HttpTransport(connection, user_agent="test/1", connections=1) as transport:
                     await transport.request(CALL)
