@@ -17,4 +17,6 @@ def test_a_new_version_leaves_no_copy_of_the_former_one():
     paths = {path for pattern in patterns for path in version.ROOT.glob(pattern)} - set(rendered)
     left = re.compile(rf"(?<![Bb]efore )(?<![Ss]ince )(?<![\d.]){re.escape(former)}")
     texts = {path: changes.get(path) or path.read_text() for path in paths if path.suffix != ".pyc"}
-    assert [path.name for path, text in texts.items() if left.search(text)] == []
+    assert [path.name for path, text in texts.items() if left.search(text)] == [], (
+        f"write 'before {former}' or 'since {former}', or add this copy to deployment/version.py"
+    )
