@@ -1,7 +1,7 @@
 """The rules of placement that must be true after every write that the API server accepted, from any client.
 
-docs/performance.md lists them. This module reads objects itself, not with the scheduler's decoders, so
-that a mistake in those cannot hide a broken rule.
+`Invariant` lists them. This module reads objects itself, not with the scheduler's decoders, so that a mistake
+in those cannot hide a broken rule.
 """
 
 from __future__ import annotations
