@@ -28,9 +28,11 @@ def test_bench_accepts_each_command_of_the_script(arguments: str) -> None:
 def report(median: float) -> figures.Report:
     spread = {"median": median, "lowest": median / 2, "highest": median * 15}
     keys = [key for key, _ in figures.LATENCY_COLUMNS + figures.BACKLOG_COLUMNS]
-    names = ["decide", "whole", "a Pod", *figures.SIMULATED.values()]
+    names = ["decide", "a Pod", "a Run"]
     return {
-        "summary": dict.fromkeys([*keys, "residentBytes", "pauseSeconds", "peakBytes"], spread),
+        "summary": dict.fromkeys(
+            [*keys, "shareOfCeiling", "residentBytes", "pauseSeconds", "peakBytes"], spread
+        ),
         "workloads": [{"figures": [{"name": name, **spread} for name in names]}],
         "machine": {"processors": 7},
         "server": {"version": "v1.37.2"},
@@ -61,3 +63,12 @@ def test_a_measurement_changes_the_figures_and_nothing_else() -> None:
     assert [(row[0], len(row), row[-1]) for row in rows(written)] == [
         (row[0], len(row), row[-1]) for row in rows(PAGE)
     ]
+
+
+def test_the_page_gives_the_lowest_share_of_the_reference_rate() -> None:
+    reports = dict.fromkeys(figures.COMMANDS, report(0.9))
+    reports[figures.SPREAD] = report(0.438)
+    assert "reached at least 43 % of" in figures.rewritten(PAGE, reports)
+
+    reports[figures.SPREAD]["summary"]["shareOfCeiling"] = None
+    assert "reached at least - % of" in figures.rewritten(PAGE, reports)

@@ -8,7 +8,7 @@ from tests.explanation.asking import run_for
 from tests.explanation.obstacles import LIMIT, create, passed_by_small_runs, said, with_plugins
 
 FLOOR = 0.6
-"""Just below the lower figure in docs/performance.md, so that the test notices if `why` gets worse."""
+"""Just below the lower figure in the manual, so that the test notices if `why` gets worse."""
 
 
 @pytest.mark.parametrize(("cpu", "warned"), [(8, True), (1, False)])

@@ -69,7 +69,7 @@ def starving(seed: int) -> Workload:
     slower, load = random.choice([2, 4, 8]), random.choice([1, 1.5, 2])
     length = math.ceil((_ASKING_SECONDS + LONG_SECONDS) / slower / draw(seed).seconds)
     drawn, longer = draw(seed, length).without(random.choice([[], ["Backfill"]])), slower * load
-    drawn = drawn.ordered_by("FairQueue")  # docs/performance.md has the figures for this order
+    drawn = drawn.ordered_by("FairQueue")  # the manual has the figures for this order
     streams = {
         stream: replace(stream, timeout=stream.timeout and stream.timeout * longer)
         for stream in {one.stream for one in drawn.arrivals}
