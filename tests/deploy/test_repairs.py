@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shlex
 import subprocess
 from collections.abc import Iterator
@@ -10,16 +11,17 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from changes.rule_site import CONFLICT, CONTROLLERS, FORCE, rule_site
+from changes.rule_site import BROKEN, CONFLICT, CONTROLLERS, FORCE, plugin_files, rule_site
 
-from deployment.chart import HOST, NAMESPACE
+from deployment.chart import HOST, NAMESPACE, mounted_files
+from deployment.pods import installed_in
 from kruntimes_core.cluster.informers.pause import RESTORE_THE_ROLE
 from programs import HELM, HELM_3, Program
 from realcluster.controllers import controller_manager
 from realcluster.servers import Cluster
 from realcluster.workload import placed
 from tests.deploy.admin_kubectl import AdminKubectl
-from tests.deploy.reader import RULE, UPGRADE
+from tests.deploy.reader import RULE, SHIPPING, UPGRADE
 from tests.docs.pages import ROOT, blocks_of
 
 pytestmark = [pytest.mark.xdist_group("documented"), pytest.mark.timeout(600)]
@@ -102,6 +104,49 @@ def test_upgrades_undo_changes_by_kubectl(
     # This is why the manual's commands do not always have the option.
     if installer is HELM_3:
         assert ("unknown flag" if helm is HELM_3 else "forceConflicts enabled") in attempt(FORCE)
+
+
+@pytest.mark.parametrize("helm", [HELM_3, HELM], ids=["Helm 3", "Helm 4"])
+def test_a_rollback_after_kubectl_scale_restores_the_good_rule(
+    helm: Program, untouched: Cluster, kubectl: str, environment: dict[str, str], tmp_path: Path
+) -> None:
+    """Helm 4 needs two attempts, and the failed one adds a revision."""
+
+    def run(command: str) -> subprocess.CompletedProcess[str]:
+        words = [helm.need(), *shlex.split(command)[1:]]
+        return subprocess.run(words, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
+
+    def ship(rule: Path) -> None:
+        value = shlex.quote(f"plugins.files.rule={rule}")
+        done = run(f"{REPAIR} --install --create-namespace --set-file {value}")
+        assert done.returncode == 0, done.stderr
+
+    def deployed_rule() -> str:
+        deployment = admin.kubectl("get", f"deployment/{HOST}", f"--namespace={NAMESPACE}", "--output=json")
+        template = json.loads(deployment)["spec"]["template"]
+        find = installed_in(untouched.client(), NAMESPACE)
+        return plugin_files(mounted_files(template, find))["rule"]
+
+    admin = AdminKubectl(untouched, kubectl)
+    advice = SHIPPING.section("Go back to an earlier rule")
+    (history,) = blocks_of(advice)
+    (rollback,) = re.findall(r"`(helm rollback [^`]+)`", advice)
+    bad_rule = tmp_path / "bad_rule.py"
+    bad_rule.write_text(BROKEN)
+
+    ship(RULE)
+    ship(bad_rule)
+    assert deployed_rule() == BROKEN
+    admin.kubectl("scale", f"deployment/{HOST}", "--replicas=1", f"--namespace={NAMESPACE}")
+
+    good, _ = json.loads(run(f"{history.text} --output=json").stdout)
+    rollback = rollback.replace("REVISION", str(good["revision"]))
+    done = run(rollback)
+    if helm is HELM:
+        assert CONFLICT in done.stderr
+        done = run(f"{rollback} {FORCE}")
+    assert done.returncode == 0, done.stderr
+    assert deployed_rule() == (ROOT / RULE).read_text()
 
 
 @pytest.mark.parametrize("helm", [HELM_3, HELM], ids=["Helm 3", "Helm 4"])

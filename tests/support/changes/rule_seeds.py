@@ -52,7 +52,7 @@ class _Sequence:
         if step == "undo":
             site.undo()
         elif step == "roll back":
-            site.roll_back()
+            site.roll_back(site.revision() - 1)
         elif step == "remove":
             site.remove(self._random.choice(sorted(site.files)))
         else:

@@ -39,7 +39,7 @@ CONTROLLERS = "deployment,replicaset"
 ROLLBACK = "--rollback-on-failure"
 UPGRADE = f"helm upgrade kruntimes-scheduler deploy/chart --namespace {NAMESPACE} --values values.yaml"
 GET_VALUES = f"helm get values kruntimes-scheduler --namespace {NAMESPACE} --output yaml"
-ROLL_BACK = f"helm rollback kruntimes-scheduler --namespace {NAMESPACE}"
+ROLL_BACK = f"helm rollback kruntimes-scheduler REVISION --namespace {NAMESPACE}"
 UNDO = f"kubectl rollout undo deployment/{HOST} --namespace {NAMESPACE}"
 CONFLICT, FORCE = "conflict occurred while applying object", "--force-conflicts"
 TWO_TYPES, CLIENT_SIDE = "may not specify more than 1 volume type", "--server-side=false"
@@ -116,8 +116,8 @@ class RuleSite:
         self.note(f"the values lose {key}")
         self.run_as_advised(UPGRADE)
 
-    def roll_back(self, revision: int | None = None) -> None:
-        self.run_as_advised(f"{ROLL_BACK} {revision or ''}")
+    def roll_back(self, revision: int) -> None:
+        self.run_as_advised(ROLL_BACK.replace("REVISION", str(revision)))
         self._read_values()
 
     def undo(self) -> None:
