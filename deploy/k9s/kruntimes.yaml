@@ -1,4 +1,5 @@
-# Keys of k9s in the view of Runs. Copy this file to ~/.config/k9s/plugins/.
+# Keys of k9s in the view of Runs. Copy this file to ~/.config/k9s/plugins/ on Linux,
+# or to ~/Library/Application Support/k9s/plugins/ on a Mac.
 # k9s fills in the variables. They reach the shell as arguments, so no name is ever read as code.
 plugins:
   kruntimes-why:
