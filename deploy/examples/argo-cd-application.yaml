@@ -1,10 +1,8 @@
-# The scheduler with the guard and one rule, for Argo CD. Read docs/operate/install-from-git.md first.
-# Set your repository and your image below. The repository needs these files:
-#
-#   vendor/kruntimes/deploy/chart      this project's chart
-#   scheduler/rules/one_at_a_time.py   the rule, from docs/examples/one-at-a-time
-#
+# The scheduler with the guard, for Argo CD. Read docs/operate/install-from-git.md first.
+# Set your repository and your image below. The repository needs this project's chart in vendor/kruntimes/deploy/chart.
 # Let a parent Application sync this file, or apply it with kubectl after each change.
+#
+# The lines that begin with ## add a rule from the file scheduler/rules/my_rule.py. Uncomment them, and put in your rule's names.
 apiVersion: argoproj.io/v1alpha1
 kind: Application
 metadata:
@@ -27,13 +25,14 @@ spec:
           repository: registry.example.com/kruntimes-scheduler
         guard:
           enabled: true
-        config:
-          plugins:
-            enabled: [OneAtATime]
+        # If the scheduler already runs without a rule, add this in a second commit, after the file has rolled out.
+        ## config:
+        ##   plugins:
+        ##     enabled: [MyRule]
       # This is Helm's --set-file. A path that begins with / starts at the root of the repository.
-      fileParameters:
-        - name: plugins.files.one_at_a_time
-          path: /scheduler/rules/one_at_a_time.py
+      ## fileParameters:
+      ##   - name: plugins.files.my_rule
+      ##     path: /scheduler/rules/my_rule.py
   destination:
     server: https://kubernetes.default.svc
     namespace: kruntimes-system

@@ -1,11 +1,17 @@
-# The scheduler with the guard and one rule, for Flux. Read docs/operate/install-from-git.md first.
+# The scheduler with the guard, for Flux. Read docs/operate/install-from-git.md first.
 # Use Flux 2.9.3 or later: 2.9.0 added `literal`, and 2.9.3 corrected the loss of empty lines from rendered manifests.
 # Set your image below, and let a Flux Kustomization with `prune: true` sync the folder `scheduler`. The repository needs these files:
 #
 #   vendor/kruntimes/deploy/chart      this project's chart
 #   scheduler/flux-helm-release.yaml   this file
 #   scheduler/kustomization.yaml       a copy of flux-kustomization.yaml
-#   scheduler/rules/one_at_a_time.py   the rule, from docs/examples/one-at-a-time
+#
+# If a Kustomization syncs the root of the repository, Flux takes the chart's files for manifests, and fails on Chart.yaml.
+# To make it skip them, create vendor/kruntimes/kustomization.yaml with the line `resources: []`. Do not use .sourceignore for that,
+# because it would hide the chart from this release too.
+#
+# The lines that begin with ## add a rule from the file scheduler/rules/my_rule.py. Uncomment them here and in kustomization.yaml,
+# and put in your rule's names.
 apiVersion: helm.toolkit.fluxcd.io/v2
 kind: HelmRelease
 metadata:
@@ -19,13 +25,12 @@ spec:
   storageNamespace: kruntimes-system
   chart:
     spec:
+      # Flux reads the chart and any `valuesFiles` again only when the chart's version changes, so keep your values in this file.
+      # Do not set `reconcileStrategy: Revision`. When you revert a bad rule, Flux would then see a new chart before the rule's
+      # ConfigMap has changed, deploy the bad rule again, and wait for its timeout.
       chart: ./vendor/kruntimes/deploy/chart
       # `flux bootstrap` creates this GitRepository.
       sourceRef: {kind: GitRepository, name: flux-system}
-      # Each commit upgrades the release, but replaces Pods only if it changes their template.
-      reconcileStrategy: Revision
-      # To keep the values in a file instead, list it after the chart's own, because this list replaces the chart's defaults:
-      # valuesFiles: [./vendor/kruntimes/deploy/chart/values.yaml, ./scheduler/values.yaml]
   install:
     createNamespace: true
   upgrade:
@@ -39,13 +44,13 @@ spec:
       repository: registry.example.com/kruntimes-scheduler
     guard:
       enabled: true
-    config:
-      plugins:
-        enabled: [OneAtATime]
-  valuesFrom:
-    - kind: ConfigMap
-      name: kruntimes-scheduler-rules
-      valuesKey: one_at_a_time.py
-      targetPath: plugins.files.one_at_a_time
-      # Without this, Flux parses the source as Helm's --set does, and splits it at its commas.
-      literal: true
+    ## config:
+    ##   plugins:
+    ##     enabled: [MyRule]
+  ## valuesFrom:
+  ##   - kind: ConfigMap
+  ##     name: kruntimes-scheduler-rules
+  ##     valuesKey: my_rule.py
+  ##     targetPath: plugins.files.my_rule
+  ##     # Without this, Flux parses the source as Helm's --set does, and splits it at its commas.
+  ##     literal: true
