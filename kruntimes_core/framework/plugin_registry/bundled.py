@@ -2,6 +2,9 @@
 
 The wheel contains the packages of `plugins/` in a folder that is not on the import path. So pip does not know
 them, and each can still be installed and upgraded as a distribution of its own.
+
+A plugin may import a bundled package to subclass its plugin, whether or not that one is enabled. For that,
+`kruntimes_core/__init__.py` gives Python a finder, which calls `bundled_spec` if no other finds the package.
 """
 
 from __future__ import annotations
@@ -9,6 +12,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from importlib.machinery import ModuleSpec, PathFinder
 from importlib.metadata import EntryPoint
 from importlib.util import find_spec
 from pathlib import Path
@@ -38,8 +42,7 @@ def with_bundled(installed: Sequence[DiscoveredPlugin]) -> tuple[DiscoveredPlugi
     counting = [claim for claim in installed if claim.shadowed_by is None]
     found = list(installed)
     for claim in _bundled():
-        winners = [one for one in counting if one.name == claim.name]
-        winners += [one for one in counting if owner_key(one) == owner_key(claim)]
+        winners = _replacements(claim, counting)
         if not winners:
             found.append(claim)
             continue
@@ -61,6 +64,38 @@ def make_importable(entry_point: EntryPoint) -> None:
     """
     if isinstance(entry_point.dist, SourceTree) and str(entry_point.dist.modules) not in sys.path:
         sys.path.insert(0, str(entry_point.dist.modules))
+
+
+def bundled_spec(package: str) -> ModuleSpec | None:
+    """Return the spec of a bundled plugin's package, or None if no bundled plugin has this package.
+
+    The result is also None if an installed copy of the plugin should have the package. That copy is broken
+    then, and the bundled code must not run under its name and version.
+    """
+    for claim in _bundled():
+        tree = claim.entry_point.dist if claim.entry_point is not None else None
+        if isinstance(tree, SourceTree) and _package(claim) == package:
+            if package in map(_package, _replacements(claim, discover())):
+                return None
+            return PathFinder.find_spec(package, [str(tree.modules)])
+    return None
+
+
+def bundled_versions() -> dict[str, str]:
+    """Return the version of each bundled distribution, by its normalized name."""
+    return {owner_key(claim): claim.version for claim in _bundled()}
+
+
+def _replacements(claim: DiscoveredPlugin, installed: Sequence[DiscoveredPlugin]) -> list[DiscoveredPlugin]:
+    """Return the installed claims that have the plugin name or the distribution of a bundled claim."""
+    same_name = [other for other in installed if other.name == claim.name]
+    same_distribution = [other for other in installed if owner_key(other) == owner_key(claim)]
+    return same_name + same_distribution
+
+
+def _package(claim: DiscoveredPlugin) -> str:
+    """Return the top-level package of a claim's entry point, or "" if it has no entry point."""
+    return "" if claim.entry_point is None else claim.entry_point.module.partition(".")[0]
 
 
 def _bundled() -> Iterator[DiscoveredPlugin]:
@@ -89,7 +124,7 @@ def _is_installed_code(claim: DiscoveredPlugin) -> bool:
     """
     if claim.entry_point is None or not isinstance(claim.entry_point.dist, SourceTree):
         return False
-    package = claim.entry_point.module.partition(".")[0]
+    package = _package(claim)
     ours = claim.entry_point.dist.modules / package
     try:
         # Looking up a top-level module imports nothing.

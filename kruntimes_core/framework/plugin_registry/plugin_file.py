@@ -31,6 +31,7 @@ from kruntimes_core.model.yaml_files import SETTINGS_BYTES, read_file
 
 _ARGUMENT = re.compile(r"(?P<file>.+\.py)(:(?P<attribute>\w+))?")
 _DIGEST_LENGTH = 7
+_PACKAGE_OF_PLUGIN = re.compile(r"kruntimes_(?!core\b)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,7 +157,9 @@ def _only_plugin(tree: ast.Module, file: str) -> str | None:
 
     Raises `InputError` if several classes could be the plugin.
     """
-    classes = [] if any(map(_is_marked, tree.body)) else _plugin_classes(tree)
+    if any(map(_is_marked, tree.body)):
+        return None
+    classes = _plugin_classes(tree) or _subclasses_of_plugins(tree)
     if len(classes) > 1:
         raise InputError(
             f"{file} has the plugins {', '.join(classes)}: name one, as in {file}:{classes[0]},"
@@ -189,6 +192,28 @@ def _plugin_classes(tree: ast.Module) -> list[str]:
         if bases:
             return [name for name in bases if not any(name in named for named in bases.values())]
     return []
+
+
+def _subclasses_of_plugins(tree: ast.Module) -> list[str]:
+    """Return the names of the classes whose base comes from a package such as `kruntimes_least_loaded`.
+
+    Such a class may inherit all of its hooks. None counts if the module itself may be the plugin.
+    """
+    if _has_name(tree, frozenset(hook_names())):
+        return []
+    imported = set()
+    for node in tree.body:
+        if isinstance(node, ast.Import | ast.ImportFrom):
+            for alias in node.names:
+                module = getattr(node, "module", None) or alias.name
+                if _PACKAGE_OF_PLUGIN.match(module):
+                    imported.add(alias.asname or alias.name)
+    return [
+        node.name
+        for node in tree.body
+        if isinstance(node, ast.ClassDef)
+        and any(ast.unparse(base).partition(".")[0] in imported for base in node.bases)
+    ]
 
 
 def _is_named(names: frozenset[str], node: ast.stmt) -> bool:

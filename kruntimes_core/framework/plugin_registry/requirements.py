@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cache
 from importlib.metadata import Distribution, EntryPoint, distributions
@@ -19,6 +19,7 @@ from packaging.utils import canonicalize_name
 from packaging.version import InvalidVersion, Version
 
 from kruntimes_core import __version__
+from kruntimes_core.framework.plugin_registry.bundled import bundled_versions
 from kruntimes_core.framework.plugin_registry.discovery import Metadata, in_order
 from kruntimes_core.framework.plugin_registry.errors import Omission
 
@@ -45,10 +46,8 @@ class _Need(NamedTuple):
 class Requirements:
     """Compares requirements with the distributions on an import path."""
 
-    def __init__(self, path: Sequence[str], bundled: Mapping[str, str]) -> None:
-        """`bundled` has the version of each bundled distribution, because those are not on the path."""
+    def __init__(self, path: Sequence[str]) -> None:
         self._path = list(path)
-        self._included = {**bundled, _CORE: __version__}
 
     def unmet(self, entry_point: EntryPoint, owner: str) -> Iterator[Omission]:
         """Yield an omission for each package that the plugin of the distribution `owner` lacks.
@@ -126,7 +125,7 @@ class Requirements:
             install += ", because somebody else may own its name on an index"
         if found is not None and found.problem is not None:
             return Omission(f"{needs}, which cannot be checked", found.problem)
-        version = self._included.get(name) if found is None else found.version
+        version = _included().get(name) if found is None else found.version
         if version is None:
             # Somebody else may own this name on a public index.
             remove = f"remove it from the dependencies of {through[-1]}, because the scheduler is {_CORE}"
@@ -136,7 +135,7 @@ class Requirements:
         other = f"install a version of {through[-1].partition(' ')[0]} that accepts {version}"
         if of_core:
             advice = install
-        elif name in self._included or name in self._used_by_core():
+        elif name in _included() or name in self._used_by_core():
             advice = f"{other}, because the scheduler itself uses {requirement.name}"
         else:
             advice = f"{install}, or {other}"
@@ -151,7 +150,12 @@ class Requirements:
 @cache
 def unmet_by_scheduler(path: tuple[str, ...]) -> tuple[Omission, ...]:
     """Return what the scheduler itself lacks. It is read once, because Python keeps what it has imported."""
-    return tuple(Requirements(path, {}).unmet_by_core())
+    return tuple(Requirements(path).unmet_by_core())
+
+
+def _included() -> dict[str, str]:
+    """Return the versions of the scheduler and of its bundled distributions, which are not on the path."""
+    return {**bundled_versions(), _CORE: __version__}
 
 
 def _lines(distribution: Distribution) -> list[str]:

@@ -1,5 +1,6 @@
 """The plugins that come with the scheduler, and what happens when something installed has their names."""
 
+import importlib.util
 import logging
 import sys
 
@@ -7,7 +8,14 @@ import pytest
 
 from kruntimes_core.cli.main import main
 from kruntimes_core.framework.configuration import build_profiles, describe_plugins, load_configuration
-from kruntimes_core.framework.plugin_registry import PluginRegistry, bundled, registry
+from kruntimes_core.framework.plugin_registry import (
+    PluginRegistry,
+    SourceTree,
+    bundled,
+    discovery,
+    registry,
+    requirements,
+)
 from kruntimes_core.framework.plugin_registry.plugin_file import PluginFile
 from kruntimes_core.model.messages import InputError
 
@@ -121,3 +129,87 @@ def test_overriding_a_bundled_filter_with_a_plugin_that_is_off_by_default_is_ref
 def test_a_damaged_bundled_plugin_keeps_the_scheduler_from_starting(project):
     project.write_text("[proj")
     assert f"{project} cannot be read: reinstall kruntimes-core" in refusal()
+
+
+BASE = "kruntimes_base"
+SUBCLASS = f"from {BASE} import Rule\nclass Team(Rule):\n  on_by_default = True\n"
+
+
+@pytest.fixture
+def base(environment, project, monkeypatch):
+    """Give the bundled plugin a package whose name is like those of the real ones, and return its file."""
+    modules = project.parent / "src"
+    (modules / "the_rule").rename(modules / BASE)
+    project.write_text(project.read_text().replace("the_rule", BASE))
+    environment.modules.append(BASE)
+    monkeypatch.setattr(discovery, "distributions", environment.distributions)
+    return modules / BASE / "__init__.py"
+
+
+@pytest.mark.parametrize("order", [("Team", "RunAffinity"), ("RunAffinity", "Team")])
+def test_a_subclass_of_a_bundled_plugin_loads_before_or_after_its_base(environment, base, order):
+    environment.install("Team", SUBCLASS)
+    found = PluginRegistry()
+    classes = {name: found.load(name).value for name in order}
+    assert classes["Team"].__base__ is classes["RunAffinity"]
+
+
+def test_a_subclass_may_take_the_name_of_its_bundled_base(environment, base):
+    environment.install("RunAffinity", SUBCLASS, value=":Team")
+    assert PluginRegistry().load("RunAffinity").value.__name__ == "Team"
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        SUBCLASS,
+        f"import {BASE}\nclass Helper(dict): ...\nclass Team({BASE}.Rule): ...",
+        f"from {BASE} import Rule as Base\nclass Team(Base): ...",
+        f"from kruntimes_core import Reject\n{SUBCLASS}class Helper(Reject): ...",
+    ],
+    ids=["name", "module", "alias", "beside a subclass of a public name"],
+)
+def test_a_file_may_have_a_subclass_that_inherits_all_hooks(environment, base, source):
+    (file := environment.root / "mine.py").write_text(source)
+    assert PluginFile.read(str(file)).name == "Team"
+
+
+def test_a_module_with_hooks_stays_the_plugin_beside_a_subclass(environment, base):
+    (file := environment.root / "mine.py").write_text(SUBCLASS + "filter = Team().filter")
+    assert PluginRegistry((), [PluginFile.read(str(file))]).error("Mine") is None
+
+
+def test_a_bundled_package_can_be_imported_without_a_registry(base):
+    assert importlib.import_module(BASE).__file__ == str(base)
+    assert importlib.util.find_spec("kruntimes_other") is None
+
+
+def test_an_installed_package_is_imported_instead_of_the_bundled_one(environment, base):
+    (installed := environment.root / f"{BASE}.py").write_text(SOURCE)
+    assert importlib.import_module(BASE).__file__ == str(installed)
+
+
+@pytest.mark.parametrize("distribution", [OURS, "a-fork"])
+def test_the_bundled_code_does_not_stand_in_for_an_installed_copy_that_lost_its_files(
+    environment, base, distribution
+):
+    environment.claim(distribution, "2.0", f"RunAffinity = {BASE}:Rule")
+    assert f"No module named '{BASE}'" in refusal()
+
+
+def test_the_import_of_another_missing_module_does_not_read_the_bundled_plugins(monkeypatch):
+    asked = []
+    monkeypatch.setattr(bundled, "bundled_spec", asked.append)
+    for name in ("absent_library", "kruntimes_core.absent", "kruntimes_absent"):
+        assert importlib.util.find_spec(name) is None
+    assert asked == ["kruntimes_absent"]
+
+
+def test_a_folder_may_require_the_bundled_distribution_of_its_base(environment, base, monkeypatch):
+    monkeypatch.setattr(requirements, "distributions", lambda name, path: [])
+    module = environment.install("Team", SUBCLASS)
+    (environment.root / "pyproject.toml").write_text(
+        f'[project]\nname = "team"\ndependencies = ["{OURS}>=2"]\n'
+        f'entry-points."kruntimes.plugins".Team = "{module}:Team"\n'
+    )
+    assert PluginRegistry([SourceTree(environment.root)]).omissions("Team") == []

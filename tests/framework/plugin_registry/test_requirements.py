@@ -181,5 +181,5 @@ def test_the_unmet_requirements_of_the_scheduler_are_logged(environment, put, ca
 def test_a_plugin_is_not_taken_for_the_scheduler_because_of_its_name(environment, put):
     put("acme", "gone")
     (entry_point,) = (one for found in environment.distributions() for one in found.entry_points)
-    (omission,) = requirements.Requirements([], {}).unmet(entry_point, "kruntimes-core extras 1.0")
+    (omission,) = requirements.Requirements([]).unmet(entry_point, "kruntimes-core extras 1.0")
     assert omission.advice == "install gone where the plugin is installed"
