@@ -7,12 +7,14 @@ with a `problem` that mentions its folder.
 
 from __future__ import annotations
 
+import hashlib
 import re
 import sys
+from base64 import urlsafe_b64encode
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from importlib.metadata import Distribution, EntryPoint, distributions
+from importlib.metadata import Distribution, EntryPoint, PackagePath, distributions
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -122,17 +124,28 @@ def other_owner(entry_point: EntryPoint, installed: Iterable[Distribution] | Non
     """Describe the other distribution whose module Python imports in place of this entry point's.
 
     This compares their lists of files. It returns None if there is no such distribution, or if the entry
-    point's owner lists no such module (it is an editable install, or points into another package).
+    point's owner lists no such module (it is an editable install, or points into another package). The
+    packages around the module may belong to others, as long as they do not hide the owner's files.
     """
-    owner, path = entry_point.dist, _imported_file(entry_point.module)
-    if owner is None or path is None:
+    owner = entry_point.dist
+    imported = _imported_file(entry_point.module)
+    if owner is None or imported is None:
         return None
-    file, prefix = path
+    path, prefix = imported
+    file = path.resolve()
     listed = _located(owner, prefix)
-    if not listed or file in listed:
+    if not listed:
+        return None
+    if file in listed:
+        # pip lets a distribution overwrite another's file. That is harmless for a package around the module.
+        if ".".join(prefix) != entry_point.module or _is_unchanged(file, listed[file]):
+            return None
+    elif path.parent.resolve() == Path(str(owner.locate_file("/".join(prefix)))).resolve():
+        # This is the `__init__.py` of a package to which the owner only adds files.
         return None
     for other in distributions() if installed is None else installed:
-        if file in _located(other, prefix):
+        record = _located(other, prefix).get(file)
+        if record is not None and (file not in listed or _is_unchanged(file, record)):
             known = _metadata(other)
             return f"{known.name} {known.version} ({file})"
     return None
@@ -303,33 +316,55 @@ def module_changed_at(module: str) -> int | None:
 
 
 def _imported_file(module: str) -> tuple[Path, tuple[str, ...]] | None:
-    """Return the file of the outermost package or module on this dotted path, and the parts of its name.
+    """Return the file of the innermost package or module on this dotted path, and the parts of its name.
 
     Namespace packages have no file and are skipped. Returns None if no file is found.
     """
     parts = tuple(module.split("."))
-    for length in range(1, len(parts) + 1):
-        file = getattr(sys.modules.get(".".join(parts[:length])), "__file__", None)
-        if isinstance(file, str):
-            return Path(file).resolve(), parts[:length]
-    # Its import failed. Looking up a top-level module imports nothing.
-    with suppress(ImportError, ValueError):
-        spec = find_spec(parts[0])
-        if spec is not None and spec.has_location and spec.origin is not None:
-            return Path(spec.origin).resolve(), parts[:1]
+    for length in range(len(parts), 0, -1):
+        file = _file_of(".".join(parts[:length]))
+        if file is not None:
+            return Path(file), parts[:length]
     return None
 
 
-def _located(distribution: Distribution, prefix: tuple[str, ...]) -> frozenset[Path]:
-    """Return the resolved paths of the files that a distribution lists for the module or package `prefix`."""
+def _file_of(module: str) -> str | None:
+    """Return the file of a module, even if its import has failed, or None. This imports nothing."""
+    file = getattr(sys.modules.get(module), "__file__", None)
+    if isinstance(file, str):
+        return file
+    parent = module.rpartition(".")[0]
+    if parent and parent not in sys.modules:
+        # `find_spec` would import the parent.
+        return None
+    with suppress(ImportError, ValueError):
+        spec = find_spec(module)
+        if spec is not None and spec.has_location:
+            return spec.origin
+    return None
+
+
+def _located(distribution: Distribution, prefix: tuple[str, ...]) -> dict[Path, PackagePath]:
+    """Return what a distribution lists for the module or package `prefix`, by each file's resolved path."""
     try:
-        return frozenset(
-            Path(str(distribution.locate_file(file))).resolve()
+        return {
+            Path(str(distribution.locate_file(file))).resolve(): file
             for file in distribution.files or ()
             if _belongs(file.parts, prefix)
-        )
+        }
     except Exception:  # noqa: BLE001 - treat an unreadable list as empty
-        return frozenset()
+        return {}
+
+
+def _is_unchanged(file: Path, record: PackagePath) -> bool:
+    """Return whether a file has the hash that its distribution lists, or True if that cannot be told."""
+    if record.hash is None:
+        return True
+    try:
+        digest = hashlib.new(record.hash.mode, file.read_bytes()).digest()
+    except (OSError, ValueError):
+        return True
+    return urlsafe_b64encode(digest).decode().rstrip("=") == record.hash.value
 
 
 def _belongs(parts: tuple[str, ...], prefix: tuple[str, ...]) -> bool:

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import hashlib
+import sys
+from base64 import urlsafe_b64encode
 from pathlib import Path
 from typing import Any
 
@@ -125,10 +128,14 @@ def ship(root: Path, distribution: str, entry: str, files: dict[str, str], *, li
         f"[kruntimes.plugins]\n{entry}\n".encode() if entry else None,
     )
     for name, source in files.items():
-        (root / name).parent.mkdir(exist_ok=True)
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).write_text(source)
     if listed:
-        (info / "RECORD").write_text("".join(f"{name},,\n" for name in files))
+        (info / "RECORD").write_text("".join(f"{name},{hashed(text)},\n" for name, text in files.items()))
+
+
+def hashed(text: str) -> str:
+    return "sha256=" + urlsafe_b64encode(hashlib.sha256(text.encode()).digest()).decode().rstrip("=")
 
 
 @pytest.mark.parametrize("file", ["{0}.py", "{0}/__init__.py"])
@@ -160,3 +167,75 @@ def test_shadowing_is_not_reported_unless_both_distributions_list_their_files(
     monkeypatch.syspath_prepend(environment.root / "acme")
     monkeypatch.syspath_prepend(environment.root / "zoo")
     assert environment.registry(environment.distributions("zoo", "acme")).error("Alpha") is None
+
+
+OUTER = "acme/__init__.py"
+IDLE = "acme/providers/idle.py"
+ENTRY = "Alpha = acme.providers.idle:Alpha"
+
+
+@pytest.fixture
+def site(environment: Any) -> Path:
+    """A folder on the path, in which distributions may share the package `acme`."""
+    environment.modules += ["acme", "acme.providers", "acme.providers.idle"]
+    return environment.root
+
+
+@pytest.mark.parametrize(
+    ("idle", "core"),
+    [
+        ({}, {OUTER: ""}),
+        ({}, {OUTER: "", "acme/providers/__init__.py": ""}),
+        ({OUTER: "# This one is overwritten."}, {OUTER: ""}),
+        ({}, {IDLE: PLUGIN}),
+    ],
+)
+def test_a_plugin_loads_from_a_package_that_it_shares_with_another_distribution(
+    environment: Any, site: Path, idle: dict[str, str], core: dict[str, str]
+) -> None:
+    ship(site, "idle", ENTRY, {IDLE: PLUGIN, **idle})
+    ship(site, "core", "", core)
+    assert environment.registry().error("Alpha") is None
+
+
+@pytest.mark.parametrize(
+    ("outer", "idle", "entry", "cause"),
+    [
+        ("", "1 / 0", ENTRY, "ZeroDivisionError"),
+        ("1 / 0", PLUGIN, ENTRY, "ZeroDivisionError"),
+        ("", PLUGIN, ENTRY.replace("idle", "idel"), "No module named 'acme.providers.idel'"),
+    ],
+    ids=["in the module", "in the package", "in the entry point"],
+)
+def test_a_mistake_in_a_shared_package_is_reported_as_what_it_is(
+    environment: Any, site: Path, outer: str, idle: str, entry: str, cause: str
+) -> None:
+    ship(site, "core", "", {OUTER: outer})
+    ship(site, "idle", entry, {IDLE: idle})
+    assert cause in environment.registry().error("Alpha").cause
+
+
+@pytest.mark.parametrize("theirs", [PLUGIN + "# another rule", "1 / 0"], ids=["loads", "raises"])
+def test_a_plugin_whose_file_another_distribution_has_overwritten_is_refused(
+    environment: Any, site: Path, theirs: str
+) -> None:
+    ship(site, "idle", ENTRY, {IDLE: PLUGIN})
+    ship(site, "core", "", {OUTER: "", IDLE: theirs})
+    assert "is shipped by idle and by core 1" in environment.registry().error("Alpha").cause
+
+
+def test_a_file_that_was_edited_after_its_installation_loads(environment: Any, site: Path) -> None:
+    ship(site, "idle", ENTRY, {IDLE: PLUGIN})
+    (site / IDLE).write_text(PLUGIN + "# edited")
+    assert environment.registry().error("Alpha") is None
+
+
+@pytest.mark.parametrize(("folder", "file"), [("elsewhere", OUTER), ("", "acme.py")])
+def test_a_plugin_whose_package_another_distribution_hides_is_refused(
+    environment: Any, site: Path, folder: str, file: str
+) -> None:
+    ship(site, "idle", ENTRY, {IDLE: PLUGIN})
+    ship(site / folder, "core", "", {file: ""})
+    sys.path.append(str(site / folder))
+    registry = environment.registry(environment.distributions("", folder))
+    assert "is shipped by idle and by core 1" in registry.error("Alpha").cause
