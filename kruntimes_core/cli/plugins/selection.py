@@ -26,7 +26,7 @@ def select_plugins(wanted: str | None, files: Sequence[PluginFile]) -> tuple[Plu
         return registry, (wanted,)
     if not os.path.exists(wanted) and os.sep not in wanted:
         for ignored in registry.ignored:
-            if wanted in (ignored.name, ignored.entry_point.name, ignored.entry_point.attr):
+            if ignored.is_named(wanted):
                 raise InputError(f"{ignored.problem}: {ignored.advice}")
         raise InputError(f"no plugin {wanted!r} is installed{did_you_mean(wanted, registry.names)}")
     tree = SourceTree(Path(wanted))

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import os
+import re
 import tomllib
 from importlib.metadata import Distribution
 from pathlib import Path
 from typing import Any
 
 from kruntimes_core.framework.plugin_registry.discovery import ENTRY_POINT_GROUP, relevant
-from kruntimes_core.framework.plugin_registry.wrong_group import ignored_plugins
+from kruntimes_core.framework.plugin_registry.wrong_group import ignored_plugins, is_reference, plugin_name
 from kruntimes_core.model.messages import InputError
+
+# Other characters could make the line in `entry_points.txt` a comment, a heading, or another entry point.
+_NAME = re.compile(r"\w[\w .-]*")
 
 
 class SourceTree(Distribution):
@@ -22,18 +26,14 @@ class SourceTree(Distribution):
         self.modules = (folder / "src" if (folder / "src").is_dir() else folder).absolute()
         """The folder from which its modules are imported."""
         file = folder / "pyproject.toml"
-        try:
-            project = tomllib.loads(file.read_text(encoding="utf-8"))["project"]
-            self._files = {"METADATA": _metadata(project, folder), "entry_points.txt": _entry_points(project)}
-            has_plugin = bool(project["entry-points"].get(ENTRY_POINT_GROUP))
-        except OSError as error:
-            advice = "name a plugin, a Python file, or the folder of a package"
-            raise InputError(f"{file}: {str(error.strerror).lower()}: {advice}") from error
-        except ValueError as error:
-            raise InputError(f"{file}: {error}: correct it") from error
-        except (KeyError, TypeError, AttributeError):
-            self._files, has_plugin = {}, False
-        if not has_plugin:
+        project = _table(_read(file), "project")
+        groups = _groups(project)
+        for group, entries in groups.items():
+            for name, target in entries.items():
+                if problem := _mistake(group, name, target):
+                    raise InputError(f"{file}: {problem}")
+        self._files = {"METADATA": _metadata(project, folder), "entry_points.txt": _entry_points(groups)}
+        if not groups.get(ENTRY_POINT_GROUP):
             for ignored in ignored_plugins(relevant([self])):
                 raise InputError(f"{file}: {ignored.problem}: {ignored.advice}")
             raise InputError(
@@ -49,6 +49,43 @@ class SourceTree(Distribution):
         return self._folder / path
 
 
+def _read(file: Path) -> dict[str, Any]:
+    """Return the contents of a TOML file. Raises `InputError`."""
+    try:
+        return tomllib.loads(file.read_text(encoding="utf-8"))
+    except OSError as error:
+        advice = "name a plugin, a Python file, or the folder of a package"
+        raise InputError(f"{file}: {str(error.strerror).lower()}: {advice}") from error
+    except (ValueError, RecursionError) as error:
+        raise InputError(f"{file}: {error}: correct it") from error
+
+
+def _table(parent: dict[str, Any], key: str) -> dict[str, Any]:
+    """Return the table under a key, or an empty one if the key is missing or has another kind of value."""
+    value = parent.get(key)
+    return value if isinstance(value, dict) else {}
+
+
+def _groups(project: dict[str, Any]) -> dict[str, dict[str, Any]]:
+    """Return the entry points of each group that may be meant for the scheduler."""
+    groups = _table(project, "entry-points")
+    return {group: _table(groups, group) for group in groups if group.lower().startswith("kruntimes")}
+
+
+def _mistake(group: str, name: str, target: object) -> str | None:
+    """Return what is wrong with an entry point and how to write it, or None if its form is right."""
+    if group != ENTRY_POINT_GROUP:
+        if not isinstance(target, dict):
+            return None
+        return (
+            f"the group {group}.{name} has no quotes, so TOML splits it at the dot: write"
+            f' [project.entry-points."{group}.{name}"]'
+        )
+    if _NAME.fullmatch(name) and isinstance(target, str) and is_reference(target):
+        return None
+    return f'the entry point {name!r} has the wrong form: write it as {plugin_name(name)} = "MODULE:CLASS"'
+
+
 def _metadata(project: dict[str, Any], folder: Path) -> str:
     required = project.get("dependencies")
     lines = [f"Name: {project.get('name', folder)}", f"Version: {project.get('version', '')}"]
@@ -57,9 +94,8 @@ def _metadata(project: dict[str, Any], folder: Path) -> str:
     return "\n".join([*lines, ""])
 
 
-def _entry_points(project: dict[str, Any]) -> str:
+def _entry_points(groups: dict[str, dict[str, Any]]) -> str:
     lines = []
-    for group, entries in project["entry-points"].items():
-        if group.lower().startswith("kruntimes"):
-            lines += [f"[{group}]", *(f"{name} = {value}" for name, value in entries.items())]
+    for group, entries in groups.items():
+        lines += [f"[{group}]", *(f"{name} = {target}" for name, target in entries.items())]
     return "\n".join(lines)

@@ -38,11 +38,26 @@ class IgnoredPlugin:
     @property
     def advice(self) -> str:
         """What the plugin's author has to change."""
-        lacks_class = "" if self.entry_point.attr else " (with :CLASS if the hooks are in a class)"
+        target = f'"{self.entry_point.value}"'
+        if not is_reference(self.entry_point.value):
+            target = '"MODULE:CLASS"'
+        elif not self.entry_point.attr:
+            target += " (with :CLASS if the hooks are in a class)"
         return (
-            f'move it to [project.entry-points."{ENTRY_POINT_GROUP}"] as {self.name} ='
-            f' "{self.entry_point.value}"{lacks_class}, and install the package again'
+            f'move it to [project.entry-points."{ENTRY_POINT_GROUP}"] as {self.name} = {target}, and install'
+            " the package again"
         )
+
+    def is_named(self, name: str) -> bool:
+        """Return whether a user may mean this plugin by `name`: its own, its entry point's or its class's."""
+        if name in (self.name, self.entry_point.name):
+            return True
+        return is_reference(self.entry_point.value) and name == self.entry_point.attr
+
+
+def is_reference(text: str) -> bool:
+    """Return whether an entry point can have this value. Otherwise its `module` and `attr` raise errors."""
+    return "\n" not in text and EntryPoint.pattern.match(text.strip()) is not None
 
 
 def plugin_name(text: str) -> str:
@@ -67,8 +82,16 @@ def _ignored(metadata: Metadata) -> list[IgnoredPlugin]:
         return [
             IgnoredPlugin(plugin_name(one.name), f"{metadata.name} {metadata.version}", one)
             for one in entry_points
-            if _SIMILAR_GROUP.fullmatch(one.group)
-            and not any(one.module == other.module and one.attr in (None, other.attr) for other in right)
+            if _SIMILAR_GROUP.fullmatch(one.group) and not _is_among(one, right)
         ]
     except Exception:  # noqa: BLE001 - discovery reports unreadable entry points if they may be a plugin's
         return []
+
+
+def _is_among(entry_point: EntryPoint, others: Iterable[EntryPoint]) -> bool:
+    """Return whether one of the others refers to the same object, or to an object in the same module."""
+    if not is_reference(entry_point.value):
+        return False
+    return any(
+        entry_point.module == other.module and entry_point.attr in (None, other.attr) for other in others
+    )

@@ -7,7 +7,8 @@ from types import SimpleNamespace
 import pluggy
 import pytest
 
-from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
+from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry, SourceTree
+from kruntimes_core.model.messages import InputError
 
 MARKERS = """
 import pluggy
@@ -18,6 +19,7 @@ own = pluggy.HookimplMarker("kruntimes_acme")
 CLASS = "class Rule:\n  @hookimpl\n  def filter(self, pod): ...\n"
 TOP = "@hookimpl\ndef score(pod): return 1\n"
 MARKER = 'is marked with HookimplMarker("kruntimes_core") instead of "kruntimes": mark it with the hookimpl'
+GROUP = '[project.entry-points."kruntimes.plugins"]'
 PREFIX = "has a prefix, but hooks have none in kruntimes"
 
 
@@ -134,6 +136,44 @@ def test_an_entry_point_in_a_similar_group_is_reported_and_not_loaded(environmen
     registry = environment.registry()
     assert [one.name for one in registry.ignored] == ignored
     assert registry.names == (("A",) if "[kruntimes.plugins]" in entry_points else ())
+
+
+@pytest.mark.parametrize("beside", ["", "[kruntimes.plugins]\nA = m:A"])
+def test_a_malformed_entry_point_in_a_similar_group_is_reported(environment, beside):
+    environment.claim("acme", "1.0", "")
+    file = environment.root / "acme-1.0.dist-info" / "entry_points.txt"
+    file.write_text(f"[kruntimes]\nrule = src/m.py:Rule\n{beside}")
+    found = [(one.is_named("Other"), one.advice) for one in environment.registry().ignored]
+    advice = f'move it to {GROUP} as Rule = "MODULE:CLASS", and install the package again'
+    # Since 3.15, Python reads no entry point of such a file.
+    assert found == ([(False, advice)] if sys.version_info < (3, 15) else [])
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ('[project.entry-points.kruntimes.plugins]\nA = "m:A"', f"splits it at the dot: write {GROUP}"),
+        ('[project.entry-points]\nkruntimes.plugins.A = "m:A"', f"splits it at the dot: write {GROUP}"),
+        (f'{GROUP}\nA = "m:A"\n[project.entry-points.kruntimes.plugins]\nB = "m:B"', "has no quotes"),
+        ('[project.entry-points.kruntimes]\nplugins = ["A = m:A"]', GROUP),
+        ('[project.entry-points.kruntimes]\nA = "src/m.py"', GROUP),
+        (f'[{GROUP}]\nA = "m:A"', f"names no plugin: add it to {GROUP}"),
+        ('[project.entry-points]\n"kruntimes.plugins" = "m:A"', "names no plugin"),
+        ("project = 1", "names no plugin"),
+        (f'{GROUP}\nA = ["m:A"]', 'write it as A = "MODULE:CLASS"'),
+        (f'{GROUP}\nA.B = "m:A"', 'write it as A = "MODULE:CLASS"'),
+        (f'{GROUP}\nA = "src/m.py:A"', 'write it as A = "MODULE:CLASS"'),
+        (f'{GROUP}\nA = "m\\n:A"', 'write it as A = "MODULE:CLASS"'),
+        (f'{GROUP}\n"#A" = "m:A"', 'write it as A = "MODULE:CLASS"'),
+        (f"a = {'[' * 5000}", "correct it"),
+    ],
+    ids=lambda text: text[-30:],
+)
+def test_a_pyproject_of_the_wrong_form_is_refused_with_the_right_form(tmp_path, text, said):
+    (tmp_path / "pyproject.toml").write_text(text)
+    with pytest.raises(InputError) as caught:
+        SourceTree(tmp_path)
+    assert said in str(caught.value)
 
 
 @pytest.mark.parametrize("option", ["", "tryfirst=True", "specname='filter'"])
