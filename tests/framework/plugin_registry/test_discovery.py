@@ -207,11 +207,12 @@ def test_a_plugin_loads_from_a_package_that_it_shares_with_another_distribution(
     ],
     ids=["in the module", "in the package", "in the entry point"],
 )
+@pytest.mark.parametrize("more", [{}, {OUTER: "# This one is overwritten."}])
 def test_a_mistake_in_a_shared_package_is_reported_as_what_it_is(
-    environment: Any, site: Path, outer: str, idle: str, entry: str, cause: str
+    environment: Any, site: Path, outer: str, idle: str, entry: str, cause: str, more: dict[str, str]
 ) -> None:
+    ship(site, "idle", entry, {IDLE: idle, **more})
     ship(site, "core", "", {OUTER: outer})
-    ship(site, "idle", entry, {IDLE: idle})
     assert cause in environment.registry().error("Alpha").cause
 
 
