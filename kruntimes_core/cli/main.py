@@ -190,7 +190,14 @@ def _line(error: Exception) -> str:
             return f"cannot {doing}: {_lowered(error.strerror or str(error))}"
         case MemoryError():
             return "there is not enough memory: give less input, or allow more memory"
-    return f"unexpected {type(error).__name__}: {error} (set {DEBUG}=1 to see where)"
+    return _unmet() or f"unexpected {type(error).__name__}: {error} (set {DEBUG}=1 to see where)"
+
+
+def _unmet() -> str | None:
+    # Imported late, because a command that does not fail has no use for it.
+    from kruntimes_core.cli.own_requirements import unmet_requirements
+
+    return unmet_requirements()
 
 
 def _lowered(message: str) -> str:

@@ -45,6 +45,15 @@ def start() -> int:
         return code
     except KeyboardInterrupt:
         return _SIGNALLED + signal.SIGINT
+    except Exception:
+        # `main` reports its own errors, but it cannot even be imported without the right click.
+        from kruntimes_core.cli.own_requirements import unmet_requirements
+
+        unmet = unmet_requirements()
+        if unmet is None:
+            raise
+        sys.stderr.write(f"error: {unmet}\n")
+        return _BAD_INPUT
     finally:
         _end_quietly()
 

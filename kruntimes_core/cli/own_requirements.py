@@ -1,0 +1,73 @@
+"""Explains a failure by a library that the installation of a plugin has replaced or removed.
+
+The plugin registry warns of the same libraries, but it cannot be imported without several of them. This
+module therefore works with the standard library alone. It is imported only after a failure, so that it adds
+nothing to a healthy start.
+"""
+
+from __future__ import annotations
+
+import shlex
+from importlib.metadata import requires, version
+
+from kruntimes_core import __version__
+
+_CORE = "kruntimes-core"
+_PACKAGING = "packaging"
+
+
+def unmet_requirements() -> str | None:
+    """Return one line with the libraries that are missing or have a wrong version, and what to install.
+
+    Returns None if there are no such libraries.
+    """
+    unmet = _unmet(_declared())
+    if not unmet:
+        return None
+    needs = ", and it needs ".join(_problem(name, wanted) for name, wanted in unmet.items())
+    libraries = shlex.join(unmet.values())
+    them = "it" if len(unmet) == 1 else "them"
+    advice = f"install {libraries} where the scheduler is installed, and use only plugins that accept {them}"
+    return f"{_CORE} {__version__} needs {needs}: {advice}"
+
+
+def _declared() -> list[str]:
+    try:
+        return requires(_CORE) or []
+    except (ImportError, OSError, ValueError):  # the command runs from a checkout, or the metadata is broken
+        return []
+
+
+def _unmet(lines: list[str]) -> dict[str, str]:
+    """Return the requirements that apply to this machine and are not met, by the library's name."""
+    try:
+        from packaging.requirements import Requirement
+        from packaging.version import InvalidVersion, Version
+    except ImportError:
+        # No version can be compared without this library, so it has to be repaired first.
+        return {_PACKAGING: line for line in lines if line.startswith(_PACKAGING)}
+    unmet = {}
+    for requirement in map(Requirement, lines):
+        if requirement.marker is not None and not requirement.marker.evaluate({"extra": ""}):
+            continue
+        used = _version(requirement.name)
+        try:
+            is_met = used is not None and requirement.specifier.contains(Version(used), prereleases=True)
+        except InvalidVersion:  # as in the registry's warning, such a version is not blamed
+            continue
+        if not is_met:
+            unmet[requirement.name] = f"{requirement.name}{requirement.specifier}"
+    return unmet
+
+
+def _problem(name: str, wanted: str) -> str:
+    used = _version(name)
+    return f"{wanted}, which is not installed" if used is None else f"{wanted}, but {name} {used} is used"
+
+
+def _version(name: str) -> str | None:
+    """Return the installed version of a library, or None if it has no metadata that can be read."""
+    try:
+        return version(name)
+    except (ImportError, KeyError, OSError, ValueError):
+        return None
