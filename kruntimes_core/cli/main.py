@@ -17,6 +17,7 @@ from kruntimes_core import __version__
 from kruntimes_core.cli.commands import DEBUG, PROGRAM, USER_ENVIRONMENT, Exit, LazyGroup
 from kruntimes_core.cli.completion import complete_for_kubectl, complete_for_shell
 from kruntimes_core.cli.options import examples, output_option
+from kruntimes_core.cli.short_options import KubectlStyleCommand
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.output.screen import lost_its_reader, size_in_environment
 from kruntimes_core.output.text import printable
@@ -64,7 +65,7 @@ def app() -> None:
     """
 
 
-@app.command(epilog=examples("kruntimes version -o json"))
+@app.command(cls=KubectlStyleCommand, epilog=examples("kruntimes version -o json"))
 @output_option(("text", "json", "yaml"), "How to show the versions.")
 def version(form: str) -> Exit:
     """Show the versions of kruntimes and of its Python."""
@@ -180,6 +181,12 @@ def _line(error: Exception) -> str:
             return f"{_lowered(error.format_message())} (see {path} --help)"
         case click.ClickException():
             return _lowered(error.format_message())
+        case InputError() if _is_load_error(error):
+            # The plugin may have a fault of its own, so its error stays in the line.
+            unmet = _unmet()
+            return str(error) if unmet is None else f"{unmet}; that may be the cause of this error: {error}"
+        case InputError() if _comes_from_an_import(error):
+            return _unmet() or str(error)
         case InputError():
             return str(error)
         case OSError() if error.filename is not None and error.filename == os.environ.get(_TLS_KEYS):
@@ -191,6 +198,18 @@ def _line(error: Exception) -> str:
         case MemoryError():
             return "there is not enough memory: give less input, or allow more memory"
     return _unmet() or f"unexpected {type(error).__name__}: {error} (set {DEBUG}=1 to see where)"
+
+
+def _is_load_error(error: InputError) -> bool:
+    """Return whether a plugin could not be loaded. This imports nothing, because an import may fail."""
+    registry = sys.modules.get("kruntimes_core.framework.plugin_registry")
+    return registry is not None and isinstance(error, registry.LoadError)
+
+
+def _comes_from_an_import(error: BaseException) -> bool:
+    """Return whether an import that failed is among the causes of an error."""
+    cause = error.__cause__
+    return cause is not None and (isinstance(cause, ImportError) or _comes_from_an_import(cause))
 
 
 def _unmet() -> str | None:

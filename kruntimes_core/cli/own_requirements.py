@@ -45,7 +45,8 @@ def _unmet(lines: list[str]) -> dict[str, str]:
         from packaging.version import InvalidVersion, Version
     except ImportError:
         # No version can be compared without this library, so it has to be repaired first.
-        return {_PACKAGING: line for line in lines if line.startswith(_PACKAGING)}
+        wanted = next((line for line in lines if line.startswith(_PACKAGING)), None)
+        return {} if wanted is None else {_PACKAGING: wanted}
     unmet = {}
     for requirement in map(Requirement, lines):
         if requirement.marker is not None and not requirement.marker.evaluate({"extra": ""}):
