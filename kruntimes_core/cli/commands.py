@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 import click
 
+from kruntimes_core.cli.short_options import KubectlStyleCommand
 from kruntimes_core.model.messages import did_you_mean
 
 if TYPE_CHECKING:
@@ -41,7 +42,7 @@ class Exit(IntEnum):
     """The reader of the output closed the pipe. As in shells, 128 + SIGPIPE."""
 
 
-class LazyGroup(click.Group):
+class LazyGroup(KubectlStyleCommand, click.Group):
     """A group that imports a command only when it is called, so that each command starts fast."""
 
     def __init__(

@@ -10,6 +10,7 @@ from click.shell_completion import BashComplete, CompletionItem, FishComplete, S
 
 from kruntimes_core.cli.commands import COMPLETION, PROGRAM, Exit
 from kruntimes_core.cli.options import examples
+from kruntimes_core.cli.short_options import KubectlStyleCommand
 
 _SHELLS: dict[str, type[ShellComplete]] = {"bash": BashComplete, "zsh": ZshComplete, "fish": FishComplete}
 # The last line of the output for kubectl: cobra's ShellCompDirectiveDefault and ShellCompDirectiveNoFileComp.
@@ -17,11 +18,12 @@ _OFFER_FILES, _OFFER_NO_FILES = ":0", ":4"
 
 
 @click.command(
+    cls=KubectlStyleCommand,
     epilog=examples(
         "source <(kruntimes completion bash)",
         "source <(kruntimes completion zsh)",
         "kruntimes completion fish | source",
-    )
+    ),
 )
 @click.argument("shell", type=click.Choice(tuple(_SHELLS)))
 @click.pass_context
@@ -41,7 +43,15 @@ def complete_for_shell(app: click.Command) -> bool:
         return False
     completer = _completer(app, shell)
     words, incomplete = completer.get_completion_args()
+    if shell == "bash":
+        # Bash splits `-o=json` into three words.
+        words = [word for word in words if word != "="]
+    # The other shells replace the whole word, so the option has to be a part of each completion.
+    option, equals, _ = incomplete.partition("=")
+    prefix = f"{option}=" if shell != "bash" and option.startswith("-") and equals else ""
     for item in completer.get_completions(words, incomplete) or [CompletionItem(incomplete, "file")]:
+        if item.type == "plain":
+            item.value = f"{prefix}{item.value}"
         click.echo(completer.format_completion(item))
     return True
 

@@ -18,6 +18,7 @@ from kruntimes_core.cli.options import (
     kubeconfig_options,
     timeout_option,
 )
+from kruntimes_core.cli.short_options import KubectlStyleCommand
 
 if TYPE_CHECKING:
     from kruntimes_core.cluster.scaling.progress import Progress
@@ -33,7 +34,7 @@ _EXAMPLES = examples(
 )
 
 
-class _WithCommand(click.Command):
+class _WithCommand(KubectlStyleCommand):
     """Passes the words after `--` as `command`. Click alone would add them to the names of Runtimes."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:

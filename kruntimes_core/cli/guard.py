@@ -15,11 +15,15 @@ from kruntimes_core.cli.process_options import (
     probe_options,
     verbosity_option,
 )
+from kruntimes_core.cli.short_options import KubectlStyleCommand
 from kruntimes_core.output.screen import own_errors
 from kruntimes_core.server.options import GuardOptions
 
 
-@click.command(epilog=examples("kruntimes guard --cert-dir /tls --path-secret-file /tls/path-secret"))
+@click.command(
+    cls=KubectlStyleCommand,
+    epilog=examples("kruntimes guard --cert-dir /tls --path-secret-file /tls/path-secret"),
+)
 @click.option("--cert-dir", metavar="FOLDER", required=True, help="Where tls.crt and tls.key are.")
 @click.option(
     "--path-secret-file",

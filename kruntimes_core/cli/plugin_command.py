@@ -9,6 +9,7 @@ from typing import Any
 
 import click
 
+from kruntimes_core.cli.short_options import KubectlStyleCommand
 from kruntimes_core.output.screen import OWN_ERRORS, OWN_OUTPUT, Terminal, own_terminal
 from kruntimes_core.plugin_execution.output_capture import PluginOutput, notes_to
 from kruntimes_core.plugin_execution.process_end import ProcessEnd
@@ -16,7 +17,7 @@ from kruntimes_core.plugin_execution.process_end import ProcessEnd
 _PLUGIN_OUTPUT = "kruntimes.plugin_output"
 
 
-class PluginCommand(click.Command):
+class PluginCommand(KubectlStyleCommand):
     """A command that calls plugins: what they print or warn does not get into its output."""
 
     def invoke(self, ctx: click.Context) -> Any:

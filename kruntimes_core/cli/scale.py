@@ -17,6 +17,7 @@ from kruntimes_core.cli.options import (
     kubeconfig_options,
     timeout_option,
 )
+from kruntimes_core.cli.short_options import KubectlStyleCommand
 
 if TYPE_CHECKING:
     from kruntimes_core.cluster.scaling.progress import Progress
@@ -31,7 +32,7 @@ _EXAMPLES = examples(
 )
 
 
-@click.command(epilog=_EXAMPLES)
+@click.command(cls=KubectlStyleCommand, epilog=_EXAMPLES)
 @click.argument("runtime", type=RuntimeName())
 @click.option(
     "--replicas",

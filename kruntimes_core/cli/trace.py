@@ -17,6 +17,7 @@ from kruntimes_core.cli.options import (
     examples,
     kubeconfig_options,
 )
+from kruntimes_core.cli.short_options import KubectlStyleCommand
 from kruntimes_core.model.messages import InputError, counted, quoted
 
 if TYPE_CHECKING:
@@ -29,7 +30,7 @@ _EXAMPLES = examples(
 )
 
 
-@click.command(epilog=_EXAMPLES)
+@click.command(cls=KubectlStyleCommand, epilog=_EXAMPLES)
 @click.option(
     "-f",
     "--filename",

@@ -21,6 +21,7 @@ from kruntimes_core.cli.options import (
     examples,
     number_option,
 )
+from kruntimes_core.cli.short_options import KubectlStyleCommand
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.output.screen import print_note
 
@@ -32,11 +33,12 @@ _CHECKED_PAGE = "/plugins"
 
 
 @click.command(
+    cls=KubectlStyleCommand,
     epilog=examples(
         "kruntimes ui",
         "kruntimes ui train-7 -n team-a",
         "kruntimes ui --context production --port 8082 --no-browser",
-    )
+    ),
 )
 @click.argument("run", type=RUN.without_kind, required=False)
 @click.option(

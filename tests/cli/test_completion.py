@@ -43,6 +43,7 @@ def test_completion_offers_file_names_for_a_file_option(
         ("plugins li", ["list", ":4"]),
         ("scheduler --dry", ["--dry-run", ":4"]),
         ("plan -o y", ["yaml", ":4"]),
+        ("plan -o=y", ["yaml", ":4"]),
         ("plan -f ", [":0"]),
         ("plan --plugin missing.py --now x --rec", ["--recursive", ":4"]),
     ],
@@ -53,3 +54,27 @@ def test_kubectl_gets_words_and_a_directive(
     monkeypatch.setattr(sys, "argv", ["/usr/bin/kubectl_complete-kruntimes"])
     assert main(typed.split(" ")) == 0
     assert [line.partition("\t")[0] for line in capsys.readouterr().out.splitlines()] == offered
+
+
+@pytest.mark.parametrize(
+    ("shell", "typed", "position", "offered"),
+    [
+        ("bash", "plan -o = j", "4", "plain,json\n"),
+        ("bash", "bench -o = json eng", "5", "plain,engine\n"),
+        ("zsh", "plan -o=j", "2", "plain\n-o=json\n_\n"),
+        ("zsh", "plan -o j", "3", "plain\njson\n_\n"),
+        ("fish", "plan --output=j", "--output=j", "plain,--output=json\n"),
+    ],
+)
+def test_a_value_is_completed_after_an_equals_sign(
+    shell: str,
+    typed: str,
+    position: str,
+    offered: str,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    monkeypatch.setenv("_KRUNTIMES_COMPLETE", f"{shell}_complete")
+    monkeypatch.setenv("COMP_WORDS", f"kruntimes {typed}")
+    monkeypatch.setenv("COMP_CWORD", position)
+    assert (main([]), capsys.readouterr().out) == (0, offered)
