@@ -32,7 +32,12 @@ def files(folder):
 
 
 @pytest.mark.slow
-def test_it_answers_only_on_its_path_and_takes_up_renewed_files(tmp_path):
+@pytest.mark.parametrize("at_start", ["", "import truststore; truststore.inject_into_ssl()"])
+def test_it_answers_only_on_its_path_and_takes_up_renewed_files(tmp_path, monkeypatch, at_start):
+    # pip-system-certs makes that call when Python starts.
+    (tmp_path / "sitecustomize.py").write_text(at_start)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+
     def post(trusting, secret, body=REVIEW):
         with closing(HTTPSConnection(guard.address("webhook"), context=trusting, timeout=30)) as connection:
             connection.request("POST", f"/review/{secret}?timeout=15s", body)

@@ -94,6 +94,7 @@ class Server(ThreadingHTTPServer):
         self.refused: set[str] = set()
         """Authorization headers and names of certificates that get 401."""
         self.refresh_token, self.id_token = "first", jwt(time.time() + 3600)
+        self.requests = 0
         self.tls = None
         if secure:
             self.certify(INTERMEDIATE)
@@ -117,6 +118,7 @@ class _Handler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def do_GET(self) -> None:
+        self.server.requests += 1
         if self.path.endswith("openid-configuration"):
             return self._send(200, {"token_endpoint": f"{self.server.url}/token"})
         who = {}

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import socket
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -36,12 +37,26 @@ def silence_seconds_for(namespaces: int) -> int:
     return SILENCE_SECONDS if namespaces <= _FEW_NAMESPACES else _MANY_WATCHES_SILENCE_SECONDS
 
 
+class UnverifiedConnectionError(aiohttp.ClientConnectionError):
+    """aiohttp has made a TLS connection with another context than ours. No request was sent on it."""
+
+
 class ConnectionPool(aiohttp.TCPConnector):
     """aiohttp's pool, which also notices a silent peer, races connection attempts, and leaks no socket."""
 
-    def __init__(self, silence_seconds: int = COMMAND_SILENCE_SECONDS, **options: Any) -> None:
-        """silence_seconds: a connection fails once its peer has acknowledged nothing for this long."""
+    def __init__(
+        self,
+        silence_seconds: int = COMMAND_SILENCE_SECONDS,
+        is_our_context: Callable[[object], bool] = lambda context: True,
+        **options: Any,
+    ) -> None:
+        """Create an empty pool.
+
+        silence_seconds: a connection fails once its peer has acknowledged nothing for this long.
+        is_our_context: tells whether a request may use a connection that was verified with this TLS context.
+        """
         super().__init__(socket_factory=partial(_probing_socket, silence_seconds), **options)
+        self._is_our_context = is_our_context
         self.uses = 0
         """How often a connection was given to a request."""
         self._last_use: WeakKeyDictionary[asyncio.Transport, int] = WeakKeyDictionary()
@@ -56,14 +71,26 @@ class ConnectionPool(aiohttp.TCPConnector):
         """
         self._trusted_from = max(self._trusted_from, uses)
 
-    async def connect(self, *args: Any, **kwargs: Any) -> aiohttp.connector.Connection:
+    async def connect(
+        self, req: aiohttp.ClientRequest, *args: Any, **kwargs: Any
+    ) -> aiohttp.connector.Connection:
         """Return a connection for a request: a new one, or an idle one that is still trusted."""
-        while (transport := (connection := await super().connect(*args, **kwargs)).transport) is not None:
-            if self._last_use.get(transport, self.uses) >= self._trusted_from:
-                self._last_use[transport], self.uses = self.uses, self.uses + 1
-                break
+        while True:
+            connection = await super().connect(req, *args, **kwargs)
+            transport = connection.transport
+            if transport is None:
+                return connection  # it has just been closed, and aiohttp reports that
+            if req.is_ssl() and not self._is_our_context(transport.get_extra_info("sslcontext")):
+                # A plugin may have patched aiohttp, to turn verification off or to trust other CAs.
+                transport.abort()
+                connection.close()
+                raise UnverifiedConnectionError
+            last_use = self._last_use.get(transport, self.uses)
+            if last_use >= self._trusted_from:
+                self._last_use[transport] = self.uses
+                self.uses += 1
+                return connection
             connection.close()
-        return connection
 
     async def _wrap_create_connection(self, *args: Any, **kwargs: Any) -> Any:
         """Begin another TCP handshake every 0.25 s until one succeeds, as aiohttp does for several addresses.

@@ -19,8 +19,13 @@ import aiohttp
 from aiohttp.abc import AbstractStreamWriter
 
 from kruntimes_core.cluster.client.connection import Connection
-from kruntimes_core.cluster.client.connection_pool import COMMAND_SILENCE_SECONDS, ConnectionPool
+from kruntimes_core.cluster.client.connection_pool import (
+    COMMAND_SILENCE_SECONDS,
+    ConnectionPool,
+    UnverifiedConnectionError,
+)
 from kruntimes_core.cluster.client.tls import RotatingTls
+from kruntimes_core.cluster.client.tls_context import was_made_here
 from kruntimes_core.cluster.client.transport import (
     Call,
     Gate,
@@ -94,7 +99,7 @@ class HttpTransport:
             "allow_redirects": False,
         }
         self._streams = 0
-        self._pool = ConnectionPool(silence_seconds, limit=connections)
+        self._pool = ConnectionPool(silence_seconds, self._is_our_context, limit=connections)
         self._session = aiohttp.ClientSession(
             connector=self._pool,
             headers=[*_HEADERS.items(), ("user-agent", user_agent), *connection.impersonation],
@@ -158,6 +163,9 @@ class HttpTransport:
     async def close(self) -> None:
         """Close all connections, without waiting for the server."""
         await self._session.close()
+
+    def _is_our_context(self, context: object) -> bool:
+        return context is self._connection.tls or was_made_here(context)
 
     async def _authorize(self, headers: dict[str, str]) -> None:
         """Add the credentials to the headers. A login may wait for a person, so no call's limit covers it."""
@@ -263,26 +271,40 @@ def _transport_error(error: Exception, call: Call, *, sent: bool) -> TransportEr
     sent: whether the server may have acted on the request.
     """
     kind = MaybeSentError if sent else NotSentError
+    if problem := _lasting_problem(error):
+        return kind(problem, lasting=True)
+    return kind(_passing_problem(error, call))
+
+
+def _lasting_problem(error: Exception) -> str | None:
+    """Describe an error that another attempt would meet again. Returns None for any other error."""
     if isinstance(error, aiohttp.ClientConnectorCertificateError):
-        return kind(f"its certificate is not trusted: {_certificate_problem(error.certificate_error)}", True)
+        return f"its certificate is not trusted: {_certificate_problem(error.certificate_error)}"
+    if isinstance(error, UnverifiedConnectionError):
+        advice = "remove the plugin or package that patches aiohttp"
+        return f"its certificate was not verified with our settings, so nothing was sent: {advice}"
+    if isinstance(error, aiohttp.InvalidURL):  # it would quote the address, perhaps with a password
+        return "its address, or that of its proxy, is not valid"
+    return None
+
+
+def _passing_problem(error: Exception, call: Call) -> str:
     if isinstance(error, aiohttp.ClientConnectorSSLError):
         why = getattr(error.os_error, "reason", None) or error.os_error
-        return kind(f"the TLS handshake failed ({why}): if it serves plain HTTP, use http://")
-    if isinstance(error, aiohttp.InvalidURL):  # it would quote the address, perhaps with a password
-        return kind("its address, or that of its proxy, is not valid", lasting=True)
+        return f"the TLS handshake failed ({why}): if it serves plain HTTP, use http://"
     if isinstance(error, aiohttp.ClientProxyConnectionError):
-        return kind(f"no connection to its proxy {error.host}:{error.port}: {_os_problem(error.os_error)}")
+        return f"no connection to its proxy {error.host}:{error.port}: {_os_problem(error.os_error)}"
     if isinstance(error, aiohttp.ClientConnectorError):
-        return kind(f"no connection: {_os_problem(error.os_error)}")
+        return f"no connection: {_os_problem(error.os_error)}"
     if isinstance(error, aiohttp.ClientHttpProxyError):
-        return kind(f"its proxy refused with {error.status}: name the server in NO_PROXY, or log in there")
+        return f"its proxy refused with {error.status}: name the server in NO_PROXY, or log in there"
     if isinstance(error, aiohttp.ClientResponseError):
-        return kind("it does not speak HTTP: name the right port")
+        return "it does not speak HTTP: name the right port"
     if isinstance(error, aiohttp.ClientPayloadError):
-        return kind("the connection broke before the response was complete")
+        return "the connection broke before the response was complete"
     if isinstance(error, asyncio.TimeoutError):
-        return kind(_timeout_problem(error, call))
-    return kind(f"the connection broke: {str(error) or type(error).__name__}")
+        return _timeout_problem(error, call)
+    return f"the connection broke: {str(error) or type(error).__name__}"
 
 
 def _timeout_problem(error: Exception, call: Call) -> str:

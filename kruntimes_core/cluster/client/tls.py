@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from kruntimes_core.cluster.client.scratch_file import scratch_file
+from kruntimes_core.cluster.client.tls_context import StandardContext, system_context
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.model.messages import InputError
@@ -86,23 +87,28 @@ class RotatingTls:
         self._settings = settings
 
     def _trusting(self, authorities: bytes | None, *, verified: bool) -> ssl.SSLContext:
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        if not verified:
+            context: ssl.SSLContext = StandardContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.check_hostname = False
+            context.verify_mode = ssl.CERT_NONE
+        elif authorities is None:
+            context = system_context()
+        else:
+            context = self._trusting_only(authorities)
         # As in Go: an intermediate CA is an anchor too, and only alternative names count.
         # `create_default_context` would demand key identifiers from Python 3.13 on.
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         context.hostname_checks_common_name = False
-        if not verified:
-            context.check_hostname = False
-            context.verify_mode = ssl.CERT_NONE
-        elif authorities is None:
-            context.load_default_certs()
-        else:
-            try:
-                context.load_verify_locations(cadata=authorities.decode("ascii", "ignore"))
-            except (ssl.SSLError, ValueError) as error:
-                raise InputError(
-                    f"{self._origin}: the certificate authority cannot be read: it is not PEM: correct it"
-                ) from error
+        return context
+
+    def _trusting_only(self, authorities: bytes) -> ssl.SSLContext:
+        context = StandardContext(ssl.PROTOCOL_TLS_CLIENT)
+        try:
+            context.load_verify_locations(cadata=authorities.decode("ascii", "ignore"))
+        except (ssl.SSLError, ValueError) as error:
+            raise InputError(
+                f"{self._origin}: the certificate authority cannot be read: it is not PEM: correct it"
+            ) from error
         return context
 
 

@@ -15,6 +15,7 @@ from pathlib import Path
 from aiohttp import web
 
 from kruntimes_core.cluster.client.json_body import read_json
+from kruntimes_core.cluster.client.tls_context import StandardContext
 from kruntimes_core.cluster.guard.admission import Refusal
 from kruntimes_core.cluster.observability.endpoints import NO_SUCH_PAGE
 from kruntimes_core.cluster.observability.log import RareWarning
@@ -86,7 +87,7 @@ def _read_path(secret_file: Path) -> bytes:
 
 
 def _read_certificate(folder: Path) -> ssl.SSLContext:
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context = StandardContext(ssl.PROTOCOL_TLS_SERVER)
     try:
         # Without a password, OpenSSL would ask for that of an encrypted key on the terminal.
         context.load_cert_chain(folder / "tls.crt", folder / "tls.key", password="")

@@ -79,7 +79,7 @@ def test_the_in_cluster_connection_uses_the_environment_and_the_service_account(
     assert made.server == "https://10.96.0.1:443"
     assert made.namespace == "kruntimes-system"
     assert made.tls is not None
-    assert made.tls.verify_mode is ssl.CERT_REQUIRED
+    assert made.tls.verify_mode == ssl.CERT_REQUIRED
     assert made.proxy is None
     assert authorization(made) == "Bearer first"
 
@@ -191,7 +191,7 @@ def test_a_server_is_verified_unless_the_file_says_otherwise(tmp_path: Path, aut
     assert verified.server_name == "kubernetes"
     trusting = by_kubeconfig(kubeconfig(tmp_path, cluster={"insecure-skip-tls-verify": True}))
     assert trusting.tls is not None
-    assert trusting.tls.verify_mode is ssl.CERT_NONE
+    assert trusting.tls.verify_mode == ssl.CERT_NONE
 
 
 def program(folder: Path, text: str) -> Mapping[str, Any]:

@@ -143,7 +143,7 @@ class Listener(socket.socket):
 class FaultProxy:
     """What a test says to a proxy that runs. All of it may be called from the test's thread."""
 
-    def __init__(self, cluster: Cluster, upstream: ClientSession) -> None:
+    def __init__(self, cluster: Cluster, upstream: ClientSession, tls: ssl.SSLContext) -> None:
         self.cluster = cluster
         """The cluster as it is reached through the proxy, once it serves."""
         self.log: list[Request] = []
@@ -154,6 +154,7 @@ class FaultProxy:
         """What the proxy did not expect."""
         self.server = web.Server(self._handle)
         self._upstream = upstream
+        self._tls = tls
         self._loop = asyncio.get_running_loop()
         self._disturbances: list[Disturbance] = []
         self._streams: dict[str, Streams] = {}
@@ -186,6 +187,17 @@ class FaultProxy:
                 self._silent.update(one.transport for one in self.streams(watching).open)
 
         asyncio.run_coroutine_threadsafe(silence(), self._loop).result()
+
+    def certify(self, authority: trustme.CA) -> None:
+        """Show a certificate of this authority from now on, and cut the connections that are open."""
+
+        async def replace_certificate() -> None:
+            authority.issue_cert(_HOST).configure_cert(self._tls)
+            for connection in self.server.connections:
+                if connection.transport is not None:
+                    connection.transport.abort()
+
+        asyncio.run_coroutine_threadsafe(replace_certificate(), self._loop).result()
 
     def count(self, verb: str, plural: str, name: str = "") -> int:
         """How many requests of a kind there were."""
@@ -295,7 +307,7 @@ async def _serving(cluster: Cluster, ca_file: Path, context: ssl.SSLContext) -> 
         timeout=ClientTimeout(total=None),
         auto_decompress=False,
     ) as upstream:
-        proxy = FaultProxy(cluster, upstream)
+        proxy = FaultProxy(cluster, upstream, context)
         runner = web.ServerRunner(proxy.server, shutdown_timeout=_GOODBYE_SECONDS)
         await runner.setup()
         await web.SockSite(runner, listener := Listener(), ssl_context=context).start()
