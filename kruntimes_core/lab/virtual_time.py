@@ -16,7 +16,7 @@ from kruntimes_core.engine.api_calls import Found, NotFound, Read, ReadResponse,
 from kruntimes_core.engine.clock import Now, ticks
 from kruntimes_core.engine.engine import Engine, Settings
 from kruntimes_core.engine.events import Event
-from kruntimes_core.engine.plugin_work import Work, WorkResult, plugins_of
+from kruntimes_core.engine.plugin_work import RecheckWork, Work, WorkResult, plugins_of
 from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import CurrentCall, PluginError
@@ -96,6 +96,9 @@ class VirtualTimeDriver(ABC):
 
     def finish(self, work: Work) -> WorkResult:
         """Call the plugins for a piece of work, and give the engine the result."""
+        if isinstance(work, RecheckWork):
+            # No timer can end a slice here, and the calls of a whole round could exceed the time limit.
+            work.stop()
         result = self._current.call(plugins_of(work), lambda: work.execute(self.runners))
         self.engine.finish(work, result, self.now)
         return result

@@ -175,7 +175,7 @@ def test_an_expiry_changes_no_decision_and_reports_no_correct_plugin(profiles, k
     def played(expiry_seconds: float) -> History:
         own = with_plugin(profiles, UNUSUAL[kind]()) if kind in UNUSUAL else profiles
         own = with_plugin(profiles, *COMPETITION[kind]()) if kind in COMPETITION else own
-        times = Settings(sweep_interval=ticks(2), expiry_interval=ticks(expiry_seconds))
+        times = Settings(sweep_interval=ticks(2), recheck_interval=ticks(expiry_seconds))
         scheduler = SteppedScheduler(own, settings=times)
         return WatchHistory(scheduler, kind=kind) if kind in READERS else History(scheduler)
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from kruntimes_core.engine.api_calls import CallPriority
 from kruntimes_core.engine.clock import SECOND, Now, ticks
 from kruntimes_core.engine.engine import Engine
-from kruntimes_core.engine.plugin_work import UnreserveWork, Work
+from kruntimes_core.engine.plugin_work import RecheckWork, UnreserveWork, Work
 from kruntimes_core.plugin_execution.slow_calls import SLOW_SHARE
 from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS
 from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
@@ -63,6 +63,8 @@ class ProfileTurns:
         """Note how long work took, in ticks. A call of `queue_key` counts for the profile of its Run."""
         if ended - began < _LONG or len(self._engine.profiles.all) == 1:
             return
+        if isinstance(work, RecheckWork):
+            return  # the recheck makes its own pauses, and the profile's Runs must not lose their turns to it
         took = min(ended - began, _LIMIT)
         name = (work.assumption if isinstance(work, UnreserveWork) else work).profile.name
         self._giving_way[name] = _GivingWay(ended + _OTHERS_SHARE * took, slow=took >= _SLOW)

@@ -343,15 +343,6 @@ class UnschedulableRuns:
         self._active.push(entry)
         self._counters.woken(cause)
 
-    def restart_hold_searches(self) -> None:
-        """Give the classes new turns to begin a hold, because their last ones may rest on expired results."""
-        for runtime in self._runtimes.values():
-            if runtime.search is not None:
-                for waiting in runtime.classes:
-                    waiting.hold_turn = None
-                runtime.search.restart()
-                self._changed_runtimes[runtime] = None
-
     def activate_profile(self, profile: str) -> None:
         """Activate all waiting Runs of a profile, after its watched objects have arrived or were lost."""
         for waiting in self.classes():

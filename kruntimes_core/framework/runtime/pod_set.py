@@ -14,6 +14,9 @@ from itertools import compress
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.snapshot import Pods
 
+RuntimeKey = tuple[str, str]
+"""The namespace and the name of a Runtime."""
+
 # With this many bits per member, extracting members one by one beats scanning every bit.
 _SPARSE = 16
 _FLAGS = bytes.maketrans(b"01", b"\0\1")
@@ -66,10 +69,12 @@ class PodSet:
         "_positions",
         "pods",
         "present",
+        "runtime",
         "turn",
     )
 
-    def __init__(self) -> None:
+    def __init__(self, runtime: RuntimeKey = ("", "")) -> None:
+        self.runtime = runtime
         self.pods: list[RuntimePod | None] = []
         """The Pod at each position, or None if the position is free."""
         self.present = 0
@@ -116,6 +121,7 @@ class PodSet:
             self.pods[position] = None
             self._changed_at.pop(position)
             self.turn += 1
+        self.runtime = other.runtime
         self.pods += [None] * (len(other.pods) - len(self.pods))
         self.present, self._positions = other.present, other._positions
         self._by_name, self._ascending = other._by_name, other._ascending

@@ -51,13 +51,6 @@ class StateKey:
         return self._key[-1] if type(self._key) is tuple and type(self._key[-1]) is Targets else None
 
 
-def same_state(one: object, other: object) -> bool:
-    """Return whether two calls with the same arguments gave the same state, even an unhashable one."""
-    if type(one) is type(other) and type(one).__eq__ is object.__eq__ and not callable(one):
-        one, other = getattr(one, "__dict__", one), getattr(other, "__dict__", other)
-    return _Declared(one, 0) == _Declared(other, 0)
-
-
 class Unshared:
     """The key of a state that cannot be shared. It is equal only to itself."""
 

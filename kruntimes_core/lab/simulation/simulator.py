@@ -95,7 +95,7 @@ class Simulator(VirtualTimeDriver):
             Settings.of(configuration),
             heartbeat_staleness=_NEVER,
             sweep_interval=_NEVER,
-            expiry_interval=_NEVER,
+            recheck_interval=_NEVER,
             message_delay=_NEVER,
             correction_delay=None,
             dry_run=DryRun.OFFLINE,

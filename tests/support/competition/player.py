@@ -32,7 +32,7 @@ _NEVER = 10**18
 _SETTINGS = Settings(
     heartbeat_staleness=_NEVER,
     sweep_interval=_NEVER,
-    expiry_interval=_NEVER,
+    recheck_interval=_NEVER,
     message_delay=_NEVER,
     correction_delay=None,
 )

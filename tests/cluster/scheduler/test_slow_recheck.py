@@ -57,7 +57,7 @@ def test_a_waiting_run_gets_the_last_pod_without_a_timeout_or_a_slow_call(state)
             site.pod(name, beating=False)
             await site.passes(1)
         closed.pop()
-        await site.passes(270 + 20)
+        await site.passes(270 + 130)
         assert site.pod_of("r") == "py-29"
 
     worker, errors = play_with(scene, prefilter=lambda namespace: state(), filter=closing(closed, 0.4))
@@ -95,7 +95,7 @@ def test_a_slow_prefilter_renews_many_runs_in_steps(classes):
         closed.pop()
         await site.passes(270.1)
         site.pod(beating=False)  # wakes all classes for one batch
-        await site.passes(20)
+        await site.passes(130)
         assert site.pod_of("29") == "py-0"
 
     def prefilter(labels):
@@ -134,7 +134,7 @@ def test_a_new_state_or_one_with_the_targets_causes_no_timeout(kind, monkeypatch
             site.pod(name, beating=False)
             await site.passes(1)
         closed.pop()
-        await site.passes(300)
+        await site.passes(450)
         assert site.pod_of("r") == "py-39"
 
     assert play_with(scene, prefilter=prefilters[kind], filter=closing(closed, 0.4))[1] == []

@@ -110,7 +110,7 @@ def test_a_run_is_placed_although_those_ahead_of_it_stay_rejected(read_in):
     assert (scheduler.pod_of("a0"), scheduler.pod_of("b")) == (None, "py-0")
 
 
-@pytest.mark.parametrize(("error", "reason"), [(InvalidRun("Gone", "x"), "Gone"), (OSError(), "PluginError")])
+@pytest.mark.parametrize(("error", "reason"), [(InvalidRun("Gone", "x"), "Gone"), (OSError(), "Closed")])
 def test_a_prefilter_that_begins_to_fail_for_one_run_stops_no_other(error, reason):
     states = {"a": True, "b": True, "c": True}
 
@@ -138,7 +138,7 @@ def test_a_changed_state_gets_no_result_of_the_former_one(caplog):
     closed[0] = "py-1"
     cluster.advance(300)
     assert cluster.place("b").pod == "py-2"
-    assert not caplog.records
+    assert [record.name for record in caplog.records] == ["Outside"]
 
 
 def test_the_log_reports_the_plugin_once(caplog):
@@ -159,7 +159,7 @@ def test_the_log_reports_the_plugin_once(caplog):
 
 @pytest.mark.parametrize("most_reads", [0, 1_000])
 @pytest.mark.parametrize("change", ["pod", "watch"])
-def test_a_changed_argument_after_an_expiry_is_not_reported(change, most_reads, caplog, monkeypatch):
+def test_a_changed_argument_after_a_round_is_not_reported(change, most_reads, caplog, monkeypatch):
     monkeypatch.setattr(result_cache, "KEPT_READS", most_reads)
     cluster = Cluster()
     cluster.enable(
@@ -180,8 +180,8 @@ def test_a_changed_argument_after_an_expiry_is_not_reported(change, most_reads, 
     assert not caplog.records
 
 
-@pytest.mark.parametrize("state", [tuple, list, Plain])
-def test_an_expiry_costs_equal_runs_one_call_for_each_rejection_and_no_write(state):
+@pytest.mark.parametrize(("state", "prefilters"), [(tuple, 1), (list, 2), (Plain, 2)])
+def test_a_round_costs_equal_runs_one_call_for_each_rejection_and_no_write(state, prefilters):
     profiles, calls = watched(profiles_of(*supplied_plugins(), by_state(state)({"py-0", "py-1"})))
     scheduler = SteppedScheduler(profiles)
     scheduler.pod("py-0")
@@ -192,7 +192,8 @@ def test_an_expiry_costs_equal_runs_one_call_for_each_rejection_and_no_write(sta
     calls.clear()
     scheduler.requests.clear()
     scheduler.advance(60)
-    assert (calls.count("prefilter", "Outside"), calls.count("filter"), scheduler.requests) == (1, 2, [])
+    assert (calls.count("prefilter", "Outside"), calls.count("filter")) == (prefilters, 2)
+    assert scheduler.requests == []
     assert scheduler.wakeups == {}
 
 
@@ -204,7 +205,7 @@ def test_a_stateful_prefilter_is_called_only_for_a_plan():
     assert len(calls) == scheduler.cycles == 2
 
 
-def test_runs_behind_others_are_renewed_although_the_queue_is_never_empty():
+def test_runs_behind_others_are_rechecked_although_the_queue_is_never_empty():
     closed = {"a", "b"}
     scheduler = quiet(
         outside(prefilter=lambda labels: labels.get("t") in closed, admit=lambda state: NO if state else None)
