@@ -85,7 +85,9 @@ class _Action(NamedTuple):
 
 _CHECK_SCHEDULER = _Action("if it stays Pending, check that a scheduler is running")
 _FOR_OUTDATED = (
-    _Action("wait, because the scheduler calls the plugin again within about five minutes"),
+    _Action(
+        "wait, because the scheduler calls the plugin again in about five minutes, or later if the plugin is slow"
+    ),
     _Action("have the plugin use a watch for outside data and `retry_at` for a time, which avoids the delay"),
 )
 _DISABLE = "have the plugin {plugin} disabled, which affects all Runs"

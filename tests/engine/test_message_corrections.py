@@ -128,7 +128,7 @@ def test_a_former_leader_forgets_the_corrections_of_deleted_runs(scheduler):
     for name in names:
         scheduler.delete(name)
     scheduler.advance(60)
-    assert scheduler.engine.sizes["timers"] == 2  # the sweep and the expiry
+    assert scheduler.engine.sizes["timers"] == 2  # the sweep and the recheck
 
 
 def test_a_former_leader_begins_no_corrections(scheduler):

@@ -30,7 +30,9 @@ def test_the_plugin_is_named_and_waiting_helps_as_promised(hook):
     answer = ask(scheduler)
     assert (answer["plugin"], answer["reason"], answer["missingPods"]) == ("Outside", "Closed", None)
     assert "The plugin Outside rejected the Run, and would accept it now." in answer["summary"]
-    assert answer["summary"].endswith("calls the plugin again within about five minutes.")
+    assert answer["summary"].endswith(
+        "calls the plugin again in about five minutes, or later if the plugin is slow."
+    )
     scheduler.advance(300)
     assert scheduler.pod_of("r") == "py-0"
 

@@ -90,7 +90,7 @@ async def all_cancelled_and_deleted(site: Site) -> None:
     site.waiting.clear()
 
 
-async def results_expire(site: Site) -> None:
+async def results_are_released(site: Site) -> None:
     await asyncio.sleep(300)
 
 
@@ -106,5 +106,5 @@ ALL = (
     heartbeats_stop,
     pods_replaced,
     all_cancelled_and_deleted,
-    results_expire,
+    results_are_released,
 )

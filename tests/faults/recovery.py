@@ -233,7 +233,7 @@ class Recovery:
             queue.peek()
             replica.engine._timers._drop_void()  # also dropped in batches, and a hold's may be minutes ahead
             sizes = replica.engine.sizes
-            sizes["timers"] -= 2  # the sweep and the expiry
+            sizes["timers"] -= 2  # the sweep and the recheck
             sizes["reservations of plugins"] = sum(one.reserved.total() for one in replica.all_plugins)
             worker, current = replica.worker, replica.engine.profiles.all
             sizes["calls of plugins"] = len(worker.under_way) + sum(worker.stuck.values())

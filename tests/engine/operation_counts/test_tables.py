@@ -200,7 +200,7 @@ def test_cleaning_up_the_timers_keeps_every_valid_retry_delay(profiles: Profiles
         seen = RunObservation(run=run, version=str(10 + 2 * number), stopped_at=NOW, backoff_seconds=60)
         scheduler.tell(events.RunObserved(seen))
         scheduler.work()
-    assert scheduler.engine.sizes["timers"] == 1_502  # with the sweep and the expiry
+    assert scheduler.engine.sizes["timers"] == 1_502  # with the sweep and the recheck
     scheduler.advance(59.9)
     assert scheduler.cycles == 0
     scheduler.advance(0.1)
