@@ -61,7 +61,7 @@ def test_a_fresh_run_waits_at_most_30_ms_longer_than_without_the_recheck(filter_
     waits, calls = measure(filter_seconds, ROUND_SECONDS)
 
     longer = max(wait - usual for wait, usual in zip(waits, usual_waits, strict=True))
-    print(f"{len(waits)} Runs waited up to {longer * 1000:.0f} ms longer, beside {calls} repeated calls")
+    print(f"{len(waits)} Runs: up to {longer * 1000:.0f} ms longer, beside {calls} calls")  # noqa: T201
     assert longer <= 0.03
     assert no_calls == 0
     # Either three rounds have ended, or the recheck has used nearly all of its tenth of three intervals.
