@@ -46,6 +46,11 @@ class StateKey:
         return self._hash
 
     @property
+    def by_value(self) -> bool:
+        """Whether the state is known to be equal to every other state with the same contents."""
+        return _is_value(self._key)
+
+    @property
     def targets(self) -> Targets | None:
         """The targets that one plugin's state keeps for its later hooks, which `size` leaves out."""
         return self._key[-1] if type(self._key) is tuple and type(self._key[-1]) is Targets else None
@@ -145,6 +150,13 @@ def _size(key: object, unknown: int) -> int:
     if isinstance(key, StateKey):
         return key.size
     return unknown if isinstance(key, Unshared | _Declared) else 0
+
+
+def _is_value(key: object) -> bool:
+    """Return whether a key from `share_key` has no part that may be compared by identity."""
+    if isinstance(key, tuple | frozenset):
+        return all(map(_is_value, key))
+    return not isinstance(key, Unshared | _Declared)
 
 
 def _by_value(kind: type) -> bool:
