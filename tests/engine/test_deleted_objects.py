@@ -1,18 +1,24 @@
 """While new names keep coming, nothing refers to the objects that were deleted long ago."""
 
 import re
+import sys
 from runpy import run_path
 from types import SimpleNamespace
 
 import pytest
 
-from kruntimes_core import RuntimePod, Targets, Watch
+from kruntimes_core import Reject, RuntimePod, Targets, Watch
 from kruntimes_core.engine import clock, decisions
+from kruntimes_core.engine.engine import Settings
+from kruntimes_core.engine.events import ObjectChanged, ObjectsListed
+from kruntimes_core.framework.runtime import prefilter, result_cache
 from kruntimes_core.model.kept_values import KeptValues
+from kruntimes_core.model.watch import source_of
 from kruntimes_core.testing import Cluster
-from kruntimes_core.testing.plugins import fake_plugin
+from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
 from tests.docs.pages import ROOT
 from tests.engine.large_selectors import megabytes, reachable
+from tests.engine.paced_recheck import PacedScheduler
 from timed import TIMED
 
 RUNS = {"runs": Watch("runs.kruntimes.io", keep=lambda run: run["metadata"]["uid"])}
@@ -136,3 +142,54 @@ def test_the_rule_about_failing_pods_stops_growing():
         growth = (sizes[1] - sizes[0]) / 6
         print(f"{sizes[0]:.1f} MB after six hours, and then {growth:.2f} MB an hour")  # noqa: T201
         assert growth < 1
+
+
+@pytest.mark.slow
+@pytest.mark.benchmark
+@pytest.mark.timeout(1_800)
+@pytest.mark.parametrize("pause_seconds", [0, 3_600], ids=["rounds end", "a round never ends"])
+def test_a_rechecked_rule_stops_growing(pause_seconds, monkeypatch):
+    """Each Run has a closure of its own and stays 15 minutes, and every other one waits all that time.
+
+    The short form has shorter hours.
+    """
+    hour = 3_600 if TIMED else 120
+    # Small limits are reached in the first hours, so that later growth is a leak.
+    monkeypatch.setattr(prefilter, "RESULT_BYTES", hour * 100)
+    monkeypatch.setattr(prefilter, "STATE_BYTES", hour * 100)
+    monkeypatch.setattr(result_cache, "KEPT_STATES", hour // 30)
+    monkeypatch.setattr(clock, "_CLEANED_EVERY", 5)
+    rule = fake_plugin(
+        watches=RUNS,
+        reasons=["Closed"],
+        prefilter=lambda labels: lambda: labels["job"],
+        filter=lambda pod, state, watched: (
+            Reject("Closed")
+            if watched["runs"].get(state()) or int(state()) % 2 or pod.name == "py-0"
+            else None
+        ),
+    )
+    times = Settings(recheck_interval=clock.ticks(hour / 12), heartbeat_staleness=clock.ticks(24 * hour))
+    scheduler = PacedScheduler(profiles_of(*supplied_plugins(), rule), pause_seconds, settings=times)
+    source = source_of(RUNS["runs"])
+    scheduler.tell(ObjectsListed(source, {}))
+    scheduler.engine.journal.most = 10
+    for number in range(5):
+        scheduler.pod(f"py-{number}", runs=10, beating=False)
+    sizes = []
+    for number in range(12 * hour // 30):
+        scheduler.tell(
+            ObjectChanged(source, f"r{number}", scheduler.run(f"r{number}", labels={"job": str(number)}))
+        )
+        scheduler.advance(30)
+        if (old := number - hour // 120) >= 0:
+            scheduler.delete(f"r{old}")
+            scheduler.tell(ObjectChanged(source, f"r{old}", None))
+        if (number + 1) % (hour // 30) == 0:
+            sizes.append(sum(map(sys.getsizeof, reachable(scheduler.engine, scheduler.runners))) / 1_000_000)
+
+    assert bool(scheduler.engine._schedule_one.recheck.rounds) == bool(pause_seconds)
+    assert scheduler.server.invariants.binds.total() == 6 * hour // 30
+    if TIMED:
+        print("MB after each hour:", *[f"{size:.2f}" for size in sizes])  # noqa: T201
+    assert max(sizes[8:]) < 1.1 * max(sizes[4:8])

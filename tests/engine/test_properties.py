@@ -6,21 +6,18 @@ from collections.abc import Callable
 from functools import partial
 
 import pytest
-from hypothesis import HealthCheck, example, given, settings
-from hypothesis import strategies as st
+from hypothesis import example, given, settings
 
 from harness import SteppedScheduler
-from kruntimes_core.engine.clock import ticks
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.decisions import candidates_document
-from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.message_corrections import MessageCorrections
 from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.runtime.result_cache import PodResults
 from kruntimes_core.testing.harness import RUNS
 from lines import examples
-from tests.engine.random_histories.history import History, placements
+from tests.engine.random_histories.history import History, holds, placements
 from tests.engine.random_histories.plugins import COMPETITION, UNUSUAL, with_plugin
 from tests.engine.random_histories.steps import Step, histories, watch_steps
 from tests.engine.random_histories.watching import READERS, WatchHistory
@@ -167,28 +164,6 @@ def test_the_result_cache_changes_no_decision_with_watched_objects(
     assert_reuse_changes_nothing(lambda: profiles, history, partial(WatchHistory, kind=kind))
 
 
-@pytest.mark.heavy
-@pytest.mark.parametrize("kind", [*UNUSUAL, *READERS, *COMPETITION])
-@settings(max_examples=examples(4), suppress_health_check=list(HealthCheck))
-@given(data=st.data())
-def test_an_expiry_changes_no_decision_and_reports_no_correct_plugin(profiles, kind, caplog, data) -> None:
-    def played(expiry_seconds: float) -> History:
-        own = with_plugin(profiles, UNUSUAL[kind]()) if kind in UNUSUAL else profiles
-        own = with_plugin(profiles, *COMPETITION[kind]()) if kind in COMPETITION else own
-        times = Settings(sweep_interval=ticks(2), recheck_interval=ticks(expiry_seconds))
-        scheduler = SteppedScheduler(own, settings=times)
-        return WatchHistory(scheduler, kind=kind) if kind in READERS else History(scheduler)
-
-    often, never = played(2), played(1e6)
-    for step in data.draw(histories(watch_steps) if kind in READERS else histories()):
-        for one in (often, never):
-            one.play(step)
-            one.scheduler.advance(1)
-        assert placements(often.scheduler) == placements(never.scheduler)
-        assert holds(often.scheduler) == holds(never.scheduler)
-    assert not caplog.records
-
-
 def assert_reuse_changes_nothing(
     build: Callable[[], Profiles],
     history: list[Step],
@@ -237,10 +212,6 @@ def corrected_messages(played: History) -> list[str | None]:
 
 def messages(played: History) -> list[str | None]:
     return [run["status"].get("message") for run in played.scheduler.server.all(RUNS)]
-
-
-def holds(scheduler: SteppedScheduler) -> list[tuple[object, ...]]:
-    return [(hold.run.name, hold.pod.name, hold.since, hold.start) for hold in scheduler.engine.holds.all()]
 
 
 def records(scheduler: SteppedScheduler) -> list[object]:

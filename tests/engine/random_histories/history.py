@@ -92,3 +92,7 @@ def placements(scheduler: SteppedScheduler) -> dict[str, tuple[str, str | None]]
         status = run["status"]
         found[run["metadata"]["name"]] = (status["phase"], status.get("assignedPod"))
     return found
+
+
+def holds(scheduler: SteppedScheduler) -> list[tuple[object, ...]]:
+    return [(hold.run.name, hold.pod.name, hold.since, hold.start) for hold in scheduler.engine.holds.all()]
