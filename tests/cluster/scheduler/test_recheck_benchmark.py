@@ -33,18 +33,18 @@ def measure(filter_seconds, round_seconds):
 
     async def scene(site):
         for number in range(PODS):
-            site.pod(f"py-{number}", capacity={"gpu": 1})
+            site.pod(f"py-{number}")
         for number in range(CLASSES):
-            site.run(f"waiting-{number}", labels={"team": str(number)}, requests={"gpu": 1})
-        # The waiting Runs do not fit on the Pod of the fresh Runs, so a placement outdates no rejection.
-        site.pod("py-fresh", runs=10_000, capacity={"disk": 10_000})
+            site.run(f"waiting-{number}", labels={"team": str(number)})
+        # The fresh Runs have their own Runtime in the same profile, so that placing them wakes no class.
+        site.pod("other-0", runtime="other", runs=10_000)
         await site.until(ROUND_SECONDS - 10)
-        await site.wait_of("first", requests={"disk": 1})
+        await site.wait_of("first", runtime="other")
         assert len(site.calls()) == CLASSES * PODS + 1
         waits = []
         for number, moment in enumerate(arrivals()):
             await site.until(moment)
-            waits.append(await site.wait_of(f"fresh-{number}", requests={"disk": 1}))
+            waits.append(await site.wait_of(f"fresh-{number}", runtime="other"))
         await site.until(4 * ROUND_SECONDS - 1)
         assert site.errors == []
         return waits, len(site.repeated_calls())
