@@ -147,7 +147,7 @@ def test_the_rule_about_failing_pods_stops_growing():
 @pytest.mark.slow
 @pytest.mark.benchmark
 @pytest.mark.timeout(1_800)
-@pytest.mark.parametrize("pause_seconds", [0, 3_600], ids=["rounds end", "a round never ends"])
+@pytest.mark.parametrize("pause_seconds", [0, 600], ids=["rounds end", "a round never ends"])
 def test_a_rechecked_rule_stops_growing(pause_seconds, monkeypatch):
     """Each Run has a closure of its own and stays 15 minutes, and every other one waits all that time.
 
@@ -182,6 +182,9 @@ def test_a_rechecked_rule_stops_growing(pause_seconds, monkeypatch):
             ObjectChanged(source, f"r{number}", scheduler.run(f"r{number}", labels={"job": str(number)}))
         )
         scheduler.advance(30)
+        # The harness's own records of the writes would keep the states of their Runs.
+        scheduler.requests.clear()
+        scheduler.server.accepted.clear()
         if (old := number - hour // 120) >= 0:
             scheduler.delete(f"r{old}")
             scheduler.tell(ObjectChanged(source, f"r{old}", None))

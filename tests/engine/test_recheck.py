@@ -10,12 +10,12 @@ from kruntimes_core import InvalidRun, Reject, Watch, hookimpl
 from kruntimes_core.engine.clock import ticks
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.engine.events import ObjectsListed, ObjectsUnavailable
+from kruntimes_core.engine.events import ObjectChanged, ObjectsListed, ObjectsUnavailable
 from kruntimes_core.engine.plugin_work import RecheckWork, ReleaseWork
 from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import InterruptedCallError, Profile
-from kruntimes_core.framework.runtime import result_cache
+from kruntimes_core.framework.runtime import PluginFailure, result_cache
 from kruntimes_core.testing import Cluster, matching
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin, profiles_of, supplied_plugins
 from kruntimes_runtime_pod_availability import RuntimePodAvailability
@@ -372,13 +372,16 @@ def test_the_round_itself_wakes_the_runs(rule, no_sweep):
     assert (scheduler.pod_of("a"), scheduler.pod_of("b")) == ("py-0", "py-0")
 
 
-@pytest.mark.parametrize("read_in", ["prefilter", "filter"])
+@pytest.mark.parametrize("read_in", ["prefilter", "filter", "filter with run"])
 def test_a_difference_wakes_only_the_runs_that_it_concerns(read_in, no_sweep):
     closed = {"a", "b"}
     rules = {
         "prefilter": outside(prefilter=lambda labels: labels["tenant"] in closed, admit=lambda state: NO),
         "filter": outside(
             prefilter=lambda labels: labels["tenant"], filter=lambda state: NO if state in closed else None
+        ),
+        "filter with run": outside(
+            prefilter=lambda: 1, filter=lambda run: NO if run.name in closed else None
         ),
     }
     scheduler, _ = recording(rules[read_in])
@@ -575,11 +578,11 @@ def test_unreserve_gets_the_state_of_its_reserve_although_a_round_has_replaced_i
     )
     add_pods(scheduler, 1)
     scheduler.advance(299)
-    scheduler.disturb("a", defer_request)
-    submit(scheduler, "a")
+    scheduler.disturb("a1", defer_request)
+    submit(scheduler, "a1")
     scheduler.advance(1)
-    submit(scheduler, "b")
-    scheduler.release("a")
+    submit(scheduler, "a2")
+    scheduler.release("a1")
     scheduler.settle()
     assert reserved[0] is not reserved[1]
     assert list(map(id, unreserved)) == [id(reserved[1]), id(reserved[0])]
@@ -817,7 +820,8 @@ def test_a_slice_ends_after_ten_milliseconds_and_a_pause_of_nine_times_its_lengt
     seconds_a_call.append(0)
     scheduler.advance(0.107)
     assert len(calls) == 3
-    scheduler.advance(0.002)
+    assert scheduler.engine.wake_at == scheduler.now.ticks + ticks(0.001)
+    scheduler.advance(0.001)
     assert len(calls) == 5
     assert scheduler.wakeups == {}
 
@@ -870,3 +874,130 @@ def test_a_run_that_waits_for_a_watch_does_not_disturb_the_round(no_sweep):
     assert scheduler.works["RecheckWork"] > 0
     assert not scheduler.engine.counters.plugin_errors
     assert not scheduler.engine.counters.recoveries
+
+
+def test_a_round_ends_with_a_slice_that_was_abandoned(no_sweep):
+    scheduler, calls, work = first_slice(rule := outside(filter=lambda pod: NO))
+    scheduler.engine.finish(work, PluginFailure(rule.error("filter", "it hangs")), scheduler.now)
+    scheduler.settle()
+    assert work.stopped
+    assert calls == []
+
+
+def test_an_acceptance_is_followed_when_the_watched_object_that_it_read_changes(no_sweep):
+    closed = {"py-0"}
+    rule = outside(
+        watches={"nodes": Watch("nodes", keep=lambda node: 1)},
+        filter=lambda pod, watched: NO if pod.name in closed or "n" in watched["nodes"] else None,
+    )
+    scheduler, _ = recording(
+        rule, fake_plugin(reasons=["Closed"], filter=lambda run: NO if run.name == "a" else None)
+    )
+    scheduler.tell(ObjectsListed(NODES, {}))
+    add_pods(scheduler, 1)
+    submit(scheduler, "a")
+    closed.clear()
+    scheduler.advance(300)
+    scheduler.tell(ObjectChanged(NODES, "n", {"metadata": {"name": "n"}}))
+    assert submit(scheduler, "b") is None
+
+
+# Rare paths
+
+
+def test_a_run_that_becomes_invalid_between_the_two_calls_fails(no_sweep):
+    numbers = count()
+
+    def prefilter():
+        if next(numbers) >= 2:
+            raise InvalidRun("Gone", "x")
+        return []
+
+    scheduler, _ = recording(outside(prefilter=prefilter, admit=lambda state: NO))
+    submit(scheduler, "a")
+    scheduler.advance(600)
+    assert scheduler.status("a")["phase"] == "Failed"
+    assert not scheduler.engine.counters.recoveries
+
+
+def test_the_rejections_of_a_run_that_has_stopped_waiting_are_dropped(no_sweep):
+    scheduler, calls = recording(outside(filter=lambda pod: NO), pause_seconds=1)
+    add_pods(scheduler, 1)
+    submit(scheduler, "a")
+    scheduler.advance(600)
+    scheduler.delete("a")
+    calls.clear()
+    scheduler.advance(100)
+    assert calls == []
+
+
+def test_neither_scores_nor_acceptances_are_repeated_while_the_state_is_the_same():
+    scheduler, calls = recording(outside(prefilter=lambda: 1, filter=lambda pod: None, score=lambda pod: 0))
+    add_pods(scheduler, 2)
+    submit(scheduler, "a")
+    calls.clear()
+    scheduler.advance(300)
+    assert hooks_called(calls) == ["prefilter"]
+
+
+def test_a_state_for_admit_that_has_left_the_cache_of_its_prefilter_is_rechecked(monkeypatch):
+    closed = {"a"}
+    monkeypatch.setattr("kruntimes_core.framework.runtime.prefilter.RESULT_BYTES", 1)
+    scheduler, _ = recording(
+        outside(prefilter=lambda namespace: list(closed), admit=lambda state: NO if state else None)
+    )
+    add_pods(scheduler, 1)
+    submit(scheduler, "a")
+    scheduler.delete("a")
+    closed.clear()
+    scheduler.advance(300)
+    assert submit(scheduler, "a") == "py-0"
+
+
+def test_a_state_is_rechecked_if_another_plugin_gives_each_run_its_own_class():
+    closed = {"a": {"py-0"}}
+    scheduler, _ = recording(tenant_rule(closed), fake_plugin(filter=lambda run: None))
+    add_pods(scheduler, 2)
+    assert submit(scheduler, "a1") == "py-1"
+    closed["a"] = set()
+    scheduler.advance(300)
+    assert submit(scheduler, "a2") == "py-0"
+
+
+def test_a_finding_leaves_the_runs_of_another_profile_alone(no_sweep):
+    closed = {"js-0"}
+    other = Profile(
+        name="js", runtimes=frozenset(["js"]), plugins=(*supplied_plugins(), RULES["filter"](closed))
+    )
+    default = Profile(plugins=tuple(supplied_plugins()))
+    scheduler = SteppedScheduler(Profiles((default, other)))
+    scheduler.pod("js-0", runtime="js")
+    submit(scheduler, "a")
+    submit(scheduler, "b", runtime="js")
+    closed.clear()
+    scheduler.advance(300)
+    assert scheduler.pod_of("b") == "js-0"
+    assert not scheduler.engine.counters.recoveries
+
+
+@pytest.mark.parametrize("takes", ["labels", "snapshot"])
+def test_a_run_behind_another_of_its_class_gets_its_changed_state(takes):
+    closed = {"a", "b"}
+    prefilters = {
+        "labels": lambda labels: labels["tenant"] in closed,
+        "snapshot": lambda labels, snapshot: labels["tenant"] in closed,
+    }
+    scheduler, _ = recording(outside(prefilter=prefilters[takes], filter=lambda state: NO if state else None))
+    add_pods(scheduler, 1)
+    submit(scheduler, "a")
+    submit(scheduler, "b")
+    closed.remove("b")
+    scheduler.advance(600)
+    assert scheduler.pod_of("b") == "py-0"
+
+
+def test_runs_share_a_class_if_the_prefilter_that_takes_the_snapshot_only_serves_a_scorer():
+    scheduler, _ = recording(outside(prefilter=lambda snapshot: 1, score=lambda state: 0))
+    submit(scheduler, "a")
+    submit(scheduler, "b")
+    assert scheduler.engine.sizes["classes"] == 1
