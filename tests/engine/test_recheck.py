@@ -1,6 +1,7 @@
 """A hook that reads outside data causes a delay, but loses no Pod and no Run."""
 
 from decimal import Decimal
+from functools import cache
 from itertools import count
 
 import pytest
@@ -57,10 +58,16 @@ RULES = {
 }
 
 
+@cache
+def supplied():
+    """Building them takes longer than a test, and they keep no state."""
+    return tuple(supplied_plugins())
+
+
 def quiet(*plugins):
     """A scheduler whose own sweep never comes, and whose Pods need no heartbeats."""
     settings = Settings(sweep_interval=ticks(3_600), heartbeat_staleness=ticks(3_600))
-    return SteppedScheduler(profiles_of(*supplied_plugins(), *plugins), settings=settings)
+    return SteppedScheduler(profiles_of(*supplied(), *plugins), settings=settings)
 
 
 @pytest.mark.parametrize("rule", RULES)
@@ -194,7 +201,7 @@ def test_a_changed_argument_after_a_round_is_not_reported(change, most_reads, ca
 
 @pytest.mark.parametrize(("state", "prefilters"), [(tuple, 1), (list, 2), (Plain, 2)])
 def test_a_round_costs_equal_runs_one_call_for_each_rejection_and_no_write(state, prefilters):
-    profiles, calls = watched(profiles_of(*supplied_plugins(), by_state(state)({"py-0", "py-1"})))
+    profiles, calls = watched(profiles_of(*supplied(), by_state(state)({"py-0", "py-1"})))
     scheduler = SteppedScheduler(profiles)
     scheduler.pod("py-0")
     scheduler.pod("py-1")
@@ -234,7 +241,7 @@ def test_runs_behind_others_are_rechecked_although_the_queue_is_never_empty():
     assert scheduler.pod_of("b") == "py-0"
 
 
-# What a round calls, and in which order. The schedulers below have no sweep, which could hide a lost wakeup.
+# What a round calls, and in which order. A sweep could hide a lost wakeup, so many tests have none.
 
 
 @pytest.fixture
@@ -244,7 +251,7 @@ def no_sweep(monkeypatch):
 
 def recording(*plugins, pause_seconds=0):
     """Return a scheduler whose Pods need no heartbeats, and the list of its calls."""
-    profiles, calls = watched(profiles_of(*supplied_plugins(), *plugins))
+    profiles, calls = watched(profiles_of(*supplied(), *plugins))
     settings = Settings(sweep_interval=ticks(1e6), heartbeat_staleness=ticks(1e6))
     return PacedScheduler(profiles, pause_seconds, settings=settings), calls
 
@@ -697,7 +704,7 @@ def test_a_reload_ends_the_round(no_sweep):
     add_pods(scheduler, 5)
     submit(scheduler, "a", requests={"runs": "2"})
     scheduler.advance(304)
-    scheduler.engine.reload(profiles_of(*supplied_plugins()), scheduler.now)
+    scheduler.engine.reload(profiles_of(*supplied()), scheduler.now)
     scheduler.works.clear()
     scheduler.advance(100)
     assert scheduler.works["RecheckWork"] == 0
@@ -747,8 +754,8 @@ def test_a_run_that_is_placed_between_the_steps_keeps_the_snapshot_of_its_decisi
 
 def two_profiles(first, second):
     """The profile `js` has the Runtime of that name."""
-    default = Profile(plugins=(*supplied_plugins(), first))
-    other = Profile(name="js", runtimes=frozenset(["js"]), plugins=(*supplied_plugins(), second))
+    default = Profile(plugins=(*supplied(), first))
+    other = Profile(name="js", runtimes=frozenset(["js"]), plugins=(*supplied(), second))
     return Profiles((default, other))
 
 
@@ -783,7 +790,7 @@ def test_a_busy_profile_gets_neither_its_release_nor_a_slice_until_it_is_free():
 def test_a_profile_that_a_reload_has_removed_is_no_longer_due():
     scheduler = SteppedScheduler(two_profiles(outside(), outside()))
     scheduler.pass_time(300)
-    scheduler.engine.reload(profiles_of(*supplied_plugins()), scheduler.now)
+    scheduler.engine.reload(profiles_of(*supplied()), scheduler.now)
     scheduler.settle()
     assert scheduler.works["ReleaseWork"] == 1
     assert not scheduler.engine._schedule_one.release.due
@@ -842,7 +849,7 @@ def test_a_plugin_that_has_used_less_time_goes_first_until_rounds_are_due_again(
 
 def test_a_slice_may_end_after_a_reload(no_sweep):
     scheduler, _, work = first_slice(outside(filter=lambda pod: NO))
-    scheduler.engine.reload(profiles_of(*supplied_plugins()), scheduler.now)
+    scheduler.engine.reload(profiles_of(*supplied()), scheduler.now)
     scheduler.engine.finish(work, work.execute(scheduler.runners), scheduler.now)
     scheduler.settle()
     assert scheduler.pod_of("a") == "py-0"
@@ -966,10 +973,8 @@ def test_a_state_is_rechecked_if_another_plugin_gives_each_run_its_own_class():
 
 def test_a_finding_leaves_the_runs_of_another_profile_alone(no_sweep):
     closed = {"js-0"}
-    other = Profile(
-        name="js", runtimes=frozenset(["js"]), plugins=(*supplied_plugins(), RULES["filter"](closed))
-    )
-    default = Profile(plugins=tuple(supplied_plugins()))
+    other = Profile(name="js", runtimes=frozenset(["js"]), plugins=(*supplied(), RULES["filter"](closed)))
+    default = Profile(plugins=supplied())
     scheduler = SteppedScheduler(Profiles((default, other)))
     scheduler.pod("js-0", runtime="js")
     submit(scheduler, "a")
