@@ -112,6 +112,25 @@ async def test_a_standby_with_clock_skew_takes_the_lease_only_after_the_leader_c
     assert site.leases.spec["leaseTransitions"] == 1
 
 
+@pytest.mark.heavy
+@pytest.mark.parametrize(("standby_skew", "binds"), [(0, 1), (20, 0)])
+@election_scene()
+async def test_stopping_a_leader_with_a_fast_clock_helps_if_the_standbys_clock_is_right(
+    site: ReplicatedCluster, standby_skew: float, binds: int
+) -> None:
+    """The runbook HeartbeatsStale gives this advice."""
+    site.pod("py-0")
+    first = site.replica("first", skew_seconds=20)
+    await site.passes(5)
+    second = site.replica("second", skew_seconds=standby_skew)
+    site.more_runs(1)
+    await site.passes(30)
+    assert (first.leading, len(site.traffic.binds)) == (True, 0)
+    await first.stop()
+    await site.passes(3)
+    assert (second.leading, len(site.traffic.binds)) == (True, binds)
+
+
 @pytest.mark.parametrize("seconds", [3600, -3600])
 @election_scene()
 async def test_a_leader_keeps_leading_when_its_wall_clock_jumps(
