@@ -32,7 +32,7 @@ _NANO = 10**9
 def encode_run(seen: RunObservation, now: datetime) -> ObjectDict:
     """Return a Run object that decodes to `seen`, except that it lacks any field that made it invalid.
 
-    now: stands for the time of a deletion, which the observation does not keep.
+    now: stands for the time of a deletion, if that was not readable.
     """
     run, affinity = seen.run, seen.run.affinity
     stopped = {"type": "Running", "status": "False", "lastTransitionTime": encode_time(seen.stopped_at)}
@@ -43,7 +43,7 @@ def encode_run(seen: RunObservation, now: datetime) -> ObjectDict:
         labels=dict(run.labels),
         annotations=dict(run.annotations),
         creationTimestamp=encode_time(run.created),
-        deletionTimestamp=seen.deleting and encode_time(now),
+        deletionTimestamp=seen.deleting and encode_time(seen.deleted_at or now),
     )
     spec = omit_empty(
         runtime=run.runtime,

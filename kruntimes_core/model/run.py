@@ -236,6 +236,8 @@ class RunObservation:
     """`spec.retryPolicy.backoff`; 1 when missing, unreadable, zero or negative."""
     cancel_requested: bool = False
     deleting: bool = False
+    deleted_at: datetime | None = None
+    """`metadata.deletionTimestamp`, if it is readable."""
     invalid: InvalidInput | None = None
     uses: Request = field(default_factory=lambda: Request({"runs": 1}))
     """What the Run uses while active: its request, or the readable part of an invalid request."""
@@ -313,6 +315,7 @@ class RunDecoder:
             backoff_seconds=desired.backoff_seconds,
             cancel_requested=desired.cancel_requested,
             deleting=marked_for_deletion(metadata),
+            deleted_at=_shared_time(metadata.get("deletionTimestamp")),
             invalid=desired.invalid,
             uses=desired.uses,
         )

@@ -118,6 +118,13 @@ SINGLE_FIELDS: dict[str, list[tuple[dict[str, Any], object]]] = {
         ({"spec": {"cancelRequested": True}}, True),
         *[({"spec": {"cancelRequested": value}}, False) for value in (False, None, "true", 1)],
     ],
+    "deleted_at": [
+        (
+            {"metadata": {"deletionTimestamp": "2026-01-02T03:04:05Z"}},
+            datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC),
+        ),
+        *[({"metadata": {"deletionTimestamp": v}}, None) for v in (None, "odd", 5)],
+    ],
     "deleting": [
         *[({"metadata": {"deletionTimestamp": v}}, True) for v in ("2026-01-02T03:04:05Z", "odd", 5)],
         *[({"metadata": {"deletionTimestamp": v}}, False) for v in (None, "")],
