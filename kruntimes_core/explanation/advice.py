@@ -25,9 +25,9 @@ from kruntimes_core.explanation.answer_reading import (
     waiting_suggestion,
 )
 from kruntimes_core.explanation.change_format import AddPodDocument, ChangeDocument
-from kruntimes_core.explanation.changes import Job
+from kruntimes_core.explanation.changes import Job, targets_start
 from kruntimes_core.explanation.obstacles import Obstacles
-from kruntimes_core.explanation.question import POD_GONE, QUEUED, WAITS, BasisSource
+from kruntimes_core.explanation.question import DELETION_DUE_SECONDS, POD_GONE, QUEUED, WAITS, BasisSource
 from kruntimes_core.explanation.queue_format import LimitDocument
 from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.model.messages import counted
@@ -73,6 +73,12 @@ class Facts(NamedTuple):
     """The resources that any Pod of the Runtime advertises."""
     outdated: bool = False
     """Whether the plugin that rejected the Run accepts it now, although nothing has woken the Run."""
+    deleted_seconds: float | None = None
+    """The result of `seconds_since_deletion` for the Run itself."""
+    missing_targets: tuple[str, ...] = ()
+    """The selectors of `StartTargets`, which are the same in all suggestions."""
+    all_stale: bool = False
+    """The result of `all_heartbeats_stale` for the Run's Runtime."""
 
 
 class _Action(NamedTuple):
@@ -86,7 +92,8 @@ class _Action(NamedTuple):
 _CHECK_SCHEDULER = _Action("if it stays Pending, check that a scheduler is running")
 _FOR_OUTDATED = (
     _Action(
-        "wait, because the scheduler calls the plugin again in about five minutes, or later if the plugin is slow"
+        "wait, because the scheduler calls the plugin again in about five minutes,"
+        " or later if the plugin is slow"
     ),
     _Action("have the plugin use a watch for outside data and `retry_at` for a time, which avoids the delay"),
 )
@@ -123,6 +130,19 @@ _ABOUT_REPLACING = (
     " If the Pod is retired or has a workspace or a function, or if a rollout is stuck,"
     " first read the runbook RunsNotStarted"
 )
+_ABOUT_FINALIZERS = (
+    "The platform's own is kruntimes.io/artifact-cleanup, which its runtime maintainer removes."
+    " This command lists the Run's finalizers"
+)
+_ABOUT_REMOVING_FINALIZERS = (
+    "What they were to clean up is then left behind, such as the Run's stored artifacts."
+    " A deletion does not stop a Run's process, so check first that it no longer runs on its Pod"
+)
+_REPLACE_LEADER = _Action(
+    "if heartbeats still arrive, check whether the clock of the leading scheduler's node is ahead",
+    remark="If so, delete the leader's Pod, so that a standby with a correct clock takes over."
+    " The runbook HeartbeatsStale has the steps",
+)
 
 # What this package knows about the supplied plugins and their reasons stands here, and nowhere else.
 FOR_OPERATOR: Mapping[str, _Action] = {
@@ -146,6 +166,9 @@ _ENABLE_HOLDS = "ask an operator to enable the plugin Backfill{unless}, so that 
 
 def advice(answer: AnswerDocument, facts: Facts) -> list[ActionDocument]:
     """Return what to do, the best action first. Each has a `text`, and a `command` or None."""
+    if facts.deleted_seconds is not None:
+        overdue = facts.deleted_seconds >= DELETION_DUE_SECONDS
+        return _documents(_for_overdue_deletion(answer, answer["run"])) if overdue else []
     return _documents(_FOR_OUTDATED if facts.outdated else _actions(answer, facts))
 
 
@@ -159,7 +182,7 @@ def advice_for_reason(answer: AnswerDocument, *, limits_usage: bool, fits: bool)
     if fits:
         actions = [_CHECK_SCHEDULER]
         if answer["reason"] == Unavailability.HEARTBEAT_STALE:
-            actions.append(_Action("check whether the clock of the scheduler's node is ahead of the others"))
+            actions.append(_REPLACE_LEADER)
             actions.append(_Action("check each API server, because the scheduler's may have lost its etcd"))
     elif limits_usage:
         actions = list(_for_limit(answer, None, Facts(replicas=0)))
@@ -224,6 +247,13 @@ def _actions(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
         yield from _undo_drain(answer, facts)
     else:
         yield from _for_blocked(answer, facts)
+        yield from _for_outage(answer, facts)
+
+
+def _for_outage(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
+    # A plan on live objects judges the heartbeats itself, so the leader's clock plays no part in it.
+    if facts.all_stale and answer["basis"]["source"] != BasisSource.LIVE:
+        yield _REPLACE_LEADER
 
 
 def _for_good_pod(answer: AnswerDocument, pod: str) -> Iterator[_Action]:
@@ -264,7 +294,24 @@ def _for_overdue_start(answer: AnswerDocument, pod: str, run: str) -> Iterator[_
     )
 
 
-def _for_unstarted(answer: AnswerDocument, obstacles: Obstacles) -> Iterator[_Action]:
+def _for_overdue_deletion(answer: AnswerDocument, run: str) -> Iterator[_Action]:
+    yield _Action(
+        f"repair the controller that should remove the finalizer of the deleted Run {run}",
+        _command(answer, "kubectl", "get", "runs.kruntimes.io", run, "-o", "jsonpath={.metadata.finalizers}"),
+        _ABOUT_FINALIZERS,
+    )
+    patch = '{"metadata":{"finalizers":null}}'
+    yield _Action(
+        f"remove the finalizers of {run}, if that controller is gone for good",
+        _command(answer, "kubectl", "patch", "runs.kruntimes.io", run, "--type=merge", "-p", patch),
+        _ABOUT_REMOVING_FINALIZERS,
+    )
+
+
+def _for_stuck_runs(answer: AnswerDocument, obstacles: Obstacles) -> Iterator[_Action]:
+    """Yield the actions for the Runs in its way that should have gone or started by now."""
+    for run, _ in obstacles.deleted[:1]:
+        yield from _for_overdue_deletion(answer, run)
     for run, pod, _ in obstacles.unstarted[:1]:
         yield from _for_overdue_start(answer, pod, run)
 
@@ -299,7 +346,7 @@ def _for_limit(answer: AnswerDocument, limit: LimitDocument | None, facts: Facts
         ending, which = f"other Runs of {whose} end", f"the limit of {whose}"
     else:
         ending, which = f"other Runs end that count against the limit of {plugin}", "the limit"
-    yield from _for_unstarted(answer, facts.obstacles)
+    yield from _for_stuck_runs(answer, facts.obstacles)
     if not never and not facts.obstacles.blocked:
         yield _Action(f"wait until {ending}; more Pods do not lift the limit")
     yield _Action(f"ask an operator to raise {which} in {plugin}")
@@ -358,7 +405,7 @@ def _for_waiting(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
 def _for_obstacles(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     """Yield the actions for a Run that later Runs keep passing, or that waits behind Runs that stay."""
     obstacles = facts.obstacles
-    yield from _for_unstarted(answer, obstacles)
+    yield from _for_stuck_runs(answer, obstacles)
     # A hold does not keep out the Runs that the order of the queue puts first.
     if not obstacles.staying and not obstacles.holds_enabled and not obstacles.passed_because_of:
         # A plan does not know the scheduler's plugins.
@@ -439,8 +486,8 @@ def _step(answer: AnswerDocument, change: ChangeDocument, facts: Facts) -> _Acti
         case "WaitUntil":
             action = _Action(f"wait {time_until(answer, change['time'])}, until {change['time']}")
         case "StartTargets":
-            targets, _, pod = change["text"].rpartition(" on ")
-            action = _Action(f"make sure that {targets} on a Pod that can take this Run too, such as {pod}")
+            where = f"on a Pod that can take this Run too, such as {change['pod']}"
+            action = _Action(f"make sure that {targets_start(facts.missing_targets)} {where}")
         case "AddPod" | "ReplacePod":
             action = _new_pods(answer, change, facts)
         case "RepairPod":

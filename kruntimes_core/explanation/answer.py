@@ -33,11 +33,19 @@ from kruntimes_core.explanation.answer_format import (
 from kruntimes_core.explanation.answer_reading import waiting_helps
 from kruntimes_core.explanation.backlog import Backlog, backlog_of
 from kruntimes_core.explanation.candidates import candidate_groups, surveyed_candidates
-from kruntimes_core.explanation.changes import AddPod, Change, Job, Situation, WaitUntil, WithoutPlugin
+from kruntimes_core.explanation.changes import (
+    AddPod,
+    Change,
+    Job,
+    Situation,
+    StartTargets,
+    WaitUntil,
+    WithoutPlugin,
+)
 from kruntimes_core.explanation.competition import RunStandings
-from kruntimes_core.explanation.missing_pods import count_missing_pods, waiting_now
+from kruntimes_core.explanation.missing_pods import all_heartbeats_stale, count_missing_pods, waiting_now
 from kruntimes_core.explanation.obstacles import Obstacles, ObstacleSearch
-from kruntimes_core.explanation.question import QUEUED, WAITS, BasisSource, Question
+from kruntimes_core.explanation.question import QUEUED, WAITS, BasisSource, Question, seconds_since_deletion
 from kruntimes_core.explanation.queue_document import selector_text
 from kruntimes_core.explanation.queue_format import MissingPodsDocument
 from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays
@@ -422,8 +430,18 @@ class Answer(Sliced[AnswerDocument]):
         question, runtime, pods = self._question, found.situation.run.runtime, found.situation.snapshot.pods
         staying = (pod for pod in pods.values() if pod.unavailable is not Unavailability.TERMINATING)
         replicas = sum(pod.name not in question.ended and not is_retired(pod.labels) for pod in staying)
+        changes = (change for suggestion in found.suggestions for change in suggestion.changes)
+        targets = next((change.selectors for change in changes if isinstance(change, StartTargets)), ())
         if found.decision.outcome is not Outcome.WAITING or found.outdated:
-            return Facts(replicas, stale_heartbeats=question.stale_heartbeats, outdated=found.outdated)
+            return Facts(
+                replicas,
+                stale_heartbeats=question.stale_heartbeats,
+                outdated=found.outdated,
+                missing_targets=targets,
+                deleted_seconds=None
+                if self._changes
+                else seconds_since_deletion(question.seen, question.now),
+            )
         rejecting = next((one for one in question.profile.plugins if one.name == found.decision.plugin), None)
         admit = rejecting.hooks.get("admit") if rejecting else None
         never = tier_of(found.decision) is Tier.NEVER
@@ -437,6 +455,8 @@ class Answer(Sliced[AnswerDocument]):
             larger_runtimes=question.larger_runtimes(found.situation.run) if never else None,
             obstacles=found.obstacles,
             stale_heartbeats=question.stale_heartbeats,
+            missing_targets=targets,
+            all_stale=all_heartbeats_stale(pods.values()),
             advertised=frozenset().union(*{pod.capacity for pod in pods.values()}),
         )
 

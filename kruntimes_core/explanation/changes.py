@@ -315,8 +315,7 @@ class StartTargets(Change):
     @property
     def text(self) -> str:
         """See `Change`."""
-        runs = " and ".join(f"a Run with {selector}" for selector in self.selectors)
-        return f"{runs} {'starts' if len(self.selectors) == 1 else 'start'} on {self.pod}"
+        return f"{targets_start(self.selectors)} on {self.pod}"
 
     def document(self) -> StartTargetsDocument:
         """See `Change`."""
@@ -326,6 +325,12 @@ class StartTargets(Change):
             "pod": self.pod,
             "labels": [dict(sorted(one.items())) for one in self.labels],
         }
+
+
+def targets_start(selectors: tuple[str, ...]) -> str:
+    """Return words such as `a Run with app=db starts`, with one Run for each selector."""
+    runs = " and ".join(f"a Run with {selector}" for selector in selectors)
+    return f"{runs} {'starts' if len(selectors) == 1 else 'start'}"
 
 
 def labels_for(selector: LabelSelector) -> LabelSet:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import dropwhile
+from operator import attrgetter
 
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import PendingGroup
@@ -19,7 +20,7 @@ from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.metadata import can_be_advertised
 from kruntimes_core.model.pausing import Pausing
-from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.pod import RuntimePod, Unavailability
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.times import format_time
 
@@ -28,6 +29,15 @@ def waiting_runtimes(groups: Iterable[PendingGroup]) -> list[tuple[str, str]]:
     """Return the namespace and name of each Runtime in which Runs wait because they found no Pod."""
     waiting = (group for group in groups if group.tier in (Tier.NOW, Tier.NEVER))
     return list(dict.fromkeys((group.namespace, group.runtime) for group in waiting))
+
+
+def all_heartbeats_stale(pods: Iterable[RuntimePod]) -> bool:
+    """Return whether a Runtime has ready Pods, and none of them has a fresh heartbeat.
+
+    The Pods then probably share the cause, such as the scheduler's clock, and a new Pod would have it too.
+    """
+    states = set(map(attrgetter("unavailable"), pods))
+    return Unavailability.HEARTBEAT_STALE in states and None not in states
 
 
 @dataclass(eq=False)
@@ -63,12 +73,24 @@ def count_missing_pods(
     """Add Pods to a replay until a new Pod places no Run, and return the document of the count.
 
     For a Runtime without Pods, only one Pod is added. If the replay gets too long, it continues without
-    holds, and the document says that it is not `complete`.
+    holds, and the document says that it is not `complete`. If all heartbeats are stale, no Pod is added.
 
     without: the plugins that are not called.
     waiting: how many Runs wait, including those that are not in the backlog.
     """
     like = yield from pod_to_copy(shared.surveyor, snapshot, without, backlog)
+    if all_heartbeats_stale(snapshot.pods.values()):
+        return {
+            "namespace": snapshot.namespace,
+            "runtime": snapshot.runtime,
+            "at": format_time(snapshot.now),
+            "pods": 0,
+            "like": like,
+            "runs": 0,
+            "notHelped": waiting,
+            "complete": True,
+            "text": "no Pod has a fresh heartbeat, so more Pods are not expected to help",
+        }
     # Nothing tells what the first Pod of a Runtime offers: assume that each Run fits on it.
     largest: dict[str, int] = {}
     if not like:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence, Sized
 
 from kruntimes_core.explanation.answer_format import AnswerDocument
 from kruntimes_core.explanation.answer_reading import time_until
@@ -66,11 +66,12 @@ def obstacle_sentences(answer: AnswerDocument, obstacles: Obstacles) -> Iterator
     """Yield the sentences about the Runs that are in the way, and about a missing hold."""
     if conflicts := sorted(f"{one.run_name} on {one.pod_name}" for one in obstacles.conflicts):
         yield f"Its anti-affinity excludes the {plural(len(conflicts), 'Run')} {_names(conflicts)}"
+    for run, seconds in obstacles.deleted[:1]:
+        deleted = f"which was deleted {format_duration(seconds)} ago, but is kept by a finalizer"
+        yield f"It waits behind the Run {run}, {deleted}{_more_such(obstacles.deleted)}"
     for run, pod, seconds in obstacles.unstarted[:1]:
         placed = f"which was placed on {pod} {format_duration(seconds)} ago, but has not started"
-        others = len(obstacles.unstarted) - 1
-        more = f", and behind {counted(others, 'more such Run')}" if others else ""
-        yield f"It waits behind the Run {run}, {placed}{more}"
+        yield f"It waits behind the Run {run}, {placed}{_more_such(obstacles.unstarted)}"
     if functions := obstacles.functions:
         they = "has no timeout and does not end by itself"
         they = they if len(functions) == 1 else "have no timeout and do not end by themselves"
@@ -92,6 +93,12 @@ def obstacle_sentences(answer: AnswerDocument, obstacles: Obstacles) -> Iterator
         yield f"{later}, smaller Runs keep passing it, because they start as soon as {what} for them"
     if missing := obstacles.missing_hold:
         yield _no_hold(answer, missing, obstacles.staying)
+
+
+def _more_such(runs: Sized) -> str:
+    """Return the words that count the Runs after the first, or none if there is only one."""
+    others = len(runs) - 1
+    return f", and behind {counted(others, 'more such Run')}" if others else ""
 
 
 def _no_hold(answer: AnswerDocument, missing: MissingHold, staying: bool) -> str:

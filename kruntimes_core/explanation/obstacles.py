@@ -18,7 +18,7 @@ from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY
 from kruntimes_core.explanation.backlog import Backlog
 from kruntimes_core.explanation.changes import FreeLimit, Situation, carried
-from kruntimes_core.explanation.question import Question, age_order, on_pods
+from kruntimes_core.explanation.question import DELETION_DUE_SECONDS, Question, age_order, on_pods
 from kruntimes_core.explanation.survey import Survey, Surveyor, in_time
 from kruntimes_core.explanation.targets_elsewhere import TargetsElsewhere, awaited, targets_elsewhere
 from kruntimes_core.framework.hook_results import Reject
@@ -81,6 +81,8 @@ class Obstacles:
     """If it cannot start beside the Runs that stay: those of them that are functions without a timeout."""
     unstarted: list[tuple[str, str, float]] = field(default_factory=list)
     """Those that should have started: each with its Pod and the seconds since its bind, the oldest first."""
+    deleted: list[tuple[str, float]] = field(default_factory=list)
+    """Those that only a finalizer keeps: each with the seconds since its deletion, the oldest first."""
     long_runs: list[str] = field(default_factory=list)
     """The others of those Runs."""
     passing: int = 0
@@ -104,7 +106,7 @@ class Obstacles:
     @property
     def staying(self) -> bool:
         """Whether Runs that stay on their Pods are in the way."""
-        return bool(self.functions or self.unstarted or self.long_runs)
+        return bool(self.functions or self.unstarted or self.deleted or self.long_runs)
 
     @property
     def blocked(self) -> bool:
@@ -258,6 +260,11 @@ class ObstacleSearch:
         unstarted, found = self._question.unstarted, self._found
         targets = awaited(found.elsewhere)
         staying |= {name: one.stay for name, one in targets.items() if one.stay and self._stays(one)}
+        # Whatever else is true of a deleted Run, only its finalizer matters now.
+        for name in staying.keys() & self._question.deleted.keys():
+            found.deleted.append((name, self._question.deleted[name]))
+            del staying[name]
+        found.deleted.sort(key=lambda deletion: (-deletion[1], deletion[0]))
         for name in sorted(staying.keys() - unstarted.keys()):
             (found.functions if never_ends(staying[name]) else found.long_runs).append(name)
         if staying and unstarted:
@@ -269,6 +276,8 @@ class ObstacleSearch:
     def _stays(self, allocation: Allocation) -> bool:
         if (stay := allocation.stay) is None:
             return False
+        if allocation.run_name in self._question.deleted:  # runtimed ignores it, so no timeout ends it
+            return self._question.deleted[allocation.run_name] >= DELETION_DUE_SECONDS
         if allocation.run_name in self._question.unstarted:  # even its timeout counts only from its start
             return True
         age = self._now - stay.started

@@ -37,12 +37,21 @@ POD_GONE = "PodGone"
 WAITS = (Outcome.WAITING, Outcome.BACKOFF)
 START_DUE_SECONDS = 60
 """runtimed usually starts a Run at once, so a Pod that has not done so by this time is slow or stuck."""
+DELETION_DUE_SECONDS = 60
+"""A controller usually removes its finalizer at once, so a deleted Run that still exists by then is stuck."""
 _MOST_RUNTIMES = 3
 
 
 def age_order(run: Run, arrival: int) -> tuple[datetime, int]:
     """Return a key that sorts older Runs first. `arrival` tells Runs of the same second apart."""
     return run.created or END_OF_TIME, arrival
+
+
+def seconds_since_deletion(seen: RunObservation, now: datetime) -> float | None:
+    """Return how long ago a Run was deleted that still uses capacity, or None for any other Run."""
+    if seen.deleted_at is None or not seen.active:
+        return None
+    return max((now - seen.deleted_at).total_seconds(), 0)
 
 
 class NoSuchRunError(InputError):
@@ -87,6 +96,8 @@ class Question:
     """The `age_order` of the Runtime's active Runs, by name; empty if this Run does not wait."""
     unstarted: Mapping[str, float] = field(default_factory=dict)
     """The seconds since the bind for those of them that should have started, but are still Scheduled."""
+    deleted: Mapping[str, float] = field(default_factory=dict)
+    """The seconds since the deletion, for each deleted Run that is still active and may be in its way."""
     waiters: Sequence[Waiter] = ()
     """The Runs that wait for the same Runtime; empty if this Run does not wait."""
     standing: Standing = field(default_factory=Standing)
@@ -189,6 +200,7 @@ class Questions:
         question = replace(question, queue_plugin=plugin.name if plugin else None, passed_because_of=passing)
         waiters = yield from waiters_of(members, (namespace, entry.run.runtime), now, self._profiles.holds)
         question = yield from self._with_active_runs(question)
+        question = yield from self._with_deleted_runs(question)
         if pace is None:
             return replace(question, waiters=waiters)
         ahead = yield from _ahead(members, pace, order)
@@ -208,6 +220,25 @@ class Questions:
                         unstarted[one.run_name] = seconds
             yield
         return replace(question, age_orders=found, unstarted=unstarted)
+
+    def _with_deleted_runs(self, question: Question) -> Pausing[Question]:
+        """Return the question with its `deleted`."""
+        run = question.seen.run
+        others: Sequence[Allocation] = question.allocations
+        # Only a limit or a required affinity term lets the Runs of other Runtimes keep it waiting.
+        if not (question.competition.standings.limited or run.affinity.required):
+            others = on_pods(others, run.namespace, question.situation.snapshot.pods)
+        deleted = {}
+        for start in range(0, len(others), RUNS_A_STEP):
+            for other in others[start : start + RUNS_A_STEP]:
+                if other.namespace != run.namespace:
+                    continue
+                entry = self._runs.named(other.namespace, other.run_name)
+                seconds = seconds_since_deletion(entry.observation, question.now) if entry else None
+                if seconds is not None:
+                    deleted[other.run_name] = seconds
+            yield
+        return replace(question, deleted=deleted)
 
     def _scheduled_since(self, entry: RunEntry, now: datetime) -> datetime | None:
         """Return when a Run in the phase Scheduled was bound; None in another phase, or if it is unknown."""

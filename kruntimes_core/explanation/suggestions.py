@@ -40,6 +40,7 @@ from kruntimes_core.explanation.changes import (
     least_amount,
     new_pod_names,
 )
+from kruntimes_core.explanation.missing_pods import all_heartbeats_stale
 from kruntimes_core.explanation.question import on_pods
 from kruntimes_core.explanation.queue_document import selector_text
 from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays
@@ -150,6 +151,7 @@ class HelpSearch:
         self._run, self._pods = situation.run, situation.snapshot.pods
         self._new_pod = next(new_pod_names(self._run.runtime, self._pods))
         self._typical = {pod.name for pod in typical_pods(self._pods.values())}
+        self._all_stale = all_heartbeats_stale(self._pods.values())
         self._nearest: list[str] = []
         self._allocations = allocations
         self._limit: FreeLimit | None = None
@@ -451,6 +453,8 @@ class HelpSearch:
         has = self._pods[like].capacity if like else {"runs": 1}
         more = {name: asked for name, asked in sorted(self._run.request.items()) if asked > has.get(name, 0)}
         if not all(map(can_be_advertised, more)):
+            return None
+        if self._all_stale and not more:  # a Run that is too large needs a larger Pod in any case
             return None
         if not like and self._backlog.lines:  # the number of Pods depends on their slots, so state these
             more["runs"] = max(self._run.request.get("runs", 1), DEFAULT_RUNS)

@@ -62,6 +62,7 @@ def explanation(answer: AnswerDocument, facts: Facts) -> ExplanationDocument:
     """Return the key `explanation`: the `sentences` about the Run, and the `actions`, the best one first."""
     obstacles = facts.obstacles
     sentences = [_opening(answer, obstacles), retired_sentence(obstacles), facts.watched]
+    sentences += [_deletion(facts.deleted_seconds)]
     sentences += [_OUTDATED.format(plugin=answer["plugin"]) if facts.outdated else None]
     sentences += [_NAME_RULE if impossible_resources(answer) else None, *elsewhere_sentences(obstacles)]
     sentences += [_heartbeat(answer, facts.stale_heartbeats), *_outlook(answer, obstacles)]
@@ -153,6 +154,13 @@ def _placed(answer: AnswerDocument) -> str:
     if start_is_overdue(answer):
         return f"was placed on {pod}{ago}, but has not started"
     return f"was placed on {pod}{ago}; its phase is {answer['phase']}"
+
+
+def _deletion(seconds: float | None) -> str | None:
+    if seconds is None:
+        return None
+    kept = "but a finalizer keeps it, and its request counts against its Pod until it is gone"
+    return f"It was deleted {format_duration(seconds)} ago, {kept}"
 
 
 def _heartbeat(answer: AnswerDocument, dates: Mapping[str, datetime]) -> str | None:

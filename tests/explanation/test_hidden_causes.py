@@ -14,6 +14,7 @@ from kruntimes_core.explanation.advice import advice_for_reason
 from kruntimes_core.explanation.obstacle_words import LONG_WAIT
 from kruntimes_core.explanation.replay import QueueTooLongError
 from kruntimes_core.explanation.suggestions import HelpSearch
+from kruntimes_core.model.encode import encode_run
 from kruntimes_core.model.times import format_time
 from kruntimes_core.testing.harness import PODS, RUNS
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin, profiles_of, supplied_plugins
@@ -87,6 +88,97 @@ def test_the_clocks_and_the_api_servers_are_suspected_if_only_the_scheduler_find
     _, clocks, servers = advice_for_reason(ask(scheduler), limits_usage=False, fits=True)
     assert "clock" in clocks["text"]
     assert "API server" in servers["text"]
+
+
+def test_no_further_pod_is_offered_if_all_heartbeats_are_stale(why):
+    scheduler = with_plugins(pods=2)
+    for pod in ("py-0", "py-1"):
+        beat(scheduler, 20, pod)
+    create(scheduler, "r")
+    answer = why(scheduler)
+    assert [suggestion["jobs"] for suggestion in answer["help"]["suggestions"]] == [["an operator"]]
+    assert (answer["missingPods"]["pods"], answer["missingPods"]["notHelped"]) == (0, 1)
+    examine, leader = answer["explanation"]["actions"]
+    assert examine["command"] == DESCRIBE
+    assert "delete the leader's Pod" in leader["text"]
+
+
+def test_a_further_pod_is_offered_if_one_heartbeat_is_fresh():
+    scheduler = with_plugins(pods=2)
+    beat(scheduler, 20, "py-1")
+    create(scheduler, "other", 8)
+    create(scheduler, "r")
+    answer = ask(scheduler)
+    assert ["the fleet"] in [suggestion["jobs"] for suggestion in answer["help"]["suggestions"]]
+    assert answer["missingPods"]["pods"] == 1
+
+
+def test_a_run_that_is_too_large_is_told_so_although_all_heartbeats_are_stale():
+    scheduler = with_plugins()
+    beat(scheduler, 20)
+    create(scheduler, "r", 9)
+    assert "raise spec.capacity" in [
+        suggestion["action"] for suggestion in ask(scheduler)["help"]["suggestions"]
+    ]
+
+
+def delete(scheduler, name, seconds_ago):
+    """Mark a Running Run as the API server does if a finalizer keeps it."""
+    time = format_time(scheduler.now.wall - timedelta(seconds=seconds_ago))
+    metadata = {"deletionTimestamp": time, "finalizers": ["example.com/keep"]}
+    scheduler.change(name, metadata=metadata, status={"phase": "Running"})
+    scheduler.settle()
+
+
+@pytest.mark.parametrize("name", ["stuck", "r"])
+def test_a_deleted_run_that_a_finalizer_keeps_is_reported_for_both_runs(why, name):
+    scheduler = stuck(1, spec={"timeout": "5s"})
+    delete(scheduler, "stuck", 3599)
+    create(scheduler, "r")
+    answer = why(scheduler, name)
+    assert "was deleted 60m ago" in answer["summary"]
+    assert "starts by itself" not in json.dumps(answer)
+    repair, remove = answer["explanation"]["actions"][:2]
+    assert repair["command"].startswith("kubectl get runs.kruntimes.io stuck ")
+    assert remove["command"].startswith("kubectl patch runs.kruntimes.io stuck ")
+    assert "stored artifacts" in remove["text"]
+
+
+def test_a_run_that_was_deleted_moments_ago_is_no_obstacle():
+    scheduler = stuck(1, spec={"mode": {"function": {}}})
+    delete(scheduler, "stuck", 5)
+    create(scheduler, "r")
+    assert "starts by itself" in ask(scheduler)["summary"]
+    assert "It was deleted 6s ago" in ask(scheduler, "stuck")["summary"]
+    assert ask(scheduler, "stuck")["explanation"]["actions"] == []
+
+
+def test_no_pod_is_blamed_for_a_deleted_run_that_never_started():
+    scheduler = stuck(85)
+    delete(scheduler, "stuck", 80)
+    scheduler.change("stuck", status={"phase": "Scheduled"})
+    create(scheduler, "r")
+    for name in ("stuck", "r"):
+        assert "What to do: Repair the controller" in ask(scheduler, name)["summary"]
+        assert "runtimed" not in json.dumps(ask(scheduler, name)["explanation"])
+
+
+def test_a_deleted_run_of_another_runtime_is_reported_if_it_uses_up_the_limit():
+    scheduler = with_plugins(LIMIT)
+    scheduler.pod("go-0", runtime="go", capacity={"cpu": 8})
+    create(scheduler, "stuck", 4, runtime="go", labels={"tenant": "y"})
+    delete(scheduler, "stuck", 3600)
+    create(scheduler, "r", 4, labels={"tenant": "y"})
+    assert "It waits behind the Run stuck, which was deleted" in ask(scheduler)["summary"]
+    assert "What to do: Repair the controller" in ask(scheduler)["summary"]
+
+
+def test_a_state_dump_keeps_the_time_of_a_deletion():
+    scheduler = stuck(1)
+    delete(scheduler, "stuck", 3600)
+    seen = scheduler.engine.runs.named("team-a", "stuck").observation
+    dumped = encode_run(seen, scheduler.now.wall)["metadata"]["deletionTimestamp"]
+    assert datetime.fromisoformat(dumped) == scheduler.now.wall - timedelta(hours=1)
 
 
 def stuck(seconds, pods=1, **fields):

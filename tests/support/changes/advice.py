@@ -24,6 +24,7 @@ UNDO = "kruntimes drain --pod --undo"
 REOPEN = "kubectl annotate pod"
 CLOSE = "kubectl annotate pod --overwrite"
 LIST_RUNS = "kubectl get runs.kruntimes.io"
+REMOVE_FINALIZERS = "kubectl patch runs.kruntimes.io --type"
 DELETE = "kubectl delete pod --force"
 POD = "kubectl describe pod"
 DEPLOYMENT = "kubectl describe deployment"
@@ -105,6 +106,24 @@ async def a_pod_that_starts_no_run_is_replaced(site: AdvisedSite) -> None:
     await _succeeds(site, DELETE, site.quoted)
     await site.until_started("stuck")
     await site.until_started("waiting")
+
+
+@_everywhere(LIST_RUNS, REMOVE_FINALIZERS)
+async def a_deleted_run_without_its_finalizer_frees_its_slots(site: AdvisedSite) -> None:
+    await site.create_runtime(1, long_runs=1, stream=False)
+    await site.fill_quota()
+    kept = f"{LONG}kept"
+    await site.submit(kept, resources={"requests": {"runs": "3"}})
+    await site.until_started(kept)
+    await site.api.patch(RUNS, kept, {"metadata": {"finalizers": ["example.com/keep"]}})
+    await site.api.send("DELETE", RUNS.path(site.api.namespace, kept))
+    del site.platform.running[kept]  # runtimed forgets a deleted Run, and leaves its phase as it is
+    await site.submit("waiting")
+    lines = await site.why("waiting", "kept by a finalizer")
+    await _succeeds(site, LIST_RUNS, lines, "example.com/keep")
+    await _succeeds(site, REMOVE_FINALIZERS, lines)
+    await site.until_started("waiting")
+    assert "long-0" in site.platform.running
 
 
 @_everywhere(DRAIN, PATCH)
