@@ -561,6 +561,26 @@ def test_a_run_that_begins_to_wait_with_an_outdated_state_is_woken_by_the_next_r
     assert scheduler.pod_of("a") == "py-0"
 
 
+def test_a_state_with_a_time_in_it_is_judged_by_the_filter(caplog):
+    times = count()
+    scheduler, _ = recording(outside(prefilter=lambda labels: ("at", next(times)), filter=lambda state: NO))
+    add_pods(scheduler, 1)
+    submit(scheduler, "a")
+    scheduler.advance(600)
+    assert next(times) == 5
+    assert scheduler.wakeups == {}
+    assert not caplog.records
+
+
+def test_a_state_that_goes_back_and_forth_has_changed(caplog):
+    states = iter([True, False, True, False])
+    scheduler, _ = recording(outside(prefilter=lambda labels: next(states), admit=lambda state: NO))
+    add_pods(scheduler, 1)
+    submit(scheduler, "a")
+    scheduler.advance(300)
+    assert [record.name for record in caplog.records] == ["Outside"]
+
+
 def test_another_reason_for_a_rejection_is_no_difference(caplog):
     numbers = count()
     rule = fake_plugin(reasons=["R0", "R1"], filter=lambda pod: Reject(f"R{next(numbers) % 2}"))

@@ -5,7 +5,7 @@ Rounds begin after 300 s, 600 s and so on. Most scenes first fill the caches, an
 
 from dataclasses import replace
 from functools import wraps
-from itertools import pairwise
+from itertools import count, pairwise
 
 import pytest
 
@@ -305,12 +305,13 @@ def test_a_slice_does_not_make_its_profile_give_way_to_the_backlog_of_another():
 )
 def test_a_waiting_run_gets_the_last_pod_although_no_plan_could_try_them_all(kind):
     gate = Gate()
+    numbers = count()
     prefilters = {
         "equal": lambda namespace: (),
         "list": lambda namespace: [],
         "too large to cache": lambda namespace: tuple(map(str, range(500))),
         "targets": lambda targets: targets,
-        "new": lambda namespace: object(),
+        "new": lambda namespace: next(numbers),
         "new for one Run": lambda run: object(),
     }
 
