@@ -48,7 +48,7 @@ def write_result(write: Write, response: Response, wall: datetime, decoder: Deco
     status = status_of(response, wall)
     if not 400 <= status.code < 500 or status.code == 408:
         return _unknown(status)
-    said = (status.message, _IF_THE_RUN_EXISTS if status.code == 404 else "")
+    said = (status.message, status.advice, _IF_THE_RUN_EXISTS if status.code == 404 else "")
     return Refused(status.code, status.retry_after, "; ".join(filter(None, said)))
 
 

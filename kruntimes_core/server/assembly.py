@@ -136,7 +136,7 @@ async def _read_connection(
     options: SchedulerOptions, environment: Mapping[str, str], clock: Clock
 ) -> Connection | InputError:
     try:
-        return await connect(options.kubeconfig, options.context, environment, clock)
+        return await connect(options.kubeconfig, options.context, environment, clock, "scheduler")
     except InputError as error:
         return error
 

@@ -55,7 +55,7 @@ async def _serve(options: GuardOptions, clock: Clock, log: Log) -> None:
     probes = parse_address(options.health_probe_bind_address, "--health-probe-bind-address")
     metrics = parse_address(options.metrics_bind_address, "--metrics-bind-address")
     webhook = Webhook(Path(options.cert_dir), Path(options.path_secret_file), RareWarning(log, clock))
-    connection = await connect(options.kubeconfig, options.context, os.environ, clock)
+    connection = await connect(options.kubeconfig, options.context, os.environ, clock, "guard")
     log_loop_problems(asyncio.get_running_loop(), log, clock)
     connections = _API_CONNECTIONS + 2 * max(len(options.namespaces), 1)
     allow_descriptors(_WEBHOOK_CONNECTIONS + connections * ATTEMPTS)

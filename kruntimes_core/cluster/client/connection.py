@@ -69,14 +69,21 @@ class Connection:
     """The namespace of the Pod or of the context."""
     debug_address: str | None = None
     """`HOST:PORT` of the scheduler's debug pages, if the context specifies it."""
+    advice_for_401: str = "log in again, or choose another context"
 
 
 async def connect(
-    kubeconfig: str | None, context: str | None, environment: Mapping[str, str], clock: Clock
+    kubeconfig: str | None,
+    context: str | None,
+    environment: Mapping[str, str],
+    clock: Clock,
+    program: str | None = None,
 ) -> Connection:
     """Return the connection of the given kubeconfig or context, else of the Pod, else of ~/.kube/config.
 
     As in controller-runtime, $KUBECONFIG also counts as a given kubeconfig. Raises `InputError`.
+
+    program: "scheduler" or "guard", whose Pods are safe to delete. A command may run in a Pod that has Runs.
     """
     if (
         kubeconfig is None
@@ -84,7 +91,7 @@ async def connect(
         and not environment.get("KUBECONFIG")
         and in_cluster(environment)
     ):
-        return connect_in_cluster(environment, clock)
+        return connect_in_cluster(environment, clock, SERVICE_ACCOUNT, program)
     return await connect_by_kubeconfig(kubeconfig, context, environment, clock)
 
 
@@ -94,9 +101,9 @@ def in_cluster(environment: Mapping[str, str]) -> bool:
 
 
 def connect_in_cluster(
-    environment: Mapping[str, str], clock: Clock, folder: Path = SERVICE_ACCOUNT
+    environment: Mapping[str, str], clock: Clock, folder: Path = SERVICE_ACCOUNT, program: str | None = None
 ) -> Connection:
-    """Return the connection of the Pod's ServiceAccount. Raises `InputError`."""
+    """Return the connection of the Pod's ServiceAccount. program: see `connect`. Raises `InputError`."""
     host = environment[HOST]
     server = f"https://{f'[{host}]' if _is_ipv6(host) else host}:{environment[PORT]}"
     if problem := address_problem(server) or ("has a path" if server.count("/") > 2 else ""):
@@ -106,6 +113,8 @@ def connect_in_cluster(
         raise InputError(f"{_ORIGIN}: no token in {folder / 'token'}: mount the token of a ServiceAccount")
     tls = RotatingTls(TlsSettings(authorities=str(folder / "ca.crt")), _ORIGIN, clock)
     namespace = folder / "namespace"
+    # A token belongs to the UID of its ServiceAccount, and the kubelet replaces it only when it gets old.
+    cure = f"delete the {program}'s Pods" if program else "run this in a new Pod"
     return Connection(
         server=server,
         credentials=token,
@@ -114,6 +123,7 @@ def connect_in_cluster(
         proxy=choose_proxy(server, environment),
         origin=_ORIGIN,
         namespace=namespace.read_text(encoding="ascii").strip() if namespace.is_file() else None,
+        advice_for_401=f"if the ServiceAccount was deleted and created again, {cure} to get a new token",
     )
 
 
@@ -164,7 +174,7 @@ async def try_connection(
     where = f"the API server at {connection.server} ({connection.origin})"
     response = await _version_response(transport, where, clock, patience_seconds)
     if response.status == 401:
-        raise InputError(f"{where} does not accept the credentials: log in again, or choose another context")
+        raise InputError(f"{where} does not accept the credentials: {connection.advice_for_401}")
     if response.status in _NO_API_SERVER or (response.status < 400 and not _is_version(response)):
         said = " ".join(response.body[:_QUOTED].decode(errors="replace").split())
         received = f"{response.status}: {said}" if said else f"{response.status}"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from enum import Enum
@@ -41,6 +41,8 @@ class Status:
     """Whether a permission is missing."""
     about: tuple[str, str] = ("", "")
     """The resource and the name of the object that it is about; empty for a refusal of a path."""
+    advice: str = ""
+    """See `Response.advice`."""
 
     def says_missing(self, plural: str, name: str) -> bool:
         """Return whether the Status says that this object does not exist.
@@ -58,10 +60,11 @@ def status_of(response: Response, wall: datetime) -> Status:
     except ValueError:
         body = None
     if isinstance(body, Mapping) and body.get("kind") == "Status":
-        return status_object(body, response.status, seconds)
-    return Status(
-        response.status, message=_line(response.body.decode("utf-8", "replace")), retry_after=seconds
-    )
+        status = status_object(body, response.status, seconds)
+    else:
+        message = _line(response.body.decode("utf-8", "replace"))
+        status = Status(response.status, message=message, retry_after=seconds)
+    return replace(status, advice=response.advice)
 
 
 def status_object(body: Mapping[str, object], code: int = 0, header: float | None = None) -> Status:
@@ -151,7 +154,7 @@ _EXPLANATIONS = {
     FailureKind.EXPIRED: "the version is too old",
     FailureKind.MISSING: "the API server does not serve them: install the CRDs",
     FailureKind.FORBIDDEN: "forbidden",
-    FailureKind.UNAUTHORIZED: "the credentials are not accepted: renew them",
+    FailureKind.UNAUTHORIZED: "the credentials are not accepted",
     FailureKind.OUTDATED: "the API server returns outdated data",
 }
 
@@ -209,8 +212,9 @@ def refused(status: Status, verb: str, resource: str) -> ApiFailure:
     if kind is FailureKind.FORBIDDEN and status.by_rbac:
         failure = forbidden(verb, resource, said)
     else:
+        advice = f": {status.advice}" if status.advice else ""
         why = _EXPLANATIONS.get(kind, f"the API server responded with {status.code}")
-        failure = ApiFailure(kind, verb, resource, f"{why}{said}")
+        failure = ApiFailure(kind, verb, resource, f"{why}{said}{advice}")
     failure.code, failure.retry_after = status.code, status.retry_after
     return failure
 

@@ -10,6 +10,7 @@ import asyncio
 import errno
 import os
 from collections.abc import AsyncGenerator, Awaitable, Callable
+from dataclasses import replace
 from functools import lru_cache, partial
 from types import TracebackType
 from typing import Any, Self
@@ -126,7 +127,7 @@ class HttpTransport:
             await self._authorize(headers)
             async with asyncio.timeout(call.timeout_seconds):
                 response = await _read(await self._open(call, headers, body), call.most_bytes)
-            await self._renew_if_refused(response)
+            response = await self._renew_if_refused(response)
         except (aiohttp.ClientError, TimeoutError, OSError) as error:
             self._pool.distrust(earlier_uses)
             sent = body is None or body.handed_over
@@ -146,8 +147,7 @@ class HttpTransport:
                 response = await self._open(call, headers)
                 refusal = await _read(response) if response.status != 200 else None
             if refusal is not None:
-                await self._renew_if_refused(refusal)
-                raise StreamRefusedError(refusal)
+                raise StreamRefusedError(await self._renew_if_refused(refusal))
             try:
                 yield b""
                 while chunk := await _next_chunk(response, deadline):
@@ -177,9 +177,12 @@ class HttpTransport:
                 )
             headers["authorization"] = authorization
 
-    async def _renew_if_refused(self, response: Response) -> None:
-        if response.status == 401:
-            await self._connection.credentials.renew()
+    async def _renew_if_refused(self, response: Response) -> Response:
+        """Return the response. If it is a 401, renew the credentials, and add advice in case that fails."""
+        if response.status != 401:
+            return response
+        await self._connection.credentials.renew()
+        return replace(response, advice=self._connection.advice_for_401)
 
     async def _open(
         self, call: Call, headers: dict[str, str], body: _Body | None = None

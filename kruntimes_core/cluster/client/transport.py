@@ -35,6 +35,8 @@ class Response:
     body: bytes = b""
     headers: Mapping[str, str] = field(default_factory=dict)
     """Looked up by names in lower case."""
+    advice: str = ""
+    """For a 401, what to do about it. That depends on where the credentials come from."""
 
 
 class TransportError(Exception):

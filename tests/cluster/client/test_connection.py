@@ -84,6 +84,11 @@ def test_the_in_cluster_connection_uses_the_environment_and_the_service_account(
     assert authorization(made) == "Bearer first"
 
 
+def test_only_the_scheduler_and_the_guard_advise_to_delete_pods(account: Path) -> None:
+    assert "delete the guard's Pods" in connect_in_cluster(IN_POD, Hands(), account, "guard").advice_for_401
+    assert "run this in a new Pod" in connect_in_cluster(IN_POD, Hands(), account).advice_for_401
+
+
 def test_an_ipv6_cluster_is_written_in_brackets(account: Path) -> None:
     made = connect_in_cluster({**IN_POD, "KUBERNETES_SERVICE_HOST": "fd00::1"}, Hands(), account)
     assert made.server == "https://[fd00::1]:443"

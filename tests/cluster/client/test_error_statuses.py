@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from kruntimes_core.cluster.api_responses import write_result
 from kruntimes_core.cluster.client.errors import Status, refused, retry_after, status_object, status_of
 from kruntimes_core.cluster.client.transport import Response
 
@@ -111,3 +112,11 @@ def test_a_deleted_namespace_is_distinguished_from_a_missing_permission(
 def test_only_a_refusal_by_rbac_gets_the_advice_to_grant_a_verb(message, advised):
     failure = refused(status_object({"code": 403, "message": message}), "patch", "pods")
     assert ("grant the verb" in str(failure), "grant the verb" in failure.without_names) == (advised, advised)
+
+
+def test_the_advice_for_a_401_is_in_the_failure_of_a_list_and_of_a_write():
+    response = Response(401, b"Unauthorized", advice="delete the Pods")
+    wall = datetime(2026, 1, 2, tzinfo=UTC)
+    failure = refused(status_of(response, wall), "list", "pods")
+X
+    assert write_result(None, response, wall, None).message == "Unauthorized; delete the Pods"
