@@ -118,7 +118,8 @@ async def a_deleted_run_without_its_finalizer_frees_its_slots(site: AdvisedSite)
     await site.api.patch(RUNS, kept, {"metadata": {"finalizers": ["example.com/keep"]}})
     await site.api.send("DELETE", RUNS.path(site.api.namespace, kept))
     del site.platform.running[kept]  # runtimed forgets a deleted Run, and leaves its phase as it is
-    await site.submit("waiting")
+    # With one slot it could start when the other Run ends, so the deleted Run would be no obstacle.
+    await site.submit("waiting", resources={"requests": {"runs": "2"}})
     lines = await site.why("waiting", "kept by a finalizer")
     await _succeeds(site, LIST_RUNS, lines, "example.com/keep")
     await _succeeds(site, REMOVE_FINALIZERS, lines)
