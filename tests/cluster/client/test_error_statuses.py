@@ -118,5 +118,5 @@ def test_the_advice_for_a_401_is_in_the_failure_of_a_list_and_of_a_write():
     response = Response(401, b"Unauthorized", advice="delete the Pods")
     wall = datetime(2026, 1, 2, tzinfo=UTC)
     failure = refused(status_of(response, wall), "list", "pods")
-X
+    assert str(failure).endswith("the credentials are not accepted (Unauthorized): delete the Pods")
     assert write_result(None, response, wall, None).message == "Unauthorized; delete the Pods"
