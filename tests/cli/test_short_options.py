@@ -5,12 +5,11 @@ import sys
 
 import click
 import pytest
+from parsing import context_of
 
-from kruntimes_core.cli.main import app, main
+from kruntimes_core.cli.main import main
 from tests.cli.all_commands import COMMANDS
 
-# A command remembers the names of its help option from its first context, so these must be the real ones.
-SETTINGS = app.context_settings
 SHORT_OPTIONS = [
     (path, name)
     for path, command in COMMANDS.items()
@@ -23,7 +22,7 @@ SHORT_OPTIONS = [
 
 def parsed(path, line):
     """Return the values that the command would be called with."""
-    with COMMANDS[path].make_context(path, line.split(), resilient_parsing=True, **SETTINGS) as context:
+    with context_of(COMMANDS[path], line.split(), resilient_parsing=True) as context:
         return context.params
 
 
@@ -55,7 +54,7 @@ def test_only_the_equals_sign_of_a_short_option_is_dropped(path, line, name, val
 
 
 def test_a_group_leaves_the_arguments_of_its_command_alone():
-    with COMMANDS["bench"].make_context("bench", ["engine", "-o=json"], **SETTINGS) as context:
+    with context_of(COMMANDS["bench"], ["engine", "-o=json"]) as context:
         assert context.args == ["-o=json"]
 
 

@@ -7,10 +7,12 @@ import click
 from kruntimes_core.cli.main import app
 
 
-def context_of(command: click.Command, arguments: Iterable[str]) -> click.Context:
+def context_of(command: click.Command, arguments: Iterable[str], **options: bool) -> click.Context:
     """Return the context of a command with these arguments. Raises `click.UsageError` if it refuses them.
 
     The context gets the settings that it would inherit from `kruntimes`. click keeps the help option of a
     command's first context, so without them the command would refuse `-h` in all later tests.
+
+    options: further arguments of `make_context`.
     """
-    return command.make_context(command.name, list(arguments), **app.context_settings)
+    return command.make_context(command.name, list(arguments), **app.context_settings, **options)
