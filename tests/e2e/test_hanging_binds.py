@@ -1,10 +1,8 @@
 """While a webhook lets some binds hang, the others go on, on the CPU that the chart requests.
 
-The baseline is a scheduler that distrusts no connection. To compare with another release instead, put the
-path of its `kruntimes` into the variable `TEST_ASSET_BASELINE`. `tests/cluster/client` counts connections.
+The baseline is a scheduler that distrusts no connection. `tests/cluster/client` counts connections.
 """
 
-import os
 import sys
 import threading
 import time
@@ -34,8 +32,8 @@ from kruntimes_core.cluster.client.connection_pool import ConnectionPool
 ConnectionPool.distrust = lambda *_: None
 raise SystemExit(start())
 """
-OTHER = os.environ.get("TEST_ASSET_BASELINE")
-BASELINE = [OTHER] if OTHER else [sys.executable, "-c", TRUSTING]
+BASELINE = [sys.executable, "-c", TRUSTING]
+BACKLOG = 1_000
 HANGING = [{"name": "hangs", "expression": "!object.metadata.name.startsWith('healthy')"}]
 
 
@@ -47,13 +45,12 @@ class Trial:
             stack.enter_context(workload_in(cluster.client(), make_namespace(cluster.client()))) for _ in "ab"
         ]
         healthy, other = (work.namespace for work in self.works)
-        self.backlog = 1_000 if whole_namespace else 3_000
         sick, ended = other if whole_namespace else healthy, threading.Event()
-        with closing(KeptClient(cluster.client())) as client:
-            for number in range(self.backlog):
-                client.create(RUNS, run_body(f"healthy-{number:04}"), healthy)
-                if number % (5 if whole_namespace else 50) == 0:
-                    client.create(RUNS, run_body(f"hangs-{number:04}"), sick)
+        self._healthy, self._sick = healthy, sick
+        self._healthy_per_hanging = 5 if whole_namespace else 50
+        self._client = stack.enter_context(closing(KeptClient(cluster.client())))
+        self._created = 0
+        self.refill()
 
         def review(new, _):
             ended.wait(29 * placed(new["status"]))
@@ -69,10 +66,29 @@ class Trial:
         reached = replace(cluster, url=self.balancer.url)
         self.starting = running_scheduler(reached, cluster.token, folder, *flags, program=program)
         for work in self.works:
-            work.pod("py-0", runs=10_000)
+            work.pod("py-0", runs=100_000)
 
     def placed(self):
         return sum(map(placed, list(self.works[0].ledger.now.values())))
+
+    def refill(self):
+        """Create Runs until `BACKLOG` healthy ones wait, and return how many waited before."""
+        waiting = self._created - self.placed()
+        for _ in range(BACKLOG - waiting):
+            self._client.create(RUNS, run_body(f"healthy-{self._created:05}"), self._healthy)
+            if self._created % self._healthy_per_hanging == 0:
+                self._client.create(RUNS, run_body(f"hangs-{self._created:05}"), self._sick)
+            self._created += 1
+        return waiting
+
+
+def keep_full(trials, seconds):
+    """Refill the backlogs for some time. A scheduler that ran out of Runs would seem slower than it is."""
+    end = time.monotonic() + seconds
+    while time.monotonic() < end:
+        for trial in trials:
+            assert trial.refill() > 0, "the backlog ran out"
+        time.sleep(0.5)
 
 
 if TIMED:
@@ -94,15 +110,14 @@ if TIMED:
                 leaders.append(leader := stack.enter_context(trial.starting))
                 leader.says("deciding")
                 stack.enter_context(tenth_of_a_core(leader))
-            time.sleep(15)  # until the first binds have timed out
+            keep_full(trials, 15)  # until the first binds have timed out
             before = [(trial.placed(), trial.balancer.accepted) for trial in trials]
-            time.sleep(SECONDS)
+            keep_full(trials, SECONDS)
             (ours, connections), (theirs, their_connections) = (
                 (trial.placed() - runs, trial.balancer.accepted - accepted)
                 for trial, (runs, accepted) in zip(trials, before, strict=True)
             )
             lost = [leader.said("not leading any more") for leader in leaders]
             print(f"placed {ours} / {theirs}, connections {connections} / {their_connections}, {lost=}")  # noqa: T201
-            assert all(trial.placed() < trial.backlog for trial in trials), "the backlog is too short"
             assert not lost[0]
             assert ours >= 0.8 * theirs > 0
