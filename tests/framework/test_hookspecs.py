@@ -1,5 +1,13 @@
 """The hooks and their parameters are a promise to plugin authors, so they are pinned here."""
 
+import inspect
+import re
+
+import pluggy
+import pytest
+
+from kruntimes_core.framework import hookspecs
+from kruntimes_core.framework.competing_hookspecs import CompetingHooks
 from kruntimes_core.framework.hookspecs import SchedulerHooks, argument_names, hook_names
 
 # The arguments that each hook may name (docs/reference/plugin-api.md).
@@ -47,3 +55,22 @@ def test_the_hooks_are_these_in_the_order_of_a_cycle() -> None:
 
 def test_each_hook_may_take_exactly_these_arguments() -> None:
     assert {hook: argument_names(hook) for hook in hook_names()} == PROMISED
+
+
+def test_pluggy_finds_every_hook_with_its_arguments() -> None:
+    manager = pluggy.PluginManager(hookspecs.PROJECT)
+    manager.add_hookspecs(SchedulerHooks)
+    assert {hook: caller.spec.argnames for hook, caller in vars(manager.hook).items()} == PROMISED
+
+
+@pytest.mark.parametrize("hook", [name for name in vars(CompetingHooks) if not name.startswith("_")])
+def test_each_parameter_of_a_hook_for_competing_runs_has_its_own_line(hook: str) -> None:
+    docstring = inspect.getdoc(getattr(SchedulerHooks, hook))
+    assert re.findall(r"^(\w+): ", docstring, re.MULTILINE) == [*PROMISED[hook], "Returns"]
+
+
+def test_the_names_that_other_modules_define_can_still_be_imported() -> None:
+    constants = {"FLOW_ARGUMENTS", "GROUP_HOOKS", "SINGLE_HOOKS"}
+    versions = {"HOST_APIS", "NEWER_ARGUMENTS", "NEWER_HOOKS", "NEWER_USES"}
+    classes = {"Capacity", "Hold", "InvalidRun", "Nomination", "Reject", "Usage"}
+    assert constants | versions | classes <= vars(hookspecs).keys()

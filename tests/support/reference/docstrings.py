@@ -15,7 +15,8 @@ def written(thing: object) -> str:
 def parsed(thing: object, names: Iterable[str]) -> tuple[str, list[tuple[list[str], str]]]:
     """The prose of a docstring, and its entries for `names`, `Returns` and `Raises`.
 
-    An entry begins at the start of a line or of a sentence, and ends at the next entry or empty line.
+    An entry begins at the start of a line or of a sentence, and ends at the next entry or empty line. Its
+    further lines may be indented.
     """
     name = "|".join([*names, "Returns", "Raises"])
     start = re.compile(rf"(?:^|(?<=\. ))((?:{name})(?:, (?:{name}))*): ", re.MULTILINE)
@@ -23,7 +24,9 @@ def parsed(thing: object, names: Iterable[str]) -> tuple[str, list[tuple[list[st
     for paragraph in written(thing).split("\n\n"):
         first, *rest = start.split(paragraph)
         prose.append(first.strip())
-        entries += [(key.split(", "), text.strip()) for key, text in zip(rest[::2], rest[1::2], strict=True)]
+        for key, text in zip(rest[::2], rest[1::2], strict=True):
+            unindented = re.sub(r"\n +", "\n", text.strip())
+            entries.append((key.split(", "), unindented))
     return "\n\n".join(filter(None, prose)), entries
 
 
