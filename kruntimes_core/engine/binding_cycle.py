@@ -1,8 +1,19 @@
 """The binding cycle: builds each status write when its turn comes, and handles the response.
 
-Refused means that the patch was not applied. Any other failure leaves its outcome unknown, and only a
-consistent read resolves that. The reservation stays until the Run shows the outcome
-(docs/design/scheduling.md).
+The scheduling cycle only queues a `PendingBind`. When the driver is ready to send a write, `next_write`
+checks that the bind is still wanted, and builds a patch of the Run's status that names the Pod. The patch is
+guarded: it applies only to the newest version of the Run that the engine knows. The driver sends it, and
+passes the response to `written`. There are three cases:
+
+- `Applied`. The reservation stays until the engine sees the Run on the Pod.
+- `Refused`. The patch was not applied. Unless an earlier try may have been applied, the reservation is
+  released. After a 404 or 409, the Run is tried again once its newest version is known. After any other
+  status, it backs off.
+- `OutcomeUnknown`, such as a timeout. The patch may have been applied, or may yet be, so the reservation
+  stays. Only a consistent read of the Run resolves that, in `outcome_resolver.py`.
+
+Waiting messages, terminal statuses and withdrawals take the same path. A take-back is built here too, but its
+response goes to `StrandedRuns`.
 
 A write counts as applied only if the Run in the response shows it, because a mutating webhook may undo or
 change a patch. After a 404, the Run is forgotten only if a read reports that Run as missing: a write gets the
@@ -75,8 +86,9 @@ class BindingCycle:
         Writes that would change nothing are dropped on the way. A bind that is no longer wanted is dropped
         and its Run is queued again, or it is withdrawn if an earlier try may still be applied.
         """
-        while (waiting := self.calls.next_write(priority, skip)) is not None:
-            write = self._write(*waiting)
+        while (queued := self.calls.next_write(priority, skip)) is not None:
+            entry, pending = queued
+            write = self._write(entry, pending)
             if write is not None:
                 return write
         return None
@@ -87,15 +99,18 @@ class BindingCycle:
         It should if the Run still has the reservation, is unchanged, and is neither cancelled nor being
         deleted, and if the Pod is unchanged except for the Runs on it.
         """
-        seen, pod = entry.observation, assumption.pod
-        alone = self.cache.pods.without_load(pod.namespace, pod.name)
-        return (
-            entry.assumption is assumption
-            and not (seen.cancel_requested or seen.deleting)
-            # Usually it is the same object, and `is` is faster than `==`.
-            and (seen.run is assumption.run or seen.run == assumption.run)
-            and (alone is assumption.pod_alone or alone == assumption.pod_alone)
-        )
+        if entry.assumption is not assumption:
+            return False
+        seen = entry.observation
+        if seen.cancel_requested or seen.deleting:
+            return False
+        # An unchanged value is usually the same object, and `is` is faster than `==`.
+        run_unchanged = seen.run is assumption.run or seen.run == assumption.run
+        if not run_unchanged:
+            return False
+        pod = assumption.pod
+        pod_alone = self.cache.pods.without_load(pod.namespace, pod.name)
+        return pod_alone is assumption.pod_alone or pod_alone == assumption.pod_alone
 
     def withdraw(self, entry: RunEntry, assumption: Assumption) -> None:
         """Queue a write that prevents the reservation's earlier bind from being applied.
@@ -103,8 +118,9 @@ class BindingCycle:
         The write sets a message that differs from the current one, because only a patch that changes
         something gives the Run a new version.
         """
-        stands = entry.observation.message == WITHDRAWAL_MESSAGE
-        message = f"{WITHDRAWAL_MESSAGE}, again" if stands else WITHDRAWAL_MESSAGE
+        message = WITHDRAWAL_MESSAGE
+        if entry.observation.message == WITHDRAWAL_MESSAGE:
+            message = f"{WITHDRAWAL_MESSAGE}, again"
         self.calls.put(entry, PendingWithdrawal(assumption, message))
 
     def _write(self, entry: RunEntry, pending: Pending) -> Write | None:
@@ -113,7 +129,7 @@ class BindingCycle:
         If it is no longer needed, drop it (or withdraw an unwanted bind) and return None.
         """
         if isinstance(pending, PendingBind) and not self.still_wanted(entry, pending.assumption):
-            self._unwanted(entry, pending.assumption)
+            self._drop_or_withdraw(entry, pending.assumption)
             return None
         seen = entry.observation
         body = self._body(seen, pending)
@@ -135,6 +151,7 @@ class BindingCycle:
         return write
 
     def _body(self, seen: RunObservation, pending: Pending) -> dict[str, Any] | None:
+        """Return the patch for this version of the Run, or None if there is nothing to write."""
         now = self.clock.now.wall
         if isinstance(pending, PendingBind):
             pod = pending.assumption.pod
@@ -145,12 +162,16 @@ class BindingCycle:
             return take_back_patch(seen, pending.conditions, now)
         return waiting_patch(seen, pending.message)
 
-    def _unwanted(self, entry: RunEntry, assumption: Assumption) -> None:
+    def _drop_or_withdraw(self, entry: RunEntry, assumption: Assumption) -> None:
+        """Get rid of a queued bind that is no longer wanted."""
         if entry.assumption is not assumption:
+            # The reservation has already ended, so only the write is left.
             self.calls.drop(entry)
         elif assumption.outcome_unknown:
+            # An earlier try may still be applied, so the capacity cannot be freed yet.
             self.withdraw(entry, assumption)
         else:
+            # This also releases the reservation, and queues the Run again.
             self.run_handlers.drop_bind(entry)
 
     # Handling the response to a write
@@ -184,8 +205,8 @@ class BindingCycle:
         """
         version = write.guard
         if isinstance(response, Refused):
-            if not response.status:
-                return
+            if response.status == 0:
+                return  # the write was never sent
             if _refusal_is_final(write.pending):
                 reason = WRITE_CONFLICT if response.conflict else WRITE_REFUSED
                 entry.decision_refused(reason, self.journal, self.clock.now.wall)
@@ -196,6 +217,7 @@ class BindingCycle:
         entry.write_failed(failure_description(response), version)
 
     def _applied(self, entry: RunEntry, write: Write, response: Applied) -> None:
+        """Record what an applied write has changed. After a withdrawal, also end the reservation."""
         pending = write.pending
         if isinstance(pending, PendingBind):
             self._bound(entry, pending.assumption, response)
@@ -205,6 +227,7 @@ class BindingCycle:
         phase = pending.phase if isinstance(pending, PendingTerminal) else Phase.PENDING
         self.run_handlers.written(entry, write.guard, response.version, phase, pending.message)
         if isinstance(pending, PendingWithdrawal) and entry.assumption is pending.assumption:
+            # The Run has a new version now, so the guard of the earlier bind can no longer match.
             self.run_handlers.drop_bind(entry)
 
     def _bound(self, entry: RunEntry, assumption: Assumption, response: Applied) -> None:
@@ -223,8 +246,11 @@ class BindingCycle:
     def _bind_failed(
         self, entry: RunEntry, write: Write, assumption: Assumption, response: Refused | OutcomeUnknown
     ) -> None:
-        # An applied bind keeps its reservation until the Run shows it, whatever becomes of a repeat.
-        if entry.assumption is not assumption or assumption.bound_version:
+        """Release the reservation if no try of the bind can be applied, and otherwise read the Run."""
+        if entry.assumption is not assumption:
+            return
+        if assumption.bound_version:
+            # An applied bind keeps its reservation until the Run shows it, whatever becomes of a repeat.
             return
         if isinstance(response, OutcomeUnknown) or assumption.outcome_unknown:
             # A refused repeat proves nothing: the first bind may be why it was refused.
@@ -248,10 +274,12 @@ class BindingCycle:
         self.calls.read(entry)
 
     def _terminal_failed(self, entry: RunEntry, write: Write, response: Refused | OutcomeUnknown) -> None:
+        """Have the Run tried again after the write of its terminal status failed."""
         if entry.stage is not Stage.ENDING:
             return  # another client placed or ended it meanwhile
         if isinstance(response, OutcomeUnknown):
-            entry.note_failed_version(write.guard)  # sent again with backoff, if it has not landed
+            # If the read then shows the same version, the Run backs off before the write is repeated.
+            entry.note_failed_version(write.guard)
             self._await_newer(entry, write.guard)
         elif response.may_be_race:
             self._await_newer(entry, write.guard)
@@ -259,17 +287,19 @@ class BindingCycle:
             self.queue.back_off(entry, WRITE_FAILED, response.retry_after)
 
     def _message_failed(self, entry: RunEntry, write: Write, response: Refused | OutcomeUnknown) -> None:
-        """Read the Run after the write of a message failed, so that the message can be written again if
-        needed.
+        """Read the Run after the write of a message failed, to see whether it must be written again.
 
         After a 404 or 409, which may be a race, the read is queued at once. After any other failure, or after
         a second one on the same version, the read waits for a backoff.
         """
-        if isinstance(response, Refused) and response.may_be_race and entry.failed_version != write.guard:
+        may_be_race = isinstance(response, Refused) and response.may_be_race
+        first_failure = entry.failed_version != write.guard
+        if may_be_race and first_failure:
             entry.note_failed_version(write.guard)
             self.calls.read(entry)
             return
-        self.calls.read_later(entry, self.queue.backoff.after_failure(entry, response.retry_after))
+        read_at = self.queue.backoff.after_failure(entry, response.retry_after)
+        self.calls.read_later(entry, read_at)
 
 
 def _refusal_is_final(pending: Pending) -> bool:

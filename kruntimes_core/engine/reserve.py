@@ -1,7 +1,12 @@
 """Reserve: Runs are assumed on their Pods until their binds are confirmed or dropped.
 
-A plugin's `unreserve` is called exactly once for each `reserve` that was called, however the reservation
-ends (docs/design/scheduling.md).
+A bind takes time, and the next cycle does not wait for it. So `assume` counts the Run on its Pod in the cache
+at once, and stores an `Assumption`, also called a reservation, on the Run's entry. When the Run is seen on
+that Pod, the reservation ends and the Run's status accounts for the capacity instead. If the bind is refused
+or dropped, `release` frees the capacity.
+
+The scheduling cycle has the plugins' `reserve` called after `assume`. This module queues their `unreserve`,
+exactly once for each `reserve` that was called, however the reservation ends, and so also after a bind.
 
 A reservation ends in any state if the Run is seen on another Pod, has ended or is gone. A bind that is not
 sent yet is dropped if the Run changes, if the Pod changes in anything but its Runs, or if the Lease is lost.
@@ -43,14 +48,20 @@ class AssumedRuns:
         """
         pod = chosen.pod
         current = self._cache.pods.get(pod.namespace, pod.name)
-        alone = self._cache.pods.without_load(pod.namespace, pod.name)
-        # A Run on a Pod that has ended would be taken back, and bound to it again, without end.
-        living = self._cache.pods.living_uid(pod.namespace, pod.name) == pod.uid
-        if living and current is not None and current.unavailable is not None:
-            living = self._clock.now.wall < self._cache.pods.grace_ends_at(pod.namespace, pod.name)
-        if current is None or alone is None or not living or not current.fits(entry.run.request):
+        pod_alone = self._cache.pods.without_load(pod.namespace, pod.name)
+        if current is None or pod_alone is None:
             return None
-        assumption = Assumption(entry.run, current, alone, profile, chosen.prefilter_state, self._dry_run)
+        # A Run on a Pod that has ended would be taken back, and bound to it again, without end.
+        if self._cache.pods.living_uid(pod.namespace, pod.name) != pod.uid:
+            return None
+        if current.unavailable is not None:
+            # A terminating Pod counts as gone once its grace period is over, although it still exists.
+            gone_at = self._cache.pods.grace_ends_at(pod.namespace, pod.name)
+            if self._clock.now.wall >= gone_at:
+                return None
+        if not current.fits(entry.run.request):
+            return None
+        assumption = Assumption(entry.run, current, pod_alone, profile, chosen.prefilter_state, self._dry_run)
         entry.assume(assumption)
         self.allocate(entry, WakeupSource.TARGET)
         return assumption
@@ -61,7 +72,9 @@ class AssumedRuns:
         The allocation comes from the Run's status if it is active, and otherwise from its reservation. If the
         Run has neither, its allocation is removed.
         """
-        allocation = entry.allocation() or _assumed_allocation(entry.assumption)
+        allocation = entry.allocation()
+        if allocation is None and entry.assumption is not None:
+            allocation = _assumed_allocation(entry.assumption)
         if allocation is not None:
             allocation = allocation.with_stay(self._stay(entry, allocation))
         self._cache.allocate(entry.key, allocation, cause)
@@ -73,13 +86,17 @@ class AssumedRuns:
         ahead. A start time that the cache already has for this Pod is kept, unless the Run has a timeout and
         reports its real start.
         """
-        run, started, now = entry.observation.run, entry.observation.started_at, self._clock.now.wall
+        run = entry.observation.run
+        started = entry.observation.started_at
+        now = self._clock.now.wall
         if started is not None and started > now:
             started = None
         known = self._cache.allocation(entry.key)
         if known is None or known.stay is None or known.place != allocation.place:
+            # The cache has no record of the Run on this Pod.
             return Stay.of(run, allocation.request, started or now)
-        # A change of the start may be a change of the Pod, and only a timeout needs the exact time.
+        # Once a plugin has read the start, correcting it counts as a change of the Pod. That is worth its
+        # cost only for a Run with a timeout, whose latest end depends on the start.
         if started is None or not run.longest_stay:
             started = known.stay.started
         return known.stay.updated(run, allocation.request, started)
@@ -114,8 +131,12 @@ class AssumedRuns:
     def give_back_all(self, entries: Iterable[RunEntry]) -> None:
         """Queue `unreserve` for each assumption that has not ended. Its capacity stays allocated."""
         for entry in entries:
-            if (made := entry.assumption) is not None:
-                self.give_back(made, bound=bool(made.bound_version) and self._dry_run is DryRun.OFF)
+            assumption = entry.assumption
+            if assumption is None:
+                continue
+            # In a dry run no bind is real, even if it counts as applied.
+            bound = bool(assumption.bound_version) and self._dry_run is DryRun.OFF
+            self.give_back(assumption, bound=bound)
 
     def next_unreserve(self, without: Set[str]) -> UnreserveWork | None:
         """Take the oldest queued `unreserve` of a profile that is not in `without`, or return None."""
@@ -127,8 +148,8 @@ class AssumedRuns:
         return [work.assumption.profile for work in self._unreserves]
 
 
-def _assumed_allocation(assumption: Assumption | None) -> Allocation | None:
-    if assumption is None:
-        return None
-    run, pod = assumption.run, assumption.pod
+def _assumed_allocation(assumption: Assumption) -> Allocation:
+    """Return what the Run of a reservation uses on its Pod."""
+    run = assumption.run
+    pod = assumption.pod
     return Allocation(run.namespace, pod.name, pod.uid, run.request, run.labels, run.name, run.runtime)

@@ -1,10 +1,23 @@
-"""The scheduling cycle of one Run: plan on a snapshot, reserve the chosen Pod, queue the bind.
+"""The scheduling cycle of one Run, from its snapshot to its queued bind.
 
-A cycle calls no plugin itself. It hands out work, such as a `PlanWork`, which the driver executes on a thread
-of its choice, and which calls PreFilter, Filter, Score and Normalize through `framework/runtime/runner.py`.
+A Run is placed in these steps:
 
-A Run becomes unschedulable only when all changes since its snapshot were evaluated for it, and a Pod is
-reserved only if every result is still valid (docs/design/architecture.md).
+1. Plan (`PlanWork`). `framework/runtime/runner.py` calls PreFilter, Filter, Score and Normalize on a
+   snapshot, and returns the best Pod.
+2. Check (`CheckWork`). If that Pod or another input has changed since the snapshot, the filters are called
+   again for that Pod alone.
+3. Assume (`reserve.py`). The cache counts the Run on the Pod, so that no other cycle takes its capacity.
+4. Reserve (`ReserveWork`). If plugins have a `reserve` hook, each of them may still reject the Pod.
+5. Bind. The cycle queues the write and ends. `binding_cycle.py` builds the patch and handles the response.
+
+If one of the steps 2 to 4 refuses the Pod, the Run is planned again on a new snapshot. If the plan finds no
+Pod, or a plugin fails, the `FailureHandler` takes over. A Run without a Pod must not miss a change that came
+during its plan, so the handler is also told whether the snapshot is still current.
+
+Unlike in kube-scheduler, a cycle calls no plugin itself, because a plugin may be slow or may hang. The cycle
+is a generator, `_schedule`, which yields a piece of work wherever it needs the plugins. The driver executes
+the work, possibly on another thread, and `finish` sends the result back into the generator. The engine goes
+on handling events meanwhile, so after each `yield` the cycle must check that the result is still valid.
 """
 
 from __future__ import annotations
@@ -32,6 +45,7 @@ from kruntimes_core.framework.runtime import (
     PlanOutcome,
     PlanResult,
     PluginFailure,
+    PreFilterState,
     ScheduleResult,
     Unschedulable,
 )
@@ -44,6 +58,7 @@ CycleWork = PlanWork | CheckWork | ReserveWork
 Steps = Generator[CycleWork, Any, None]
 """Yields the pieces of work of a cycle, one after the other, and is sent the result of each."""
 Placing = Generator[CycleWork, Any, bool]
+"""Like `Steps`, but returns True if the cycle is over, and False if the Run must be planned again."""
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -74,9 +89,12 @@ class SchedulingCycles:
         """
         run = entry.run
         if like is not None:
-            profile, snapshot, version = like.profile, like.snapshot, like.version
+            profile = like.profile
+            version = like.version
+            snapshot = like.snapshot
         else:
-            profile, version = self.profiles.of(run), self.cache.version(run.namespace)
+            profile = self.profiles.of(run)
+            version = self.cache.version(run.namespace)
             snapshot = self.cache.snapshot(run.namespace, run.runtime, self.clock.now.wall)
         cycle = Cycle(entry, entry.token, run, profile, snapshot, version, waiting, entry.prefilter_state)
         if self.profiles.holds:
@@ -94,6 +112,7 @@ class SchedulingCycles:
         return plan
 
     def _plan(self, cycle: Cycle) -> PlanWork:
+        """Return the work that plans the Run on the cycle's snapshot, without the Pods that refused it."""
         return PlanWork(
             cycle=cycle,
             run=cycle.run,
@@ -104,9 +123,7 @@ class SchedulingCycles:
         )
 
     def continues(self, entry: RunEntry) -> bool:
-        """Return whether the Run has a cycle in progress whose next work is queued, but not yet
-        handed out.
-        """
+        """Return whether the Run has a cycle whose next work is queued, but not yet handed out."""
         return any(work.cycle.entry is entry and not work.cycle.void for work in self._due)
 
     def next(self, without: Set[str]) -> CycleWork | None:
@@ -122,7 +139,8 @@ class SchedulingCycles:
 
     def end_obsolete(self) -> None:
         """End the obsolete cycles whose next work is queued. A standby never calls `next`, which would."""
-        for work in [work for work in self._due if work.cycle.void]:
+        obsolete = [work for work in self._due if work.cycle.void]
+        for work in obsolete:
             self._due.discard(work)
             self.end(work.cycle)
 
@@ -133,16 +151,17 @@ class SchedulingCycles:
         unless it is that of `reserve`.
         """
         cycle = work.cycle
-        # Even if the cycle is obsolete, each `reserve` that was called needs its `unreserve`.
-        if cycle.steps is None or (cycle.void and not isinstance(work, ReserveWork)):
+        # An obsolete cycle still gets the result of `reserve`, because each call of it needs its `unreserve`.
+        ignore_result = cycle.void and not isinstance(work, ReserveWork)
+        if cycle.steps is None or ignore_result:
             self.end(cycle)
             return
         try:
-            due = cycle.steps.send(result)
+            next_work = cycle.steps.send(result)
         except StopIteration:
             self.end(cycle)
         else:
-            self._due.add(due.profile.name, due)
+            self._due.add(next_work.profile.name, next_work)
 
     def end(self, cycle: Cycle) -> None:
         """Stop a cycle's steps, and let the class from which its Run came be tried again.
@@ -166,25 +185,32 @@ class SchedulingCycles:
             if isinstance(outcome, PluginFailure):
                 self.failures.plugin_failed(cycle, outcome.error)
                 return
+            # There is no outcome if the plan ran out of time in a batch, where it shared that time.
             if outcome is not None and self.inputs_unchanged(cycle, outcome):
                 if isinstance(outcome, InvalidRunResult):
                     self.failures.end(cycle.entry, Phase.FAILED, outcome.reason, outcome.message)
                     return
                 self.counters.rejected(outcome.rejections)
                 if isinstance(outcome, Unschedulable):
-                    self.failures.unschedulable(cycle, outcome, self.still_current(cycle))
+                    snapshot_is_current = self.still_current(cycle)
+                    self.failures.unschedulable(cycle, outcome, snapshot_is_current)
                     return
-                if (yield from self._place(cycle, outcome)):
+                cycle_is_over = yield from self._place(cycle, outcome)
+                if cycle_is_over:
                     return
-            if self.queue.needs_key(cycle.entry):  # the objects that `queue_key` reads came meanwhile
+
+            # The plan was of no use, so the Run needs another.
+            if self.queue.needs_key(cycle.entry):
+                # The objects that `queue_key` reads have arrived meanwhile, so the Run gets its key first.
                 self.queue.requeue(cycle.entry)
                 return
-            cycle.replanned_without_pod |= not isinstance(outcome, ScheduleResult)
+            if not isinstance(outcome, ScheduleResult):
+                cycle.replanned_without_pod = True
             self._renew(cycle)
             self._enter(cycle)
             plan = self._plan(cycle)
 
-    def _place(self, cycle: Cycle, chosen: ScheduleResult) -> Placing:
+    def _place(self, cycle: Cycle, planned: ScheduleResult) -> Placing:
         """Reserve the chosen Pod and queue the bind, yielding the plugin work that this needs.
 
         If the Pod or another input changed since the snapshot, the filters are first called for it again.
@@ -192,8 +218,10 @@ class SchedulingCycles:
         be planned again, because the Pod no longer passes, is held for another Run, is full, or was refused
         by `reserve`, or because the profile was reloaded.
         """
-        planned, snapshot = chosen, cycle.snapshot
-        while not self._unchanged(cycle, chosen):
+        planned_snapshot = cycle.snapshot
+        chosen = planned
+        # The cluster may change during a check too, so the result of each check is tested in turn.
+        while not self._choice_is_valid(cycle, chosen):
             self._renew(cycle)
             checked: ScheduleResult | PluginFailure | None = yield CheckWork(
                 cycle=cycle,
@@ -208,6 +236,8 @@ class SchedulingCycles:
             if checked is None:
                 return False
             chosen = checked
+
+        # Nothing yields from here to `assume`, so the choice cannot become outdated in between.
         if cycle.holds is not None and self._is_barred(cycle, chosen.pod):
             return False
         assumption = self.assumed.assume(cycle.entry, chosen, cycle.profile)
@@ -216,8 +246,9 @@ class SchedulingCycles:
             self._exclude_full_pod(cycle, chosen.pod)
             return False
         cycle.enter(Stage.BINDING)
-        # Record the plan that chose the Pod, because a check looks at no other Pod and scores nothing.
-        cycle.snapshot = snapshot
+
+        # The decision records the plan and its snapshot, because a check sees one Pod and scores nothing.
+        cycle.snapshot = planned_snapshot
         if self.profiles.dependencies(cycle.profile).reserves:
             return (yield from self._reserve(cycle, assumption, planned))
         self._bind(cycle, assumption, planned)
@@ -241,22 +272,26 @@ class SchedulingCycles:
         )
         assumption.reserved_by(result.called)
         if entry.assumption is not assumption:
+            # The reservation ended while the plugins ran. Its capacity was dealt with then, but only now is
+            # it known which plugins need an `unreserve`.
             self.assumed.give_back(assumption, bound=False)
-        elif cycle.profile is not self.profiles.of(cycle.run):  # a reload: the new plugins decide
+            return True
+        if cycle.profile is not self.profiles.of(cycle.run):
+            # The profile was reloaded, so the new plugins decide, whatever the old ones returned.
             self.assumed.release(entry)
             if result.broken is not None:
                 self.failures.count_error(result.broken)
             return False
-        elif result.broken is not None:
+        if result.broken is not None:
             self.assumed.release(entry)
             self.failures.plugin_failed(cycle, result.broken)
-        elif result.turned_down is not None:
+            return True
+        if result.turned_down is not None:
             self.assumed.release(entry)
             plugin, reject = result.turned_down
             cycle.turn_down(plugin.name, {assumption.pod.name: reject})
             return False
-        else:
-            self._bind(cycle, assumption, planned)
+        self._bind(cycle, assumption, planned)
         return True
 
     def _exclude_full_pod(self, cycle: Cycle, pod: RuntimePod) -> None:
@@ -265,32 +300,43 @@ class SchedulingCycles:
         If this is the second such Pod, exclude all Pods on which it does not fit. Two such Pods suggest that
         no active filter checks the capacity, and excluding them all saves one plan for each.
         """
-        run, pods = cycle.run, [pod]
-        if any(by.plugin is None for by in cycle.turned_down.values()):
-            known = self.cache.pods_of(run.namespace, run.runtime).values()
-            pods = [pod for pod in known if not pod.fits(run.request)]
-        full = {pod.name: Reject(INSUFFICIENT_CAPACITY, shortage(pod, run.request)) for pod in pods}
-        cycle.turn_down(None, full)
+        run = cycle.run
+        # A rejection without a plugin comes from an earlier call of this method.
+        is_second = any(rejection.plugin is None for rejection in cycle.turned_down.values())
+        if is_second:
+            known_pods = self.cache.pods_of(run.namespace, run.runtime).values()
+            full_pods = [known for known in known_pods if not known.fits(run.request)]
+        else:
+            full_pods = [pod]
+        rejects = {
+            full.name: Reject(INSUFFICIENT_CAPACITY, shortage(full, run.request)) for full in full_pods
+        }
+        cycle.turn_down(None, rejects)
 
     def _bind(self, cycle: Cycle, assumption: Assumption, planned: ScheduleResult) -> None:
         """Queue the bind of a reserved Run, tell the queue that it was placed, and record the decision.
 
         planned: the plan that chose its Pod.
         """
-        entry, waiting = cycle.entry, cycle.equivalence_class
+        entry = cycle.entry
+        waiting = cycle.equivalence_class
         self.calls.put(entry, PendingBind(assumption))
         entry.attempt_ended()
         self.queue.placed(entry, assumption.pod)
-        standing = entry.observation.message
+        message = entry.observation.message
+        if is_waiting_text(message):
+            message = ""  # the Run no longer waits
         decision = cycle.decision(
             outcome=Outcome.SCHEDULED,
             reason="Assigned",
-            message="" if is_waiting_text(standing) else standing,
+            message=message,
             pod=assumption.pod,
             verdicts=planned.verdicts,
             scores=planned.scores,
         )
         entry.decide(decision, self.journal, self.clock.now.wall)
+        # If only the periodic sweep found this Pod, a wakeup was missed. That is not counted if a change
+        # during the cycle made the Pod feasible. `waiting.rescued()` comes first, as it also wakes the class.
         if waiting is not None and waiting.rescued() and not cycle.replanned_without_pod:
             self.counters.rescued()
 
@@ -308,10 +354,16 @@ class SchedulingCycles:
             return False
         if self.cache.version(run.namespace) == cycle.version:
             return True
-        state = outcome.prefilter_state if isinstance(outcome, PlanResult) else outcome
-        used = outcome.usage_reads if isinstance(outcome, PlanResult) else None
-        if used is not None and not used.is_valid_for(self.cache.usage(run.namespace)):
-            return False
+
+        # Something in the namespace has changed. That matters only if the plugins have read it.
+        state: PreFilterState | InvalidRunResult
+        if isinstance(outcome, PlanResult):
+            state = outcome.prefilter_state
+            usage_reads = outcome.usage_reads
+            if usage_reads is not None and not usage_reads.is_valid_for(self.cache.usage(run.namespace)):
+                return False
+        else:
+            state = outcome  # it has the reads of the `prefilter` that found the Run invalid
         targets = self.cache.targets(run.namespace)
         if targets is not cycle.snapshot.targets and not state.reads.is_valid_for(targets):
             return False
@@ -327,22 +379,29 @@ class SchedulingCycles:
         """
         run = cycle.run
         pods = self.cache.pods_of(run.namespace, run.runtime)
-        if pods.changed_since(cycle.snapshot.pods.mark) != []:
+        changed_pods = pods.changed_since(cycle.snapshot.pods.mark)
+        # None means that the log of changes does not reach back to the snapshot, so any Pod may have changed.
+        if changed_pods is None or changed_pods:
             return False
         if cycle.holds is not None and cycle.holds.version != self.queue.holds.version:
             return False
-        any_change = self.profiles.dependencies(cycle.profile).any_change
-        return not (any_change and cycle.version != self.cache.version(run.namespace))
+        if self.profiles.dependencies(cycle.profile).any_change:
+            return cycle.version == self.cache.version(run.namespace)
+        return True
 
-    def _unchanged(self, cycle: Cycle, chosen: ScheduleResult) -> bool:
+    def _choice_is_valid(self, cycle: Cycle, chosen: ScheduleResult) -> bool:
         """Return whether the chosen Pod, and all else that the filters used to accept it, are unchanged."""
         run = cycle.run
+        # A Pod is an immutable value, which the cache replaces whenever the Pod or its usage changes.
         if self.cache.pods.get(run.namespace, chosen.pod.name) is not chosen.pod:
             return False
-        snapshot_counts = self.profiles.dependencies(cycle.profile).snapshot_counts
-        if snapshot_counts and cycle.version != self.cache.version(run.namespace):
+        # A hook that takes `snapshot` may have read anything in the namespace.
+        takes_snapshot = self.profiles.dependencies(cycle.profile).snapshot_counts
+        if takes_snapshot and cycle.version != self.cache.version(run.namespace):
             return False
         return self.inputs_unchanged(cycle, chosen)
+
+    # Preparing the cycle for its next work
 
     def _enter(self, cycle: Cycle) -> None:
         """Take the Run out of its equivalence class, and enter the stage SCHEDULING."""
@@ -350,14 +409,15 @@ class SchedulingCycles:
         cycle.enter(Stage.SCHEDULING)
 
     def _renew(self, cycle: Cycle) -> None:
-        """Give the cycle the current version of its Run, the current profile and holds, and a new
-        snapshot.
-        """
+        """Give the cycle a new snapshot, and the current Run, profile and holds."""
         run = cycle.entry.run
         snapshot = self.cache.snapshot(run.namespace, run.runtime, self.clock.now.wall)
         cycle.renew(self.profiles.of(run), snapshot, self.cache.version(run.namespace))
         self._update_holds_view(cycle)
 
     def _update_holds_view(self, cycle: Cycle) -> None:
-        holds = self.profiles.dependencies(cycle.profile).holds
-        cycle.see(self.queue.holds_view(cycle.entry, cycle.equivalence_class) if holds else None)
+        """Give the cycle the current holds, or None if its profile uses no holds."""
+        if self.profiles.dependencies(cycle.profile).holds:
+            cycle.see(self.queue.holds_view(cycle.entry, cycle.equivalence_class))
+        else:
+            cycle.see(None)
