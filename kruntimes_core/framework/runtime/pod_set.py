@@ -3,6 +3,16 @@
 Each Pod has a position, a small integer that it keeps until it is removed. The position is then reused for
 another Pod. A "set of Pods" in this package is an int with one bit for each position: 0b101 is the Pods at
 positions 0 and 2. So a thousand Pods take 128 bytes, and an intersection is one `&`.
+
+These are the operations on such sets:
+
+    1 << position             the set of one Pod
+    (pods >> position) & 1    whether the set has that Pod
+    a & b, a | b              the intersection and the union
+    a & ~b                    the Pods of a that are not in b
+    a ^ b                     the same, but only if all Pods of b are in a
+    pods.bit_count()          the number of Pods
+    pods.bit_length() - 1     the highest position
 """
 
 from __future__ import annotations
@@ -19,6 +29,7 @@ RuntimeKey = tuple[str, str]
 
 # With this many bits per member, extracting members one by one beats scanning every bit.
 _SPARSE = 16
+# Turns the digits "0" and "1" into the bytes 0 and 1.
 _FLAGS = bytes.maketrans(b"01", b"\0\1")
 
 
@@ -32,16 +43,18 @@ def bits_of(positions: Iterable[int]) -> int:
 
 def members(bits: int) -> list[int]:
     """Return the positions in a set of Pods, in ascending order."""
-    length, number = bits.bit_length(), bits.bit_count()
+    length = bits.bit_length()
+    number = bits.bit_count()
     if number == 1:  # the usual case: one Pod changed
         return [length - 1]
     if number * _SPARSE > length:
         return list(compress(range(length), _flags(bits, length)))
-    found = []
+    descending = []
     while bits:
-        found.append(bits.bit_length() - 1)
-        bits ^= 1 << found[-1]
-    return found[::-1]
+        highest = bits.bit_length() - 1
+        descending.append(highest)
+        bits ^= 1 << highest
+    return descending[::-1]
 
 
 def _flags(bits: int, length: int) -> bytes:
@@ -49,7 +62,9 @@ def _flags(bits: int, length: int) -> bytes:
 
     `bits` must not have a position at or beyond `length`.
     """
-    return f"{bits:0{length}b}"[::-1].encode().translate(_FLAGS)
+    digits = f"{bits:0{length}b}"
+    lowest_first = digits[::-1]
+    return lowest_first.encode().translate(_FLAGS)
 
 
 class PodSet:
@@ -83,12 +98,15 @@ class PodSet:
         self._changed_at: dict[int, int] = {}
         """The `turn` of each position's last change. The most recently changed position is last."""
         self._positions: dict[str, int] = {}
+        """The position of each Pod, by the Pod's name."""
         self._free: list[int] = []
+        """The positions of removed Pods, which new Pods get first."""
         self._by_name: list[int] = []
         """All positions, in order of the names of their Pods."""
         self._ascending = True
         """Whether `_by_name` is in ascending order. It usually is until Pods are replaced."""
         self._followed: Pods | None = None
+        """The Pods that `follow` was last called with."""
 
     def __len__(self) -> int:
         return len(self._positions)
@@ -117,14 +135,17 @@ class PodSet:
 
         Pods that `other` no longer has are removed. The tables of names are shared with `other`, not copied.
         """
-        for position in members(self.present & ~other.present):
+        removed = self.present & ~other.present
+        for position in members(removed):
             self.pods[position] = None
             self._changed_at.pop(position)
             self.turn += 1
         self.runtime = other.runtime
         self.pods += [None] * (len(other.pods) - len(self.pods))
-        self.present, self._positions = other.present, other._positions
-        self._by_name, self._ascending = other._by_name, other._ascending
+        self.present = other.present
+        self._positions = other._positions
+        self._by_name = other._by_name
+        self._ascending = other._ascending
         for position, pod in changed.items():
             self._put(position, pod)
 
@@ -145,8 +166,9 @@ class PodSet:
         if turn == 0:
             return self.present
         changed = 0
-        for position, at in reversed(self._changed_at.items()):
-            if at <= turn:
+        # The latest changes come first, so the loop visits only the Pods that have changed.
+        for position, changed_at in reversed(self._changed_at.items()):
+            if changed_at <= turn:
                 break
             changed |= 1 << position
         return changed
@@ -154,7 +176,9 @@ class PodSet:
     def first_by_name(self, among: int) -> int:
         """Return the position of the Pod with the smallest name in the set `among`, which is not empty."""
         if self._ascending:
-            return (among & -among).bit_length() - 1
+            # The lowest position has the smallest name. `x & -x` clears all bits of x but the lowest.
+            lowest_bit = among & -among
+            return lowest_bit.bit_length() - 1
         flags = _flags(among, len(self.pods))
         return next(position for position in self._by_name if flags[position])
 
@@ -167,10 +191,15 @@ class PodSet:
 
     def _possibly_changed(self, pods: Pods) -> Iterable[str]:
         """Return the names of the Pods that may have changed: all of them, if the changes are unknown."""
-        changed = pods.changed_since(self._followed.mark) if self._followed is not None else None
+        changed = None
+        if self._followed is not None:
+            changed = pods.changed_since(self._followed.mark)
         if changed is None:
+            # If new Pods are added in order of their names, `first_by_name` can use its shortcut.
             return sorted({*pods, *self._positions})
-        return changed if len(changed) == 1 else dict.fromkeys(changed)
+        if len(changed) == 1:
+            return changed
+        return dict.fromkeys(changed)  # each name only once, in the same order
 
     def _add(self, name: str, pod: RuntimePod) -> None:
         if self._free:
@@ -179,18 +208,22 @@ class PodSet:
             position = len(self.pods)
             self.pods.append(None)
         place = self._place_by_name(name)
-        last = self._by_name[-1] if self._by_name else -1
-        self._ascending = not self._by_name or (
-            self._ascending and place == len(self._by_name) and position > last
-        )
+        if not self._by_name:
+            self._ascending = True
+        elif self._ascending:
+            has_last_name = place == len(self._by_name)
+            has_last_position = position > self._by_name[-1]
+            self._ascending = has_last_name and has_last_position
         self._by_name.insert(place, position)
         self._positions[name] = position
         self.present |= 1 << position
         self._put(position, pod)
 
     def _put(self, position: int, pod: RuntimePod) -> None:
+        """Store the Pod at this position, and record that as the latest change."""
         self.pods[position] = pod
         self.turn += 1
+        # Remove the entry first, because only a new key goes to the end of a dict.
         self._changed_at.pop(position, None)
         self._changed_at[position] = self.turn
 
@@ -204,4 +237,5 @@ class PodSet:
         self._free.append(position)
 
     def _place_by_name(self, name: str) -> int:
+        """Return the index in `_by_name` that the Pod with this name has, or would get."""
         return bisect_left(self._by_name, name, key=lambda position: self.pod(position).name)

@@ -2,6 +2,15 @@
 
 A Pod's total is the sum of its normalized scores, each multiplied by its plugin's weight. The highest total
 wins, and a tie goes to the smallest name.
+
+Raw scores come from the result cache. Normalized scores depend on which Pods are feasible, so they are not
+cached, and computing them visits each feasible Pod. `Scorers.best` avoids that in two cases, provided that
+each `normalize` is known to keep the best raw score best:
+
+- Each scorer gives all feasible Pods the same raw score. Then the smallest name wins.
+- Only one scorer tells the feasible Pods apart. Then its best raw score wins, whatever the weights are.
+
+To recognize these cases quickly, `CachedScores` groups the Pods into levels, one for each raw score.
 """
 
 from __future__ import annotations
@@ -22,6 +31,8 @@ KEPT_RESULTS = 250_000
 # Empty levels are kept, because a score often comes back. They are dropped once they outnumber the used
 # levels by more than this.
 _SPARE_LEVELS = 16
+# With more levels than this for each feasible Pod, the Pods' scores are compared and no level is searched.
+_LEVELS_PER_POD = 4
 
 _UNKNOWN = object()
 """The placeholder for a raw score that is not known yet. A plugin can return None, but never this."""
@@ -99,8 +110,10 @@ class CachedScores(PodResults):
             try:
                 self._regroup(self._levels, changed)
             except TypeError:
-                self._levels = self._ordered = None
+                self._levels = None
+                self._ordered = None
             except BaseException:
+                # Only some of the Pods may have moved to their levels, so start again without any score.
                 self.__init__()  # type: ignore[misc]
                 raise
 
@@ -108,8 +121,10 @@ class CachedScores(PodResults):
         """Return whether the Pods in the set `among`, which is not empty, differ in their raw scores."""
         if self._live == 1:
             return False
-        level = self._at[among.bit_length() - 1]
-        return level is None or level.pods & among != among
+        # The scores are all equal if the level of any one of these Pods has all of the others too.
+        last_position = among.bit_length() - 1
+        level = self._at[last_position]
+        return level is None or (level.pods & among) != among
 
     def best(self, among: int) -> int:
         """Return the Pods with the highest raw score in the set `among`, which is not empty.
@@ -118,9 +133,10 @@ class CachedScores(PodResults):
         """
         ordered = self._in_order()
         # Search the levels from the best down, unless there are far more levels than Pods in `among`.
-        if ordered is not None and len(ordered) <= 4 * among.bit_count():
+        if ordered is not None and len(ordered) <= _LEVELS_PER_POD * among.bit_count():
             for level in reversed(ordered):
-                if common := level.pods & among:
+                common = level.pods & among
+                if common:
                     return common
         positions = members(among)
         best = max([self.raw[position] for position in positions])
@@ -128,28 +144,37 @@ class CachedScores(PodResults):
 
     def _regroup(self, levels: dict[Any, _Level], changed: list[int]) -> None:
         """Move the Pods at the `changed` positions to the levels for their scores, and drop spare levels."""
-        found: dict[int, _Level] = {}  # by identity: plugins often give one object, which is slow to hash
+        # Plugins often return one object for many Pods. It may be slow to hash, so it is looked up only once.
+        by_identity: dict[int, _Level] = {}
         for position in changed:
             raw = self.raw[position]
-            level = found.get(id(raw))
+            level = by_identity.get(id(raw))
             if level is None:
-                level = found[id(raw)] = levels.get(raw) or self._new_level(levels, raw)
+                level = levels.get(raw)
+                if level is None:
+                    level = self._new_level(levels, raw)
+                by_identity[id(raw)] = level
             before = self._at[position]
             if level is before:
                 continue
             bit = 1 << position
             if before is not None:
-                before.pods ^= bit
-                self._live -= not before.pods
-            self._live += not level.pods
+                before.pods ^= bit  # removes the Pod from its former level
+                if not before.pods:
+                    self._live -= 1
+            if not level.pods:
+                self._live += 1
             level.pods |= bit
             self._at[position] = level
-        if len(levels) > 2 * self._live + _SPARE_LEVELS:
+        empty_levels = len(levels) - self._live
+        if empty_levels > self._live + _SPARE_LEVELS:
             self._levels = {raw: level for raw, level in levels.items() if level.pods}
             self._ordered = None
 
     def _new_level(self, levels: dict[Any, _Level], raw: Any) -> _Level:
-        level = levels[raw] = _Level(raw)
+        """Add an empty level for this raw score, and return it."""
+        level = _Level(raw)
+        levels[raw] = level
         if self._ordered is not None:
             try:
                 insort(self._ordered, level, key=_by_raw)
@@ -181,7 +206,10 @@ class ScoreTable(Mapping[str, PodScores]):
         self, names: list[str], raw: list[list[Any]], normalized: list[list[int]], totals: list[int]
     ) -> None:
         """`names` is sorted. `raw` and `normalized` have a column for each scorer, in that order of Pods."""
-        self._names, self._raw, self._normalized, self._totals = names, raw, normalized, totals
+        self._names = names
+        self._raw = raw
+        self._normalized = normalized
+        self._totals = totals
 
     @property
     def best(self) -> str:
@@ -190,9 +218,10 @@ class ScoreTable(Mapping[str, PodScores]):
 
     def __getitem__(self, name: str) -> PodScores:
         row = bisect_left(self._names, name)
-        if self._names[row : row + 1] != [name]:
+        if row == len(self._names) or self._names[row] != name:
             raise KeyError(name)
-        raw, normalized = (tuple([one[row] for one in columns]) for columns in (self._raw, self._normalized))
+        raw = tuple([column[row] for column in self._raw])
+        normalized = tuple([column[row] for column in self._normalized])
         return PodScores(raw, normalized, self._totals[row])
 
     def __iter__(self) -> Iterator[str]:
@@ -211,7 +240,7 @@ class Scorers:
         self.stateful = any(plugin.stateful for plugin in scorers)
         # Whether raw scores are enough to find a scorer's best Pods: every `normalize` keeps equal scores
         # equal, and gives its highest value only to the best raw score.
-        self._by_raw = reuse and all(
+        self._raw_scores_suffice = reuse and all(
             cache.plugin.normalize_keeps_best or "normalize" not in cache.plugin.hooks
             for cache in self.caches
         )
@@ -223,15 +252,18 @@ class Scorers:
         skipped if it cannot change the choice. Raises `PluginError`.
         """
         self._update(inputs, scores, feasible)
-        if self._by_raw and all(results.comparable for results in scores):
-            telling = [place for place, results in enumerate(scores) if results.tells_apart(feasible)]
-            if not telling:
+        if self._raw_scores_suffice and all(results.comparable for results in scores):
+            # A scorer that gives all feasible Pods the same score adds the same to each total.
+            deciding = [place for place, results in enumerate(scores) if results.tells_apart(feasible)]
+            if not deciding:
                 return inputs.pods.first_by_name(feasible)
-            if len(telling) == 1:
-                return inputs.pods.first_by_name(self._best_raw(telling[0], scores, feasible))
+            if len(deciding) == 1:
+                winners = self._best_raw(deciding[0], scores, feasible)
+                return inputs.pods.first_by_name(winners)
         order = inputs.pods.ordered_by_name(feasible)
         _, totals = self._normalize(inputs, scores, order)
-        return order[totals.index(max(totals))]
+        best_row = totals.index(max(totals))  # the first of equal totals, and so the smallest name
+        return order[best_row]
 
     def table(self, inputs: PlanInputs, scores: Sequence[CachedScores], feasible: int) -> ScoreTable:
         """Return all scores of the Pods in the set `feasible`, which is not empty. Raises `PluginError`."""
@@ -239,9 +271,11 @@ class Scorers:
         order = inputs.pods.ordered_by_name(feasible)
         normalized, totals = self._normalize(inputs, scores, order)
         raw = [[results.raw[position] for position in order] for results in scores]
-        return ScoreTable([inputs.pods.pod(position).name for position in order], raw, normalized, totals)
+        names = [inputs.pods.pod(position).name for position in order]
+        return ScoreTable(names, raw, normalized, totals)
 
     def _update(self, inputs: PlanInputs, scores: Sequence[CachedScores], feasible: int) -> None:
+        """Call each scorer for the Pods in the set `feasible` that have no valid raw score."""
         for cache, results in zip(self.caches, scores, strict=True):
             cache.update(results, inputs, feasible)
 
@@ -252,7 +286,7 @@ class Scorers:
         """
         try:
             return scores[place].best(among)
-        except BaseException as error:  # noqa: BLE001 - as above
+        except BaseException as error:  # noqa: BLE001 - comparing scores runs the plugin's code
             raise plugin_calls.plugin_error(self.caches[place].plugin, "score", error) from None
 
     def _normalize(
@@ -262,7 +296,8 @@ class Scorers:
         normalized = []
         totals = [0] * len(order)
         for cache, results in zip(self.caches, scores, strict=True):
-            values = _normalized(cache, inputs, [results.raw[position] for position in order])
+            raw = [results.raw[position] for position in order]
+            values = _normalized(cache, inputs, raw)
             weight = cache.plugin.weight
             totals = [total + value * weight for total, value in zip(totals, values, strict=True)]
             normalized.append(values)
@@ -270,6 +305,7 @@ class Scorers:
 
 
 def _normalized(scorer: HookCache[CachedScores], inputs: PlanInputs, raw: list[Any]) -> list[int]:
+    """Return what the scorer's `normalize` makes of the raw scores, or these themselves if it has none."""
     plugin = scorer.plugin
     hook = plugin.hooks.get("normalize")
     if hook is None:

@@ -2,6 +2,11 @@
 
 Equality is not enough: `1 == True` and `(1,) == (1.0,)`, but a plugin may tell them apart. A state is shared
 if its type defines equality and hash by value, and equal values have equal types throughout.
+
+`share_key` therefore turns a state into a key that has the type of each part beside its value. It takes
+tuples, frozensets, `FrozenMap`s, enums and frozen dataclasses apart. A value of another type is compared by
+its own `==` if it defines that and a hash. Anything else, such as a list, gets a key that equals no other.
+`StateKey` wraps such a key for the caches, which also need to know its size.
 """
 
 from __future__ import annotations
@@ -53,7 +58,10 @@ class StateKey:
     @property
     def targets(self) -> Targets | None:
         """The targets that one plugin's state keeps for its later hooks, which `size` leaves out."""
-        return self._key[-1] if type(self._key) is tuple and type(self._key[-1]) is Targets else None
+        if type(self._key) is not tuple:
+            return None
+        last_part = self._key[-1]
+        return last_part if type(last_part) is Targets else None
 
 
 class Unshared:
@@ -101,13 +109,17 @@ def share_key(state: Any) -> Hashable:
     if kind is frozenset:
         return (kind, *_members(state, frozenset))
     if isinstance(state, FrozenMap):
-        plain = (_plain_type(state.keys()), _plain_type(state.values()))
-        if None not in plain and getattr(kind, "__eq__", None) is FrozenMap.__eq__:
-            return (kind, plain, state)
-        return (kind, frozenset([(share_key(key), share_key(value)) for key, value in state.items()]))
+        plain_types = (_plain_type(state.keys()), _plain_type(state.values()))
+        # A map of plain keys and values can be part of the key, unless a subclass has changed its equality.
+        if None not in plain_types and getattr(kind, "__eq__", None) is FrozenMap.__eq__:
+            return (kind, plain_types, state)
+        items = [(share_key(key), share_key(value)) for key, value in state.items()]
+        return (kind, frozenset(items))
     if isinstance(state, Enum):
+        if kind.__members__.get(state.name) is state:
+            return (kind, state.name)
         # A combination of flags, or a member that `_missing_` created, may have no name or another member's.
-        return (kind, state.name if kind.__members__.get(state.name) is state else share_key(state.value))
+        return (kind, share_key(state.value))
     if is_dataclass(state) and _by_value(kind):
         return (kind, tuple([share_key(getattr(state, part.name)) for part in fields(state)]))
     return _declared(state)
@@ -127,7 +139,12 @@ def _members(state: Any, made: Callable[[Iterable[Hashable]], Hashable]) -> tupl
 def _plain_type(values: Iterable[object]) -> type | None:
     """Return the type that all values have, if its equal values are indistinguishable, and else None."""
     kinds = set(map(type, values))
-    return kinds.pop() if len(kinds) == 1 and not kinds.isdisjoint((*_PLAIN, *_OURS)) else None
+    if len(kinds) != 1:
+        return None
+    kind = kinds.pop()
+    if kind in _PLAIN or kind in _OURS:
+        return kind
+    return None
 
 
 def _size(key: object, unknown: int) -> int:
@@ -149,7 +166,9 @@ def _size(key: object, unknown: int) -> int:
         return _OBJECT_BYTES + len(key)
     if isinstance(key, StateKey):
         return key.size
-    return unknown if isinstance(key, Unshared | _Declared) else 0
+    if isinstance(key, Unshared | _Declared):
+        return unknown
+    return 0
 
 
 def _is_value(key: object) -> bool:

@@ -1,4 +1,9 @@
-"""Chooses the message that a waiting Run shows in its status. See docs/design/scheduling.md."""
+"""Chooses the message that a waiting Run shows in its status.
+
+Different filters may reject different Pods, but a Run shows only one reason. It is that of the Pods that got
+furthest through the filters, because they came closest to taking the Run. The message names no Pod and no
+number of Pods, so that it seldom changes while the Run waits. See also docs/design/scheduling.md.
+"""
 
 from __future__ import annotations
 
@@ -50,14 +55,19 @@ def choose_waiting_message(
     Rejections with `pinned_elsewhere` count only if there are no others. Among the reasons of one plugin, the
     first declared one wins, so that the message does not change with the numbers of Pods.
     """
-    here = [(place, kind) for place, kind in rejections if not kind[1]] or rejections
-    if not here:
+    if not rejections:
         return WaitingMessage(NO_RUNTIME_PODS, waiting_text(f"{BASE_COMPLETION}: there are none", runtime))
-    furthest = max(place for place, _ in here)
+    relevant = [
+        (place, reason) for place, (reason, pinned_elsewhere, _) in rejections if not pinned_elsewhere
+    ]
+    if not relevant:
+        relevant = [(place, reason) for place, (reason, _, _) in rejections]
+    furthest = max(place for place, _ in relevant)
     plugin = filters[furthest]
-    reasons = {kind[0] for place, kind in here if place == furthest}
-    reason = next(reason for reason in plugin.reasons if reason in reasons)
-    return WaitingMessage(reason, waiting_text(plugin.reasons[reason], runtime), plugin.name, furthest)
+    reasons = {reason for place, reason in relevant if place == furthest}
+    first_declared = next(reason for reason in plugin.reasons if reason in reasons)
+    text = waiting_text(plugin.reasons[first_declared], runtime)
+    return WaitingMessage(first_declared, text, plugin.name, furthest)
 
 
 def waiting_text(completion: str, runtime: str) -> str:
