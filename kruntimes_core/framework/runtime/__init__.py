@@ -1,11 +1,30 @@
 """Runs a profile's plugins on a snapshot: prefilter, admit, filter, postfilter, score and normalize.
 
-This package does no I/O, and knows nothing about queues, binds or clocks. It is fast because of the result
-cache, which reuses the result of a hook until one of the hook's arguments changes.
+This package does no I/O, and knows nothing about queues, binds or clocks. It is fast because it reuses the
+result of a hook until one of the hook's arguments changes.
 
-Start at `runner.py`, which plans one Run and uses one module for each step. `result_cache.py` keeps the
-results for each Pod, and belongs to the one worker that owns the `Runner`. `plugin_calls.py` checks what the
-hooks return, and turns their failures into a `PluginError`. `explainer.py` adds what only explanations need.
+Start at `runner.py`, which plans one Run. It uses one module for each step, in this order:
+
+- `prefilter.py` turns the Run into one state for each plugin, and caches those states.
+- `admission.py` calls `admit`, which may make the Run wait before any Pod is looked at.
+- `filter.py` finds the feasible Pods, and `holds_view.py` says which of them are held for other Runs.
+- `score.py` chooses the best of the Pods that are left.
+- If no Pod is left, `waiting_message.py` chooses the Run's message, and `postfilter.py` lets a plugin choose
+  a Pod to hold. `staying_runs.py` is an index for that search.
+
+`plan_results.py` defines the outcomes of a plan. `plugin_calls.py` checks what the hooks return, and turns
+their failures into a `PluginError`.
+
+These modules decide when a cached result of `filter` or `score` is used:
+
+- `pod_set.py` numbers the Pods and records which have changed. Read it early, because it explains why a set
+  of Pods is an int throughout this package.
+- `result_cache.py` keeps the result for each state and Pod.
+- `state_equality.py` decides whether two Runs have the same state, so that they may share results.
+- `watch_reads.py` records which watched values a hook has read.
+
+A reader of the scheduling cycle can skip the other two. `explainer.py` adds what only explanations need.
+`recheck.py` repeats cached calls outside of any plan, to notice a plugin that reads outside data.
 """
 
 from kruntimes_core.framework.runtime.explainer import Explainer

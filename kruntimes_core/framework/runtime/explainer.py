@@ -36,10 +36,14 @@ class Explainer(Runner):
         inputs = self._prefilter(run, snapshot)
         if isinstance(inputs, InvalidRunResult):
             return {}, {}
-        pods, results = inputs.pods, self._cache.of(inputs)
+        pods = inputs.pods
+        results = self._cache.of(inputs)
         filtered = self._filters.run(inputs, results.filters, pods.present)
-        left = filtered.feasible & ~pods.named(excluded)
-        return filtered.verdicts(pods), self._scorers.table(inputs, results.scores, left) if left else {}
+        verdicts = filtered.verdicts(pods)
+        to_score = filtered.feasible & ~pods.named(excluded)
+        if not to_score:
+            return verdicts, {}
+        return verdicts, self._scorers.table(inputs, results.scores, to_score)
 
     def scores(
         self, run: Run, snapshot: Snapshot, verdicts: Mapping[str, Verdict], excluded: Set[str]
@@ -49,10 +53,17 @@ class Explainer(Runner):
         This is for a decision whose verdicts were kept. Only plugins that score are called, and no filter is.
         Raises `PluginError`.
         """
-        passed = {name for name, rejection in verdicts.items() if rejection is None} - set(excluded)
-        return self._without_filters.explain(run, snapshot, verdicts.keys() - passed)[1] if passed else {}
+        passed = {name for name, rejection in verdicts.items() if rejection is None}
+        to_score = passed - set(excluded)
+        if not to_score:
+            return {}
+        # Without filters every Pod is feasible, so the Pods that were rejected have to be excluded.
+        left_out = verdicts.keys() - to_score
+        _, scores = self._without_filters.explain(run, snapshot, left_out)
+        return scores
 
     @cached_property
     def _without_filters(self) -> Explainer:
+        """An explainer that has only the plugins that score, without their `filter` hooks."""
         scorers = [plugin.without("filter") for plugin in self.profile.implementing("score")]
         return Explainer(Profile(plugins=tuple(scorers)), self._reuse)

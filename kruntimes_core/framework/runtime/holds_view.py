@@ -1,5 +1,9 @@
 """The holds of a Runtime as one plan sees them: which Pods they block, and where a new hold may begin.
 
+A hold keeps a Run off a Pod in two steps. `Held.binds` decides from the order of the queue whether the Run
+must respect the hold at all. If it must, `HoldsView.bars` decides whether it may use the Pod nevertheless,
+for example because it will end before the holder can start.
+
 Holds are not enforced by a filter, because their effect depends on the time and on the Run's place in the
 queue, and the result cache knows neither.
 """
@@ -40,9 +44,10 @@ class Held(NamedTuple):
         """
         if group != self.group or not self.follows(order):
             return True
+        # The sort key of a Run with a `QueueKey` is (1, key, arrival). Only such Runs have a flow.
         match order, self.order:
-            case (1, key, _), (1, own, _):  # both have a `QueueKey`
-                return bool(key.is_earlier_in_flow(own))
+            case (1, key, _), (1, holder_key, _):
+                return bool(key.is_earlier_in_flow(holder_key))
         return False
 
 
@@ -83,13 +88,15 @@ class HoldsView:
         if not self.may_take_over or self.own is not None or not self.asked:
             return ()
         passed = [held for held in self.held.values() if not held.binds(self.group, self.order)]
-        return tuple([held.hold for held in sorted(passed, key=lambda held: held.order)])
+        passed.sort(key=lambda held: held.order)
+        return tuple([held.hold for held in passed])
 
     @property
     def taken(self) -> set[str]:
         """The names of the Pods that the Run cannot hold, because they stay held for other Runs."""
-        free = self.replaceable if self.own is None else (self.own,)
-        return self.held.keys() - [hold.pod.name for hold in free]
+        if self.own is not None:
+            return self.held.keys() - [self.own.pod.name]
+        return self.held.keys() - [hold.pod.name for hold in self.replaceable]
 
     def barred(self, snapshot: Snapshot) -> dict[str, Hold]:
         """Return the holds that keep the Run off their Pods, by the name of the Pod."""
@@ -101,11 +108,16 @@ class HoldsView:
         It does not if the hold does not bind this Run, or if the Run cannot delay the holder or is tied to
         the Pod.
         """
-        return self._binds(pod) and keeps_off(self.held[pod].hold, self.run, snapshot, self._binds)
+        if not self._binds(pod):
+            return False
+        return keeps_off(self.held[pod].hold, self.run, snapshot, self._binds)
 
     def _binds(self, pod: str) -> bool:
+        """Return whether the Pod with this name has another Run's hold that this Run must respect."""
         held = self.held.get(pod)
-        return held is not None and held.hold is not self.own and held.binds(self.group, self.order)
+        if held is None or held.hold is self.own:
+            return False
+        return held.binds(self.group, self.order)
 
 
 def held_rejection(hold: Hold) -> Reject:

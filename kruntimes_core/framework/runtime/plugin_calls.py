@@ -3,6 +3,10 @@
 A plugin may do anything: raise `SystemExit`, recurse without end, or raise its own subclass of
 `BaseException`. All of that becomes a `PluginError` for that plugin. Only `KeyboardInterrupt` is passed on,
 because it comes from the operator.
+
+A result may also be an instance of the plugin's own subclass, whose methods would run wherever the scheduler
+compares or prints it. So the `check_` functions convert results to plain types where they can. For a string,
+they use `str.__str__(value)`, which gives a plain `str` without calling any method of the subclass.
 """
 
 from __future__ import annotations
@@ -82,13 +86,20 @@ def plugin_error(plugin: ActivePlugin, hook: str, error: BaseException) -> Plugi
         return error
     if isinstance(error, KeyboardInterrupt):
         raise error
-    place = place_in_code(error, plugin.hooks[hook].function) if hook in plugin.hooks else ""
-    overtime, current = isinstance(error, InterruptedCallError), CURRENT_CALL.get()
-    added_up = current.added_up() if overtime and current else None
-    named = plugin.error(hook, added_up or describe(error), overtime, place)
+    place = ""
+    if hook in plugin.hooks:
+        place = place_in_code(error, plugin.hooks[hook].function)
+    overtime = isinstance(error, InterruptedCallError)
+    current_call = CURRENT_CALL.get()
+    problem = None
+    if overtime and current_call is not None:
+        problem = current_call.added_up()
+    if not problem:
+        problem = describe(error)
+    attributed = plugin.error(hook, problem, overtime, place)
     if os.environ.get("KRUNTIMES_DEBUG"):
-        named.traceback = "".join(traceback.format_exception(error))
-    return named
+        attributed.traceback = "".join(traceback.format_exception(error))
+    return attributed
 
 
 def place_in_code(error: BaseException, function: Callable[..., Any]) -> str:
@@ -96,20 +107,27 @@ def place_in_code(error: BaseException, function: Callable[..., Any]) -> str:
 
     `function` is any function of that package. The result is empty if the traceback has no such line.
     """
-    module = str(getattr(function, "__module__", None) or "").partition(".")[0]
+    function_module = str(getattr(function, "__module__", None) or "")
+    package = function_module.partition(".")[0]
+    if not package:
+        return ""
     place = ""
+    # The walk goes from the outermost frame to the innermost, so the last match wins.
     for frame, line in traceback.walk_tb(error.__traceback__):
-        name = str(frame.f_globals.get("__name__", ""))
-        if module and name.partition(".")[0] == module:
-            place = f"{_short_path(frame.f_code.co_filename, name)}:{line}"
+        module = str(frame.f_globals.get("__name__", ""))
+        if module.partition(".")[0] == package:
+            place = f"{_short_path(frame.f_code.co_filename, module)}:{line}"
     return place
 
 
 def _short_path(filename: str, module: str) -> str:
     """Return the path of a module's file, beginning with its top-level package."""
     path = PurePath(filename)
-    depth = module.count(".") + (path.name == "__init__.py")
-    return "/".join(path.parts[-depth - 1 :])
+    length = len(module.split("."))
+    if path.name == "__init__.py":
+        # The name of a package stands for its directory, and the file is one more part.
+        length += 1
+    return "/".join(path.parts[-length:])
 
 
 def check_invalid_run(plugin: ActivePlugin, invalid: InvalidRun) -> tuple[str, str]:
@@ -118,7 +136,8 @@ def check_invalid_run(plugin: ActivePlugin, invalid: InvalidRun) -> tuple[str, s
     Raises `PluginError` if the reason is not a CamelCase name, or the message is not a string.
     """
     try:
-        reason, message = invalid.reason, invalid.message
+        reason = invalid.reason
+        message = invalid.message
     except BaseException as error:  # noqa: BLE001 - a subclass may have left them out
         raise plugin_error(plugin, "prefilter", error) from None
     if not isinstance(reason, str) or not CAMEL_CASE.fullmatch(reason):
@@ -145,7 +164,9 @@ def check_rejection(plugin: ActivePlugin, result: Any, hook: str = "filter") -> 
         raise InvalidResultError(
             plugin, hook, f"returned {safe_repr(result)}", "return None or Reject(reason)"
         )
-    reason, detail, retry_at = result.reason, result.detail, result.retry_at
+    reason = result.reason
+    detail = result.detail
+    retry_at = result.retry_at
     if not isinstance(reason, str) or reason not in plugin.reasons:
         raise InvalidResultError(plugin, hook, f"gave reason {safe_repr(reason)}", "declare it in `reasons`")
     if not isinstance(detail, str | None):
@@ -154,13 +175,16 @@ def check_rejection(plugin: ActivePlugin, result: Any, hook: str = "filter") -> 
         raise InvalidResultError(
             plugin, hook, f"gave pinned_elsewhere {safe_repr(result.pinned_elsewhere)}", "use True or False"
         )
-    if result.permanent is not False and (hook != "admit" or result.permanent is not True):
+    permanent_is_valid = result.permanent is False or (hook == "admit" and result.permanent is True)
+    if not permanent_is_valid:
         raise InvalidResultError(
             plugin, hook, f"gave permanent {safe_repr(result.permanent)}", "only admit may give True"
         )
     if retry_at is not None:
         retry_at = _plain_time(plugin, hook, retry_at)
-    if type(result) is Reject and type(reason) is str and type(detail) in (str, type(None)) and not retry_at:
+    has_plain_strings = type(reason) is str and (detail is None or type(detail) is str)
+    if type(result) is Reject and has_plain_strings and retry_at is None:
+        # This is the usual case, and it needs no copy.
         return result
     return Reject(
         str.__str__(reason),
@@ -183,16 +207,19 @@ def check_nomination(plugin: ActivePlugin, result: Any) -> Nomination:
         raise InvalidResultError(
             plugin, "postfilter", problem, "return None, or a Nomination with the name of a Pod"
         )
-    pod, retry_at, expected = result.pod, result.retry_at, result.expected_duration
+    pod = result.pod
+    retry_at = result.retry_at
+    expected = result.expected_duration
     if expected is not None and not (isinstance(expected, timedelta) and expected > timedelta(0)):
         problem = f"gave expected_duration {safe_repr(expected)}"
         raise InvalidResultError(plugin, "postfilter", problem, "use a positive timedelta")
-    return Nomination(
-        str.__str__(pod) if pod is not None else None,
-        _plain_time(plugin, "postfilter", retry_at) if retry_at is not None else None,
-        timedelta(expected.days, expected.seconds, expected.microseconds) if expected is not None else None,
-        bool(result.takes_over),
-    )
+    if pod is not None:
+        pod = str.__str__(pod)
+    if retry_at is not None:
+        retry_at = _plain_time(plugin, "postfilter", retry_at)
+    if expected is not None:
+        expected = timedelta(expected.days, expected.seconds, expected.microseconds)
+    return Nomination(pod, retry_at, expected, bool(result.takes_over))
 
 
 def check_group_key(plugin: ActivePlugin, result: Any) -> float:
@@ -200,7 +227,9 @@ def check_group_key(plugin: ActivePlugin, result: Any) -> float:
 
     Raises `PluginError` for a bool, for `nan`, and for anything but a real number.
     """
-    if isinstance(result, bool) or not isinstance(result, Real) or result != result:
+    is_number = not isinstance(result, bool) and isinstance(result, Real)
+    # Only `nan` differs from itself.
+    if not is_number or result != result:
         raise InvalidResultError(
             plugin, "group_key", f"returned {safe_repr(result)}", "return an int, a float or a Fraction"
         )
@@ -212,7 +241,8 @@ def check_group_cost(plugin: ActivePlugin, result: Any) -> float:
 
     Raises `PluginError` unless it is a real number from 0 to 1e100. The limit keeps sums of costs finite.
     """
-    if isinstance(result, bool) or not isinstance(result, Real) or not 0 <= float(result) <= _GREATEST_COST:
+    is_number = not isinstance(result, bool) and isinstance(result, Real)
+    if not is_number or not 0 <= float(result) <= _GREATEST_COST:
         raise InvalidResultError(
             plugin, "group_cost", f"returned {safe_repr(result)}", "return a number from 0 to 1e100"
         )
@@ -230,6 +260,7 @@ def check_scores(plugin: ActivePlugin, results: list[Any]) -> list[Any]:
     # There may be thousands of Pods, so check the set of types first, and each value only if necessary.
     kinds = set(map(type, results))
     if all(issubclass(kind, tuple) for kind in kinds):
+        # Tuples can be ordered if their items can.
         kinds = set(map(type, chain.from_iterable(results)))
     if not kinds <= _ORDERED:
         for result in results:
@@ -245,7 +276,8 @@ def check_normalized_scores(plugin: ActivePlugin, result: Any, expected: int) ->
     Raises `PluginError` unless it is a sequence of `expected` integers from 0 to 100.
     """
     is_array = hasattr(type(result), "__array__") and getattr(result, "ndim", None) == 1  # such as NumPy's
-    if not (is_array or isinstance(result, Sequence)) or isinstance(result, str | bytes):
+    is_sequence = is_array or isinstance(result, Sequence)
+    if not is_sequence or isinstance(result, str | bytes):
         raise InvalidResultError(
             plugin, "normalize", f"returned {safe_repr(result)}", "return a sequence of ints"
         )
@@ -276,7 +308,9 @@ def can_be_ordered(value: Any) -> bool:
     """Return False if a raw score or queue key is None or `nan`, or has one inside a tuple or list."""
     if value is None or value != value:
         return False
-    return not isinstance(value, (tuple, list)) or all(map(can_be_ordered, value))
+    if isinstance(value, (tuple, list)):
+        return all(map(can_be_ordered, value))
+    return True
 
 
 def _plain_time(plugin: ActivePlugin, hook: str, value: Any) -> datetime:
@@ -287,8 +321,9 @@ def _plain_time(plugin: ActivePlugin, hook: str, value: Any) -> datetime:
     if isinstance(value, datetime) and value == value and value.utcoffset() is not None:
         with suppress(OverflowError):  # for example the year 1 in a zone east of Greenwich
             moment = value.astimezone(UTC)
-            plain = type(moment) is datetime
-            return moment if plain else datetime.combine(moment.date(), moment.time(), UTC)
+            if type(moment) is datetime:
+                return moment
+            return datetime.combine(moment.date(), moment.time(), UTC)
     raise InvalidResultError(plugin, hook, f"gave retry_at {safe_repr(value)}", "use an aware datetime")
 
 
@@ -301,7 +336,8 @@ def describe(error: BaseException) -> str:
     if isinstance(error, ValidationError):
         first = error.errors(include_url=False, include_context=False, include_input=False)[0]
         place = ".".join(map(str, first["loc"]))
-        return one_line(": ".join(part for part in (_name(error), place, first["msg"]) if part))
+        parts = (_name(error), place, first["msg"])
+        return one_line(": ".join(part for part in parts if part))
     text = _text(str, error, "its message cannot be read")
     if _OF_SIGNALS in text:
         # Plugins run on threads of their own, so that a hook that hangs can be abandoned.
@@ -326,16 +362,19 @@ def _text(show: Callable[[object], str], value: object, otherwise: str) -> str:
         return str.__str__(show(value))
     except KeyboardInterrupt:
         raise
-    except BaseException:  # noqa: BLE001 - as above
+    except BaseException:  # noqa: BLE001 - a plugin's code may raise anything
         return otherwise
 
 
 def _name(value: object) -> str:
     """Return the name of a value's type without running its metaclass, which may be a plugin's code."""
-    return str(type.__dict__["__name__"].__get__(type(value)))
+    name_descriptor = type.__dict__["__name__"]
+    return str(name_descriptor.__get__(type(value)))
 
 
 def one_line(text: str) -> str:
     """Return `text` with all whitespace reduced to single spaces, and cut to 500 characters."""
     text = " ".join(text.split())
-    return text if len(text) <= _LONGEST_PROBLEM else text[: _LONGEST_PROBLEM - 1] + "…"
+    if len(text) <= _LONGEST_PROBLEM:
+        return text
+    return text[: _LONGEST_PROBLEM - 1] + "…"

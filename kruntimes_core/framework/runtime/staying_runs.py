@@ -1,4 +1,12 @@
-"""An index that finds the Pods with a Run that is expected to stay, without visiting the other Pods."""
+"""An index that finds the Pods with a Run that is expected to stay, without visiting the other Pods.
+
+A Run *stays* from the time at which the scheduler no longer expects it to end (see `stays_from`). A hold must
+not count on the capacity of such a Run, so the search for holds has to examine its Pod more closely.
+
+That time depends on an expected duration, which differs from call to call. But among Runs of one kind, the
+duration does not change which Run is the first to stay. So the index has one sorted list for each kind, and a
+search reads each list only up to the first Run that does not stay yet.
+"""
 
 from __future__ import annotations
 
@@ -12,15 +20,16 @@ from kruntimes_core.model.hold import stays, stays_from
 _Kind = tuple[bool, bool]
 """Whether a Run is a function, and whether it has no timeout."""
 _Entry = tuple[datetime, int, ActiveRun]
-"""A sort key, the position of a Pod, and a Run on it. The first two are unique within a kind."""
+"""The time from which a Run stays, the position of its Pod, and the Run.
+
+A Pod has only one entry of each kind, so sorting never has to compare two Runs.
+"""
 _ANY_DURATION = timedelta(0)
+"""The expected duration with which the entries are sorted. Any other would give the same order."""
 
 
 class StayingRuns:
-    """For each kind of Run, the one on each Pod that is the first to stay, sorted by that time.
-
-    The expected duration differs from call to call, but does not change the order within one kind.
-    """
+    """For each kind of Run, the one on each Pod that is the first to stay, sorted by that time."""
 
     def __init__(self) -> None:
         self._sorted: dict[_Kind, list[_Entry]] = {}
@@ -28,17 +37,27 @@ class StayingRuns:
 
     def put(self, position: int, runs: Iterable[ActiveRun]) -> None:
         """Replace the Runs of the Pod at this position. Without Runs, the Pod is forgotten."""
-        for kind, entry in self._of_pod.pop(position, {}).items():
-            del self._sorted[kind][bisect_left(self._sorted[kind], entry[:2])]
-        first: dict[_Kind, _Entry] = {}
+        old_entries = self._of_pod.pop(position, {})
+        for kind, (moment, _, _) in old_entries.items():
+            entries = self._sorted[kind]
+            index = bisect_left(entries, (moment, position))
+            del entries[index]
+
+        first_to_stay: dict[_Kind, _Entry] = {}
         for run in runs:
-            kind, moment = (run.function, run.longest_stay is None), stays_from(run, _ANY_DURATION)
-            if kind not in first or moment < first[kind][0]:
-                first[kind] = moment, position, run
-        for kind, entry in first.items():
-            insort(self._sorted.setdefault(kind, []), entry)
-        if first:
-            self._of_pod[position] = first
+            kind = (run.function, run.longest_stay is None)
+            moment = stays_from(run, _ANY_DURATION)
+            if kind in first_to_stay:
+                earliest, _, _ = first_to_stay[kind]
+                if earliest <= moment:
+                    continue
+            first_to_stay[kind] = (moment, position, run)
+
+        for kind, entry in first_to_stay.items():
+            entries = self._sorted.setdefault(kind, [])
+            insort(entries, entry)
+        if first_to_stay:
+            self._of_pod[position] = first_to_stay
 
     def pods(self, expected_duration: timedelta | None, now: datetime) -> int:
         """Return the set of the Pods that have a Run that is expected to stay."""
@@ -46,6 +65,8 @@ class StayingRuns:
         for entries in self._sorted.values():
             for _, position, run in entries:
                 if not stays(run, expected_duration, now):
+                    # The list is sorted, so no later Run in it stays either.
                     break
-                found |= 1 << position
+                pod_bit = 1 << position
+                found |= pod_bit
         return found
