@@ -1,4 +1,13 @@
-"""The API dispatcher: sends the engine's API calls, a bounded number at a time."""
+"""The API dispatcher, which sends the engine's API calls, a bounded number at a time.
+
+The dispatcher has no queue of its own. Calls wait in the engine, and `send_next` takes one only when it can
+be sent at once. `request_shares.py` decides which priorities and namespaces have a turn. Each request runs in
+a task of its own, which gives the result to the engine. The dispatcher never repeats a request.
+
+There are three kinds of requests: a write to a Run's status, such as a bind, a read of a Run, and a lookup of
+a Pod. A write that was sent and got no response may have been applied, or may still be. `UnknownOutcomes`
+remembers such writes, so that the Lease is not released while one of them can still take effect.
+"""
 
 from __future__ import annotations
 
@@ -61,11 +70,12 @@ class ApiDispatcher:
     ) -> None:
         """Create a dispatcher with no request in flight.
 
-        on_result: called after the engine got a result. freed: called when a request in flight has ended.
-
+        on_result: is called after the engine got a result.
+        freed: is called when a request in flight has ended.
         take_write: in a dry run, gets each write instead of the API server, so that only reads are sent.
-        in_flight: how many requests to send at a time. timeout_seconds: the limit of each request, here and
-        at the server; at most lease duration - renew deadline - 1 s, so that it ends before the Lease.
+        in_flight: how many requests to send at a time.
+        timeout_seconds: the limit of each request, here and at the server. It must be at least 1 s less than
+            the lease duration minus the renew deadline, so that a request ends before the Lease does.
         """
         self.outcomes: Counter[tuple[str, str]] = Counter()
         """How often each pair occurred: the request (`read`, `bind`, ...), and its outcome (`Applied`, ...).
@@ -101,15 +111,20 @@ class ApiDispatcher:
         return len(self._calls)
 
     def wake_at(self, now: int) -> int | None:
-        """Return the tick of the next other call's turn, or None if its turn is now or if none waits."""
-        at = self._shares.next_other_at(now, busy=bool(self._calls))
-        return at if at > now and self._engine.waits(CallPriority.OTHER) else None
+        """Return the tick at which a waiting call of the priority OTHER gets its turn.
+
+        The result is None if no such call waits, or if its turn has already come.
+        """
+        turn_at = self._shares.next_other_at(now, busy=bool(self._calls))
+        if turn_at > now and self._engine.waits(CallPriority.OTHER):
+            return turn_at
+        return None
 
     @property
     def overdue(self) -> int:
         """Count the requests that are far beyond their time limit, which only a defect can cause."""
-        began = loop_time() - self._timeout_seconds - _GRACE_SECONDS
-        return sum(at < began for _, at in self._calls.values())
+        earliest_expected = loop_time() - self._timeout_seconds - _GRACE_SECONDS
+        return sum(began < earliest_expected for _, began in self._calls.values())
 
     def unknown_outcomes(self, since: int) -> int:
         """Count the writes whose outcome became unknown at `since` (ticks) or later, and still is."""
@@ -123,11 +138,13 @@ class ApiDispatcher:
         """
         if len(self._calls) >= self._most_in_flight:
             return False
-        turns, slow = self._turns(now), self._slow.names()
+        turns = self._turns(now)
+        slow = self._slow.names()
         request = self._take(now, turns, skip=slow)
         if request is None and slow:
-            of_slow = [one.priority for one, _ in self._calls.values() if one.namespace in slow]
-            request = self._take(now, self._shares.slow_turns(turns, of_slow), skip=frozenset())
+            slow_in_flight = [sent.priority for sent, _ in self._calls.values() if sent.namespace in slow]
+            slow_turns = self._shares.slow_turns(turns, slow_in_flight)
+            request = self._take(now, slow_turns, skip=frozenset())
         if request is None:
             return False
         self._shares.sent(request.priority, now.ticks)
@@ -161,25 +178,35 @@ class ApiDispatcher:
         """
         if self._take_write is not None:
             return tuple(CallPriority)
-        return self._shares.turns([request.priority for request, _ in self._calls.values()], now.ticks)
+        in_flight = [request.priority for request, _ in self._calls.values()]
+        return self._shares.turns(in_flight, now.ticks)
 
     def _take(
         self, now: Now, turns: Sequence[CallPriority], skip: frozenset[str]
     ) -> ApiCall | PodLookup | None:
-        lookup = self._engine.next_lookup(now, skip) if PodLookup.priority in turns else None
-        return lookup or self._engine.next_api_call(now, turns, skip)
+        """Take the next request from the engine, or return None. A lookup that has a turn goes first.
+
+        skip: the namespaces whose requests stay in the engine.
+        """
+        if PodLookup.priority in turns:
+            lookup = self._engine.next_lookup(now, skip)
+            if lookup is not None:
+                return lookup
+        return self._engine.next_api_call(now, turns, skip)
 
     def _begin(self, request: ApiCall | PodLookup, call: Coroutine[None, None, None]) -> None:
+        """Run `call` in a task, and count the request as in flight until that task ends."""
+
         def done(task: asyncio.Task[None]) -> None:
             _, began = self._calls.pop(task)
             self._slow.request_ended(request.namespace, began)
-            # A task may be cancelled before its first step.
+            # `_write` cannot report this itself, because a task may be cancelled before its first step.
             if task.cancelled() and isinstance(request, Write):
                 self._written(request, OutcomeUnknown(), self._clock.now())
             self._freed()
 
         task = self._spawn(call)
-        self._calls[task] = request, loop_time()
+        self._calls[task] = (request, loop_time())
         task.add_done_callback(done)
 
     async def _look_up(self, lookup: PodLookup) -> None:
@@ -189,23 +216,28 @@ class ApiDispatcher:
     async def _read(self, read: Read) -> None:
         """Read a Run consistently: without a resourceVersion, the API server reads from its store."""
         path = RUNS.path(read.namespace, read.name)
+        call = Call(method="GET", path=path, timeout_seconds=self._timeout_seconds)
+        result: ReadResponse
         try:
-            response = await self._transport.request(
-                Call(method="GET", path=path, timeout_seconds=self._timeout_seconds)
-            )
+            response = await self._transport.request(call)
         except TransportError:
-            result: ReadResponse = OutcomeUnknown()
+            result = OutcomeUnknown()
         else:
             result = read_result(read, response, self._clock.now().wall, self._decoder)
         self._engine.read(read, result, self._clock.now())
         self._note(read, "read", result)
 
     async def _write(self, write: Write) -> None:
+        """Patch the status of a Run, and give the result to the engine."""
+        result: WriteResponse
         try:
             response = await self._transport.request(self._patch(write))
-        except TransportError as error:
-            result: WriteResponse = NOT_SENT if isinstance(error, NotSentError) else OutcomeUnknown()
+        except NotSentError:
             now = self._clock.now()
+            result = NOT_SENT
+        except TransportError:
+            now = self._clock.now()
+            result = OutcomeUnknown()
         else:
             now = self._clock.now()
             result = write_result(write, response, now.wall, self._decoder)
@@ -244,6 +276,7 @@ class _UnknownWrite(NamedTuple):
     name: str
     uid: str
     guard: str
+    """The resourceVersion that the Run must have for the write to be applied."""
     unknown_since: int
 
 
@@ -257,7 +290,8 @@ class UnknownOutcomes:
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
         self._writes: dict[tuple[str, str], _UnknownWrite] = {}
-        self._left = 0
+        """The newest such write of each Run, by the Run's namespace and UID."""
+        self._size_after_drop = 0
         """The number of writes that were left when resolved ones were last dropped."""
 
     def written(self, write: Write, result: WriteResponse, now: int) -> None:
@@ -265,10 +299,10 @@ class UnknownOutcomes:
         if isinstance(result, OutcomeUnknown):
             # Nothing reports that a write is resolved, and `since` may never be called. A search each time
             # the table has doubled bounds its size, at a constant cost for each write.
-            if len(self._writes) > 2 * self._left:
+            if len(self._writes) > 2 * self._size_after_drop:
                 self._drop_resolved()
-            # The newest is enough. It has the same guard as the write before, or that write cannot be
-            # applied.
+            # It is enough to keep a Run's newest write. An earlier one either has the same guard, or can no
+            # longer be applied.
             unknown = _UnknownWrite(write.namespace, write.name, write.uid, write.guard, now)
             self._writes[write.namespace, write.uid] = unknown
         elif isinstance(result, Applied):
@@ -281,7 +315,7 @@ class UnknownOutcomes:
 
     def _drop_resolved(self) -> None:
         self._writes = {key: write for key, write in self._writes.items() if self._may_be_applied(write)}
-        self._left = len(self._writes)
+        self._size_after_drop = len(self._writes)
 
     def _may_be_applied(self, write: _UnknownWrite) -> bool:
         """Return whether the newest known version of the Run is still the one that the write requires."""

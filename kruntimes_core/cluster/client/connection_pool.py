@@ -1,8 +1,15 @@
 """The pool of connections to the API server, and the rules that lead it away from a server that has failed.
 
 Behind one address there are usually several API servers. One of them may vanish without closing its
-connections, and the `kubernetes` Service goes on sending new ones to it for up to half a minute
-(docs/design/leader-election.md).
+connections, and the `kubernetes` Service goes on sending new ones to it for up to half a minute. The pool
+has three rules against that:
+
+- An open connection to such a server must fail soon. The kernel probes each socket, and ends it when the peer
+  has been silent for too long (`_probing_socket`).
+- After a request has failed, the idle connections may lead to the same server. The pool numbers each use of a
+  connection, and closes one whose last use is too old instead of using it again (`distrust`).
+- A new connection may be sent to that server too. So several TCP handshakes race, and the first one that
+  succeeds is used (`_wrap_create_connection`).
 """
 
 from __future__ import annotations
@@ -34,7 +41,9 @@ def silence_seconds_for(namespaces: int) -> int:
     On a small share of a CPU, hundreds of watches take half a minute to open again, so they had better wait
     for the end of a longer blip.
     """
-    return SILENCE_SECONDS if namespaces <= _FEW_NAMESPACES else _MANY_WATCHES_SILENCE_SECONDS
+    if namespaces <= _FEW_NAMESPACES:
+        return SILENCE_SECONDS
+    return _MANY_WATCHES_SILENCE_SECONDS
 
 
 class UnverifiedConnectionError(aiohttp.ClientConnectionError):
@@ -58,10 +67,13 @@ class ConnectionPool(aiohttp.TCPConnector):
         super().__init__(socket_factory=partial(_probing_socket, silence_seconds), **options)
         self._is_our_context = is_our_context
         self.uses = 0
-        """How often a connection was given to a request."""
+        """How often a connection was given to a request. It serves as the clock for `distrust`."""
         self._last_use: WeakKeyDictionary[asyncio.Transport, int] = WeakKeyDictionary()
+        """The value that `uses` had when each connection was last given to a request."""
         self._trusted_from = 0
+        """A connection whose last use is below this value is not used again."""
         self._was_refused = False
+        """Whether the latest attempt to connect was refused. The next one then does not race."""
 
     def distrust(self, uses: int) -> None:
         """Begin no further request on the connections that have been unused since `uses` had this value.
@@ -79,18 +91,21 @@ class ConnectionPool(aiohttp.TCPConnector):
             connection = await super().connect(req, *args, **kwargs)
             transport = connection.transport
             if transport is None:
-                return connection  # it has just been closed, and aiohttp reports that
+                # The connection has just been closed, which aiohttp reports to the caller.
+                return connection
             if req.is_ssl() and not self._is_our_context(transport.get_extra_info("sslcontext")):
                 # A plugin may have patched aiohttp, to turn verification off or to trust other CAs.
                 transport.abort()
                 connection.close()
                 raise UnverifiedConnectionError
+            # A new connection counts as used just now, so it is always trusted and the loop ends.
             last_use = self._last_use.get(transport, self.uses)
-            if last_use >= self._trusted_from:
-                self._last_use[transport] = self.uses
-                self.uses += 1
-                return connection
-            connection.close()
+            if last_use < self._trusted_from:
+                connection.close()
+                continue
+            self._last_use[transport] = self.uses
+            self.uses += 1
+            return connection
 
     async def _wrap_create_connection(self, *args: Any, **kwargs: Any) -> Any:
         """Begin another TCP handshake every 0.25 s until one succeeds, as aiohttp does for several addresses.
@@ -98,22 +113,30 @@ class ConnectionPool(aiohttp.TCPConnector):
         A Service sends each repetition of a SYN to the same server, even if that is gone. The earlier
         attempts go on, so a slow network loses nothing, and only the winner begins TLS.
 
-        aiohttp has no public way to this, because it asks no resolver about an IP address. If it renames this
-        method or its argument, only the racing is lost.
+        aiohttp has no public way to do this, because it asks no resolver about an IP address. If it renames
+        this method or its argument, only the racing is lost.
         """
+        addresses = kwargs.get("addr_infos")
         # While all servers refuse, each attempt fails at once, and further ones would only take CPU time.
-        if isinstance(addresses := kwargs.get("addr_infos"), list) and not self._was_refused:
-            kwargs["addr_infos"] = (addresses * ATTEMPTS)[: max(ATTEMPTS, len(addresses))]
+        if isinstance(addresses, list) and not self._was_refused:
+            # aiohttp makes one attempt for each item of the list, so the addresses are repeated.
+            attempts = max(ATTEMPTS, len(addresses))
+            repeated = addresses * ATTEMPTS
+            kwargs["addr_infos"] = repeated[:attempts]
         self._was_refused = False
-        cancellations, transport = _cancellations(), None
+        cancellations_before = _cancellations()
+        transport = None
         try:
-            transport, *_ = connection = await super()._wrap_create_connection(*args, **kwargs)
+            connection = await super()._wrap_create_connection(*args, **kwargs)
+            transport = connection[0]
         except OSError as error:
             self._was_refused = error.errno == errno.ECONNREFUSED
             raise
         finally:
             # While the race ends its losers, it swallows a cancellation, and so also a request's timeout.
-            if _cancellations() > cancellations:
+            # The task still counts that cancellation, so it can be raised again here.
+            was_cancelled = _cancellations() > cancellations_before
+            if was_cancelled:
                 if transport is not None:
                     transport.abort()
                 raise asyncio.CancelledError
@@ -132,12 +155,16 @@ class ConnectionPool(aiohttp.TCPConnector):
                 with suppress(AttributeError):
                     transport.abort()
         await super().close(abort_ssl=abort_ssl)
-        await asyncio.sleep(0)  # lets the aborted sockets close
+        # An aborted socket is closed only in the next turn of the event loop.
+        await asyncio.sleep(0)
 
 
 def _cancellations() -> int:
+    """Return the number of pending requests to cancel the current task."""
     task = asyncio.current_task()
-    return task.cancelling() if task else 0
+    if task is None:
+        return 0
+    return task.cancelling()
 
 
 def _probing_socket(silence_seconds: int, address: aiohttp.AddrInfoType) -> socket.socket:
@@ -145,19 +172,21 @@ def _probing_socket(silence_seconds: int, address: aiohttp.AddrInfoType) -> sock
 
     A busy or stopped server still acknowledges, because its kernel does that.
     """
+    # The kernel waits for a third of the limit, and then sends one probe a second for the rest of it.
     idle_seconds = silence_seconds // 3
     options = {
         "TCP_KEEPIDLE": idle_seconds,
-        "TCP_KEEPALIVE": idle_seconds,  # the same on macOS
+        "TCP_KEEPALIVE": idle_seconds,  # This is the name of TCP_KEEPIDLE on macOS.
         "TCP_KEEPINTVL": 1,
         "TCP_KEEPCNT": silence_seconds - idle_seconds,
         # Probes are sent only while nothing else is unacknowledged. This covers a request and the handshake.
         "TCP_USER_TIMEOUT": silence_seconds * 1_000,
     }
-    made = socket.socket(*address[:3])
-    made.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    family, kind, protocol = address[:3]
+    sock = socket.socket(family, kind, protocol)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for name, value in options.items():
         # Some systems lack an option, and a sandbox may refuse one. Requests still have their time limits.
         with suppress(AttributeError, OSError):
-            made.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
-    return made
+            sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+    return sock

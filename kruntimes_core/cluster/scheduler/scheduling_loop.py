@@ -1,4 +1,17 @@
-"""The scheduling loop: ticks the engine, and passes on its plugin work and its API calls."""
+"""The scheduling loop, which drives the engine: it fires its timers, and passes on its work and API calls.
+
+The engine does no I/O and reads no clock, so this loop tells it the time and asks it what to do. A Run
+passes through the loop in three steps:
+
+1. `_plan` takes a piece of work from the engine, such as the plan of a Run, and hands it to the plugin
+   worker, which calls the plugins.
+2. `_finished` gives the result to the engine. If the Run can be placed, the engine queues its bind.
+3. The API dispatcher takes the bind from the engine, and sends it.
+
+`_step` decides what goes first. The loop repeats it for one time slice, and then lets the other tasks run,
+such as the watches and the renewal of the Lease. If nothing is due, it sleeps until another part wakes it or
+a timer is due.
+"""
 
 from __future__ import annotations
 
@@ -37,14 +50,17 @@ class EarlyRetries:
         self._counters = counters
         self._warnings: defaultdict[str, RareWarning] = defaultdict(lambda: RareWarning(log, clock))
         self._known: Counter[str] = Counter()
+        """The number of early retries of each plugin, as the last call of `look` saw it."""
 
     def look(self) -> None:
         """Warn of each plugin that has asked for a too early retry since the last call."""
         counts = self._counters.early_retries
         if counts == self._known:
             return
-        for plugin in counts - self._known:
-            self._warnings[plugin](
+        new_retries = counts - self._known
+        for plugin in new_retries:
+            warn = self._warnings[plugin]
+            warn(
                 "a plugin asks to be called again too soon",
                 plugin=plugin,
                 called_again_after_seconds=SMALLEST_PAUSE / SECOND,
@@ -53,35 +69,39 @@ class EarlyRetries:
 
 
 class KeepFailures:
-    """Logs the first object for which a `keep` fails for each cause; a reload begins anew."""
+    """Logs each cause for which a `keep` fails once, with the first object, and again after a reload."""
 
     def __init__(self, log: Log) -> None:
         self._log = log
-        self._said: WeakKeyDictionary[Profile, set[tuple[str, ...]]] = WeakKeyDictionary()
+        self._logged_causes: WeakKeyDictionary[Profile, set[tuple[str, ...]]] = WeakKeyDictionary()
 
     def finished(self, work: KeepWork, result: PluginFailure | None) -> None:
         """Log the failures of `keep` in finished work, once for each cause."""
         values = list(work.values)
         if result is not None and work.begun and not values:
+            # The work ended early in its first call of `keep`, so the failure belongs to the first object.
             values = [KeepFailure(result.error.problem)]
+        # Work that ended early has fewer values than objects.
         for (key, _), value in zip(work.objects, values, strict=False):
             if type(value) is KeepFailure:
                 self._failed(work, key, value)
 
     def _failed(self, work: KeepWork, key: str, failure: KeepFailure) -> None:
-        # The problem itself may differ for each object.
+        """Log a failure for the object with this key, unless its cause has been logged already."""
+        # The text of the problem is not part of the cause, because it may differ for each object.
         cause = (work.plugin, work.watch, failure.place, failure.raised)
-        said = self._said.setdefault(work.profile, set())
-        if cause not in said:
-            said.add(cause)
-            plugin = next(one for one in work.profile.plugins if one.name == work.plugin)
-            self._log.warning(
-                str(plugin.error("keep", failure.problem)),
-                at=failure.place or None,
-                watch=work.watch,
-                object=key,
-                profile=work.profile.name,
-            )
+        logged = self._logged_causes.setdefault(work.profile, set())
+        if cause in logged:
+            return
+        logged.add(cause)
+        plugin = next(plugin for plugin in work.profile.plugins if plugin.name == work.plugin)
+        self._log.warning(
+            str(plugin.error("keep", failure.problem)),
+            at=failure.place or None,
+            watch=work.watch,
+            object=key,
+            profile=work.profile.name,
+        )
 
 
 class SchedulingLoop:
@@ -107,8 +127,9 @@ class SchedulingLoop:
     ) -> None:
         """Connect the loop to the scheduler's parts.
 
-        wakeup: each part sets this event when it has something new. background_work: called when the engine
-        has nothing due; does one piece of due work of another part, and returns False if there is none.
+        wakeup: each part sets this event when it has something new.
+        background_work: is called when the engine has nothing due. It does one piece of due work of another
+            part, and returns False if there is none.
         """
         self._engine = engine
         self._answers = answers
@@ -129,37 +150,52 @@ class SchedulingLoop:
     async def go_on(self) -> None:
         """Do due work for one time slice, or sleep if nothing is due."""
         now = self._clock.now()
-        end = now.ticks + SLICE_TICKS
+        slice_end = now.ticks + SLICE_TICKS
         while self._step(now):
             now = self._clock.now()
-            if now.ticks >= end:
+            if now.ticks >= slice_end:
                 await asyncio.sleep(0)
                 return
         await self._rest(now)
 
     async def finish_work(self) -> None:
-        """Call `unreserve` for reservations that ended, and wait for calls under way. Sends no request."""
+        """Call `unreserve` for reservations that ended, and wait for calls under way. Send no request."""
         while True:
             now = self._clock.now()
-            if self._tick(now) or self._plan(now) or self._background_work():
-                await asyncio.sleep(0)  # the Lease is renewed meanwhile, and a stop has a limit
+            if self._step_without_sending(now):
+                # Other tasks must run meanwhile, to renew the Lease and to enforce the time limit of a stop.
+                await asyncio.sleep(0)
                 continue
             if self._plugin_worker.free or self._plugin_worker.in_debugger:
                 return
             await self._rest(now)
 
-    def _step(self, now: Now) -> bool:
-        """Do one thing that is due. Return False if nothing is due until the loop is woken."""
+    def _step_without_sending(self, now: Now) -> bool:
+        """Do one thing that is due, but send no request and explain nothing. Return whether one was due."""
         if self._tick(now):
             return True
-        answers = self._answers
-        planned = answers.submit_next(now, overdue_only=True) or self._plan(now)
-        return (
-            self._dispatcher.send_next(now) or planned or self._background_work() or answers.submit_next(now)
-        )
+        if self._plan(now):
+            return True
+        return self._background_work()
+
+    def _step(self, now: Now) -> bool:
+        """Do what is most urgent. Return False if nothing is due until the loop is woken."""
+        if self._tick(now):
+            return True
+        # Explanations use the plugin worker too. They go before the engine's work only if they are overdue.
+        submitted = self._answers.submit_next(now, overdue_only=True)
+        if not submitted:
+            submitted = self._plan(now)
+        # The same step also sends a request, so that a long queue of Runs does not delay their binds.
+        sent = self._dispatcher.send_next(now)
+        if submitted or sent:
+            return True
+        if self._background_work():
+            return True
+        return self._answers.submit_next(now)
 
     def _tick(self, now: Now) -> bool:
-        """Tick the engine, if one of its timers is due."""
+        """Tick the engine if one of its timers is due, and return whether one was."""
         wake_at = self._engine.wake_at
         if wake_at is None or wake_at > now.ticks:
             return False
@@ -167,7 +203,7 @@ class SchedulingLoop:
         return True
 
     def _plan(self, now: Now) -> bool:
-        """Hand the next piece of work to the plugin worker, if one can begin now."""
+        """Hand the engine's next piece of work to the plugin worker. Return False if none can begin now."""
         work = self._turns.take(now)
         if work is None:
             return False
@@ -175,11 +211,16 @@ class SchedulingLoop:
         return True
 
     def _finished(self, work: Work, began: int, result: WorkResult) -> None:
+        """Give the result of a piece of work to the engine, and wake the loop.
+
+        began: when the work was handed to the plugin worker, in ticks.
+        """
         now = self._clock.now()
         if isinstance(work, (PlanWork, BatchRetryWork)):
             self._metrics.planned(now.ticks - began, work.run.runtime)
         elif isinstance(work, KeepWork):
-            self._keep_failures.finished(work, result if isinstance(result, PluginFailure) else None)
+            failure = result if isinstance(result, PluginFailure) else None
+            self._keep_failures.finished(work, failure)
         self._turns.finished(work, began, now.ticks)
         self._engine.finish(work, result, now)
         self._early_retries.look()
@@ -189,9 +230,12 @@ class SchedulingLoop:
 
     def _log_wrong_keys(self) -> None:
         """Log each watch in which a hook has made a lookup that can never match, once."""
-        noted = list(self._engine.watches.wrong_keys.copy().items())
+        # A hook on another thread may add to the table meanwhile, so this reads a copy.
+        wrong_keys = self._engine.watches.wrong_keys.copy()
+        noted = list(wrong_keys.items())
         for (plugin, watch), kind in noted[self._wrong_keys_logged :]:
-            self._log.warning(f"plugin {plugin} {WRONG_KEY.format(kind=kind, watch=watch)}; {USE_A_STRING}")
+            problem = WRONG_KEY.format(kind=kind, watch=watch)
+            self._log.warning(f"plugin {plugin} {problem}; {USE_A_STRING}")
         self._wrong_keys_logged = len(noted)
 
     # Rest
@@ -207,7 +251,8 @@ class SchedulingLoop:
         for wake_at in (self._engine.wake_at, self._dispatcher.wake_at(now.ticks)):
             if wake_at is None:
                 continue
-            seconds = min(max((wake_at - now.ticks) / SECOND, 0.0), seconds)
+            due_in_seconds = max((wake_at - now.ticks) / SECOND, 0.0)
+            seconds = min(due_in_seconds, seconds)
         self._ring_within(seconds)
         await self._wakeup.wait()
 
@@ -216,6 +261,7 @@ class SchedulingLoop:
         loop = asyncio.get_running_loop()
         at = loop.time() + seconds
         if self._timer is not None:
+            # An earlier timer is kept, so that most rests do not pay for a new one.
             if self._timer.when() <= at:
                 return
             self._timer.cancel()

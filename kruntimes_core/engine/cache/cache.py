@@ -97,17 +97,20 @@ class Cache:
     def snapshot(self, namespace: str, runtime: str, wall: datetime) -> Snapshot:
         """Return an immutable view of a namespace and one of its Runtimes, for a scheduling cycle.
 
-        This is cheap, because it only copies a few references. wall: the time that becomes the snapshot's
-        `now`.
+        This is cheap, because it only copies a few references.
+
+        wall: the time that becomes the snapshot's `now`.
         """
         info = self._namespaces.of(namespace)
+        forbidden_in = self.workspaces_forbidden_in
+        workspaces_forbidden = None in forbidden_in or namespace in forbidden_in
         return Snapshot(
             namespace=namespace,
             runtime=runtime,
             pods=info.pods.get(runtime, self._namespaces.no_pods),
             targets=info.targets,
             workspaces=info.workspaces,
-            workspaces_forbidden=not self.workspaces_forbidden_in.isdisjoint((None, namespace)),
+            workspaces_forbidden=workspaces_forbidden,
             now=wall,
             usage=info.usage,
             durations=self.durations.of(namespace, runtime),
@@ -170,15 +173,22 @@ class Cache:
 
         cause: the source to report for any wakeups.
         """
+        # The changes are the old allocation with the sign -1, and then the new one with 1, if each exists.
         changes = self._allocations.replace(run, allocation)
-        if len(changes) > 1 and changes[0][0] == replace(changes[1][0], stay=changes[0][0].stay):
-            self.pods.allocation_changed(changes[1][0], cause)  # only the Pod uses `stay`
-            return
+        if len(changes) == 2:
+            old, _ = changes[0]
+            new, _ = changes[1]
+            only_stay_differs = old == replace(new, stay=old.stay)
+            if only_stay_differs:
+                # The Run's times are part of its Pod's value, but not of the targets or the usage.
+                self.pods.allocation_changed(new, cause)
+                return
         for changed, sign in changes:
             self.pods.allocation_changed(changed, cause)
-            self._counters.used(changed.runtime, changed.labels, sign * changed.request.get("runs", 0))
+            slots = changed.request.get("runs", 0)
+            self._counters.used(changed.runtime, changed.labels, sign * slots)
             if self._usage_handler is not None:
-                self._count(self._usage_handler, changed, sign, cause)
+                self._count_allocation(self._usage_handler, changed, sign, cause)
             self._change_targets(changed.namespace, changed.labels, sign, cause)
 
     def count_usage(self, handler: UsageHandler | None) -> None:
@@ -194,12 +204,16 @@ class Cache:
             return
         for (namespace, runtime), pods in self.runtimes().items():
             for pod in pods.values():
-                if (capacity := offered_capacity(pod)) is not None:
+                capacity = offered_capacity(pod)
+                if capacity is not None:
                     handler.offered(namespace, runtime, capacity, 1)
         for allocation in self._allocations.all():
-            self._count(handler, allocation, 1, WakeupSource.RELOAD)
+            self._count_allocation(handler, allocation, 1, WakeupSource.RELOAD)
 
-    def _count(self, handler: UsageHandler, allocation: Allocation, sign: int, cause: WakeupSource) -> None:
+    def _count_allocation(
+        self, handler: UsageHandler, allocation: Allocation, sign: int, cause: WakeupSource
+    ) -> None:
+        """Add an allocation to the usage (`sign` 1) or subtract it (-1), and notify both handlers."""
         info = self._namespaces.infos[allocation.namespace]
         info.usage = info.usage.changed_by(allocation.labels, allocation.request, sign)
         handler.allocated(allocation, sign)
@@ -212,23 +226,32 @@ class Cache:
 
         namespace: None stands for all namespaces.
         """
-        if forbidden == (namespace in self.workspaces_forbidden_in):
+        was_forbidden = namespace in self.workspaces_forbidden_in
+        if forbidden == was_forbidden:
             return
-        self.workspaces_forbidden_in ^= {namespace}
+        if forbidden:
+            self.workspaces_forbidden_in |= {namespace}
+        else:
+            self.workspaces_forbidden_in -= {namespace}
         self._namespaces.all_changed()
         self._handler.activate_all(WakeupSource.WORKSPACE)
 
     def _put_pod(
         self, namespace: str, runtime: str, name: str, pod: RuntimePod | None, cause: WakeupSource
     ) -> None:
+        """Store the new value of a Pod, or remove the Pod if `pod` is None, and notify the handlers."""
         info = self._namespaces.infos[namespace]
         pods = info.pods.get(runtime, self._namespaces.no_pods)
-        if not _differ_only_in_runs(former := pods.get(name), pod):
-            before, after = offered_capacity(former), offered_capacity(pod)
+        former = pods.get(name)
+        # Most changes are Runs that begin or end, and for those the capacities need not be compared.
+        if not _differ_only_in_runs(former, pod):
+            before = offered_capacity(former)
+            after = offered_capacity(pod)
             if before != after:
-                for capacity, sign in ((after, 1), (before, -1)):
-                    if capacity is not None:
-                        self._count_capacity(namespace, runtime, capacity, sign)
+                if after is not None:
+                    self._count_capacity(namespace, runtime, after, 1)
+                if before is not None:
+                    self._count_capacity(namespace, runtime, before, -1)
         info.pods[runtime] = pods.replacing(name, pod)
         if pod is None and not info.pods[runtime]:
             del info.pods[runtime]
@@ -236,12 +259,15 @@ class Cache:
         self._handler.pod_changed(namespace, runtime, name, pod, cause)
 
     def _count_capacity(self, namespace: str, runtime: str, capacity: Capacity, sign: int) -> None:
+        """Add a Pod's capacity to what its Runtime offers (`sign` 1), or subtract it (-1)."""
         # A Pod may advertise a fraction of a slot, which no Run can use.
-        self._counters.offered(runtime, sign * int(capacity.get("runs", 0)))
+        whole_slots = int(capacity.get("runs", 0))
+        self._counters.offered(runtime, sign * whole_slots)
         if self._usage_handler is not None:
             self._usage_handler.offered(namespace, runtime, capacity, sign)
 
     def _put_workspace(self, namespace: str, name: str, workspace: Workspace | None) -> None:
+        """Store the new value of a workspace, or remove it if that is None, and notify the handler."""
         info = self._namespaces.infos[namespace]
         if workspace is not None:
             info.workspaces = info.workspaces.set(name, workspace)
@@ -251,6 +277,7 @@ class Cache:
         self._handler.workspace_changed(namespace, name)
 
     def _change_targets(self, namespace: str, labels: LabelSet, difference: int, cause: WakeupSource) -> None:
+        """Change the number of targets with these labels by `difference`, and notify the handler."""
         info = self._namespaces.infos[namespace]
         before = info.targets
         info.targets = before.changed_by(labels, difference)
@@ -258,17 +285,22 @@ class Cache:
         self._handler.targets_changed(namespace, labels, before, info.targets, cause)
 
 
-def _differ_only_in_runs(one: RuntimePod | None, other: RuntimePod | None) -> bool:
+def _differ_only_in_runs(before: RuntimePod | None, after: RuntimePod | None) -> bool:
     """Return True for two versions of a Pod that certainly offer the same capacity, as after a placement."""
-    if one is None or other is None:
+    if before is None or after is None:
         return False
-    same_objects = one.capacity is other.capacity and one.annotations is other.annotations
-    return same_objects and one.unavailable is other.unavailable
+    return (
+        before.capacity is after.capacity
+        and before.annotations is after.annotations
+        and before.unavailable is after.unavailable
+    )
 
 
 def offered_capacity(pod: RuntimePod | None) -> Capacity | None:
     """Return the capacity that a Pod adds to its Runtime, or None if it is absent, unavailable or drained."""
-    return pod.capacity if pod is not None and offers_capacity(pod) else None
+    if pod is None or not offers_capacity(pod):
+        return None
+    return pod.capacity
 
 
 class WorkspaceCache:
@@ -297,11 +329,13 @@ class WorkspaceCache:
         workspace = observation.workspace
         key = (workspace.namespace, workspace.name)
         known = self._known.get(key)
-        if known and older(observation.version, known.version) and not within_list(known.version, listed):
-            return
+        if known is not None and older(observation.version, known.version):
+            list_was_read_later = within_list(known.version, listed)
+            if not list_was_read_later:
+                return
         self._known[key] = observation
         if known is None or known.workspace != workspace:
-            self._publish(*key, workspace)
+            self._publish(workspace.namespace, workspace.name, workspace)
 
     def gone(self, namespace: str, name: str, uid: str, version: str = "") -> None:
         """Remove a deleted workspace and publish its removal.
@@ -309,23 +343,34 @@ class WorkspaceCache:
         Nothing happens if the workspace is unknown, or if the known one has another UID or a newer version.
         """
         known = self._known.get((namespace, name))
-        if known is None or (uid and known.workspace.uid and known.workspace.uid != uid):
+        if known is None:
             return
-        if not (version and older(version, known.version)):
-            del self._known[namespace, name]
-            self._publish(namespace, name, None)
+        # A UID that is empty is unknown, and matches any other.
+        if uid and known.workspace.uid and known.workspace.uid != uid:
+            return
+        if version and older(version, known.version):
+            return
+        del self._known[namespace, name]
+        self._publish(namespace, name, None)
 
     def listed(
         self, observations: Iterable[WorkspaceObservation], version: str, namespace: str | None
     ) -> None:
         """Apply a complete list: store its workspaces, and remove the known ones that it does not contain.
 
-        A workspace that is newer than the list stays. namespace: the one that was listed, or None for all.
+        A workspace that is newer than the list stays.
+
+        namespace: the one that was listed, or None for all.
         """
         present = set()
         for observation in observations:
             present.add((observation.workspace.namespace, observation.workspace.name))
             self.observe(observation, version)
-        for key in [key for key in self._known if namespace in (None, key[0]) and key not in present]:
-            if not newer_than_list(self._known[key].version, version):
-                self.gone(*key, "")
+        absent = [key for key in self._known if key not in present]
+        for its_namespace, name in absent:
+            list_covers_it = namespace is None or its_namespace == namespace
+            if not list_covers_it:
+                continue
+            known = self._known[its_namespace, name]
+            if not newer_than_list(known.version, version):
+                self.gone(its_namespace, name, uid="")
