@@ -5,8 +5,10 @@ be sent at once. `request_shares.py` decides which priorities and namespaces hav
 a task of its own, which gives the result to the engine. The dispatcher never repeats a request.
 
 There are three kinds of requests: a write to a Run's status, such as a bind, a read of a Run, and a lookup of
-a Pod. A write that was sent and got no response may have been applied, or may still be. `UnknownOutcomes`
-remembers such writes, so that the Lease is not released while one of them can still take effect.
+a Pod, which confirms that the Pod of a Scheduled Run is gone (`engine/stranded_runs.py`).
+
+A write that was sent and got no response may have been applied, or may still be. `UnknownOutcomes` remembers
+such writes, so that the Lease is not released while one of them can still take effect.
 """
 
 from __future__ import annotations
@@ -322,4 +324,5 @@ class UnknownOutcomes:
         entry = self._engine.find(write.namespace, write.name)
         if entry is None or entry.run.uid != write.uid:
             return False
-        return entry.floor == write.guard
+        newest_known_version = entry.floor
+        return newest_known_version == write.guard

@@ -12,8 +12,9 @@ passes the response to `written`. There are three cases:
 - `OutcomeUnknown`, such as a timeout. The patch may have been applied, or may yet be, so the reservation
   stays. Only a consistent read of the Run resolves that, in `outcome_resolver.py`.
 
-Waiting messages, terminal statuses and withdrawals take the same path. A take-back is built here too, but its
-response goes to `StrandedRuns`.
+Waiting messages, terminal statuses and withdrawals take the same path. A *withdrawal* gives the Run a new
+version, so that an unwanted bind with an unknown outcome can no longer be applied. A *take-back* returns a
+Scheduled Run whose Pod is gone to Pending. It is built here too, but its response goes to `StrandedRuns`.
 
 A write counts as applied only if the Run in the response shows it, because a mutating webhook may undo or
 change a patch. After a 404, the Run is forgotten only if a read reports that Run as missing: a write gets the

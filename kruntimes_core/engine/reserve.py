@@ -8,8 +8,10 @@ or dropped, `release` frees the capacity.
 The scheduling cycle has the plugins' `reserve` called after `assume`. This module queues their `unreserve`,
 exactly once for each `reserve` that was called, however the reservation ends, and so also after a bind.
 
-A reservation ends in any state if the Run is seen on another Pod, has ended or is gone. A bind that is not
-sent yet is dropped if the Run changes, if the Pod changes in anything but its Runs, or if the Lease is lost.
+However far its bind has got, a reservation ends if the Run is seen on another Pod, has ended or is gone. A
+bind that is not sent yet is dropped if the Run changes, if the Pod changes in anything but its Runs, or if
+the Lease is lost.
+
 When the scheduler stops, the remaining reservations get `unreserve`, with `bound=True` only if the bind was
 applied. Reservations are not stored: after a restart, an applied bind shows in the Run's status, and any
 other needs no capacity.

@@ -2,11 +2,14 @@
 
 A Run is placed in these steps:
 
-1. Plan (`PlanWork`). `framework/runtime/runner.py` calls PreFilter, Filter, Score and Normalize on a
-   snapshot, and returns the best Pod.
-2. Check (`CheckWork`). If that Pod or another input has changed since the snapshot, the filters are called
-   again for that Pod alone.
-3. Assume (`reserve.py`). The cache counts the Run on the Pod, so that no other cycle takes its capacity.
+1. Plan (`PlanWork`). `framework/runtime/runner.py` calls the hooks from `prefilter` to `normalize` on a
+   snapshot, and returns the best Pod. If an input other than the Pods has changed meanwhile, such as the
+   Run's workspace, the result is discarded and the Run is planned again (`inputs_unchanged`).
+2. Check (`CheckWork`). If the chosen Pod has changed since the snapshot, `prefilter`, `admit` and `filter`
+   are applied again, for that Pod alone. It is not scored again, so it need not be the best any more. If a
+   prefilter or filter takes `snapshot`, any change in the namespace causes a check.
+3. Assume (`reserve.py`). The cache counts the Run on the Pod, so that no other cycle takes its capacity. The
+   Run goes from the stage SCHEDULING to BINDING.
 4. Reserve (`ReserveWork`). If plugins have a `reserve` hook, each of them may still reject the Pod.
 5. Bind. The cycle queues the write and ends. `binding_cycle.py` builds the patch and handles the response.
 
@@ -213,7 +216,7 @@ class SchedulingCycles:
     def _place(self, cycle: Cycle, planned: ScheduleResult) -> Placing:
         """Reserve the chosen Pod and queue the bind, yielding the plugin work that this needs.
 
-        If the Pod or another input changed since the snapshot, the filters are first called for it again.
+        If the choice is no longer valid (`_choice_is_valid`), the filters are first applied to the Pod again.
         Return True if the cycle is over, which includes the failure of a plugin. Return False if the Run must
         be planned again, because the Pod no longer passes, is held for another Run, is full, or was refused
         by `reserve`, or because the profile was reloaded.
@@ -375,7 +378,8 @@ class SchedulingCycles:
     def still_current(self, cycle: Cycle) -> bool:
         """Return whether nothing changed since the snapshot that could make a Pod feasible.
 
-        This checks the Runtime's Pods and the holds, and the whole namespace if the profile has `any_change`.
+        This checks the Runtime's Pods and the holds. It checks the whole namespace if any change there may
+        alter the results of the profile's plugins, as for a filter that takes `snapshot`.
         """
         run = cycle.run
         pods = self.cache.pods_of(run.namespace, run.runtime)

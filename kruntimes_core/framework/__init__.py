@@ -2,7 +2,8 @@
 
 Where to change what:
 
-- another parameter of a hook: `hookspecs.py`, `host_api.py` and `runtime/plugin_calls.py`;
+- another parameter of a hook: `hookspecs.py` or `competing_hookspecs.py`, and also `host_api.py` and
+  `runtime/plugin_calls.py`;
 - another name that plugins may import: `public.py`;
 - what a plugin may declare, or another mistake to refuse: `plugin_registry/checks.py`;
 - which distributions are searched, and broken metadata: `plugin_registry/discovery.py`;

@@ -2,12 +2,19 @@
 
 `prefilter` prepares what a plugin needs to know about the Run, and `filter` rules Pods out. `score` and
 `normalize` rank the remaining Pods. `reserve` may record or refuse the choice of the best one, and
-`unreserve` releases what it reserved.
+`unreserve` releases what it reserved. The hooks for competing Runs, such as `admit`, are specified in
+`competing_hookspecs.py`.
+
+A *cycle* is one try to place a Run. A *plan* is the part of a cycle from `prefilter` to `normalize`, which
+chooses a Pod and reserves nothing. The command `plan` is something else: it places Runs without binding them.
 
 An implementation declares only the parameters that it needs, and **the result of `prefilter`, `filter` or
-`score` is reused until one of those arguments changes**. It must be a plain function: no defaults, no
-`*args`, no keyword-only arguments, no coroutine, no generator, no pluggy wrapper, no `tryfirst` or `trylast`.
-It must not change its arguments, talk to Kubernetes, or read a clock (the time is `now` or `snapshot.now`).
+`score` is reused until one of those arguments changes**. Nothing is reused if the hook takes `snapshot`, or
+if its plugin declares `stateful`, which says that its results depend on more than its arguments.
+
+An implementation must be a plain function: no defaults, no `*args`, no keyword-only arguments, no coroutine,
+no generator, no pluggy wrapper, no `tryfirst` or `trylast`. It must not change its arguments, talk to
+Kubernetes, or read a clock (the time is `now` or `snapshot.now`).
 
 `prefilter` may raise `InvalidRun`. Any other exception from a hook is a plugin error. The cycle then ends,
 the scheduler reserves and writes nothing, and it tries the Run again after a backoff.

@@ -26,7 +26,10 @@ from weakref import WeakKeyDictionary
 import aiohttp
 
 COMMAND_SILENCE_SECONDS = 30
-"""The limit of silence for a command. A laptop's network stalls, and most commands end at a failure."""
+"""The limit of silence, which is how long a peer may acknowledge nothing, for the command line.
+
+It is long because a laptop's network may stall, and most commands end at their first failure.
+"""
 SILENCE_SECONDS = 5
 """The limit of silence in a cluster: short enough to keep the Lease, and long enough for a blip of 3 s."""
 _MANY_WATCHES_SILENCE_SECONDS = 15

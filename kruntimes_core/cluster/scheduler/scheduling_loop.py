@@ -1,9 +1,10 @@
 """The scheduling loop, which drives the engine: it fires its timers, and passes on its work and API calls.
 
-The engine does no I/O and reads no clock, so this loop tells it the time and asks it what to do. A Run
-passes through the loop in three steps:
+The engine does no I/O and reads no clock, so this loop tells it the time and asks it what to do. In the
+engine's terms, the loop is the *driver*. A Run passes through the loop in three steps, of which the first two
+are repeated for each piece of work that the Run needs:
 
-1. `_plan` takes a piece of work from the engine, such as the plan of a Run, and hands it to the plugin
+1. `_submit_work` takes a piece of work from the engine, such as the plan of a Run, and hands it to the plugin
    worker, which calls the plugins.
 2. `_finished` gives the result to the engine. If the Run can be placed, the engine queues its bind.
 3. The API dispatcher takes the bind from the engine, and sends it.
@@ -69,7 +70,10 @@ class EarlyRetries:
 
 
 class KeepFailures:
-    """Logs each cause for which a `keep` fails once, with the first object, and again after a reload."""
+    """Logs each cause for which a `keep` fails once, with the first object, and again after a reload.
+
+    `keep` is the function with which a plugin turns a watched object into the value that its hooks read.
+    """
 
     def __init__(self, log: Log) -> None:
         self._log = log
@@ -174,7 +178,7 @@ class SchedulingLoop:
         """Do one thing that is due, but send no request and explain nothing. Return whether one was due."""
         if self._tick(now):
             return True
-        if self._plan(now):
+        if self._submit_work(now):
             return True
         return self._background_work()
 
@@ -182,10 +186,11 @@ class SchedulingLoop:
         """Do what is most urgent. Return False if nothing is due until the loop is woken."""
         if self._tick(now):
             return True
-        # Explanations use the plugin worker too. They go before the engine's work only if they are overdue.
+        # `_answers` has the requests for explanations, such as why a Run waits. They use the plugin worker
+        # too, and go before the engine's work only if they are overdue.
         submitted = self._answers.submit_next(now, overdue_only=True)
         if not submitted:
-            submitted = self._plan(now)
+            submitted = self._submit_work(now)
         # The same step also sends a request, so that a long queue of Runs does not delay their binds.
         sent = self._dispatcher.send_next(now)
         if submitted or sent:
@@ -202,7 +207,7 @@ class SchedulingLoop:
         self._engine.tick(now)
         return True
 
-    def _plan(self, now: Now) -> bool:
+    def _submit_work(self, now: Now) -> bool:
         """Hand the engine's next piece of work to the plugin worker. Return False if none can begin now."""
         work = self._turns.take(now)
         if work is None:

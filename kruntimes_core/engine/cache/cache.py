@@ -2,7 +2,8 @@
 
 The cache combines what the watches have shown with the placements that the scheduler has assumed. Its values
 are immutable and are replaced when they change, so a snapshot is cheap and never changes afterwards. A
-*target* is an active or assumed Run as affinity terms see it, which is by its labels.
+*target* is an active or assumed Run as affinity terms see it, which is by its labels. An *allocation* is
+what one such Run uses on its Pod. The results of hooks are not here, but in `framework/runtime`.
 
 For example, a Run that requests 1 slot is assumed on a Pod that has 2 of its 4 slots in use. The cache makes
 a new value of the Pod with 3 slots in use, adds a target, increases the version of the namespace, and
@@ -168,8 +169,8 @@ class Cache:
         """Set the allocation of a Run, or remove it if `allocation` is None.
 
         This updates the Run's Pod, the targets and, if it is counted, the usage, and notifies the handlers.
-        If only the field `stay` differs, only the Pod is updated. Nothing happens if the allocation is
-        unchanged.
+        If only the field `stay` differs, which says when the Run started and how long it may last, only the
+        Pod is updated. Nothing happens if the allocation is unchanged.
 
         cause: the source to report for any wakeups.
         """

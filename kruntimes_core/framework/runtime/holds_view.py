@@ -2,7 +2,8 @@
 
 A hold keeps a Run off a Pod in two steps. `Held.binds` decides from the order of the queue whether the Run
 must respect the hold at all. If it must, `HoldsView.bars` decides whether it may use the Pod nevertheless,
-for example because it will end before the holder can start.
+for example because it will end before the holder can start. That a hold *binds* a Run has nothing to do
+with the bind of a Run to a Pod.
 
 Holds are not enforced by a filter, because their effect depends on the time and on the Run's place in the
 queue, and the result cache knows neither.
@@ -106,7 +107,7 @@ class HoldsView:
         """Return whether another Run's hold keeps this Run off the Pod with this name.
 
         It does not if the hold does not bind this Run, or if the Run cannot delay the holder or is tied to
-        the Pod.
+        the Pod by its workspace or its required affinity.
         """
         if not self._binds(pod):
             return False
