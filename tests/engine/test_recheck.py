@@ -561,6 +561,16 @@ def test_a_run_that_begins_to_wait_with_an_outdated_state_is_woken_by_the_next_r
     assert scheduler.pod_of("a") == "py-0"
 
 
+def test_a_run_that_is_too_large_for_the_caches_keeps_its_replaced_state(monkeypatch):
+    monkeypatch.setattr("kruntimes_core.framework.runtime.prefilter.LARGEST_RUN", 0)
+    calls = []
+    scheduler = quiet(outside(prefilter=lambda labels: calls.append(1) or [], filter=lambda state: NO))
+    add_pods(scheduler, 1)
+    submit(scheduler, "a")
+    scheduler.advance(900)
+    assert len(calls) == 1 + 3 * 2  # the first plan, and two calls in each round
+
+
 def test_a_state_with_a_time_in_it_is_judged_by_the_filter(caplog):
     times = count()
     scheduler, _ = recording(outside(prefilter=lambda labels: ("at", next(times)), filter=lambda state: NO))
