@@ -300,6 +300,7 @@ class RunDecoder:
         unchanged = before is not None and self._asks_the_same(fields, before)
         desired = before if before is not None and unchanged else self._desired(fields, metadata, status)
         phase, conditions = _phase(status.get("phase")), status.get("conditions")
+        deleting = marked_for_deletion(metadata)
         return RunObservation(
             run=desired.run,
             version=text(metadata.get("resourceVersion")),
@@ -314,8 +315,8 @@ class RunDecoder:
             ended_at=_shared_time(status.get("completionTime")) if phase in TERMINAL_PHASES else None,
             backoff_seconds=desired.backoff_seconds,
             cancel_requested=desired.cancel_requested,
-            deleting=marked_for_deletion(metadata),
-            deleted_at=_shared_time(metadata.get("deletionTimestamp")),
+            deleting=deleting,
+            deleted_at=_shared_time(metadata.get("deletionTimestamp")) if deleting else None,
             invalid=desired.invalid,
             uses=desired.uses,
         )
