@@ -29,8 +29,11 @@ def test_the_sequences_follow_the_manual() -> None:
     assert rule_site.GET_VALUES in SHIPPING.section("Remove a rule")
     for command in (rule_site.ROLL_BACK, rule_site.UNDO):
         assert command in SHIPPING.section("Go back to an earlier rule")
-    for text in (rule_site.CONFLICT, rule_site.FORCE, rule_site.TWO_TYPES, rule_site.CLIENT_SIDE):
+    for text in (rule_site.CONFLICT, rule_site.FORCE):
         assert text in UPGRADE.section("If Helm reports a conflict")
+    # This error needs Pods of a release before 0.9.0, so the advice is among that release's steps.
+    for text in (rule_site.TWO_TYPES, rule_site.CLIENT_SIDE):
+        assert text in page("CHANGELOG.md").section("0.9.0")
 
 
 def a_rule_is_shipped_after_an_undo_and_outlasts_a_failed_upgrade(site: RuleSite) -> None:
