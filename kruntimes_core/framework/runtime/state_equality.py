@@ -120,7 +120,7 @@ def share_key(state: Any) -> Hashable:
             return (kind, state.name)
         # A combination of flags, or a member that `_missing_` created, may have no name or another member's.
         return (kind, share_key(state.value))
-    if is_dataclass(state) and _by_value(kind):
+    if is_dataclass(kind) and _by_value(kind):
         return (kind, tuple([share_key(getattr(state, part.name)) for part in fields(state)]))
     return _declared(state)
 

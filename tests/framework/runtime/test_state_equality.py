@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import IntFlag
 
 import pytest
@@ -40,6 +41,14 @@ def test_states_are_shared_only_if_their_class_defines_eq_and_hash(kind: type, s
     state = kind()
     assert (share_key(state) == share_key(state)) is shared
     assert (share_key(kind()) == share_key(kind())) is shared
+
+
+def test_a_dataclass_itself_is_a_state_like_any_other_class() -> None:
+    @dataclass(frozen=True)
+    class Strategy:
+        weight: int = 1
+
+    assert type(share_key(Strategy)) is type(share_key(Neither))
 
 
 def test_flags_without_a_name_are_told_apart_by_their_values() -> None:
