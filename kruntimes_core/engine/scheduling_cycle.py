@@ -246,7 +246,7 @@ class SchedulingCycles:
         assumption = self.assumed.assume(cycle.entry, chosen, cycle.profile)
         if assumption is None:
             self.counters.conflicted(ConflictStage.RESERVE)
-            self._exclude_full_pod(cycle, chosen.pod)
+            self._exclude_refused_pod(cycle, chosen.pod)
             return False
         cycle.enter(Stage.BINDING)
 
@@ -297,23 +297,20 @@ class SchedulingCycles:
         self._bind(cycle, assumption, planned)
         return True
 
-    def _exclude_full_pod(self, cycle: Cycle, pod: RuntimePod) -> None:
-        """Exclude a Pod on which the request does not fit from the rest of the cycle.
+    def _exclude_refused_pod(self, cycle: Cycle, pod: RuntimePod) -> None:
+        """Exclude a Pod that `assume` has refused, as full or ended, from the rest of the cycle.
 
-        If this is the second such Pod, exclude all Pods on which it does not fit. Two such Pods suggest that
-        no active filter checks the capacity, and excluding them all saves one plan for each.
+        If this is the second such Pod, also exclude all Pods on which the request does not fit. Two refusals
+        suggest that no active filter checks the capacity, and excluding them all saves one plan for each.
         """
         run = cycle.run
+        rejects = {pod.name: Reject(INSUFFICIENT_CAPACITY, shortage(pod, run.request))}
         # A rejection without a plugin comes from an earlier call of this method.
         is_second = any(rejection.plugin is None for rejection in cycle.turned_down.values())
         if is_second:
-            known_pods = self.cache.pods_of(run.namespace, run.runtime).values()
-            full_pods = [known for known in known_pods if not known.fits(run.request)]
-        else:
-            full_pods = [pod]
-        rejects = {
-            full.name: Reject(INSUFFICIENT_CAPACITY, shortage(full, run.request)) for full in full_pods
-        }
+            for known in self.cache.pods_of(run.namespace, run.runtime).values():
+                if not known.fits(run.request):
+                    rejects[known.name] = Reject(INSUFFICIENT_CAPACITY, shortage(known, run.request))
         cycle.turn_down(None, rejects)
 
     def _bind(self, cycle: Cycle, assumption: Assumption, planned: ScheduleResult) -> None:

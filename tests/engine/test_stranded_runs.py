@@ -318,18 +318,25 @@ def test_deleted_runs_leave_nothing_behind(bound: LookingScheduler) -> None:
 @pytest.mark.parametrize(
     "end", [{"status": {"phase": "Failed"}}, {"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}]
 )
-def test_an_ended_pod_gets_no_run_whatever_the_plugins_say(end: dict[str, Any]) -> None:
-    """Else the Run would be bound and taken back without end."""
+@pytest.mark.parametrize("ended_pods", [1, 3])
+def test_an_ended_pod_gets_no_run_whatever_the_plugins_say(end: dict[str, Any], ended_pods: int) -> None:
+    """Else the Run would be bound and taken back without end. Nor may its cycle choose that Pod again."""
     configuration = Configuration.model_validate(
         {"plugins": {"disabled": ["*"]}, "allowNoCapacityFilter": True}
     )
     scheduler = LookingScheduler(build_profiles(configuration, PluginRegistry()))
-    scheduler.pod("py-0")
-    scheduler.change_pod("py-0", **end)
+    for number in range(ended_pods):
+        scheduler.pod(f"py-{number}")
+        scheduler.change_pod(f"py-{number}", **end)
     scheduler.run("r")
     for _ in range(100):
         scheduler.step()
+    assert not scheduler.step()
     assert not scheduler.server.invariants.binds
+
+    scheduler.pod("py-9")
+    scheduler.advance(60)
+    assert scheduler.pod_of("r") == "py-9"
 
 
 # Leading, and the setting
