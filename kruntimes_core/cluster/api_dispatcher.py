@@ -283,7 +283,7 @@ class _UnknownWrite(NamedTuple):
 
 
 class UnknownOutcomes:
-    """Keeps the writes with an unknown outcome. While there is one, the Lease is not released.
+    """Keeps the writes with an unknown outcome. While there is a recent one, the Lease is not released.
 
     Each is kept until its Run has another version or no longer exists, because then the write cannot be
     applied later.

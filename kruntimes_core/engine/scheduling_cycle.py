@@ -111,6 +111,7 @@ class SchedulingCycles:
         """
         self._enter(cycle)
         plan = self._plan(cycle)
+        # This runs the generator up to its first `yield`, where it waits for the result of this plan.
         cycle.begin(self._schedule(cycle, plan))
         return plan
 
@@ -349,7 +350,8 @@ class SchedulingCycles:
         the Run's workspace.
         """
         run = cycle.run
-        # This is rare: `keep` runs on the same worker as the plan, so values mostly change between cycles.
+        # Any change of the watched values counts here, even of one that no hook has read. Such a change is
+        # rare during a cycle, because `keep` runs on the same worker as the plan.
         if self.cache.watched(run.runtime) is not cycle.snapshot.watched:
             return False
         if self.cache.version(run.namespace) == cycle.version:

@@ -155,9 +155,10 @@ class CompetingHooks:
         The scheduler [enforces the hold](../design/scheduling.md#holds): a Run that it keeps off the Pod
         waits with the reason `RoomHeld`. At most one plugin may implement this hook.
 
-        Called in each plan that finds no Pod. After each change of a Pod or a hold, the first Runs of the
-        queue are planned again, until every Pod has a Run that waits for it. A holder is planned again when
-        its Pod changes, and after any change if the last call read `candidates`.
+        Called in each plan that finds no Pod, unless a reservation was refused earlier in the same cycle.
+        After each change of a Pod or a hold, the first Runs of the queue are planned again, until every Pod
+        has a Run that waits for it. A holder is planned again when its Pod changes, and after any change if
+        the last call read `candidates`.
 
         run: the Run that found no Pod.
         hold: the Run's own hold, or None if it has none or its Pod can no longer be held.

@@ -141,10 +141,10 @@ class SchedulerHooks:
         they last.
 
         pod: the chosen Pod, as it was when the Run was reserved on it.
-        dry_run: True if no real bind will follow, as in a plan, a simulation or a dry run. Give the same
-            result then, but change nothing outside of the plugin's instance. A plan or dry run on a live
-            cluster skips both `reserve` and `unreserve` of a plugin if one of them does not take this
-            parameter.
+        dry_run: True if no real bind will follow, as in the command `plan`, a simulation or a dry run. Give
+            the same result then, but change nothing outside of the plugin's instance. On a live cluster, the
+            command `plan` and a dry run skip both `reserve` and `unreserve` of a plugin if one of them does
+            not take this parameter.
         now: the time, aware and UTC. A `reserve` that takes it may record when it was called, for use in
             `admit`, as a rate limit does. The plugin then need not declare `stateful`. Each rejection that
             follows from such records must have a `retry_at`, because nothing else wakes the Run. Explanations
@@ -164,8 +164,8 @@ class SchedulerHooks:
 
         pod: the Pod for which `reserve` was called.
         bound: True when the Run is bound, and the snapshot shows it on its Pod; False when the bind was
-            refused, the Run or its Pod went away, leadership was lost, or a plan ends. When the scheduler
-            stops, it is True only if the API server has confirmed the bind.
+            refused, the Run or its Pod went away, leadership was lost, or the command `plan` ends. When the
+            scheduler stops, it is True only if the API server has confirmed the bind.
         dry_run: the same value as for `reserve`.
         """
 

@@ -6,8 +6,9 @@ has three rules against that:
 
 - An open connection to such a server must fail soon. The kernel probes each socket, and ends it when the peer
   has been silent for too long (`_probing_socket`).
-- After a request has failed, the idle connections may lead to the same server. The pool numbers each use of a
-  connection, and closes one whose last use is too old instead of using it again (`distrust`).
+- After a request has failed, the idle connections may lead to the same server. So a connection is used again
+  only if it was given to a request after the failed one began (`distrust`). After the connection of a watch
+  has failed, none of the existing connections is used again.
 - A new connection may be sent to that server too. So several TCP handshakes race, and the first one that
   succeeds is used (`_wrap_create_connection`).
 """

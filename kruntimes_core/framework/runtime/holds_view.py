@@ -64,7 +64,7 @@ class HoldsView:
     group: str | None
     order: tuple[Any, ...]
     version: int
-    """The version of the Runtime's holds, which changes whenever any hold does."""
+    """A counter that changes whenever a hold does, in this Runtime or in any other."""
     held: Mapping[str, Held]
     """All holds, by the name of their Pod."""
     own: Hold | None = None
