@@ -672,6 +672,6 @@ def test_a_dry_run_installs_no_alerts() -> None:
 @pytest.mark.parametrize(("name", "guard"), ALERT_FILES.items())
 def test_the_file_without_the_operator_has_the_same_alerts(name: str, guard: bool) -> None:
     text = (DEPLOY / "monitoring" / name).read_text()
-    assert text == alert_rules(guard=guard), "run `python -m deployment`"
+    assert text == alert_rules(guard=guard), "run `tox -e deploy-files`"
     (group,) = yaml.safe_load(text)["groups"]
     assert group["rules"] == [one for one in rules() if guard or "kruntimes_guard_" not in one["expr"]]

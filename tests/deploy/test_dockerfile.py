@@ -94,7 +94,7 @@ def test_each_lock_file_is_up_to_date_with_the_requirements(name: str, tmp_path:
     copy = tmp_path / name
     copy.write_text(locked)
     lock(name, copy)
-    assert copy.read_text() == locked, "run `python -m deployment`"
+    assert copy.read_text() == locked, "run `tox -e deploy-files`"
 
 
 @pytest.mark.parametrize("name", NAMES)

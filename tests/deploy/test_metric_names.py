@@ -140,7 +140,7 @@ def test_the_dashboard_selects_clusters_and_shows_series_without_the_label() -> 
 
 
 def test_the_dashboard_is_what_its_generator_writes() -> None:
-    assert DASHBOARD.read_text() == dashboard_json(), "run `python -m deployment`"
+    assert DASHBOARD.read_text() == dashboard_json(), "run `tox -e deploy-files`"
 
 
 def test_the_chart_installs_the_dashboard_as_it_is() -> None:

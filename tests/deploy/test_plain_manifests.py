@@ -10,7 +10,7 @@ FILES = {path.name: path.read_text() for path in MANIFESTS.glob("*.yaml")}
 
 def test_the_manifests_are_up_to_date() -> None:
     generated = {name: text for name, text in FILES.items() if name not in BY_HAND}
-    assert generated == plain_manifests(), "run `python -m deployment`"
+    assert generated == plain_manifests(), "run `tox -e deploy-files`"
 
 
 def test_the_manifests_have_all_kinds_of_the_chart_and_do_not_mention_helm() -> None:

@@ -25,13 +25,13 @@ def test_every_value_is_explained_and_checked() -> None:
 
 
 def test_the_readme_says_what_the_values_say() -> None:
-    assert README.read_text() == readme(), "run `python -m deployment`"
+    assert README.read_text() == readme(), "run `tox -e deploy-files`"
     assert first_column(Page(README).section("Values")) == [value.path for value in documented_values()]
 
 
 def test_the_schema_knows_the_configuration_of_this_scheduler() -> None:
     """By what it means: another version of pydantic may say the same in other words."""
-    assert meaning(written_schema()) == meaning(complete_schema()), "run `python -m deployment`"
+    assert meaning(written_schema()) == meaning(complete_schema()), "run `tox -e deploy-files`"
 
 
 def test_the_schema_refuses_unknown_keys_wherever_it_lists_properties() -> None:
