@@ -8,6 +8,7 @@ nothing to a healthy start.
 from __future__ import annotations
 
 import shlex
+from collections import deque
 from importlib.metadata import requires, version
 
 from kruntimes_core import __version__
@@ -21,7 +22,7 @@ def unmet_requirements() -> str | None:
 
     Returns None if there are no such libraries.
     """
-    unmet = _unmet(_declared())
+    unmet = _unmet()
     if not unmet:
         return None
     needs = ", and it needs ".join(_problem(name, wanted) for name, wanted in unmet.items())
@@ -31,34 +32,46 @@ def unmet_requirements() -> str | None:
     return f"{_CORE} {__version__} needs {needs}: {advice}"
 
 
-def _declared() -> list[str]:
+def _declared(distribution: str) -> list[str]:
     try:
-        return requires(_CORE) or []
+        return requires(distribution) or []
     except (ImportError, OSError, ValueError):  # the command runs from a checkout, or the metadata is broken
         return []
 
 
-def _unmet(lines: list[str]) -> dict[str, str]:
-    """Return the requirements that apply to this machine and are not met, by the library's name."""
+def _unmet() -> dict[str, str]:
+    """Return the requirements that apply to this machine and are not met, by the library's name.
+
+    Those of our libraries count too: pydantic, for example, fails beside an old typing-extensions.
+    """
+    lines = deque(_declared(_CORE))
     try:
         from packaging.requirements import Requirement
-        from packaging.version import InvalidVersion, Version
+        from packaging.utils import canonicalize_name
+        from packaging.version import Version
     except ImportError:
         # No version can be compared without this library, so it has to be repaired first.
         wanted = next((line for line in lines if line.startswith(_PACKAGING)), None)
         return {} if wanted is None else {_PACKAGING: wanted}
-    unmet = {}
-    for requirement in map(Requirement, lines):
-        if requirement.marker is not None and not requirement.marker.evaluate({"extra": ""}):
-            continue
-        used = _version(requirement.name)
+    unmet: dict[str, Requirement] = {}
+    visited = set()
+    while lines:
         try:
+            requirement = Requirement(lines.popleft())
+            if requirement.marker is not None and not requirement.marker.evaluate({"extra": ""}):
+                continue
+            used = _version(requirement.name)
             is_met = used is not None and requirement.specifier.contains(Version(used), prereleases=True)
-        except InvalidVersion:  # as in the registry's warning, such a version is not blamed
+        except ValueError:  # a version or a range that cannot be read is not blamed
             continue
+        name = canonicalize_name(requirement.name)
         if not is_met:
-            unmet[requirement.name] = f"{requirement.name}{requirement.specifier}"
-    return unmet
+            # Several libraries may need this one. The first range is ours, if we have one.
+            unmet.setdefault(name, requirement)
+        elif name not in visited:
+            visited.add(name)
+            lines.extend(_declared(name))
+    return {needed.name: f"{needed.name}{needed.specifier}" for needed in unmet.values()}
 
 
 def _problem(name: str, wanted: str) -> str:

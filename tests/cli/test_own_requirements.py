@@ -21,10 +21,10 @@ ADVICE = "where the scheduler is installed, and use only plugins that accept"
 OLD_CLICK = f"{NEEDS} click>=8.4, but click 8.3.0 is used: install 'click>=8.4' {ADVICE} it"
 
 
-def declare(site, *requirements):
-    """Put metadata of the scheduler with these requirements before the real one."""
-    site.claim("kruntimes-core", [])
-    with (site.root / "kruntimes_core-1.0.dist-info" / "METADATA").open("a") as file:
+def declare(site, *requirements, of="kruntimes-core"):
+    """Put metadata of a distribution with these requirements before the real one."""
+    site.claim(of, [])
+    with (site.root / f"{of.replace('-', '_')}-1.0.dist-info" / "METADATA").open("a") as file:
         file.writelines(f"Requires-Dist: {line}\n" for line in requirements)
 
 
@@ -63,8 +63,17 @@ def test_several_libraries_are_named_in_one_line(here):
     assert unmet_requirements() == f"{NEEDS} {problems}: install 'lib>=2' 'gone<3' {ADVICE} them"
 
 
+def test_a_library_that_our_libraries_need_is_named_once(here):
+    declare(here, "first", "second")
+    declare(here, "deep-lib>=2", "second", of="first")
+    declare(here, "deep_lib>=3", "first", of="second")
+    here.claim("deep-lib", [])
+    problem = "deep-lib>=2, but deep-lib 1.0 is used"
+    assert unmet_requirements() == f"{NEEDS} {problem}: install 'deep-lib>=2' {ADVICE} it"
+
+
 @pytest.mark.parametrize(
-    "requirement", ["gone; extra == 'testing'", "gone; python_version < '3'", "early>=1", "odd>=1"]
+    "requirement", ["gone; extra == 'testing'", "gone; python_version < '3'", "early>=1", "odd>=1", "odd>dev"]
 )
 def test_a_library_is_not_blamed_without_a_reason(requirement, here):
     declare(here, requirement)
