@@ -332,7 +332,8 @@ def stall_line(cluster: DevCluster, settings: DevSettings) -> str:
     engine = cluster.scheduler.engine
     reasons = {f"{plugin} fails in {hook}" for plugin, hook in engine.counters.plugin_errors}
     if not reasons:
-        reasons = {made.message for made in engine.journal.latest if made.outcome is Outcome.WAITING}
+        last_of_each_run = {made.run.uid: made for made in engine.journal.latest}
+        reasons = {made.message for made in last_of_each_run.values() if made.outcome is Outcome.WAITING}
     return ": ".join([line, "; ".join(sorted(reasons))])
 
 

@@ -82,6 +82,22 @@ def test_dev_reports_a_failing_filter_and_exits_when_no_run_can_be_placed(tmp_pa
     assert (shown.returncode, shown.stdout.splitlines()[-1][:21]) == (1, "2 Runs: 2 not ended; ")
 
 
+def test_dev_ends_with_only_the_last_reason_of_a_run_that_cannot_be_placed(tmp_path: Path) -> None:
+    """The Run also waited while there was no Pod, and then while none was ready."""
+    site = PluginFolder(tmp_path / "site")
+    gate = """
+    class Gate:
+        reasons = {"Closed": "an open gate"}
+
+        @hookimpl
+        def filter(self, pod):
+            return Reject("Closed")
+    """
+    site.install("acme", {"Gate": gate})
+    shown = site.run("dev", "--runs=1", "--exit-when-done")
+    assert shown.stderr.endswith("1 Run cannot be placed: waiting for an open gate\n")
+
+
 SIGNALS = {
     "a handler": "import signal; signal.signal(signal.SIGTERM, print)",
     "a descriptor for wakeups": "import signal; signal.set_wakeup_fd(-1)",
