@@ -93,7 +93,7 @@ def test_no_cache_or_record_keeps_them(name, monkeypatch):
 
 
 @pytest.mark.parametrize("hook", ["prefilter", "score"])
-def test_cached_results_keep_no_old_version_of_a_watch_even_before_they_expire(hook):
+def test_cached_results_keep_no_old_version_of_a_watch_even_before_a_release(hook):
     hooks = {"prefilter": lambda labels: labels, "score": lambda state, watched: len(watched["runs"])}
     cluster = Cluster()
     cluster.enable(fake_plugin(watches=RUNS, **hooks) if hook == "score" else plugin_named("counts a watch"))

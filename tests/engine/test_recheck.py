@@ -582,6 +582,25 @@ def test_a_state_with_a_time_in_it_is_judged_by_the_filter(caplog):
     assert not caplog.records
 
 
+@pytest.mark.parametrize("kind", [Plain, set, tuple])
+@pytest.mark.parametrize("state_of", [lambda method: method, lambda method: ("pods", method)])
+def test_a_method_of_a_new_object_from_a_plugins_cache_is_no_reason_for_a_warning(kind, state_of, caplog):
+    """Like `re.compile(text).match`, whose pattern is compiled again after 512 others."""
+    pods_of = cache(lambda tenant: kind(["py-0"]))
+    scheduler, _ = recording(
+        outside(
+            prefilter=lambda labels: state_of(pods_of(labels["tenant"]).__contains__),
+            filter=lambda state: NO,
+        )
+    )
+    add_pods(scheduler, 1)
+    submit(scheduler, "a")
+    pods_of.cache_clear()
+    scheduler.advance(300)
+    assert pods_of.cache_info().misses == 1
+    assert not caplog.records
+
+
 def test_a_state_that_goes_back_and_forth_has_changed(caplog):
     states = iter([True, False, True, False])
     scheduler, _ = recording(outside(prefilter=lambda labels: next(states), admit=lambda state: NO))

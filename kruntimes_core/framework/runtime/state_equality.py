@@ -15,6 +15,7 @@ from collections.abc import Callable, Hashable, Iterable
 from dataclasses import fields, is_dataclass
 from datetime import date, datetime, time, timedelta, timezone
 from enum import Enum
+from types import BuiltinMethodType, MethodType, MethodWrapperType
 from typing import Any
 
 from kruntimes_core.model.frozen import FrozenMap
@@ -27,6 +28,7 @@ _PLAIN = (str, bytes, int, bool, type(None))
 _COMPARED_BY_REPR = (float, complex, range, date, datetime, time, timedelta, timezone)
 # Values of this project that are compared by value, and whose parts have one type each.
 _OURS = (LabelSelector, AffinityTerm, WeightedTerm)
+_METHODS = (MethodType, BuiltinMethodType, MethodWrapperType)
 # The estimated size of an object, and of each further member of a tuple or set.
 _OBJECT_BYTES = 64
 _MEMBER_BYTES = 16
@@ -56,6 +58,11 @@ class StateKey:
         return _is_value(self._key)
 
     @property
+    def has_method(self) -> bool:
+        """Whether the state contains a bound method, which equals only that of the very same object."""
+        return _has_method(self._key)
+
+    @property
     def targets(self) -> Targets | None:
         """The targets that one plugin's state keeps for its later hooks, which `size` leaves out."""
         if type(self._key) is not tuple:
@@ -82,6 +89,10 @@ class _Declared:
     def __init__(self, state: Any, state_hash: int) -> None:
         self._state = state
         self._hash = state_hash
+
+    @property
+    def is_method(self) -> bool:
+        return issubclass(type(self._state), _METHODS)
 
     def __eq__(self, other: object) -> bool:
         if self is other:
@@ -176,6 +187,12 @@ def _is_value(key: object) -> bool:
     if isinstance(key, tuple | frozenset):
         return all(map(_is_value, key))
     return not isinstance(key, Unshared | _Declared)
+
+
+def _has_method(key: object) -> bool:
+    if isinstance(key, tuple | frozenset):
+        return any(map(_has_method, key))
+    return isinstance(key, _Declared) and key.is_method
 
 
 def _by_value(kind: type) -> bool:
