@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ctypes
 import sys
+import threading
 import traceback
 from collections.abc import Callable
 from contextlib import suppress
@@ -15,7 +16,9 @@ from queue import SimpleQueue
 from threading import Thread, current_thread, get_ident
 from types import FrameType
 
+from kruntimes_core.framework.plugin_registry.errors import GREENLETS
 from kruntimes_core.framework.profile import InterruptedCallError
+from kruntimes_core.model.messages import InputError
 from kruntimes_core.plugin_execution.gc_pause import current_frames
 
 LIMIT_SECONDS = 5.0
@@ -48,7 +51,13 @@ class PluginThread:
         ended: Callable[[PluginThread, BaseException | None], None] | None = None,
         name: str = "kruntimes-plugin-worker",
     ) -> None:
-        """ended: called once on this thread as it exits, with any exception that escaped."""
+        """Start the thread. Raises `InputError` if a plugin has replaced Python's threads by greenlets.
+
+        ended: called once on this thread as it exits, with any exception that escaped.
+        """
+        # A greenlet would run on the caller's thread, and block it for good while it waits for a job.
+        if threading.get_ident is not get_ident:
+            raise InputError(f"{GREENLETS.problem}: {GREENLETS.advice}")
         self._ended = ended
         self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
         self._retired = False

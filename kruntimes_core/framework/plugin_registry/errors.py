@@ -30,6 +30,13 @@ class Omission(NamedTuple):
     """The function that the problem is about, if there is one."""
 
 
+GREENLETS = Omission(
+    "Python's threads were replaced by greenlets, so the scheduler can neither reload nor survive a timeout",
+    "remove the plugin's call of gevent's patch_all() or eventlet's monkey_patch(),"
+    " or the library that makes it",
+)
+
+
 class InvalidPlugin(Exception):  # noqa: N818 - as `InvalidRun`: a verdict, not an error of the scheduler
     """Why a plugin cannot be used. The caller adds the plugin's name, and turns it into a `LoadError`."""
 

@@ -29,6 +29,7 @@ from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.lab.runtimes.simulated_runtimes import SimulatedRuntimes
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
+from kruntimes_core.server.startup import first_defect
 
 _IN_FLIGHT = 32
 _SPARE_CONNECTIONS = 8
@@ -114,15 +115,18 @@ class DevCluster:
 
         more: what else runs meanwhile. A defect in any part ends it.
         """
-        async with asyncio.TaskGroup() as group:
-            beside = [group.create_task(self._runtimes.run()), group.create_task(self._feed(arrivals))]
-            beside += [group.create_task(one()) for one in more]
-            if exit_when_done:
-                self.server.api.observers.append(lambda _: self._stop_when_done())
-                beside.append(group.create_task(self._stop_when_stalled()))
-            await self.scheduler.run()
-            for task in beside:
-                task.cancel()
+        try:
+            async with asyncio.TaskGroup() as group:
+                beside = [group.create_task(self._runtimes.run()), group.create_task(self._feed(arrivals))]
+                beside += [group.create_task(one()) for one in more]
+                if exit_when_done:
+                    self.server.api.observers.append(lambda _: self._stop_when_done())
+                    beside.append(group.create_task(self._stop_when_stalled()))
+                await self.scheduler.run()
+                for task in beside:
+                    task.cancel()
+        except BaseExceptionGroup as errors:
+            raise first_defect(errors) from errors
 
     async def _feed(self, arrivals: Iterable[Submission]) -> None:
         await feed(self.server.api, arrivals, self._announce)

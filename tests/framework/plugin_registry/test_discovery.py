@@ -240,3 +240,27 @@ def test_a_plugin_whose_package_another_distribution_hides_is_refused(
     sys.path.append(str(site / folder))
     registry = environment.registry(environment.distributions("", folder))
     assert "is shipped by idle and by core 1" in registry.error("Alpha").cause
+
+
+@pytest.mark.parametrize(
+    ("core", "hidden"),
+    [({OUTER: ""}, "acme/providers"), ({OUTER: "", "acme/providers/__init__.py": ""}, IDLE)],
+)
+def test_an_editable_plugin_in_another_distributions_package_is_told_how_to_install(
+    environment: Any, site: Path, core: dict[str, str], hidden: str
+) -> None:
+    ship(site, "core", "", core)
+    ship(site / "source", "idle", ENTRY, {IDLE: PLUGIN}, listed=False)
+    sys.path.append(str(site / "source"))
+    cause = environment.registry(environment.distributions("", "source")).error("Alpha").cause
+    assert cause.endswith(
+        f"hides {site / 'source' / hidden}: install idle beside that package, without --editable"
+    )
+
+
+def test_a_module_that_another_plugin_has_blocked_is_not_called_hidden(
+    environment: Any, site: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ship(site, "idle", ENTRY, {IDLE: "import blocked", "blocked.py": ""})
+    monkeypatch.setitem(sys.modules, "blocked", None)
+    assert environment.registry().error("Alpha").cause.endswith("correct or upgrade idle")
