@@ -389,6 +389,8 @@ class Runs:
         self._by_uid: dict[str, dict[str, RunEntry]] = {}
         self._by_name: dict[str, dict[str, RunEntry]] = {}
         self._pending: Counter[str] = Counter()
+        self.deleted_but_active = 0
+        """The number of Runs that were deleted and still use a Pod, because a finalizer keeps them."""
         self.passing: Passing = {}
         self.paused: set[str] = set()
         """The namespaces whose Runs get no cycle and no API call for now (see `Engine.pause`)."""
@@ -434,10 +436,12 @@ class Runs:
         self._count(entry.observation, -1)
 
     def _count(self, seen: RunObservation, number: int) -> None:
-        """Add `number` to the Runtime's count of Pending Runs, if `seen` is Pending and not being deleted.
+        """Add `number` to `deleted_but_active` or to the Runtime's Pending Runs, if `seen` is one of those.
 
-        The count is kept up to date so that nobody has to visit all Runs.
+        The counts are kept up to date so that nobody has to visit all Runs.
         """
+        if seen.deleting and seen.active:
+            self.deleted_but_active += number
         if seen.phase is not Phase.PENDING or seen.deleting:
             return
         self._pending[seen.run.runtime] += number

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import dropwhile
-from operator import attrgetter
 
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import PendingGroup
@@ -36,8 +35,13 @@ def all_heartbeats_stale(pods: Iterable[RuntimePod]) -> bool:
 
     The Pods then probably share the cause, such as the scheduler's clock, and a new Pod would have it too.
     """
-    states = set(map(attrgetter("unavailable"), pods))
-    return Unavailability.HEARTBEAT_STALE in states and None not in states
+    any_is_stale = False
+    for pod in pods:
+        if pod.unavailable is None:
+            return False
+        if pod.unavailable is Unavailability.HEARTBEAT_STALE:
+            any_is_stale = True
+    return any_is_stale
 
 
 @dataclass(eq=False)

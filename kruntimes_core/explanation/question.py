@@ -223,6 +223,8 @@ class Questions:
 
     def _with_deleted_runs(self, question: Question) -> Pausing[Question]:
         """Return the question with its `deleted`."""
+        if not self._runs.deleted_but_active:
+            return question
         run = question.seen.run
         others: Sequence[Allocation] = question.allocations
         # Only a limit or a required affinity term lets the Runs of other Runtimes keep it waiting.
