@@ -19,6 +19,7 @@ from kruntimes_core.cluster.client.resources import RUNS, ApiResource
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError, Query, Response, Transport
 from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.server.startup import first_defect
 
 NAMESPACES = ApiResource(plural="namespaces")
 GONE, FORBIDDEN = 404, 403
@@ -202,7 +203,4 @@ async def beside(endless: Iterable[Coroutine[Any, Any, None]]) -> AsyncIterator[
             for task in tasks:
                 task.cancel()
     except BaseExceptionGroup as errors:
-        first: BaseException = errors
-        while isinstance(first, BaseExceptionGroup):
-            first = first.exceptions[0]
-        raise first from errors
+        raise first_defect(errors) from errors
