@@ -264,6 +264,25 @@ def test_an_import_that_fails_after_replacing_threads_names_that_cause(tmp_path:
     assert f"correct or upgrade acme; {GREENLETS}" in plan.stderr
 
 
+def test_a_broken_plugin_that_is_off_by_default_stops_nothing_although_it_patches_threads(
+    tmp_path: Path,
+) -> None:
+    # The real gevent would break the import itself, before the class can be read.
+    source = """
+    import _thread, functools
+    _thread.start_new_thread = functools.partial(_thread.start_new_thread)
+
+    class Unused:
+        on_by_default = False
+
+        @hookimpl
+        def filter(self, no_such_parameter): ...
+    """
+    site = PluginFolder(tmp_path / "site")
+    site.install("acme", {"Unused": source})
+    assert site.run("plan", "-f", "cluster.yaml").returncode == 0
+
+
 def test_after_a_timeout_beside_greenlets_the_scheduler_exits_instead_of_freezing() -> None:
     spinning = green_plugin("while True: pass")
     ended = run_command("dev", "--runs=1", "--no-table", "--kubeconfig-out=kubeconfig", spinning)
