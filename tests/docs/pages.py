@@ -21,8 +21,6 @@ _FENCE = re.compile(
     r"^(?:<!-- (?P<is>[^>]*?) -->\n)?```(?P<language>.*)\n(?P<text>(?s:.*?))^```$", re.MULTILINE
 )
 _LINK = re.compile(r"\[[^\]]*\]\(([^)\s]+)\)")
-ANCHOR = re.compile(r'<a id="([\w-]+)"></a>')
-"""An anchor without a heading, which keeps a link of an earlier release working."""
 _HEADING = re.compile(r"^(#+) (.+)$", re.MULTILINE)
 
 
@@ -62,7 +60,7 @@ class Page:
     @property
     def anchors(self) -> set[str]:
         """What a link may name after `#`."""
-        return {_slug(title) for _, title in _HEADING.findall(self.prose)} | set(ANCHOR.findall(self.prose))
+        return {_slug(title) for _, title in _HEADING.findall(self.prose)}
 
     def section(self, title: str) -> str:
         """The text below a heading, up to the next one of its level or above."""

@@ -6,7 +6,7 @@ import pytest
 
 from mkdocs_hook import OUTSIDE
 from reference import regenerated
-from tests.docs.pages import ANCHOR, ROOT, Page, all_pages
+from tests.docs.pages import ROOT, Page, all_pages
 
 DOCS = ROOT / "docs"
 INDEX = DOCS / "index.md"
@@ -39,7 +39,7 @@ def test_links_lead_somewhere(shown: Page) -> None:
 def test_a_page_has_nothing_that_a_git_host_shows_wrongly(page: Page) -> None:
     assert not re.findall(r"^ *(?::::|--8<--|!!!|===) .*", page.prose, re.MULTILINE)
     # A git host takes `<name>` for a tag, and leaves it out.
-    assert not re.findall(r"<[a-zA-Z][^>:]*>", re.sub(r"`[^`]*`", "", ANCHOR.sub("", page.prose)))
+    assert not re.findall(r"<[a-zA-Z][^>:]*>", re.sub(r"`[^`]*`", "", page.prose))
     # It also ends a cell at every `|` without a backslash, even within code.
     for table in re.findall(r"(?:^\|.*\n)+", page.prose, re.MULTILINE):
         assert len({len(re.findall(r"(?<!\\)\|", row)) for row in table.splitlines()}) == 1, table

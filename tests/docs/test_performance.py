@@ -28,7 +28,7 @@ def test_bench_accepts_each_command_of_the_script(arguments: str) -> None:
 def report(median: float) -> figures.Report:
     spread = {"median": median, "lowest": median / 2, "highest": median * 15}
     keys = [key for key, _ in figures.LATENCY_COLUMNS + figures.BACKLOG_COLUMNS]
-    names = ["decide", "a Pod", "a Run"]
+    names = ["a Pod", "a Run"]
     return {
         "summary": dict.fromkeys(
             [*keys, "shareOfCeiling", "residentBytes", "pauseSeconds", "peakBytes"], spread
