@@ -11,7 +11,7 @@ from typing import NamedTuple, NoReturn, TypeVar
 from kruntimes_core.framework.plugin_registry import HangingPluginError
 from kruntimes_core.framework.profile import CurrentCall, LoadingStep
 from kruntimes_core.plugin_execution.culprit import overdue
-from kruntimes_core.plugin_execution.slow_calls import LATE_SHARE
+from kruntimes_core.plugin_execution.slow_calls import HURRY_SHARE, LATE_SHARE
 from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS, LOAD_LIMIT_SECONDS, PluginThread
 
 T = TypeVar("T")
@@ -87,6 +87,8 @@ def _end_of_job(
         now = time.monotonic() - thread.seconds_without_cpu
         if not looks:
             began = now
+        if now - began >= limit_seconds * HURRY_SHARE:
+            current.hurried = True
         if looks <= _LOOKS * LATE_SHARE or now - began <= limit_seconds * LATE_SHARE:
             current.note_progress(limit_seconds)
         if looks >= _LOOKS * limit_seconds / limits.call_seconds and now - began >= limit_seconds:

@@ -12,6 +12,8 @@ LATE_SHARE = 0.8
 """A call that gets to no further Pod after this share of its time limit hangs."""
 SLOW_SHARE = 0.2
 """A call is slow once it has used this share of its time limit."""
+HURRY_SHARE = SLOW_SHARE / 2
+"""A batch is asked to end after this share, so that many quick items do not add up to a slow call."""
 _RECENT_SECONDS = 120.0
 """Twice the usual longest backoff, so that a Run whose plan is slow at each try is reported all the time."""
 

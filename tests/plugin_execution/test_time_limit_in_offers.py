@@ -5,11 +5,20 @@ from __future__ import annotations
 import asyncio
 import threading
 
+import pytest
+
+from kruntimes_core.engine import plugin_work
 from kruntimes_core.engine.decisions import Outcome
 from kruntimes_core.framework.runtime import PluginFailure, Unschedulable
 from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
 from tests.engine.capacity_offer_scene import ALL, Scene
 from tests.plugin_execution.scene import executed, planning
+
+
+@pytest.fixture(autouse=True)
+def whole_batches(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let each batch reach the plan that hangs. With so short a limit, a busy machine would hurry it."""
+    monkeypatch.setattr(plugin_work, "is_hurried", lambda: False)
 
 
 async def settle(planner: ThreadPluginWorker, scene: Scene) -> None:
@@ -50,7 +59,8 @@ def test_the_other_runs_of_an_interrupted_round_are_placed() -> None:
     async def play(planner: ThreadPluginWorker) -> None:
         await settle(planner, scene)
         assert scene.placed == ["c1-0"]
-        assert scene.errors == {("Moody", "filter"): 3}
+        # Each of the three Runs times out in a batch, and then again alone.
+        assert scene.errors == {("Moody", "filter"): 6}
         assert scene.with_outcome(Outcome.BACKOFF) == ["c2-0", "c2-1", "c2-2"]
 
     planning(play)
