@@ -11,6 +11,7 @@ from kruntimes_core.engine.runners import Runners, as_plugin_error, or_failure
 from kruntimes_core.framework.profile import (
     InterruptedCallError,
     Profile,
+    is_hurried,
 )
 from kruntimes_core.framework.runtime import (
     PluginFailure,
@@ -42,8 +43,8 @@ class KeepWork:
     def execute(self, runners: Runners) -> PluginFailure | None:
         """Call `keep` for each object, and append the results to `values`.
 
-        Return None, or a `PluginFailure` if the work ended early. An ordinary exception in `keep` does not
-        end it: the value of that object is then a `KeepFailure`.
+        Return None, or a `PluginFailure` if the work failed. An ordinary exception in `keep` is no such
+        failure: the value of that object is then a `KeepFailure`. Slow work leaves some objects for later.
         """
 
         def keep_all() -> None:
@@ -53,6 +54,8 @@ class KeepWork:
                 watch = plugin.watches[self.watch]
                 for _, obj in self.objects:
                     self.values.append(None if obj is None else kept_value(watch, self._own(obj)))
+                    if is_hurried():
+                        return
 
         return or_failure(keep_all)
 

@@ -235,8 +235,8 @@ class Watches:
     def finish(self, work: KeepWork, result: PluginFailure | None) -> None:
         """Store the values that `keep` returned, count its failures, and wake the Runs that may be affected.
 
-        If the whole work failed, the objects that it did not reach are queued again. If it hung on its first
-        object, that object gets a `KeepFailure` and is retried later. Obsolete work is ignored.
+        The objects that the work did not reach are queued again. If it hung on its first object, that object
+        gets a `KeepFailure` and is retried later. Obsolete work is ignored.
         """
         store = next((store for store in self.stores if store.at_work is work), None)
         if store is None:
@@ -249,7 +249,10 @@ class Watches:
             # The first object had the whole time limit to itself, so it is the cause.
             values = [KeepFailure(result.error.problem)]
             self._retry_later(store, *work.objects[0])
-        elif result is not None and not work.begun:
+        elif result is not None and work.begun:
+            # No object gets the blame, but the timeout has cost the caches.
+            self._counters.plugin_failed(work.plugin, "keep")
+        elif result is not None:
             until = store.paused_until = self._clock.now.ticks + SECOND
             self._timers.at(until, lambda: True, lambda: None)
         if left := work.objects[len(values) :]:

@@ -19,6 +19,7 @@ from kruntimes_core.cluster.observability.log_writer import BackgroundWriter, St
 from kruntimes_core.engine.clock import ticks
 from kruntimes_core.engine.decisions import Decision
 from kruntimes_core.engine.runs import Stage
+from kruntimes_core.engine.scheduling_queue import OverloadCause
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.model.run import Run
 
@@ -150,6 +151,15 @@ def log_loop_problems(loop: asyncio.AbstractEventLoop, log: Log, clock: Clock) -
 def log_stuck_run(log: Log, run: Run, stage: Stage) -> None:
     """Warn of a Run that the engine recovers."""
     log.warning("a run was stuck and is read again", run=f"{run.namespace}/{run.name}", stage=stage.value)
+
+
+def log_overload(warn: RareWarning, cause: OverloadCause) -> None:
+    """Warn that retries keep a profile busy, with the Runtime and the plugin that cause most of them."""
+    warn(
+        "retries that find no pod are delaying other runs",
+        runtime=f"{cause.namespace}/{cause.runtime}",
+        plugin=cause.plugin,
+    )
 
 
 def log_decision(log: Log, decision: Decision) -> None:

@@ -21,7 +21,15 @@ from kruntimes_core.cluster.informers.plugin_informers import PluginInformers
 from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.leader_election.protocol import AlwaysLeading, Leadership
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
-from kruntimes_core.cluster.observability.log import Level, Log, PluginErrorLog, log_decision, log_stuck_run
+from kruntimes_core.cluster.observability.log import (
+    Level,
+    Log,
+    PluginErrorLog,
+    RareWarning,
+    log_decision,
+    log_overload,
+    log_stuck_run,
+)
 from kruntimes_core.cluster.observability.metrics import Metrics
 from kruntimes_core.cluster.permissions import MissingPermissions, PermissionTransport
 from kruntimes_core.cluster.scheduler.answer_requests import AnswerRequests
@@ -211,6 +219,7 @@ class Scheduler:
         self._unreadable_runs = UnreadableRuns(log)
         self._listen_to_decisions()
         self.engine.stuck_runs.listeners.append(partial(log_stuck_run, log))
+        self.engine.queue.overload.listeners.append(partial(log_overload, RareWarning(log, self._clock)))
         report_take_backs(self.engine.stranded, log, self.metrics, self.event_recorder)
         self._register_metrics(runtime_label)
 

@@ -3,6 +3,7 @@
 from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
 from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
 from kruntimes_core.engine.scheduling_queue.groups import DueGroups, GroupResult, Groups
+from kruntimes_core.engine.scheduling_queue.overload import OverloadCause
 from kruntimes_core.engine.scheduling_queue.pace import Pace
 from kruntimes_core.engine.scheduling_queue.passing import Passing
 from kruntimes_core.engine.scheduling_queue.pending_index import (
@@ -32,6 +33,7 @@ __all__ = [
     "GroupRecord",
     "GroupResult",
     "Groups",
+    "OverloadCause",
     "Pace",
     "Passing",
     "PendingIndex",

@@ -9,12 +9,14 @@ from typing import Any
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
 from kruntimes_core.framework.runtime import PreFilterState
+from kruntimes_core.framework.runtime.prefilter import TargetReads
 from kruntimes_core.framework.runtime.watch_reads import ReadKey
 from kruntimes_core.model.selectors import LabelSelector, LabelSet, Shape, satisfied_selector, shape_of
 from kruntimes_core.model.targets import Targets
 
 _Entries = dict[RunEntry, None]
 """An ordered set."""
+_NO_READS = TargetReads()
 
 
 class UsageIndex:
@@ -108,7 +110,8 @@ class DependencyIndex:
 
     def add(self, entry: RunEntry, state: PreFilterState) -> None:
         """Index a waiting Run by what its prefilters read."""
-        namespace, reads = entry.run.namespace, state.reads
+        namespace = entry.run.namespace
+        reads, watched_keys = _waking_reads(state)
         for index, selectors in ((self._by_any, reads.any_of), (self._by_count, reads.count_of)):
             if selectors and namespace not in index:
                 index[namespace] = _SelectorReaders()
@@ -118,12 +121,13 @@ class DependencyIndex:
             self._by_all_targets.setdefault(namespace, {})[entry] = None
         if state.workspace is not None:
             self._by_workspace.setdefault((namespace, state.workspace.name), {})[entry] = None
-        for key in state.watch_reads or ():
+        for key in watched_keys:
             self._by_watched.setdefault(key, {})[entry] = None
 
     def remove(self, entry: RunEntry, state: PreFilterState) -> None:
         """Remove the index entries that `add` made for this Run and state."""
-        namespace, reads = entry.run.namespace, state.reads
+        namespace = entry.run.namespace
+        reads, watched_keys = _waking_reads(state)
         for index, selectors in ((self._by_any, reads.any_of), (self._by_count, reads.count_of)):
             if (readers := index.get(namespace)) is not None:
                 for selector in selectors:
@@ -133,7 +137,7 @@ class DependencyIndex:
         discard(self._by_all_targets, namespace, entry)
         if state.workspace is not None:
             discard(self._by_workspace, (namespace, state.workspace.name), entry)
-        for key in state.watch_reads or ():
+        for key in watched_keys:
             discard(self._by_watched, key, entry)
 
     def affected_by_target(
@@ -162,6 +166,15 @@ class DependencyIndex:
     def using_workspace(self, namespace: str, workspace: str) -> list[RunEntry]:
         """Return the waiting Runs that use this workspace."""
         return list(self._by_workspace.get((namespace, workspace), ()))
+
+
+def _waking_reads(state: PreFilterState) -> tuple[TargetReads, list[ReadKey]]:
+    """Return what the prefilters read of the targets and of `watched`, except for plugins that only score."""
+    if not state.waking:
+        return _NO_READS, []
+    reads = TargetReads.together(result.reads for result in state.waking if result.reads is not None)
+    watched_keys = [key for result in state.waking for key in result.watch_reads or ()]
+    return reads, watched_keys
 
 
 def discard(index: dict[Any, dict[Any, Any]], key: object, member: object) -> None:

@@ -64,7 +64,7 @@ class HoldsView:
     group: str | None
     order: tuple[Any, ...]
     version: int
-    """A counter that changes whenever a hold does, in this Runtime or in any other."""
+    """A number that changes whenever a hold of this Runtime does."""
     held: Mapping[str, Held]
     """All holds, by the name of their Pod."""
     own: Hold | None = None

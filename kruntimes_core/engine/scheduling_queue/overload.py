@@ -1,0 +1,275 @@
+"""Keeps retries that find no Pod from taking every turn. A reader of the scheduling cycle can skip this file.
+
+A woken class has the position of its first Run. If changes wake many old classes faster than they can be
+tried, the queue begins again at its head after each change, and never reaches the later Runs.
+
+So the time that a profile spends on retries *in vain* is measured. The profile is *overloaded* if its queue
+was never empty during a quarter of a second of work, and such retries took more than a third of that time.
+A *scan* then goes once through its queue. It uses the queue's own order, and so follows priorities and
+shares, but it skips each Run that has been retried in vain since the scan began.
+
+The head of the queue is still tried, so that freed capacity goes to the first Runs. Whatever time it spends
+in vain, the scan gets as much. So a scan lasts about twice as long as trying each woken class once.
+
+For example, 2,000 classes wait for a full pool of Pods, and each placement in another pool wakes them all.
+The head retries the first few again and again, and one of those gets the next free slot. Meanwhile the scan
+tries the others once, and then reaches the new Runs behind them.
+
+Where plans take no time, as in a simulation, no profile is ever overloaded.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Callable, Set
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from kruntimes_core.engine.clock import SECOND, EngineClock
+from kruntimes_core.engine.current_profiles import CurrentProfiles
+from kruntimes_core.engine.runs import Order, RunEntry
+from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue, Queued
+from kruntimes_core.engine.scheduling_queue.shares import Group
+from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
+from kruntimes_core.framework.runtime import WaitingMessage
+
+_SHORTEST_MEASUREMENT = SECOND // 4
+_MOST_IN_VAIN = 1 / 3
+_LARGEST_DEBT = SECOND // 4
+"""The most time that the head and the scan can owe each other."""
+
+
+class OverloadCause(NamedTuple):
+    """Where a retry was in vain, and the plugin that gave the reason. That is None if no plugin did."""
+
+    namespace: str
+    runtime: str
+    plugin: str | None
+
+
+@dataclass(slots=True)
+class _Scan:
+    """A copy of a profile's queue that a change does not send back to its beginning.
+
+    Trying a Run or class makes its entry stale in both queues. Runs are noted by their arrival numbers.
+    """
+
+    profile: str
+    queue: ActiveQueue
+    skipped: set[int] = field(default_factory=set)
+    excused: set[int] = field(default_factory=set)
+    credit_ticks: float = 0
+    """The time that the head has spent in vain, less the time that the scan has had."""
+    head_is_due: bool = False
+    """Whether anything was queued since the head last found no Pod, so that it may find one now."""
+
+    @property
+    def has_turn(self) -> bool:
+        """Whether the next Run or class comes from the scan, and not from the head of the queue."""
+        if self.head_is_due:
+            return self.credit_ticks >= _LARGEST_DEBT
+        return self.credit_ticks > 0
+
+    def follow(self, group: Group | None, order: Order, queued: Queued) -> None:
+        """Add a Run or class that has entered the real queue, unless the scan skips it."""
+        self.head_is_due = True
+        first = queued if isinstance(queued, RunEntry) else queued.first()
+        if first is not None and first.arrival not in self.skipped:
+            self.queue.insert(self.profile, group, order, queued)
+
+    def skip(self, entry: RunEntry, lacks_capacity: bool) -> None:
+        """Leave a Run out from now on. A Run that only lacks capacity is excused once.
+
+        Its next wakeup usually means that a slot is free for it, which a later Run would otherwise take.
+        """
+        if lacks_capacity and entry.arrival not in self.excused:
+            self.excused.add(entry.arrival)
+        else:
+            self.skipped.add(entry.arrival)
+
+
+@dataclass(slots=True)
+class _Turn:
+    """The work on one Run, class or batch. It lasts until its profile asks the queue for the next."""
+
+    began: int
+    of_scan: bool = False
+    part_in_vain: float = 0
+
+
+@dataclass(slots=True)
+class _Measurement:
+    """How a profile has spent its latest turns."""
+
+    ticks: int = 0
+    ticks_in_vain: float = 0
+    causes: Counter[OverloadCause] = field(default_factory=Counter)
+
+
+@dataclass(slots=True)
+class _Load:
+    """What is known of a profile, from its first retry in vain until its queue is empty."""
+
+    measurement: _Measurement = field(default_factory=_Measurement)
+    turn: _Turn | None = None
+    overloaded: bool = False
+    scan: _Scan | None = None
+
+    def end_turn(self, now: int) -> None:
+        """Add the time of the current turn, if there is one, to the measurement and the scan's credit."""
+        turn = self.turn
+        if turn is None:
+            return
+        self.turn = None
+        duration = now - turn.began
+        in_vain = duration * turn.part_in_vain
+        self.measurement.ticks += duration
+        self.measurement.ticks_in_vain += in_vain
+        if self.scan is None:
+            return
+        if turn.of_scan:
+            # A turn can seem to last for hours, if the scheduler did not lead in between.
+            self.scan.credit_ticks = max(self.scan.credit_ticks - duration, -_LARGEST_DEBT)
+        else:
+            self.scan.credit_ticks += in_vain
+
+
+class Overload:
+    """Takes the next Run or class from the active queue: its head, unless a profile is overloaded."""
+
+    def __init__(
+        self,
+        profiles: CurrentProfiles,
+        active: ActiveQueue,
+        unschedulable: UnschedulableRuns,
+        clock: EngineClock,
+    ) -> None:
+        self._profiles = profiles
+        self._active = active
+        self._unschedulable = unschedulable
+        self._clock = clock
+        self.listeners: list[Callable[[OverloadCause], None]] = []
+        """Called with the most frequent cause whenever a profile is still overloaded after a scan."""
+        self.reset()
+
+    def reset(self) -> None:
+        """Forget all measurements and scans. Call this when the profiles have changed."""
+        self._loads: dict[str, _Load] = {}
+        self._rotation = deque(profile.name for profile in self._profiles.current.all)
+        self._active.followers.clear()
+
+    def scans(self, profile: str) -> bool:
+        """Return whether a scan of this profile's queue is under way."""
+        return profile in self._active.followers
+
+    def rerank(self, group: Group) -> None:
+        """Move a group to the position of its new rank in each scan."""
+        for load in self._loads.values():
+            if load.scan is not None:
+                load.scan.queue.rerank(group)
+
+    def retried_in_vain(self, entry: RunEntry, message: WaitingMessage | None, plans: int = 1) -> None:
+        """Record that a retry has not placed its Run. Call this before the Run or its class is queued again.
+
+        message: why the Run waits, or None if its results were outdated.
+        plans: the number of plans that shared the turn in a batch.
+        """
+        run = entry.run
+        profile = self._profiles.of(run)
+        load = self._loads.get(profile.name)
+        if load is None:
+            self._loads[profile.name] = _Load()
+            return
+        if load.turn is None:  # the sweep made this retry, and it has its own share of the turns
+            return
+        # The sweep may also add a retry to a turn that has had its own.
+        load.turn.part_in_vain = min(load.turn.part_in_vain + 1 / plans, 1)
+        plugin = message.plugin if message is not None else None
+        load.measurement.causes[OverloadCause(run.namespace, run.runtime, plugin)] += 1
+        if load.scan is None:
+            return
+        load.scan.skip(entry, lacks_capacity=plugin in self._profiles.dependencies(profile).capacity_plugins)
+        if not load.turn.of_scan:
+            load.scan.head_is_due = False
+
+    def pop(self, without: Set[str]) -> Queued | None:
+        """Remove and return the Run or class to try next, or return None. Skip the profiles in `without`."""
+        if not self._loads:
+            return self._active.pop(without)
+        overloaded = False
+        for profile, load in self._loads.items():
+            if profile in without:
+                continue
+            load.end_turn(self._clock.now.ticks)
+            if load.scan is None and load.measurement.ticks >= _SHORTEST_MEASUREMENT:
+                self._judge(profile, load)
+            overloaded |= load.overloaded
+        if overloaded:
+            return self._pop_by_rotation(without)
+        return self._pop_head(without)
+
+    def _judge(self, profile: str, load: _Load) -> None:
+        """End the measurement of a profile, and begin a scan if it shows an overload."""
+        measured = load.measurement
+        load.measurement = _Measurement()
+        was_overloaded = load.overloaded
+        load.overloaded = measured.ticks_in_vain > _MOST_IN_VAIN * measured.ticks
+        if not load.overloaded:
+            return
+        # Each change also restarts the capacity offer and the hold search, so they may never reach a class.
+        runtimes = {(cause.namespace, cause.runtime) for cause in measured.causes}
+        for namespace, runtime in sorted(runtimes):
+            self._unschedulable.wake_untried(namespace, runtime)
+        load.scan = _Scan(profile, self._active.copy(profile))
+        self._active.followers[profile] = load.scan.follow
+        # A single scan is no news: one new Pod causes it, if the queue is long enough.
+        if was_overloaded:
+            [(most_frequent, _)] = measured.causes.most_common(1)
+            for listener in self.listeners:
+                listener(most_frequent)
+
+    def _pop_by_rotation(self, without: Set[str]) -> Queued | None:
+        """Take from the profile that has waited longest for a turn, and has something to try.
+
+        A driver may wait for a quick plan instead of asking for other work. By the order of the queue alone,
+        the old classes of an overloaded profile would then keep all other profiles waiting.
+        """
+        for profile in list(self._rotation):
+            self._rotation.rotate(-1)
+            if profile in without:
+                continue
+            queued = self._pop_scanned(profile)
+            if queued is None:
+                queued = self._pop_head(without=set(self._rotation) - {profile})
+            if queued is not None:
+                return queued
+        return None
+
+    def _pop_scanned(self, profile: str) -> Queued | None:
+        """Take the next Run or class of a profile's scan if that has the turn. End a scan that is empty."""
+        load = self._loads.get(profile)
+        if load is None or load.scan is None or not load.scan.has_turn:
+            return None
+        queued = load.scan.queue.pop()
+        if queued is None:
+            self._end_scan(profile)
+        else:
+            load.turn = _Turn(self._clock.now.ticks, of_scan=True)
+        return queued
+
+    def _pop_head(self, without: Set[str]) -> Queued | None:
+        """Take the head of the active queue. If there is none, forget the loads of the profiles asked for."""
+        queued = self._active.pop(without)
+        if queued is None:
+            for profile in self._loads.keys() - without:
+                self._end_scan(profile)
+                del self._loads[profile]
+            return None
+        profile = self._profiles.of(queued.run).name if isinstance(queued, RunEntry) else queued.key.profile
+        if profile in self._loads:
+            self._loads[profile].turn = _Turn(self._clock.now.ticks)
+        return queued
+
+    def _end_scan(self, profile: str) -> None:
+        self._loads[profile].scan = None
+        self._active.followers.pop(profile, None)
