@@ -174,10 +174,10 @@ class BusyScheduler(VirtualScheduler):
         return work
 
     def charge(self, seconds):
-        """Add to the cost of the work that is being executed, and mark it as slow when the watchdog would."""
+        """Add to the cost of the work that is being executed, and hurry it when the watchdog would."""
         self._cost_seconds += seconds
         if self._cost_seconds >= LIMIT_SECONDS * SLOW_SHARE:
-            self._current.slow = True
+            self._current.hurried = True
 
     def _execute(self, work):
         if isinstance(work, RecheckWork):

@@ -1,0 +1,304 @@
+"""Seeded scenes in which changes wake stuck Runs faster than they can be tried, and a judge of the waits.
+
+The judge keeps its own account of the Pods and the Runs, and never asks the engine.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+from random import Random
+from typing import NamedTuple
+
+from kruntimes_core import LabelSelector, Reject
+from kruntimes_core.engine.clock import ticks
+from kruntimes_core.engine.engine import Settings
+from kruntimes_core.framework.profile import Profile, Profiles
+from kruntimes_core.testing.plugins import active_plugin, fake_plugin, supplied_plugins
+from tests.engine.busy.driver import BusyScheduler, spend
+from tests.engine.busy.rules import BY_STATE, PREFILTERS, SIGNATURES, backfill, pools, reserver, scorer
+
+PASSES = 5
+"""For how many passes over the waiting Runs a Run may wait, although it could be placed."""
+NOTICING_SECONDS = 0.5
+"""How long the scheduler may take to notice an overload."""
+
+_SLOTS = {"free": 999, "tight": 1, "held": 2, "quota": 9, "slow": 1}
+"""Each place has one Pod of each of these pools. The Runs of the pool `quota` may run only one at a time."""
+_QUEUED = 3
+"""How many Runs of a place compete for each of the pools `tight`, `held` and `quota`."""
+
+
+class Place(NamedTuple):
+    namespace: str
+    runtime: str
+
+
+@dataclass(frozen=True)
+class Rules:
+    """The plugins of a profile, each by the name of its signature. None leaves a plugin out."""
+
+    filter: str
+    quota: str
+    score: str | None
+    reserve: str | None
+    before_supplied: bool
+    holds: bool
+
+    @classmethod
+    def draw(cls, random):
+        return cls(
+            filter=random.choice(SIGNATURES["filter"]),
+            quota=random.choice([BY_STATE, random.choice(list(_quota_signatures(0)))]),
+            score=random.choice([None, random.choice(SIGNATURES["score"])]),
+            reserve=random.choice([None, random.choice(SIGNATURES["reserve"])]),
+            before_supplied=random.random() < 0.3,
+            holds=random.random() < 0.4,
+        )
+
+    @property
+    def takes_snapshot(self):
+        return any("snapshot" in (name or "") for name in (self.filter, self.quota, self.score, self.reserve))
+
+
+@dataclass(frozen=True)
+class Scene:
+    seed: int
+    profiles: tuple[Rules, ...]
+    """The second profile, if there is one, is for the Runtime `js`."""
+    busy: tuple[Place, ...]
+    """The places that have stuck Runs and constant changes."""
+    quiet: Place
+    shares: bool
+    priorities: bool
+    stuck: int
+    plan_seconds: float
+    hook_seconds: float
+    plans_per_change: float
+    """How many plans fit between two changes. With too few, any hook that takes `snapshot` is a slow one."""
+    has_slow_run: bool
+    """Whether there is a Run whose filter takes longer than the time between two changes."""
+    stream_share: float
+    """The share of the time that it takes to plan a steady stream of new Runs in a further namespace."""
+
+    @classmethod
+    def draw(cls, seed):
+        random = Random(seed)
+        profiles = tuple(Rules.draw(random) for _ in range(random.choice([1, 2])))
+        busy = [Place("team-a", "py")]
+        if len(profiles) == 2 or random.random() < 0.2:
+            busy.append(Place(random.choice(["team-a", "team-b"]), "js"))
+        return cls(
+            seed=seed,
+            profiles=profiles,
+            busy=tuple(busy),
+            quiet=random.choice([Place("quiet", "py"), Place("quiet", "js"), Place("team-a", "go")]),
+            shares=random.random() < 0.4,
+            priorities=random.random() < 0.4,
+            stuck=random.randint(15, 30),
+            # No piece of work takes a second, after which a profile would leave most of its time to others.
+            plan_seconds=random.choice([0.006, 0.01]),
+            hook_seconds=random.choice([0, 0, 0.001, 0.002]),
+            plans_per_change=random.uniform(3, 9),
+            has_slow_run=random.random() < 0.25,
+            stream_share=random.choice([0, 0, 0, 0.25]),
+        )
+
+    def rules_of(self, place):
+        return self.profiles[-1 if place.runtime == "js" else 0]
+
+    @property
+    def try_seconds(self):
+        """The most that a plan without a result costs: `admit`, and the filter for each Pod."""
+        return self.plan_seconds + self.hook_seconds * (1 + len(_SLOTS))
+
+    @property
+    def change_seconds(self):
+        """The time between two changes in a busy place. Places of one namespace share its rate of changes."""
+        namespaces = {place.namespace for place in self.busy}
+        return self.plans_per_change * self.try_seconds * len(self.busy) / len(namespaces)
+
+    @property
+    def slow_seconds(self):
+        return 2 * self.plans_per_change * self.try_seconds if self.has_slow_run else 0
+
+    @property
+    def bound_seconds(self):
+        """The longest that a Run may wait while it could be placed. Profiles work side by side."""
+        runs = (self.stuck + 3 * _QUEUED) * len(self.busy) / len(self.profiles)
+        pass_seconds = (runs * self.try_seconds + self.slow_seconds) / (1 - self.stream_share)
+        return NOTICING_SECONDS + PASSES * pass_seconds
+
+
+def _quota_signatures(seconds):
+    """Return the ways to write the quota. A Run of another Runtime may free it, which changes no own Pod."""
+    users = LabelSelector.parse("pool=quota")
+
+    def decide(is_used):
+        spend(seconds)
+        return Reject("QuotaUsed") if is_used else None
+
+    def admit(state, usage):
+        return decide(state == "quota" and usage.of("pool", "quota"))
+
+    def by_snapshot(run, snapshot):
+        return run.labels["pool"] == "quota" and snapshot.targets.any(users)
+
+    ways = {name: {"prefilter": prefilter, "admit": admit} for name, prefilter in PREFILTERS.items()}
+    ways["stateful"] = {**ways[BY_STATE], "stateful": True}
+    ways["state from snapshot"] = {"prefilter": by_snapshot, "admit": lambda state: decide(state)}
+    ways["filter(run,snapshot)"] = {
+        "filter": lambda run, snapshot: Reject("QuotaUsed") if by_snapshot(run, snapshot) else None
+    }
+    return ways
+
+
+def _plugins(scene, rules):
+    quota = fake_plugin("Quota", reasons=["QuotaUsed"], **_quota_signatures(scene.hook_seconds)[rules.quota])
+    own = [pools(rules.filter, scene.hook_seconds, scene.slow_seconds), quota]
+    if rules.score:
+        own.append(scorer(rules.score, scene.hook_seconds))
+    if rules.reserve:
+        own.append(reserver(rules.reserve, scene.hook_seconds))
+    plugins = own + supplied_plugins() if rules.before_supplied else supplied_plugins() + own
+    if rules.holds:
+        plugins.append(backfill())
+    if scene.shares:
+        plugins.append(active_plugin("FairShare"))
+    if scene.priorities:
+        plugins.append(active_plugin("PrioritySort"))
+    return tuple(plugins)
+
+
+def _profiles(scene):
+    profiles = [Profile(plugins=_plugins(scene, scene.profiles[0]))]
+    for rules in scene.profiles[1:]:
+        profiles.append(Profile(name="second", plugins=_plugins(scene, rules), runtimes=frozenset({"js"})))
+    return Profiles(tuple(profiles))
+
+
+class _Wish(NamedTuple):
+    place: Place
+    pool: str
+    large: bool
+    """Whether the Run needs its Pod for itself."""
+
+
+class JudgedScheduler(BusyScheduler):
+    """Plays a scene, and notes for how long each Run could have been placed without a break."""
+
+    def __init__(self, scene):
+        # There is no sweep, because it would hide a lost wakeup.
+        never = ticks(100_000)
+        settings = Settings(heartbeat_staleness=never, message_delay=never, sweep_interval=never)
+        super().__init__(
+            _profiles(scene), plan_seconds=scene.plan_seconds, seed=scene.seed, settings=settings
+        )
+        self.scene = scene
+        self.needless_waits = {}
+        self._waiting = {}
+        self._running = {}
+        self._placeable_since = {}
+
+    def play(self):
+        """Play for long enough that a starving Run exceeds the bound, and return `needless_waits`."""
+        seconds = 2 * self.scene.bound_seconds
+        for place in (*self.scene.busy, self.scene.quiet):
+            self._add_pods(place)
+            self._add_arrivals(place)
+        for place in self.scene.busy:
+            for number in range(self.scene.stuck):
+                self._ask(f"stuck-{number}", _Wish(place, f"missing-{number}", large=False))
+            per_second = 1 / self.scene.change_seconds
+            self.churn(_name("free", place), per_second=per_second, seconds=seconds, **place._asdict())
+        if self.scene.has_slow_run:
+            self._ask("slow", _Wish(self.scene.busy[0], "slow", large=False))
+        if self.scene.stream_share:
+            self._add_stream(seconds)
+        self.until(seconds)
+        self._judge()
+        return self.needless_waits
+
+    def _add_pods(self, place):
+        for pool, slots in _SLOTS.items():
+            fields = {"labels": {"pool": pool}, "capacity": {"memory": "9Gi"}, **place._asdict()}
+            self.pod(_name(pool, place), runs=slots, beating=False, **fields)
+
+    def _add_arrivals(self, place):
+        for pool in ("free", "tight", "held", "quota"):
+            for number in range(_QUEUED):
+                wish = _Wish(place, pool, large=pool == "held" and number == 1)
+                # The first Run comes at once, so that the others often have to wait for its end.
+                delay = number * self.random.uniform(0, self.scene.bound_seconds / 2)
+                self.later(delay, partial(self._ask, f"{pool}-{number}", wish))
+
+    def _add_stream(self, seconds):
+        wish = _Wish(Place("stream", "py"), "free", large=False)
+        self._add_pods(wish.place)
+        per_second = self.scene.stream_share / self.scene.try_seconds
+        self.repeat(lambda number: self._ask(f"new-{number}", wish), per_second=per_second, seconds=seconds)
+
+    def _ask(self, prefix, wish):
+        name = _name(prefix, wish.place)
+        labels = {
+            "pool": wish.pool,
+            "tenant": self.random.choice("abc"),
+            "priority": self.random.choice("159"),
+        }
+        requests = {"memory": "9Gi" if wish.large else "1Mi"}
+        lasts = self.scene.bound_seconds / 3
+        self.submit(name, lasts=lasts, labels=labels, requests=requests, **wish.place._asdict())
+        self._waiting[name] = wish
+        self._judge()
+
+    def serve_write(self, write):
+        response = super().serve_write(write)
+        if write.name in self._waiting and write.name in self.bound_at:
+            wish = self._waiting.pop(write.name)
+            assert self.pod_of(write.name, write.namespace) == _name(wish.pool, wish.place)
+            assert self._fits(wish), f"{write.name} exceeds the capacity of its Pod, or the quota"
+            self._running[write.name] = wish
+            self._judge()
+        return response
+
+    def end(self, name, namespace):
+        super().end(name, namespace)
+        if self._running.pop(name, None):
+            self._judge()
+
+    def _judge(self):
+        """Note the waits so far, and which Runs could be placed from now on."""
+        for name, since in self._placeable_since.items():
+            self.needless_waits[name] = max(self.needless_waits.get(name, 0), self.second - since)
+        self._placeable_since = {
+            name: self._placeable_since.get(name, self.second)
+            for name, wish in self._waiting.items()
+            if self._fits(wish) and not self._may_wait(wish)
+        }
+
+    def _fits(self, wish):
+        if wish.pool not in _SLOTS:
+            return False
+        in_pool = [other for other in self._running.values() if other.pool == wish.pool]
+        if wish.pool == "quota":
+            return all(other.place.namespace != wish.place.namespace for other in in_pool)
+        on_pod = [other for other in in_pool if other.place == wish.place]
+        if any(one.large for one in [wish, *on_pod]):
+            return not on_pod
+        return len(on_pod) < _SLOTS[wish.pool]
+
+    def _may_wait(self, wish):
+        """Return whether a hold or a known limit lets a Run wait although it fits."""
+        rules = self.scene.rules_of(wish.place)
+        if wish.pool == "slow" and rules.takes_snapshot:
+            # Each change in the namespace outdates the result of a hook that takes `snapshot`.
+            return True
+        if not rules.holds or wish.large:
+            return False
+        # The search for a hold does not call a stateful filter, so it may choose a Pod of any pool.
+        may_be_held = wish.pool == "held" or rules.filter == "stateful"
+        return may_be_held and _Wish(wish.place, "held", large=True) in self._waiting.values()
+
+
+def _name(prefix, place):
+    return f"{prefix}-{place.namespace}-{place.runtime}"

@@ -1,0 +1,30 @@
+"""In seeded scenes, no Run that could be placed waits beyond the bound, and no Pod is overcommitted."""
+
+import pytest
+
+from kruntimes_core.engine.scheduling_queue.overload import Overload
+from tests.engine.busy.random_scenes import JudgedScheduler, Scene
+
+pytestmark = pytest.mark.heavy
+
+SEEDS = range(24)
+
+
+def waits_beyond_the_bound(scene):
+    waits = JudgedScheduler(scene).play()
+    assert waits
+    return {name: seconds for name, seconds in waits.items() if seconds > scene.bound_seconds}
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_no_run_that_could_be_placed_waits_beyond_the_bound(seed):
+    scene = Scene.draw(seed)
+
+    assert not waits_beyond_the_bound(scene), scene
+
+
+@pytest.mark.parametrize("seed", SEEDS[1:3])
+def test_runs_wait_beyond_the_bound_if_no_overload_is_noticed(seed, monkeypatch):
+    monkeypatch.setattr(Overload, "retried_in_vain", lambda *arguments, **options: None)
+
+    assert waits_beyond_the_bound(Scene.draw(seed))
