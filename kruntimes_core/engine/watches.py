@@ -245,16 +245,8 @@ class Watches:
         if store.timed_out:
             for key, _ in work.objects[: len(values)]:
                 store.timed_out.pop(key, None)
-        if result is not None and work.begun and not values:
-            # The first object had the whole time limit to itself, so it is the cause.
-            values = [KeepFailure(result.error.problem)]
-            self._retry_later(store, *work.objects[0])
-        elif result is not None and work.begun:
-            # No object gets the blame, but the timeout has cost the caches.
-            self._counters.plugin_failed(work.plugin, "keep")
-        elif result is not None:
-            until = store.paused_until = self._clock.now.ticks + SECOND
-            self._timers.at(until, lambda: True, lambda: None)
+        if result is not None:
+            values = self._work_failed(store, work, result, values)
         if left := work.objects[len(values) :]:
             store.pending = {**dict(left), **store.pending}
         for (_, obj), value in zip(work.objects, values, strict=False):
@@ -265,6 +257,22 @@ class Watches:
         self._apply(store, {key: value for (key, _), value in zip(work.objects, values, strict=False)})
 
     # Inside
+
+    def _work_failed(
+        self, store: WatchStore, work: KeepWork, failure: PluginFailure, values: list[object]
+    ) -> list[object]:
+        """Handle work that failed after it had produced these values, and return the values to store."""
+        if not work.begun:
+            store.paused_until = self._clock.now.ticks + SECOND
+            self._timers.at(store.paused_until, lambda: True, lambda: None)
+            return values
+        if values:
+            # No object gets the blame, but the timeout has cost the caches.
+            self._counters.plugin_failed(work.plugin, "keep")
+            return values
+        # The first object had the whole time limit to itself, so it is the cause.
+        self._retry_later(store, *work.objects[0])
+        return [KeepFailure(failure.error.problem)]
 
     def _due(self, without: Set[str]) -> Iterator[WatchStore]:
         for store in self.stores:

@@ -167,7 +167,8 @@ class CompetingHooks:
             that lacks capacity, and that would pass the filters if its Runs had ended. Unless the Run has a
             hold already, the Pods that an earlier Run waits for are left out. The earliest start comes first,
             and then the Pod that lacks least. They are computed only if they are read, and have no length or
-            index. `needed_holds` selects those that would help the Run.
+            index. `needed_holds` selects those that would help the Run. Stateful filters are not asked, so
+            a candidate may be a Pod that one of them rejects.
         now: the time, aware and UTC.
         durations: as for `queue_key`.
         watched: as for `prefilter`.

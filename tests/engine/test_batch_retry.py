@@ -445,7 +445,7 @@ def interrupt() -> None:
     raise InterruptedCallError
 
 
-def test_a_timeout_later_in_a_batch_is_retried_alone_and_is_no_plugin_error(scene: Scene) -> None:
+def test_a_timeout_later_in_a_batch_is_counted_and_retried_alone(scene: Scene) -> None:
     """The time limit is meant for one plan, but the earlier plans of the batch have used some of it."""
     once = [interrupt]
     scene.fail(2, "filter", lambda: once.pop()() if once else None)
@@ -457,7 +457,7 @@ def test_a_timeout_later_in_a_batch_is_retried_alone_and_is_no_plugin_error(scen
     scene.scheduler.finish(again)
     scene.scheduler.settle()
     assert scene.placed == ["c2-0"]
-    assert scene.errors == {}
+    assert scene.errors == {("Moody", "filter"): 1}
 
 
 def test_a_timeout_that_recurs_when_the_run_is_planned_alone_is_a_plugin_error(scene: Scene) -> None:
@@ -465,7 +465,7 @@ def test_a_timeout_that_recurs_when_the_run_is_planned_alone_is_a_plugin_error(s
     scene.gpus(1)
     scene.scheduler.settle()
     assert scene.placed == ["c1-0"]
-    assert scene.errors == {("Moody", "filter"): 3}
+    assert scene.errors == {("Moody", "filter"): 6}  # each Run timed out in a batch, and then alone
     assert scene.with_outcome(Outcome.BACKOFF) == ["c2-0", "c2-1", "c2-2"]
 
 
@@ -477,7 +477,7 @@ def test_a_timeout_in_the_first_plan_of_a_batch_is_a_plugin_error_at_once(scene:
     assert scene.with_outcome(Outcome.BACKOFF) == ["c4-0"]
 
 
-def test_a_timeout_for_the_queued_run_of_a_batch_is_retried_without_an_error(scene: Scene) -> None:
+def test_a_timeout_for_the_queued_run_of_a_batch_is_counted_and_retried(scene: Scene) -> None:
     once = [interrupt]
     scene.fail(0, "filter", lambda: once.pop()() if once else None)
     scene.scheduler.run("late")
@@ -486,7 +486,7 @@ def test_a_timeout_for_the_queued_run_of_a_batch_is_retried_without_an_error(sce
     assert not once
     scene.scheduler.settle()
     assert scene.placed == ["late"]
-    assert scene.errors == {}
+    assert scene.errors == {("Moody", "filter"): 1}
 
 
 # A scheduler that loses leadership during a batch discards its results.

@@ -6,7 +6,8 @@ tried, the queue begins again at its head after each change, and never reaches t
 So the time that a profile spends on retries *in vain* is measured. The profile is *overloaded* if its queue
 was never empty during a quarter of a second of work, and such retries took more than a third of that time.
 A *scan* then goes once through its queue. It uses the queue's own order, and so follows priorities and
-shares, but it skips each Run that has been retried in vain since the scan began.
+shares, but it skips each Run that has been retried in vain since the scan began. It ends when only
+Runs that have arrived meanwhile are left.
 
 The head of the queue is still tried, so that freed capacity goes to the first Runs. Whatever time it spends
 in vain, the scan gets as much. So a scan lasts about twice as long as trying each woken class once.
@@ -37,6 +38,10 @@ _SHORTEST_MEASUREMENT = SECOND // 4
 _MOST_IN_VAIN = 1 / 3
 _LARGEST_DEBT = SECOND // 4
 """The most time that the head and the scan can owe each other."""
+_PRICE_OF_USEFUL_WORK = 1 / 8
+"""What the scan pays for time that is not in vain. At the full price, new Runs could use only half of the
+time. If it were free, a long backlog would shut the head out.
+"""
 
 
 class OverloadCause(NamedTuple):
@@ -51,15 +56,18 @@ class OverloadCause(NamedTuple):
 class _Scan:
     """A copy of a profile's queue that a change does not send back to its beginning.
 
-    Trying a Run or class makes its entry stale in both queues. Runs are noted by their arrival numbers.
+    Trying a Run or class makes its entry stale in all queues. Runs are noted by their arrival numbers.
     """
 
     profile: str
+    began: int
     queue: ActiveQueue
+    earlier_runs: ActiveQueue
+    """The same without new arrivals, which could otherwise keep the scan from ever ending."""
     skipped: set[int] = field(default_factory=set)
     excused: set[int] = field(default_factory=set)
     credit_ticks: float = 0
-    """The time that the head has spent in vain, less the time that the scan has had."""
+    """The time that the head has spent in vain, less what the scan has paid for its turns."""
     head_is_due: bool = False
     """Whether anything was queued since the head last found no Pod, so that it may find one now."""
 
@@ -74,8 +82,17 @@ class _Scan:
         """Add a Run or class that has entered the real queue, unless the scan skips it."""
         self.head_is_due = True
         first = queued if isinstance(queued, RunEntry) else queued.first()
-        if first is not None and first.arrival not in self.skipped:
-            self.queue.insert(self.profile, group, order, queued)
+        if first is None or first.arrival in self.skipped:
+            return
+        self.queue.insert(self.profile, group, order, queued)
+        if first.pending_since <= self.began:
+            self.earlier_runs.insert(self.profile, group, order, queued)
+
+    def pop(self) -> Queued | None:
+        """Remove and return the next Run or class, or return None if the scan is over."""
+        if self.earlier_runs.peek() is None:
+            return None
+        return self.queue.pop()
 
     def skip(self, entry: RunEntry, lacks_capacity: bool) -> None:
         """Leave a Run out from now on. A Run that only lacks capacity is excused once.
@@ -128,8 +145,9 @@ class _Load:
         if self.scan is None:
             return
         if turn.of_scan:
+            price = in_vain + (duration - in_vain) * _PRICE_OF_USEFUL_WORK
             # A turn can seem to last for hours, if the scheduler did not lead in between.
-            self.scan.credit_ticks = max(self.scan.credit_ticks - duration, -_LARGEST_DEBT)
+            self.scan.credit_ticks = max(self.scan.credit_ticks - price, -_LARGEST_DEBT)
         else:
             self.scan.credit_ticks += in_vain
 
@@ -154,7 +172,8 @@ class Overload:
 
     def reset(self) -> None:
         """Forget all measurements and scans. Call this when the profiles have changed."""
-        self._loads: dict[str, _Load] = {}
+        self.loads: dict[str, _Load] = {}
+        """The profiles that are being measured. While there are none, `pop` need not be used."""
         self._rotation = deque(profile.name for profile in self._profiles.current.all)
         self._active.followers.clear()
 
@@ -164,7 +183,7 @@ class Overload:
 
     def rerank(self, group: Group) -> None:
         """Move a group to the position of its new rank in each scan."""
-        for load in self._loads.values():
+        for load in self.loads.values():
             if load.scan is not None:
                 load.scan.queue.rerank(group)
 
@@ -176,9 +195,9 @@ class Overload:
         """
         run = entry.run
         profile = self._profiles.of(run)
-        load = self._loads.get(profile.name)
+        load = self.loads.get(profile.name)
         if load is None:
-            self._loads[profile.name] = _Load()
+            self.loads[profile.name] = _Load()
             return
         if load.turn is None:  # the sweep made this retry, and it has its own share of the turns
             return
@@ -194,10 +213,8 @@ class Overload:
 
     def pop(self, without: Set[str]) -> Queued | None:
         """Remove and return the Run or class to try next, or return None. Skip the profiles in `without`."""
-        if not self._loads:
-            return self._active.pop(without)
         overloaded = False
-        for profile, load in self._loads.items():
+        for profile, load in self.loads.items():
             if profile in without:
                 continue
             load.end_turn(self._clock.now.ticks)
@@ -220,7 +237,9 @@ class Overload:
         runtimes = {(cause.namespace, cause.runtime) for cause in measured.causes}
         for namespace, runtime in sorted(runtimes):
             self._unschedulable.wake_untried(namespace, runtime)
-        load.scan = _Scan(profile, self._active.copy(profile))
+        load.scan = _Scan(
+            profile, self._clock.now.ticks, self._active.copy(profile), self._active.copy(profile)
+        )
         self._active.followers[profile] = load.scan.follow
         # A single scan is no news: one new Pod causes it, if the queue is long enough.
         if was_overloaded:
@@ -246,11 +265,11 @@ class Overload:
         return None
 
     def _pop_scanned(self, profile: str) -> Queued | None:
-        """Take the next Run or class of a profile's scan if that has the turn. End a scan that is empty."""
-        load = self._loads.get(profile)
+        """Take the next Run or class of a profile's scan if that has the turn. End a scan that is over."""
+        load = self.loads.get(profile)
         if load is None or load.scan is None or not load.scan.has_turn:
             return None
-        queued = load.scan.queue.pop()
+        queued = load.scan.pop()
         if queued is None:
             self._end_scan(profile)
         else:
@@ -261,15 +280,15 @@ class Overload:
         """Take the head of the active queue. If there is none, forget the loads of the profiles asked for."""
         queued = self._active.pop(without)
         if queued is None:
-            for profile in self._loads.keys() - without:
+            for profile in self.loads.keys() - without:
                 self._end_scan(profile)
-                del self._loads[profile]
+                del self.loads[profile]
             return None
         profile = self._profiles.of(queued.run).name if isinstance(queued, RunEntry) else queued.key.profile
-        if profile in self._loads:
-            self._loads[profile].turn = _Turn(self._clock.now.ticks)
+        if profile in self.loads:
+            self.loads[profile].turn = _Turn(self._clock.now.ticks)
         return queued
 
     def _end_scan(self, profile: str) -> None:
-        self._loads[profile].scan = None
+        self.loads[profile].scan = None
         self._active.followers.pop(profile, None)
