@@ -126,7 +126,9 @@ class Scene:
     def bound_seconds(self):
         """The longest that a Run may wait while it could be placed. Profiles work side by side."""
         runs = (self.stuck + 3 * _QUEUED) * len(self.busy) / len(self.profiles)
-        pass_seconds = (runs * self.try_seconds + self.slow_seconds) / (1 - self.stream_share)
+        # If its results are always outdated, one try of the slow Run is a plan and three checks.
+        slow_calls = 4 if self.profiles[0].takes_snapshot else 1
+        pass_seconds = (runs * self.try_seconds + slow_calls * self.slow_seconds) / (1 - self.stream_share)
         return NOTICING_SECONDS + PASSES * pass_seconds
 
 

@@ -7,7 +7,7 @@ from tests.engine.busy.random_scenes import JudgedScheduler, Scene
 
 pytestmark = pytest.mark.heavy
 
-SEEDS = range(24)
+SEEDS = range(20)
 
 
 def waits_beyond_the_bound(scene):

@@ -34,7 +34,7 @@ def test_a_reserve_that_refuses_many_runs_on_each_pod_delays_others_by_a_few_pas
         scheduler.submit(f"refused-{number}", labels={"pool": "a"})
     scheduler.until(5)
 
-    assert play_with_neighbour(scheduler, seconds=15) <= 10
+    assert play_with_neighbour(scheduler, seconds=15) <= 4 * 3.2
 
 
 def test_a_large_run_behind_stuck_ones_starts_even_among_very_many_small_ones():

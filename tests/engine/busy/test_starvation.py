@@ -95,9 +95,9 @@ def test_a_short_queue_for_a_second_pool_moves_beside_a_long_one():
 @pytest.mark.heavy
 @pytest.mark.parametrize("idle_profile", [False, True])
 def test_jobs_that_each_wait_for_their_own_affinity_starve_nobody(idle_profile):
-    scheduler = BusyScheduler(two_profiles([], []) if idle_profile else with_supplied())
+    scheduler = BusyScheduler(two_profiles([], []) if idle_profile else with_supplied(), plan_seconds=0.005)
     add_followers(scheduler)
-    add_changing_pool(scheduler)
+    add_changing_pool(scheduler, per_second=20)
     add_others(scheduler)
 
     assert play_with_neighbour(scheduler) <= LONGEST_WAIT_SECONDS
