@@ -16,35 +16,22 @@ from contextlib import contextmanager
 import pytest
 
 from embedded.bodies import run_body
-from kruntimes_core.crds import crds
-from realcluster.access import install_crds
-from realcluster.assets import ETCD, KUBE_APISERVER
 from realcluster.client import RUNS, Client, Object
 from realcluster.ended_runs import store_copies
-from realcluster.fixtures import need
 from realcluster.scheduler import Scheduler
-from realcluster.servers import Cluster, running_cluster
+from realcluster.servers import Cluster
 from realcluster.workload import placed, workload_in
 from tests.e2e.electing import LONG, Join
+from tests.e2e.long_queue import cluster
 from timed import TIMED
+
+__all__ = ["cluster"]
 
 WAITING, RESTARTS = (20_000, 3) if TIMED else (20, 1)
 PROBE_TIMEOUT_SECONDS = 5.0
 """How long the kubelet waits for /livez, by the chart's default."""
 PROBE_PERIOD_SECONDS = 0.1
 PATIENCE_SECONDS = 60.0
-
-
-@pytest.fixture
-def cluster(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """A server of its own for the long queue, which would slow down later tests. The short one needs none."""
-    if not TIMED:
-        yield request.getfixturevalue("cluster")
-        return
-    need(ETCD, KUBE_APISERVER)
-    with running_cluster(tmp_path_factory.mktemp("long-queue")) as started:
-        install_crds(started, crds())
-        yield started
 
 
 @pytest.mark.benchmark

@@ -6,11 +6,11 @@ tried, the queue begins again at its head after each change, and never reaches t
 So the time that a profile spends on retries *in vain* is measured. The profile is *overloaded* if its queue
 was never empty during a quarter of a second of work, and such retries took more than a third of that time.
 A *scan* then goes once through its queue. It uses the queue's own order, and so follows priorities and
-shares, but it skips each Run that has been retried in vain since the scan began. It ends when only
-Runs that have arrived meanwhile are left.
+shares, but it skips each Run that has been retried in vain since the scan began. New Runs join it
+until it has tried all that were there at its beginning.
 
-The head of the queue is still tried, so that freed capacity goes to the first Runs. Whatever time it spends
-in vain, the scan gets as much. So a scan lasts about twice as long as trying each woken class once.
+The head of the queue is still tried, so that freed capacity goes to the first Runs. The head and the scan
+may spend equal time in vain. So a scan lasts about twice as long as trying each woken class once.
 
 For example, 2,000 classes wait for a full pool of Pods, and each placement in another pool wakes them all.
 The head retries the first few again and again, and one of those gets the next free slot. Meanwhile the scan
@@ -21,9 +21,10 @@ Where plans take no time, as in a simulation, no profile is ever overloaded.
 
 from __future__ import annotations
 
-from collections import Counter, deque
+from collections import deque
 from collections.abc import Callable, Set
 from dataclasses import dataclass, field
+from math import inf
 from typing import NamedTuple
 
 from kruntimes_core.engine.clock import SECOND, EngineClock
@@ -36,8 +37,10 @@ from kruntimes_core.framework.runtime import WaitingMessage
 
 _SHORTEST_MEASUREMENT = SECOND // 4
 _MOST_IN_VAIN = 1 / 3
+_REPORT_INTERVAL = 5 * SECOND
+"""A shorter overload is no news: one new Pod causes it, if the queue is long enough."""
 _LARGEST_DEBT = SECOND // 4
-"""The most time that the head and the scan can owe each other."""
+"""The scan never owes the head more than this. If it is owed this much, it goes first even after a change."""
 _PRICE_OF_USEFUL_WORK = 1 / 8
 """What the scan pays for time that is not in vain. At the full price, new Runs could use only half of the
 time. If it were free, a long backlog would shut the head out.
@@ -60,10 +63,14 @@ class _Scan:
     """
 
     profile: str
+    cause: OverloadCause
+    """The most frequent cause in the measurement that led to this scan."""
     began: int
     queue: ActiveQueue
     earlier_runs: ActiveQueue
-    """The same without new arrivals, which could otherwise keep the scan from ever ending."""
+    """The same, without the Runs that have arrived since the scan began."""
+    closed_at: float = inf
+    """When `earlier_runs` became empty. Later arrivals stay out, or they could keep the scan from ending."""
     skipped: set[int] = field(default_factory=set)
     excused: set[int] = field(default_factory=set)
     credit_ticks: float = 0
@@ -82,16 +89,16 @@ class _Scan:
         """Add a Run or class that has entered the real queue, unless the scan skips it."""
         self.head_is_due = True
         first = queued if isinstance(queued, RunEntry) else queued.first()
-        if first is None or first.arrival in self.skipped:
+        if first is None or first.arrival in self.skipped or first.pending_since > self.closed_at:
             return
         self.queue.insert(self.profile, group, order, queued)
         if first.pending_since <= self.began:
             self.earlier_runs.insert(self.profile, group, order, queued)
 
-    def pop(self) -> Queued | None:
+    def pop(self, now: int) -> Queued | None:
         """Remove and return the next Run or class, or return None if the scan is over."""
         if self.earlier_runs.peek() is None:
-            return None
+            self.closed_at = min(self.closed_at, now)
         return self.queue.pop()
 
     def skip(self, entry: RunEntry, lacks_capacity: bool) -> None:
@@ -120,7 +127,8 @@ class _Measurement:
 
     ticks: int = 0
     ticks_in_vain: float = 0
-    causes: Counter[OverloadCause] = field(default_factory=Counter)
+    causes: dict[OverloadCause, int] = field(default_factory=dict)
+    """The number of retries for each cause."""
 
 
 @dataclass(slots=True)
@@ -130,6 +138,7 @@ class _Load:
     measurement: _Measurement = field(default_factory=_Measurement)
     turn: _Turn | None = None
     overloaded: bool = False
+    report_at: int = 0
     scan: _Scan | None = None
 
     def end_turn(self, now: int) -> None:
@@ -167,7 +176,7 @@ class Overload:
         self._unschedulable = unschedulable
         self._clock = clock
         self.listeners: list[Callable[[OverloadCause], None]] = []
-        """Called with the most frequent cause whenever a profile is still overloaded after a scan."""
+        """Called with the most frequent cause every few seconds, for as long as an overload lasts."""
         self.reset()
 
     def reset(self) -> None:
@@ -204,9 +213,11 @@ class Overload:
         # The sweep may also add a retry to a turn that has had its own.
         load.turn.part_in_vain = min(load.turn.part_in_vain + 1 / plans, 1)
         plugin = message.plugin if message is not None else None
-        load.measurement.causes[OverloadCause(run.namespace, run.runtime, plugin)] += 1
+        cause = OverloadCause(run.namespace, run.runtime, plugin)
+        load.measurement.causes[cause] = load.measurement.causes.get(cause, 0) + 1
         if load.scan is None:
             return
+        self._report(load, load.scan)
         load.scan.skip(entry, lacks_capacity=plugin in self._profiles.dependencies(profile).capacity_plugins)
         if not load.turn.of_scan:
             load.scan.head_is_due = False
@@ -225,11 +236,22 @@ class Overload:
             return self._pop_by_rotation(without)
         return self._pop_head(without)
 
+    def _report(self, load: _Load, scan: _Scan) -> None:
+        """Pass the cause of an overload to the listeners, if that is due."""
+        now = self._clock.now.ticks
+        if now < load.report_at:
+            return
+        load.report_at = now + _REPORT_INTERVAL
+        for listener in self.listeners:
+            listener(scan.cause)
+
     def _judge(self, profile: str, load: _Load) -> None:
         """End the measurement of a profile, and begin a scan if it shows an overload."""
         measured = load.measurement
         load.measurement = _Measurement()
-        was_overloaded = load.overloaded
+        now = self._clock.now.ticks
+        if not load.overloaded:
+            load.report_at = now + _REPORT_INTERVAL
         load.overloaded = measured.ticks_in_vain > _MOST_IN_VAIN * measured.ticks
         if not load.overloaded:
             return
@@ -237,15 +259,9 @@ class Overload:
         runtimes = {(cause.namespace, cause.runtime) for cause in measured.causes}
         for namespace, runtime in sorted(runtimes):
             self._unschedulable.wake_untried(namespace, runtime)
-        load.scan = _Scan(
-            profile, self._clock.now.ticks, self._active.copy(profile), self._active.copy(profile)
-        )
+        most_frequent = max(measured.causes, key=measured.causes.__getitem__)
+        load.scan = _Scan(profile, most_frequent, now, self._active.copy(profile), self._active.copy(profile))
         self._active.followers[profile] = load.scan.follow
-        # A single scan is no news: one new Pod causes it, if the queue is long enough.
-        if was_overloaded:
-            [(most_frequent, _)] = measured.causes.most_common(1)
-            for listener in self.listeners:
-                listener(most_frequent)
 
     def _pop_by_rotation(self, without: Set[str]) -> Queued | None:
         """Take from the profile that has waited longest for a turn, and has something to try.
@@ -269,7 +285,7 @@ class Overload:
         load = self.loads.get(profile)
         if load is None or load.scan is None or not load.scan.has_turn:
             return None
-        queued = load.scan.pop()
+        queued = load.scan.pop(self._clock.now.ticks)
         if queued is None:
             self._end_scan(profile)
         else:

@@ -25,7 +25,7 @@ from kruntimes_core.engine.plugin_work import (
     plugins_of,
     profile_of,
 )
-from kruntimes_core.plugin_execution.slow_calls import SLOW_SHARE
+from kruntimes_core.plugin_execution.slow_calls import HURRY_SHARE
 from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS
 from kruntimes_core.testing.harness import VirtualScheduler
 from kruntimes_core.testing.plugins import profiles_of, supplied_plugins
@@ -176,7 +176,7 @@ class BusyScheduler(VirtualScheduler):
     def charge(self, seconds):
         """Add to the cost of the work that is being executed, and hurry it when the watchdog would."""
         self._cost_seconds += seconds
-        if self._cost_seconds >= LIMIT_SECONDS * SLOW_SHARE:
+        if self._cost_seconds >= LIMIT_SECONDS * HURRY_SHARE:
             self._current.hurried = True
 
     def _execute(self, work):
