@@ -3,7 +3,8 @@
 For example, the last 32 Runs of a class were placed within 20 seconds, and 79 Runs of the class are ahead.
 The Run then needs 80 placements, which take 50 seconds. The rule needs no model of the plugins, because their
 effect is already in the pace. The exception is a plugin that keeps putting later Runs first: the pace is then
-that of those Runs, so there is no estimate. docs/reference/explanations.md says how accurate the rule is.
+that of those Runs, so there is no estimate.
+`tests/explanation/test_expected_start_accuracy.py` measures how accurate the rule is.
 """
 
 from __future__ import annotations

@@ -2,8 +2,7 @@
 
 A replay shows one moment, in which any Run may end and no Run arrives. It therefore finds that waiting helps
 almost every Run. This module looks for the signs that the real wait is long: Runs that do not end, later Runs
-that keep passing, and a long queue whose pace is unknown. docs/reference/explanations.md says how often it
-is right.
+that keep passing, and a long queue whose pace is unknown. docs/reference/explanations.md lists these cases.
 """
 
 from __future__ import annotations

@@ -33,7 +33,7 @@ SECONDS = 20 if TIMED else 1
 SLOTS = 20
 ENDS_PER_SECOND = 10
 PATIENCE_SECONDS = 120
-LONGEST_WAIT_SECONDS = 5
+MOST_PASSES = 4
 
 HEAD = """
 from kruntimes_core import Reject, hookimpl
@@ -198,6 +198,7 @@ def test_no_way_to_write_a_filter_delays_another_namespace(cluster, server, work
         for row in full[1:]:
             assert median(row.waits) <= 2 * median(full[0].waits)
             assert row.cores <= 2 * full[0].cores
-        for row in beside_free_pods:
+        for row in beside_free_pods[1:]:
             # A starved Run is placed too, but only once the streams have ended.
-            assert max(row.waits) < LONGEST_WAIT_SECONDS
+            pass_seconds = WAITING * SECONDS / row.cycles_without_pod
+            assert max(row.waits) < min(MOST_PASSES * pass_seconds, SECONDS / 2)

@@ -1,6 +1,6 @@
 """How often the expected start of a new Run is within a factor of two of its wait, in virtual time.
 
-With `-s`, the test prints the figures of docs/reference/explanations.md.
+With `-s`, the test prints its figures.
 """
 
 from statistics import median

@@ -17,19 +17,21 @@ def test_a_run_that_arrives_during_a_scan_does_not_wait_for_the_next():
 
 def test_a_freed_slot_is_offered_to_the_last_of_many_sleeping_classes():
     """A Pod that is not ready keeps being offered to the first classes, because it has the capacity."""
-    scheduler = BusyScheduler(with_supplied(), plan_seconds=0.01)
+    scheduler = BusyScheduler(with_supplied(pools("snapshot")), plan_seconds=0)
+    labels = {"pool": "small"}
     scheduler.pool("unready", runs=999)
     scheduler.ready("unready-0", False)
-    scheduler.churn("unready-0", per_second=25, seconds=6)
+    scheduler.churn("unready-0", per_second=50, seconds=4)
     scheduler.pool("small", capacity={"memory": "1Mi"})
-    scheduler.submit("running")
-    for number in range(50):
-        scheduler.submit(f"large-{number}", requests={"memory": f"{number + 2}Mi"})
-    scheduler.submit("last")
-    scheduler.until(3)
+    scheduler.submit("running", labels=labels)
+    for number in range(150):
+        scheduler.submit(f"large-{number}", requests={"memory": f"{number + 2}Mi"}, labels=labels)
+    scheduler.submit("last", labels=labels)
+    scheduler.settle()
+    scheduler.plan_seconds = 0.003
 
     scheduler.end("running")
-    scheduler.until(5.5)
+    scheduler.until(2.5)
 
     assert "last" in scheduler.bound_at
 
