@@ -199,9 +199,12 @@ class Targets(Mapping[LabelSet, int]):
         return len(self._sets)
 
     def __eq__(self, other: object) -> bool:
-        if not isinstance(other, Targets):
-            return NotImplemented
-        return self._sets == other._sets
+        if isinstance(other, Targets):
+            return self._sets == other._sets
+        if isinstance(other, dict):
+            # The lengths come first, so that `targets == {}` does not copy all label sets.
+            return len(self._sets) == len(other) and self._sets == other
+        return NotImplemented
 
     def __hash__(self) -> int:
         return hash(self._sets)

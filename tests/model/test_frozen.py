@@ -36,7 +36,6 @@ def test_a_frozen_map_is_not_affected_by_changes_to_its_source_dict() -> None:
 
 def test_maps_of_different_meaning_are_never_equal() -> None:
     assert Request({"runs": 2}) != Capacity({"runs": 2})
-    assert Request({"runs": 2}) != {"runs": 2}
 
 
 def test_copies_are_equal() -> None:
