@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import atexit
+import inspect
 import logging
 import os
 import pdb
+import pkgutil
 import signal
 import sys
 import termios
@@ -59,13 +61,18 @@ class PluginDebugger(pdb.Pdb):
         """Stop at the next line of a frame, here or in the debugger that PYTHONBREAKPOINT specifies."""
         if self._quit:
             raise KeyboardInterrupt
-        if os.environ.get("PYTHONBREAKPOINT", "") in ("", "pdb.set_trace"):
+        hook_name = os.environ.get("PYTHONBREAKPOINT", "")
+        if hook_name in ("", "pdb.set_trace"):
             self._take_prompt()
             self.set_trace(frame)
         else:
             # Another debugger does not tell us when it continues, so it keeps the terminal.
             self._take_terminal()
-            sys.__breakpointhook__()
+            if _takes_frame(hook_name):
+                # Without the frame, the debugger would stop in its caller, which is this method.
+                sys.__breakpointhook__(frame=frame)
+            else:
+                sys.__breakpointhook__()
 
     def interaction(self, frame: FrameType | None, traceback: Any) -> None:
         """Show the prompt. Stepping out of the plugin into the scheduler resumes the command."""
@@ -107,6 +114,15 @@ class PluginDebugger(pdb.Pdb):
             self._lent.callback(self._terminal.take_back)
             self._lent.callback(vars(sys).update, stdin=sys.stdin, stdout=sys.stdout, stderr=sys.stderr)
             vars(sys).update(stdin=self.stdin, stdout=self.stdout, stderr=self.stdout)
+
+
+def _takes_frame(hook_name: str) -> bool:
+    """Return whether the function with this dotted name can be told where to stop, as ipdb's can."""
+    try:
+        return "frame" in inspect.signature(pkgutil.resolve_name(hook_name)).parameters
+    except (ImportError, AttributeError, TypeError, ValueError):
+        # Python's own hook reports a name that it cannot use.
+        return False
 
 
 def _end_command() -> NoReturn:

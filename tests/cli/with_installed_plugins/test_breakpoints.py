@@ -175,3 +175,31 @@ def test_a_second_thread_stops_only_after_the_first_continues(start: Start, tmp_
     assert "second()" not in session.type("c\n")
     assert "second()" in session.type("c\n")
     assert session.end()[0] == 1
+
+
+OTHER_DEBUGGER = """\
+import sys
+def like_ipdb(frame=None, context=None):
+    print("stopped in", (frame or sys._getframe(1)).f_code.co_name)
+def without_frame():
+    print("stopped somewhere")
+"""
+
+
+@pytest.mark.parametrize(
+    ("name", "expected"),
+    [
+        ("other.like_ipdb", "stopped in filter"),
+        ("other.without_frame", "stopped somewhere"),
+        ("other.missing", "Ignoring unimportable $PYTHONBREAKPOINT"),
+        ("missing.set_trace", "Ignoring unimportable $PYTHONBREAKPOINT"),
+    ],
+)
+def test_another_debugger_gets_the_frame_of_the_hook_if_it_takes_one(
+    start: Start, tmp_path: Path, name: str, expected: str
+) -> None:
+    (tmp_path / "other.py").write_text(OTHER_DEBUGGER)
+    (tmp_path / "rule.py").write_text(f"{RULE}os.environ['PYTHONBREAKPOINT'] = {name!r}\n")
+    _, shown = start(f"plan -f {shlex.quote(str(EXAMPLE))}").end()
+    assert expected in shown
+    assert (tmp_path / "enough").exists()
