@@ -35,7 +35,7 @@ class KubectlStyleCommand(click.Command):
                 yield word
                 yield from words
             elif is_option:
-                rewritten, value_follows = _read_option(self.respelled(word), options)
+                rewritten, value_follows = _read_option(ctx, self.respelled(word), options)
                 yield rewritten
                 if value_follows:
                     yield from islice(words, 1)
@@ -43,8 +43,11 @@ class KubectlStyleCommand(click.Command):
                 yield word
 
 
-def _read_option(word: str, options: Mapping[str, click.Option]) -> tuple[str, bool]:
-    """Return the word without a short option's equals sign, and whether the next word is its value."""
+def _read_option(ctx: click.Context, word: str, options: Mapping[str, click.Option]) -> tuple[str, bool]:
+    """Return the word without a short option's equals sign, and whether the next word is its value.
+
+    Raises `click.BadOptionUsage` for a short flag with a value, such as `-A=true`.
+    """
     if word.startswith("--"):
         return word, word in options and _needs_value(options[word])
     # Flags may come first, as in `-An=team`. The first option that needs a value takes the rest of the word.
@@ -58,6 +61,10 @@ def _read_option(word: str, options: Mapping[str, click.Option]) -> tuple[str, b
             if value != "=":
                 value = value.removeprefix("=")
             return word[:end] + value, not value
+        # Click would report an unknown option `-=`. Completion must go on after any mistake.
+        if word[end:].startswith("=") and not ctx.resilient_parsing:
+            message = f"option '-{letter}' does not take a value: give it alone, or leave it out"
+            raise click.BadOptionUsage(f"-{letter}", message, ctx)
     return word, False
 
 

@@ -66,3 +66,21 @@ def test_an_unknown_option_is_reported_as_it_was_typed(capsys):
 def test_the_command_prints_json(capsys):
     assert main(["version", "-o=json"]) == 0
     assert json.loads(capsys.readouterr().out)["python"] == sys.version.split()[0]
+
+
+@pytest.mark.parametrize("path", COMMANDS)
+def test_every_short_flag_with_a_value_is_refused_by_its_name(path, capsys):
+    flags = [param for param in COMMANDS[path].params if isinstance(param, click.Option) and param.is_flag]
+    for name in ["-h", *(name for flag in flags for name in flag.opts if len(name) == len("-A"))]:
+        for value in ("true", "false", ""):
+            assert main([*path.split(), f"{name}={value}"]) == 2
+            assert f"option '{name}' does not take a value" in capsys.readouterr().err
+
+
+def test_of_several_flags_in_a_word_the_one_with_the_value_is_refused(capsys):
+    assert main(["plan", "-hR=false"]) == 2
+    assert "option '-R' does not take a value" in capsys.readouterr().err
+
+
+def test_a_flag_with_a_value_raises_no_error_during_completion():
+    assert parsed("plan", "-f=a -R=true")["filenames"] == ("a",)

@@ -18,6 +18,7 @@ import click
 import kruntimes_core
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import examples
+from kruntimes_core.cli.short_options import KubectlStyleCommand
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.watch import RBAC_COMMAND
 from kruntimes_core.output.screen import write_output
@@ -50,6 +51,7 @@ prints the rules to grant, as values for the chart:
 
 
 @click.command(
+    cls=KubectlStyleCommand,
     short_help="Create the package of a new plugin, with tests.",
     epilog=examples("kruntimes plugins new SameZone", "kruntimes plugins new gpu-last --hook score"),
 )
