@@ -15,6 +15,8 @@ def used_cores(metrics: Any) -> float:
 
 
 class MeasuredCpu:
+    """Enable it with `weight: 3`, because LeastLoaded gives 100 points to a busy Pod with few Runs."""
+
     watches = {"cpu": Watch("pods.metrics.k8s.io", keep=used_cores)}
 
     @hookimpl
