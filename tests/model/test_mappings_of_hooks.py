@@ -62,6 +62,7 @@ def nested(node):
     return {"name": node["metadata"]["name"], "parts": [{"labels": node["metadata"]["labels"]}]}
 
 
+@pytest.mark.heavy
 # A plugin may have only one of these two hooks.
 @pytest.mark.parametrize("left_out", ["group_key", "group_cost"])
 def test_each_mapping_in_the_arguments_of_all_hooks_compares_like_a_dict(left_out):
