@@ -154,11 +154,19 @@ def _other_settings(ours: _Setup, theirs: _Setup) -> Iterator[str]:
     here, there = active_versions(ours[0]), active_versions(theirs[0])
     for name in sorted(here.keys() ^ there.keys()):
         yield f"{name} is active only {'here' if name in here else 'there'}"
-    fields = [name for name in _DECIDING if ours[1][name] != theirs[1].get(name)]
+    our_settings = _without_disabled(ours[1])
+    their_settings = _without_disabled(theirs[1])
+    fields = [name for name in _DECIDING if our_settings[name] != their_settings.get(name)]
     if here.keys() != there.keys() and "plugins" in fields:
         fields.remove("plugins")
     if fields:
         yield f"the configuration differs in {', '.join(fields)}"
+
+
+def _without_disabled(section: Mapping[str, Any]) -> dict[str, Any]:
+    """Return an effective configuration or profile without `disabled`, because only `enabled` decides."""
+    profiles = [_without_disabled(profile) for profile in section.get("profiles", ())]
+    return {**section, "plugins": section.get("plugins", {}).get("enabled"), "profiles": profiles}
 
 
 def active_versions(plugins: Mapping[str, Any]) -> dict[str, str]:

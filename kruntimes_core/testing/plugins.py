@@ -54,7 +54,9 @@ def build_alone(
 ) -> ActivePlugin:
     """Build one plugin as a scheduler would. Raises `InputError` where a scheduler would refuse it."""
     entry = {"name": name, "weight": weight, "arguments": dict(arguments or {})}
-    alone = {"plugins": {"disabled": ["*"], "enabled": [entry]}, "allowNoCapacityFilter": True}
+    # With the star alone, each build would warn that the constraints are not enforced.
+    disabled = ["*", *(other for other in SUPPLIED if other != name)]
+    alone = {"plugins": {"disabled": disabled, "enabled": [entry]}, "allowNoCapacityFilter": True}
     try:
         return build_profiles(Configuration.model_validate(alone), registry).all[0].plugins[0]
     except ConfigurationError as error:

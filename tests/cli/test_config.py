@@ -20,14 +20,14 @@ Capture = pytest.CaptureFixture[str]
 
 TUNED = """\
 plugins:
-  disabled: ["*"]
+  disabled: ["*", RunAffinity, WorkspacePlacement]
   enabled:
   - RuntimePodAvailability
   - {name: LeastLoaded, weight: 3}
 profiles:
 - name: batch
   runtimes: [torch]
-  plugins: {disabled: ["*"], enabled: [RuntimePodAvailability]}
+  plugins: {disabled: ["*", RunAffinity, WorkspacePlacement], enabled: [RuntimePodAvailability]}
 heartbeatStalenessSeconds: 20
 """
 
@@ -86,10 +86,12 @@ def test_a_new_weight_takes_the_place_of_the_default_one(written: Written, capsy
 
 
 def test_disabling_all_plugins_and_enabling_one_leaves_that_one(written: Written, capsys: Capture) -> None:
-    file = written("plugins: {disabled: ['*'], enabled: [RuntimePodAvailability]}")
+    file = written(
+        "plugins: {disabled: ['*', RunAffinity, WorkspacePlacement], enabled: [RuntimePodAvailability]}"
+    )
     shown = answer(capsys, "config", "show", "--config", file, "-o", "yaml")
     assert yaml.safe_load(shown)["plugins"] == {
-        "disabled": ["*"],
+        "disabled": ["*", "RunAffinity", "WorkspacePlacement"],
         "enabled": [{"name": "RuntimePodAvailability"}],
     }
     assert answer(capsys, "config", "validate", file) == "c.yaml is valid: default (1 plugin)\n"
@@ -104,6 +106,21 @@ def test_the_output_of_show_is_a_valid_and_equivalent_configuration(
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(shown.encode())))
     said = answer(capsys, "config", "validate", "-")
     assert said == "standard input is valid: default (2 plugins), batch (1 plugin)\n"
+
+
+@pytest.mark.parametrize(("disabled", "warnings"), [("Mine, RunAffinity", 0), ("'*', Mine, RunAffinity", 1)])
+def test_the_output_of_show_has_the_same_warnings_and_keeps_a_file_disabled(
+    written, capsys, monkeypatch, disabled, warnings
+):
+    monkeypatch.syspath_prepend(Path.cwd())
+    Path("mine.py").write_text("from kruntimes_core import hookimpl\n@hookimpl\ndef filter(pod): pass\n")
+    show = ["config", "show", "--plugin", "mine.py", "-o", "yaml", "--config"]
+    file = written(f"plugins: {{disabled: [{disabled}], enabled: [RuntimePodAvailability]}}")
+    assert main([*show, file]) == 0
+    first = capsys.readouterr()
+    assert first.err.count('"*" disables it') == warnings
+    assert main([*show, written(first.out)]) == 0
+    assert capsys.readouterr() == first
 
 
 def test_a_mistake_on_standard_input_is_reported_with_its_line(

@@ -18,7 +18,12 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from kruntimes_core.framework.configuration.arguments import hides, known_arguments, unknown_argument
+from kruntimes_core.framework.configuration.arguments import (
+    from_environment,
+    hides,
+    known_arguments,
+    unknown_argument,
+)
 from kruntimes_core.framework.configuration.files import check_consistency, worded
 from kruntimes_core.framework.configuration.models import (
     EVERY,
@@ -165,7 +170,8 @@ def build_profiles(
 
     Raises `ConfigurationError` for invalid names, arguments and combinations, and `LoadError` for an active
     plugin that is broken. No plugin is skipped silently. Logs a warning for each of the `pitfalls`, for
-    each entry point in the wrong group, and for what the scheduler or an active plugin lacks.
+    each constraint that only `"*"` disables, for each entry point in the wrong group, and for what the
+    scheduler or an active plugin lacks.
     """
     # These come first, because they may explain why a name in the configuration is not found.
     for ignored in registry.ignored:
@@ -183,6 +189,7 @@ def build_profiles(
         if not configuration.allow_no_capacity_filter:
             builder.check_capacity(built)
         builder.check_constraints(built)
+        builder.log_dropped_constraints(built)
         builder.log_pitfalls(built, profiles, sections)
     return profiles
 
@@ -311,10 +318,9 @@ class _ProfileBuilder:
 
     def check_constraints(self, built: Profile) -> None:
         """Raise `ConfigurationError` if a plugin of `_CONSTRAINTS` is neither active nor disabled."""
-        decided = {*self.profile.plugins.disabled, *(plugin.name for plugin in built.plugins)}
-        for name, constraint in _CONSTRAINTS.items():
-            if decided & {name, EVERY}:
-                continue
+        if EVERY in self.profile.plugins.disabled:
+            return
+        for name, constraint in self._dropped_constraints(built).items():
             if claims := self.registry.discovered(name):
                 state, remedy = f"of {claims[0].distribution} is off by default", "enable or uninstall it"
             else:
@@ -324,6 +330,19 @@ class _ProfileBuilder:
                 f"plugin {name} {state}, so profile {built.name} would place Runs against {constraint}:"
                 f" {remedy}; {self._how_to_disable(ConfiguredPlugin(name))}",
             )
+
+    def log_dropped_constraints(self, built: Profile) -> None:
+        """Log a warning for each plugin of `_CONSTRAINTS` that only `"*"` disables."""
+        place = dotted(self.profile.path)
+        for name, constraint in self._dropped_constraints(built).items():
+            problem = f'"*" disables it, so profile {built.name} places Runs without regard to {constraint}'
+            advice = f"add {name} to {place}.enabled, or to {place}.disabled if you intend that"
+            logging.getLogger(name).warning("%s: %s", problem, advice)
+
+    def _dropped_constraints(self, built: Profile) -> dict[str, str]:
+        """Return the items of `_CONSTRAINTS` whose plugin is neither active nor disabled by name."""
+        decided = {*self.profile.plugins.disabled, *(plugin.name for plugin in built.plugins)}
+        return {name: constraint for name, constraint in _CONSTRAINTS.items() if name not in decided}
 
     def log_pitfalls(
         self, built: Profile, profiles: Profiles, sections: Mapping[str, ConfiguredProfile]
@@ -410,7 +429,7 @@ class _ProfileBuilder:
         self, error: ValidationError, model: Any, plugin: ConfiguredPlugin
     ) -> ConfigurationError:
         details = error.errors(include_url=False)[0]
-        hidden = hides(model, details["loc"], plugin.arguments)
+        hidden = hides(model, details["loc"], plugin.arguments) or from_environment(details["input"])
         kind = details["type"]
         problem = _PROBLEMS.get(kind) or worded(details["msg"], details["input"], kind, hidden=hidden)
         if plugin.path is not None:

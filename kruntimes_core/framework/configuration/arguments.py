@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import math
+import os
 import types
 import typing
 from collections.abc import Iterator, Mapping, Sequence
@@ -18,7 +19,7 @@ from typing import Any
 
 from pydantic import AliasChoices, AliasPath, BaseModel, RootModel, Secret, SecretBytes, SecretStr
 from pydantic.fields import FieldInfo
-from pydantic_core import to_jsonable_python
+from pydantic_core import PydanticSerializationError, to_jsonable_python
 
 from kruntimes_core.framework.plugin_registry.signatures import field_types
 
@@ -30,6 +31,9 @@ _SEQUENCES = (list, tuple, set, frozenset, Sequence)
 
 Path = tuple[str | int, ...]
 _EMPTY = (dict, list, set, frozenset, tuple)
+_COMPUTED = "(computed)"
+_SHORTEST_TOKEN = 8
+"""A shorter text, such as `true` or `default`, often equals an environment variable by chance."""
 
 
 def unusual_value(value: object, path: Path = ()) -> tuple[Path, str] | None:
@@ -100,8 +104,8 @@ def describe_arguments(model: type[BaseModel], above: tuple[type, ...] = ()) -> 
         key, kind = _names(model, name, field)[0], _unwrapped(field.annotation)
         # A factory is plugin code that may read a secret, so only those for empty collections are called.
         factory: Any = field.default_factory
-        default = field.default if factory is None else factory() if factory in _EMPTY else "(computed)"
-        plain = _as_json(default)
+        default = field.default if factory is None else factory() if factory in _EMPTY else _COMPUTED
+        plain = _COMPUTED if from_environment(default) else _as_json(default)
         described.append(
             {
                 "name": key,
@@ -111,13 +115,42 @@ def describe_arguments(model: type[BaseModel], above: tuple[type, ...] = ()) -> 
                 "description": " ".join(field.description.split()) if field.description else None,
             }
         )
-        for inner in filter(_is_model, (kind, *typing.get_args(kind))):
+        for inner in _visible_models(kind):
             if inner not in (*above, model) and not _hides(model):
                 prefix = f"{key}." if inner is kind else f"{key}[]."
                 described += [
                     one | {"name": prefix + one["name"]} for one in describe_arguments(inner, (*above, model))
                 ]
     return described
+
+
+def public_defaults(model: type[BaseModel], above: tuple[type, ...] = ()) -> Iterator[object]:
+    """Yield the defaults of a model and its nested models whose types show that they are not secret."""
+    if model in above or _hides(model):
+        return
+    for field in model.model_fields.values():
+        if not may_be_secret(field.annotation):
+            yield field.default
+        for inner in _visible_models(_unwrapped(field.annotation)):
+            yield from public_defaults(inner, (*above, model))
+
+
+def _visible_models(annotation: Any) -> list[type[BaseModel]]:
+    """Return the models among a type and its type arguments, but not the one in a `Secret[Model]`."""
+    if typing.get_origin(annotation) is Secret:
+        return []
+    return [one for one in (annotation, *typing.get_args(annotation)) if _is_model(one)]
+
+
+def from_environment(value: object) -> bool:
+    """Return whether a text in `value` equals an environment variable, and so may be an undeclared secret."""
+    if isinstance(value, str):
+        return len(value) >= _SHORTEST_TOKEN and value in os.environ.values()
+    if isinstance(value, BaseModel):
+        return from_environment(vars(value))
+    if isinstance(value, Mapping):
+        return any(map(from_environment, value.values()))
+    return isinstance(value, list | tuple | set | frozenset) and any(map(from_environment, value))
 
 
 def with_defaults(model: type[BaseModel], given: Mapping[str, Any]) -> dict[str, Any]:
@@ -129,6 +162,8 @@ def with_defaults(model: type[BaseModel], given: Mapping[str, Any]) -> dict[str,
     steady = {key: value for key, value in meaning.items() if again.get(key) == value}
     written = dict(given)
     for path, default in _defaults(model, given):
+        if from_environment(default):
+            continue
         trial = _with(written, path, default)
         # Whatever a validator of the plugin raises, it does not accept this default.
         with suppress(Exception):
@@ -171,7 +206,15 @@ def _with(value: Any, path: Path, part: Any) -> Any:
 
 
 def _as_json(value: object) -> Any:
-    return to_jsonable_python(value, serialize_unknown=True, bytes_mode="base64", inf_nan_mode="strings")
+    try:
+        return to_jsonable_python(value, serialize_unknown=True, bytes_mode="base64", inf_nan_mode="strings")
+    except PydanticSerializationError:
+        # pydantic does not validate defaults, and cannot serialize a plain text in a `SecretStr` field.
+        if isinstance(value, BaseModel | Mapping):
+            return {key: _as_json(part) for key, part in dict(value).items()}
+        if isinstance(value, list | tuple):
+            return [_as_json(part) for part in value]
+        return MASK
 
 
 def _type_name(annotation: Any) -> str:

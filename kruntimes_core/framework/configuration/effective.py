@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from kruntimes_core.framework.configuration.active_plugins import (
+    SUPPLIED,
     ConfiguredPlugin,
     configured_plugins,
     is_active,
@@ -90,14 +91,20 @@ def effective_document(
 ) -> dict[str, Any]:
     """Return a configuration document that lists every setting and active plugin, with secrets masked.
 
-    See `active_entries` for `defaults` and for the errors.
+    See `active_entries` for `defaults` and for the errors. The names in `disabled` stay beside `"*"`, which
+    neither disables a plugin file nor shows that a constraint was dropped on purpose. Without `defaults`,
+    only those of supplied or active plugins stay, because a scheduler's document is loaded on other
+    machines, where the name of a plugin that is not installed would be refused.
     """
     entries = list(active_entries(configuration, registry, defaults=defaults))
     whole = _plain(configuration.model_dump(mode="json", by_alias=True))
     sections = {section["name"]: section for section in whole["profiles"]}
+    portable = {*SUPPLIED, *(entry.name for entry in entries)}
     for profile in configured_profiles(configuration):
         enabled = [_written(entry) for entry in entries if entry.profile == profile.name]
-        sections.get(profile.name, whole)["plugins"] = {"disabled": [EVERY], "enabled": enabled}
+        kept = [name for name in profile.plugins.disabled if defaults or name in portable]
+        disabled = list(dict.fromkeys([EVERY, *kept]))
+        sections.get(profile.name, whole)["plugins"] = {"disabled": disabled, "enabled": enabled}
     return dict(whole)
 
 

@@ -11,8 +11,15 @@ from dataclasses import dataclass
 from typing import Any
 
 from pydantic import BaseModel
+from pydantic.json_schema import GenerateJsonSchema, NoDefault
+from pydantic_core.core_schema import WithDefaultSchema
 
-from kruntimes_core.framework.configuration.arguments import refuses_unknown
+from kruntimes_core.framework.configuration.arguments import (
+    from_environment,
+    may_be_secret,
+    public_defaults,
+    refuses_unknown,
+)
 from kruntimes_core.framework.configuration.models import EVERY, Configuration, Section
 from kruntimes_core.framework.plugin_registry import (
     InvalidPlugin,
@@ -112,7 +119,27 @@ def _arguments(loaded: LoadedPlugin, definitions: Schema) -> Schema:
 def _schema_of(model: type[BaseModel], loaded: LoadedPlugin) -> Schema:
     problem = f"the Arguments of {loaded.name} ({loaded.origin}) have no JSON Schema"
     with plugin_code(f"{problem}, so they are not checked"):
-        return model.model_json_schema(ref_template=f"{_DEFINITIONS}{loaded.name}.{{model}}")
+        return model.model_json_schema(
+            ref_template=f"{_DEFINITIONS}{loaded.name}.{{model}}", schema_generator=_without_secrets(model)
+        )
+
+
+def _without_secrets(model: type[BaseModel]) -> type[GenerateJsonSchema]:
+    """Return a generator for the schema of `model` that leaves out each default that may be secret.
+
+    Removing them afterwards would be too late, because pydantic quotes a default that it cannot encode.
+    """
+    has_secrets = may_be_secret(model)
+    public = list(public_defaults(model))
+
+    class WithoutSecrets(GenerateJsonSchema):
+        def get_default_value(self, schema: WithDefaultSchema) -> Any:
+            default = super().get_default_value(schema)
+            if has_secrets and not any(default is one for one in public):
+                return NoDefault
+            return NoDefault if from_environment(default) else default
+
+    return WithoutSecrets
 
 
 def _rule(name: str, arguments: Mapping[str, Any]) -> Schema:

@@ -140,7 +140,7 @@ def test_the_start_latency_replaces_that_of_the_scenario(simulate, arguments, st
 def test_the_plugins_of_each_profile_are_named(simulate):
     (line,) = simulate("s.yaml")[2].splitlines()
     assert line.startswith("plugins with the default configuration: RuntimePodAvailability, RunAffinity, ")
-    only = {"disabled": ["*"], "enabled": ["RuntimePodAvailability"]}
+    only = {"disabled": ["*", "RunAffinity", "WorkspacePlacement"], "enabled": ["RuntimePodAvailability"]}
     more = {
         "name": "own",
         "runtimes": ["py"],

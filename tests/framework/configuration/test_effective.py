@@ -113,6 +113,18 @@ def test_the_effective_configuration_loads_back_the_same_and_relies_on_no_defaul
     assert {one.origin for one in effective_settings(again)}.isdisjoint({"default"})
 
 
+def test_a_schedulers_document_disables_no_plugin_that_its_reader_may_lack(supplied: Any) -> None:
+    given = load(
+        "plugins: {disabled: [RunAffinity, Ant, Zebra]}\n"
+        "profiles: [{name: a, runtimes: [x], plugins: {disabled: [RunAffinity, Ant]}}]"
+    )
+    assert effective_document(given, supplied.registry())["plugins"]["disabled"] == [
+        "*",
+        "RunAffinity",
+        "Zebra",
+    ]
+
+
 def decided(configuration: Configuration, registry: Any) -> tuple[Any, ...]:
     """All that a configuration decides, as the scheduler sees it."""
     profiles = [

@@ -10,12 +10,14 @@ import yaml
 from kruntimes_core.cli.main import main
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
+from kruntimes_core.testing.plugins import supplied_plugins
 
 ROOT = Path(__file__).parents[3]
 LIMITED = {"name": "FairShare", "arguments": {"limits": {"ci": {"runs": 1}}}}
 RENAMED = {"name": "FairShare", "arguments": {**LIMITED["arguments"], "tenantLabel": "team"}}
 QUEUE = {"name": "FairQueue", "arguments": {"maxPriority": 2}}
 CAPACITY = "RuntimePodAvailability"
+CONSTRAINTS = ("RunAffinity", "WorkspacePlacement")
 QUOTA = """
 from kruntimes_core import hookimpl
 
@@ -81,9 +83,9 @@ CASES = {
         configured("MostLoaded", disabled=["LeastLoaded"]),
     ),
     "both scorers in a whole list": (
-        configured(CAPACITY, "MostLoaded", "LeastLoaded", disabled=["*"]),
+        configured(CAPACITY, "MostLoaded", "LeastLoaded", disabled=["*", *CONSTRAINTS]),
         ": take LeastLoaded out of plugins.enabled",
-        configured(CAPACITY, "MostLoaded", disabled=["*"]),
+        configured(CAPACITY, "MostLoaded", disabled=["*", *CONSTRAINTS]),
     ),
     "a weight without a score": (
         configured({"name": "FairShare", "weight": 3}),
@@ -127,6 +129,29 @@ def test_the_advice_gives_the_placements_that_were_meant(name, runs, waits, tmp_
         assert main(line.split()) == 0
         longest.append(json.loads(capsys.readouterr().out)["waitSeconds"]["max"])
     assert longest == waits
+
+
+def test_each_constraint_that_only_the_star_disables_gets_a_warning(warnings):
+    affinity, workspace = warnings(configured(CAPACITY, disabled=["*"]))
+    assert affinity == (
+        '"*" disables it, so profile default places Runs without regard to their required affinity:'
+        " add RunAffinity to plugins.enabled, or to plugins.disabled if you intend that"
+    )
+    assert warnings(configured(CAPACITY, "RunAffinity", disabled=["*"])) == [workspace]
+    assert warnings(configured(CAPACITY, disabled=["*", "WorkspacePlacement"])) == [affinity]
+
+
+def test_the_star_of_a_profile_gets_its_own_warning(warnings):
+    document = configured(batch=[CAPACITY, "RunAffinity"], disabled=CONSTRAINTS)
+    document["profiles"][0]["plugins"]["disabled"] = ["*"]
+    (warning,) = warnings(document)
+    assert "profile batch places Runs without regard to their workspace" in warning
+    assert "add WorkspacePlacement to profiles[0].plugins.enabled" in warning
+
+
+def test_the_testing_kit_builds_plugins_without_a_warning(caplog):
+    assert len(supplied_plugins()) == 5
+    assert caplog.messages == []
 
 
 def test_shares_without_limits_may_differ_between_profiles(warnings):

@@ -1,0 +1,110 @@
+"""No command prints a secret that a plugin reads from the environment as the default of an argument."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from kruntimes_core.cli.main import main
+
+VALUE = "hunter2-hunter2"
+PLUGIN = """
+import os
+from dataclasses import dataclass
+from pydantic import BaseModel, Field, Secret, SecretBytes, SecretStr
+from kruntimes_core import hookimpl
+
+TOKEN = os.environ["BILLING_TOKEN"]
+# No variable has this value, so only a declaration can protect it.
+HEADER = "Bearer " + TOKEN
+
+class Login(BaseModel):
+    user: str = "scheduler"
+    header: SecretStr = HEADER
+
+class Plain(BaseModel):
+    header: str = HEADER
+
+class Undeclared(BaseModel):
+    token: str = TOKEN
+
+class Hidden(BaseModel, hide_input_in_errors=True):
+    header: str = HEADER
+    inner: Plain = Plain()
+
+@dataclass
+class Record:
+    header: SecretStr = HEADER
+
+class Billing:
+    class Arguments(BaseModel):
+        mode: str = "lenient"
+        token: %s
+
+    def __init__(self, arguments):
+        pass
+
+    @hookimpl
+    def filter(self, pod):
+        return None
+"""
+FIELDS = [
+    "SecretStr = HEADER",
+    "SecretStr = SecretStr(HEADER)",
+    "SecretStr | None = Field(HEADER, alias='apiToken')",
+    "SecretStr = Field(default_factory=lambda: HEADER)",
+    "SecretBytes = HEADER.encode() + bytes([255])",
+    "dict[str, SecretStr] = {'a': HEADER}",
+    "Login = Login()",
+    "Login = Field(default_factory=Login)",
+    "dict[str, list[Login]] = {'a': [Login()]}",
+    "Hidden = Hidden()",
+    "Secret[Plain] | None = None",
+    "Record = Record()",
+    "str = TOKEN",
+    "str = Field(default_factory=lambda: HEADER)",
+    "dict[str, list[str]] = {'a': [TOKEN]}",
+    "Undeclared = Undeclared()",
+    "Undeclared = Field(default_factory=Undeclared)",
+]
+
+
+@pytest.fixture
+def output(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setenv("BILLING_TOKEN", VALUE)
+    # A short value equals a default by chance.
+    monkeypatch.setenv("OTHER_MODE", "lenient")
+
+    def of(command, field, code=0):
+        Path("billing.py").write_text(PLUGIN % field)
+        assert main([*command.split(), "--plugin", "billing.py"]) == code
+        return "".join(capsys.readouterr())
+
+    return of
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize("field", FIELDS)
+@pytest.mark.parametrize("command", ["config schema", "config show -o yaml", "plugins info -o json"])
+def test_a_command_shows_ordinary_defaults_but_not_the_secret(output, command, field):
+    shown = output(command, field)
+    assert VALUE not in shown
+    assert "lenient" in shown
+
+
+def test_the_schema_keeps_an_ordinary_default_beside_a_nested_secret(output):
+    schema = json.loads(output("config schema", "list[Login] = []"))
+    assert schema["$defs"]["Billing.Login"]["properties"]["user"]["default"] == "scheduler"
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize(
+    "field", ["SecretStr = Field(HEADER", "str = Field(TOKEN", "str = Field(default_factory=lambda: TOKEN"]
+)
+@pytest.mark.parametrize(("command", "code"), [("config show", 2), ("plugins list", 1)])
+def test_an_invalid_default_is_refused_without_its_value(output, command, code, field):
+    shown = output(command, f"{field}, min_length=40, validate_default=True)", code)
+    assert VALUE not in shown
+    assert "arguments.token must have at least" in shown
