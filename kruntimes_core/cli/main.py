@@ -181,12 +181,8 @@ def _line(error: Exception) -> str:
             return f"{_lowered(error.format_message())} (see {path} --help)"
         case click.ClickException():
             return _lowered(error.format_message())
-        case InputError() if _is_load_error(error):
-            # The plugin may have a fault of its own, so its error stays in the line.
-            unmet = _unmet()
-            return str(error) if unmet is None else f"{unmet}; that may be the cause of this error: {error}"
-        case InputError() if _comes_from_an_import(error):
-            return _unmet() or str(error)
+        case InputError() if _is_load_error(error) or _comes_from_an_import(error):
+            return _with_unmet_requirements(str(error))
         case InputError():
             return str(error)
         case OSError() if error.filename is not None and error.filename == os.environ.get(_TLS_KEYS):
@@ -197,7 +193,9 @@ def _line(error: Exception) -> str:
             return f"cannot {doing}: {_lowered(error.strerror or str(error))}"
         case MemoryError():
             return "there is not enough memory: give less input, or allow more memory"
-    return _unmet() or f"unexpected {type(error).__name__}: {error} (set {DEBUG}=1 to see where)"
+    return _with_unmet_requirements(
+        f"unexpected {type(error).__name__}: {error} (set {DEBUG}=1 to see where)"
+    )
 
 
 def _is_load_error(error: InputError) -> bool:
@@ -212,11 +210,13 @@ def _comes_from_an_import(error: BaseException) -> bool:
     return cause is not None and (isinstance(cause, ImportError) or _comes_from_an_import(cause))
 
 
-def _unmet() -> str | None:
+def _with_unmet_requirements(line: str) -> str:
+    """Put any missing or replaced libraries before an error. The error stays, as they may be harmless."""
     # Imported late, because a command that does not fail has no use for it.
     from kruntimes_core.cli.own_requirements import unmet_requirements
 
-    return unmet_requirements()
+    unmet = unmet_requirements()
+    return line if unmet is None else f"{unmet}; that may be the cause of this error: {line}"
 
 
 def _lowered(message: str) -> str:

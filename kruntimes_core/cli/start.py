@@ -45,14 +45,15 @@ def start() -> int:
         return code
     except KeyboardInterrupt:
         return _SIGNALLED + signal.SIGINT
-    except Exception:
+    except Exception as error:
         # `main` reports its own errors, but it cannot even be imported without the right click.
         from kruntimes_core.cli.own_requirements import unmet_requirements
 
         unmet = unmet_requirements()
         if unmet is None:
             raise
-        sys.stderr.write(f"error: {unmet}\n")
+        shown = " ".join(f"{type(error).__name__}: {error}".split())
+        sys.stderr.write(f"error: {unmet}; that may be the cause of this error: {shown}\n")
         return _BAD_INPUT
     finally:
         _end_quietly()

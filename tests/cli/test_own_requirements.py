@@ -2,7 +2,7 @@
 
 import sys
 import tomllib
-from importlib.metadata import Distribution
+from importlib.metadata import Distribution, requires
 from pathlib import Path
 
 import pytest
@@ -18,7 +18,9 @@ PROJECT = tomllib.loads((Path(__file__).parents[2] / "pyproject.toml").read_text
 REQUIREMENTS = [Requirement(line) for line in PROJECT["dependencies"]]
 NEEDS = f"kruntimes-core {__version__} needs"
 ADVICE = "where the scheduler is installed, and use only plugins that accept"
-OLD_CLICK = f"{NEEDS} click>=8.4, but click 8.3.0 is used: install 'click>=8.4' {ADVICE} it"
+CLICK = next(wanted for wanted in requires("kruntimes-core") if wanted.startswith("click"))
+OLD_CLICK = f"{NEEDS} {CLICK}, but click 8.3.0 is used: install '{CLICK}' {ADVICE} it"
+CAUSE = "; that may be the cause of this error:"
 
 
 def declare(site, *requirements, of="kruntimes-core"):
@@ -53,7 +55,9 @@ def test_each_requirement_is_named_with_its_version(requirement, here, fail):
     here.claim(requirement.name, [], version="0.0.1")
     wanted = f"{requirement.name}{requirement.specifier}"
     problem = f"{NEEDS} {wanted}, but {requirement.name} 0.0.1 is used"
-    assert fail(TypeError("odd")).lower() == f"error: {problem}: install '{wanted}' {ADVICE} it\n".lower()
+    error = "unexpected TypeError: odd (set KRUNTIMES_DEBUG=1 to see where)"
+    line = f"error: {problem}: install '{wanted}' {ADVICE} it{CAUSE} {error}\n"
+    assert fail(TypeError("odd")).lower() == line.lower()
 
 
 def test_several_libraries_are_named_in_one_line(here):
@@ -94,13 +98,13 @@ def test_packaging_is_named_although_it_cannot_be_imported(here, monkeypatch):
     assert unmet_requirements().startswith(f"{NEEDS} packaging>=24, but packaging 14.0 is used: install ")
 
 
-def test_the_library_replaces_the_error_of_a_late_import(here, fail):
+def test_the_library_comes_before_the_error_of_a_late_import(here, fail):
     error = InputError("the package cannot be imported")
     error.__cause__ = InputError("no login")
     error.__cause__.__cause__ = ImportError()
     assert fail(error) == f"error: {error}\n"
     here.claim("click", [], version="8.3.0")
-    assert fail(error) == f"error: {OLD_CLICK}\n"
+    assert fail(error) == f"error: {OLD_CLICK}{CAUSE} {error}\n"
 
 
 def test_the_library_comes_before_the_error_of_a_plugin(here, fail):
@@ -123,10 +127,10 @@ def test_a_healthy_start_reads_no_metadata(monkeypatch, kruntimes):
 
 
 def test_the_library_is_named_if_the_command_cannot_even_be_imported(site):
-    (site.root / "click.py").touch()
+    (site.root / "click.py").write_text("raise ImportError('too\\nold')")
     site.claim("click", [], version="8.3.0")
     shown = site.run("version")
-    assert (shown.returncode, shown.stderr) == (2, f"error: {OLD_CLICK}\n")
+    assert (shown.returncode, shown.stderr) == (2, f"error: {OLD_CLICK}{CAUSE} ImportError: too old\n")
 
 
 @pytest.mark.heavy

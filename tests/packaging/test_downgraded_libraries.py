@@ -54,7 +54,7 @@ def only_error(environment, line, folder):
 )
 def test_an_old_library_is_named_and_the_advice_helps(environment, tmp_path, name, version, lines):
     pip(tmp_path, "install", f"{name}=={version}")
-    (error,) = {only_error(environment, line, tmp_path) for line in lines}
+    (error,) = {only_error(environment, line, tmp_path).partition("; that may be")[0] for line in lines}
     assert f"but {name} {version} is used: install '{name}" in error
     pip(tmp_path, "install", error.split("'")[1])
     shown = environment.run("kruntimes plugins list -o=json", tmp_path)
