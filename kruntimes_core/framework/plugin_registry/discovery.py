@@ -147,8 +147,18 @@ def other_owner(entry_point: EntryPoint, installed: Iterable[Distribution] | Non
         record = _located(other, prefix).get(file)
         if record is not None and (file not in listed or _is_unchanged(file, record)):
             known = _metadata(other)
+            if _is_same_installation(known, _metadata(owner)):
+                continue
             return f"{known.name} {known.version} ({file})"
     return None
+
+
+def _is_same_installation(one: Metadata, other: Metadata) -> bool:
+    """Return whether both are versions of one distribution in one folder.
+
+    `pip install --target --upgrade` leaves the metadata of the version that it replaces.
+    """
+    return _identity(one) == _identity(other) and _parent(one) == _parent(other)
 
 
 # Owners

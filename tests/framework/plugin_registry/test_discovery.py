@@ -225,6 +225,14 @@ def test_a_plugin_whose_file_another_distribution_has_overwritten_is_refused(
     assert "is shipped by idle and by core 1" in environment.registry().error("Alpha").cause
 
 
+def test_a_plugin_loads_beside_the_metadata_of_a_newer_version_that_it_replaced(environment, site):
+    ship(site, "idle", ENTRY, {IDLE: PLUGIN + "# newer"})
+    newer = (site / "idle-1.dist-info").rename(site / "idle-2.dist-info")
+    (newer / "METADATA").write_text("Metadata-Version: 2.1\nName: idle\nVersion: 2\n")
+    ship(site, "idle", ENTRY, {IDLE: PLUGIN})
+    assert environment.registry().error("Alpha") is None
+
+
 def test_a_file_that_was_edited_after_its_installation_loads(environment: Any, site: Path) -> None:
     ship(site, "idle", ENTRY, {IDLE: PLUGIN})
     (site / IDLE).write_text(PLUGIN + "# edited")
