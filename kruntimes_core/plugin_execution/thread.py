@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import ctypes
 import sys
-import threading
 import traceback
 from collections.abc import Callable
 from contextlib import suppress
@@ -17,6 +16,7 @@ from threading import Thread, current_thread, get_ident
 from types import FrameType
 
 from kruntimes_core.framework.plugin_registry.errors import GREENLETS
+from kruntimes_core.framework.plugin_registry.greenlets import threads_are_greenlets
 from kruntimes_core.framework.profile import InterruptedCallError
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.plugin_execution.gc_pause import current_frames
@@ -56,7 +56,7 @@ class PluginThread:
         ended: called once on this thread as it exits, with any exception that escaped.
         """
         # A greenlet would run on the caller's thread, and block it for good while it waits for a job.
-        if threading.get_ident is not get_ident:
+        if threads_are_greenlets():
             raise InputError(f"{GREENLETS.problem}: {GREENLETS.advice}")
         self._ended = ended
         self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()

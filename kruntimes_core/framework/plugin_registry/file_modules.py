@@ -1,18 +1,27 @@
 """Runs the files of plugins as modules, so that a file that another one imports runs only once.
 
 The module of `rule.py` is not named `rule`. So `import rule` would run the file a second time, with a second
-copy of its classes and metrics.
+copy of its classes and metrics. The same goes for `from .rule import Rule` in the package around the file.
 """
 
 from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
+from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder
+from importlib.util import spec_from_file_location
 from types import ModuleType
 
 from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
+from kruntimes_core.framework.plugin_registry.file_packages import (
+    INIT,
+    Package,
+    imports_package,
+    is_from_plugin_file,
+    packages_of,
+)
 from kruntimes_core.framework.plugin_registry.plugin_file import PluginFile
 from kruntimes_core.framework.runtime.plugin_calls import describe
 
@@ -21,40 +30,64 @@ class FileModules:
     """The modules of one registry's files. It is also Python's finder and loader for imports of those files.
 
     It never changes which file an import finds: a `queue.py` does not hide Python's own module.
-    Imports get the modules of the registry that has most recently loaded a file.
+    Imports get the modules of the registry that has most recently taken them over.
     """
 
-    def __init__(self, files: Iterable[PluginFile]) -> None:
+    def __init__(self, files: Iterable[PluginFile], reserved: Container[str] = ()) -> None:
+        """`reserved` has the top-level packages of the supplied plugins, which no file's package may hide."""
         self._files = tuple(files)
+        self._packages: dict[PluginFile, Package] = packages_of(self._files, reserved)
         self._modules: dict[PluginFile, ModuleType] = {}
         self._begun: set[PluginFile] = set()
         self._former: dict[str, ModuleType] = {}
 
     def load(self, file: PluginFile) -> object:
         """Run the file unless an import has done so, and return its plugin. Raises `InvalidPlugin`."""
-        self._take_over_imports()
+        self.take_over_imports()
+        # The plugins in one file of a package share its module, because the package can have only one.
+        first = next((one for one in self._packages if one.path == file.path), file)
         try:
-            module = self._module_of(file)
-            self._run_once(file)
+            module = sys.modules[file.module_name] = self._module_of(first)
+            self._run_after_package(first)
         except KeyboardInterrupt:
             raise
         except BaseException as error:
             # `dev` goes on with the plugins of the earlier registry, whose hooks may import these modules.
             for name, former in self._former.items():
-                sys.modules.setdefault(name, former)
+                if name not in sys.modules:
+                    _publish(name, former)
             raise InvalidPlugin(describe(error)) from error
         return file.plugin_in(module)
+
+    def take_over_imports(self) -> None:
+        """Replace the finder of an earlier registry, and let Python forget the imports that it has served."""
+        if not self._files or self in sys.meta_path:
+            return
+        finders = [finder for finder in sys.meta_path if not isinstance(finder, FileModules)]
+        # Built-in and frozen modules keep their precedence.
+        finders.insert(finders.index(PathFinder) if PathFinder in finders else len(finders), self)
+        sys.meta_path[:] = finders
+        for file in self._files:
+            for name in self._import_names(file):
+                if is_from_plugin_file(sys.modules.get(name)):
+                    self._former[name] = _withdraw(name)
 
     # Python's import system calls the next three methods.
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: object = None) -> ModuleSpec | None:
-        """Return a spec with this loader if the import leads to one of the files, or else None."""
-        files = [file for file in self._files if file.path.stem == name]
-        found = PathFinder.find_spec(name, path) if files and target is None else None
+        """Return a spec if the import leads to one of the files or to a package around one, or else None."""
+        found = None
+        for package in self._packages.values():
+            if package.name == name:
+                found = spec_from_file_location(name, package.folder / INIT)
+        files = [file for file in self._files if name in self._import_names(file)]
+        if not files or target is not None:
+            return found
+        spec = found or PathFinder.find_spec(name, path)
         for file in files:
-            if found and found.origin and os.path.realpath(found.origin) == os.path.realpath(file.path):
-                return ModuleSpec(name, self, origin=found.origin, loader_state=file)  # type: ignore[arg-type]
-        return None
+            if spec and spec.origin and os.path.realpath(spec.origin) == os.path.realpath(file.path):
+                return ModuleSpec(name, self, origin=spec.origin, loader_state=file)  # type: ignore[arg-type]
+        return found
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
         """Return the module of the file that `find_spec` has found."""
@@ -62,24 +95,52 @@ class FileModules:
 
     def exec_module(self, module: ModuleType) -> None:
         """Run the module's file, unless that has begun already."""
-        self._run_once(vars(module)["__plugin_file__"])
+        file = vars(module)["__plugin_file__"]
+        # Python has put in the spec of `find_spec`, but relative imports need that of the file.
+        module.__spec__ = self._spec_of(file)
+        self._run_once(file)
 
-    def _take_over_imports(self) -> None:
-        """Replace the finder of an earlier registry, and let Python forget the imports that it has served."""
-        if self in sys.meta_path:
-            return
-        finders = [finder for finder in sys.meta_path if not isinstance(finder, FileModules)]
-        # Built-in and frozen modules keep their precedence.
-        finders.insert(finders.index(PathFinder) if PathFinder in finders else len(finders), self)
-        sys.meta_path[:] = finders
-        for name in {file.path.stem for file in self._files}:
-            if "__plugin_file__" in getattr(sys.modules.get(name), "__dict__", ()):
-                self._former[name] = sys.modules.pop(name)
+    def _name_in_package(self, file: PluginFile) -> str | None:
+        return self._packages[file].name_of(file) if file in self._packages else None
+
+    def _import_names(self, file: PluginFile) -> set[str]:
+        return {file.path.stem, self._name_in_package(file) or file.path.stem}
+
+    def _spec_of(self, file: PluginFile) -> ModuleSpec:
+        spec = spec_from_file_location(self._name_in_package(file) or file.module_name, file.path)
+        assert spec is not None
+        return spec
 
     def _module_of(self, file: PluginFile) -> ModuleType:
         if file not in self._modules:
-            self._modules[file] = file.new_module()
+            module = self._modules[file] = file.new_module(self._spec_of(file))
+            # After a reload of an `__init__.py`, Python does not bind the submodules that it has already.
+            for name, submodule in list(sys.modules.items()):
+                parent, _, child = name.rpartition(".")
+                if parent == module.__name__ and file in self._packages:
+                    setattr(module, child, submodule)
         return self._modules[file]
+
+    def _run_after_package(self, file: PluginFile) -> None:
+        """Run the file. A package that it uses runs first, because that may import the file in turn."""
+        package = self._packages.get(file)
+        if package is not None and (file.path.name == INIT or imports_package(file, package.folder)):
+            try:
+                import_module(package.name_of(file))
+            except Exception as error:
+                if file not in self._modules:  # the file itself has failed
+                    raise
+                self._run_without_package(file, package, error)
+        self._run_once(file)
+
+    def _run_without_package(self, file: PluginFile, package: Package, error: Exception) -> None:
+        """Run a file whose package has raised `error`. It may need the package only for type checks."""
+        if file.path.name == INIT:
+            sys.modules[package.name_of(file)] = self._modules[file]
+        try:
+            self._run_once(file)
+        except Exception:  # noqa: BLE001 - the first error is the cause, and this one only its effect
+            raise error from None
 
     def _run_once(self, file: PluginFile) -> None:
         """Run the file in its module. If that fails, forget the module, so that the next try begins anew."""
@@ -91,6 +152,26 @@ class FileModules:
         except BaseException:
             self._begun.remove(file)
             # A file that it imports may have imported it in turn.
-            if sys.modules.get(file.path.stem) is self._modules.pop(file):
-                del sys.modules[file.path.stem]
+            module = self._modules.pop(file)
+            for name in self._import_names(file):
+                if sys.modules.get(name) is module:
+                    _withdraw(name)
             raise
+
+
+def _publish(name: str, module: ModuleType) -> None:
+    """Let imports of this name find the module."""
+    sys.modules[name] = module
+    parent, _, child = name.rpartition(".")
+    if parent in sys.modules:
+        vars(sys.modules[parent]).setdefault(child, module)
+
+
+def _withdraw(name: str) -> ModuleType:
+    """Remove and return an imported module, so that `from . import name` does not find it either."""
+    module = sys.modules.pop(name)
+    parent, _, child = name.rpartition(".")
+    attributes = getattr(sys.modules.get(parent), "__dict__", {})
+    if attributes.get(child) is module:
+        del attributes[child]
+    return module

@@ -16,7 +16,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
-from importlib.util import module_from_spec, spec_from_file_location
+from importlib.machinery import ModuleSpec
+from importlib.util import module_from_spec
 from pathlib import Path
 from types import ModuleType
 
@@ -24,7 +25,7 @@ from kruntimes_core.framework.hookspecs import hook_names
 from kruntimes_core.framework.host_api import NEWER_HOOKS
 from kruntimes_core.framework.plugin_registry.collectors import replacing_collectors
 from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
-from kruntimes_core.framework.plugin_registry.lost_hooks import without_prefix
+from kruntimes_core.framework.plugin_registry.lost_hooks import classes_with_hooks, without_prefix
 from kruntimes_core.framework.plugin_registry.wrong_group import plugin_name
 from kruntimes_core.model.messages import InputError, did_you_mean
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, read_file
@@ -133,16 +134,33 @@ class PluginFile:
         lines = [line for code, line in places if code.co_filename == str(self.path)]
         return f"{self.file}:{lines[-1]}" if lines else self.file
 
-    def new_module(self) -> ModuleType:
+    def instead(self, module: ModuleType) -> list[str]:
+        """Return `FILE.py:NAME` for each class with hooks that the file's module has, also by an import.
+
+        If a class is defined in or below this file's folder, name that file, because `dev` then watches it.
+        """
+        arguments = []
+        for name, value in classes_with_hooks(module).items():
+            defining = getattr(sys.modules.get(value.__module__), "__dict__", {})
+            path = Path(defining.get("__file__") or "")
+            if path.is_relative_to(self.path.parent) and defining.get(value.__name__) is value:
+                file = Path(self.file).parent / path.relative_to(self.path.parent)
+                arguments.append(f"{file}:{value.__name__}")
+            else:
+                arguments.append(f"{self.file}:{name}")
+        return arguments
+
+    def new_module(self, spec: ModuleSpec) -> ModuleType:
         """Return an empty module for the source, and add it to `sys.modules` under `module_name`."""
         name = self.module_name
-        spec = spec_from_file_location(name, self.path)
-        assert spec is not None
         # A script may import the modules beside it. Its folder goes last, so that they hide no others.
         if spec.submodule_search_locations is None and str(self.path.parent) not in sys.path:
             sys.path.append(str(self.path.parent))
         # dataclasses and pydantic look the module up while it runs.
         module = sys.modules[name] = module_from_spec(spec)
+        # A package keeps the name of its spec, from which Python derives the names of its submodules.
+        if spec.submodule_search_locations is None:
+            module.__name__ = name
         # This lets an error message find the plugin to which a running function belongs.
         vars(module)["__plugin_file__"] = self
         return module

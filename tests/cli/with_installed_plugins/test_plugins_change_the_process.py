@@ -270,7 +270,7 @@ def test_a_broken_plugin_that_is_off_by_default_stops_nothing_although_it_patche
     # The real gevent would break the import itself, before the class can be read.
     source = """
     import _thread, functools
-    _thread.start_new_thread = functools.partial(_thread.start_new_thread)
+    _thread.get_ident = functools.partial(_thread.get_ident)
 
     class Unused:
         on_by_default = False

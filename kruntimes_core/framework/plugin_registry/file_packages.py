@@ -1,0 +1,109 @@
+"""Finds the package around a plugin's file, so that the file's imports work as they do when installed."""
+
+from __future__ import annotations
+
+import ast
+import hashlib
+import os
+import sys
+from collections.abc import Container, Sequence
+from dataclasses import dataclass
+from importlib.machinery import PathFinder
+from importlib.util import find_spec
+from pathlib import Path
+
+from kruntimes_core.framework.plugin_registry.plugin_file import PluginFile
+
+INIT = "__init__.py"
+
+
+@dataclass(frozen=True, slots=True)
+class Package:
+    """A top-level package that has a plugin's file.
+
+    name: that of its folder, or a substitute if that name belongs to another module.
+    """
+
+    name: str
+    folder: Path
+
+    def name_of(self, file: PluginFile) -> str:
+        """Return the dotted name of a file in this package."""
+        parts = file.path.relative_to(self.folder).with_suffix("").parts
+        return ".".join((self.name, *parts)).removesuffix(".__init__")
+
+
+def packages_of(files: Sequence[PluginFile], reserved: Container[str]) -> dict[PluginFile, Package]:
+    """Return the package of each file that runs as a part of one.
+
+    reserved: the packages of the supplied plugins. Python finds a bundled one only after it was loaded.
+    """
+    folders = {file: folder for file in files if (folder := _top_folder(file.path))}
+    imported = {folder for file, folder in folders.items() if imports_package(file, folder)}
+    by_folder: dict[Path, Package] = {}
+    packages = {}
+    for file, folder in folders.items():
+        if folder not in by_folder:
+            taken = any(other.name == folder.name for other in by_folder.values())
+            name = folder.name
+            if taken or not _may_use_name(folder, files, reserved):
+                name = f"plugin_package_{hashlib.sha256(bytes(folder)).hexdigest()[:8]}"
+            by_folder[folder] = Package(name, folder)
+        package = by_folder[folder]
+        if file.path.name == INIT:
+            # It needs its package's name only for imports, and must not replace a module that is in use.
+            module = sys.modules.get(package.name_of(file))
+            if folder not in imported or (module is not None and not is_from_plugin_file(module)):
+                continue
+        packages[file] = package
+    return packages
+
+
+def imports_package(file: PluginFile, folder: Path) -> bool:
+    """Return whether a file has a relative import, or an absolute one of the package in the folder."""
+    modules = []
+    for node in ast.walk(ast.parse(file.source, file.file)):
+        if isinstance(node, ast.Import):
+            modules += [alias.name for alias in node.names]
+        elif isinstance(node, ast.ImportFrom):
+            if node.level:
+                return True
+            modules.append(node.module or "")
+    return any(module.partition(".")[0] == folder.name for module in modules)
+
+
+def is_from_plugin_file(module: object) -> bool:
+    """Return whether `PluginFile.new_module` has made this module."""
+    return "__plugin_file__" in getattr(module, "__dict__", ())
+
+
+def _top_folder(path: Path) -> Path | None:
+    """Return the folder of the outermost package around a file. Inner folders need no `__init__.py`."""
+    if "." in path.stem:
+        return None
+    top = None
+    for folder in path.parents:
+        if os.path.isfile(folder / INIT):
+            top = folder
+        elif top is not None:
+            break
+        if not folder.name.isidentifier():
+            break
+    return top
+
+
+def _may_use_name(folder: Path, files: Sequence[PluginFile], reserved: Container[str]) -> bool:
+    """Return whether a package can have the name of its folder without hiding another module."""
+    name = folder.name
+    if not name.isidentifier():
+        return False
+    if name in sys.modules:
+        origin = getattr(sys.modules[name], "__file__", None)
+    else:
+        # These folders are added to `sys.path` when their files run.
+        beside = [str(file.path.parent) for file in files if file.path.name != INIT]
+        spec = find_spec(name) or PathFinder.find_spec(name, beside)
+        if spec is None:
+            return name not in reserved
+        origin = spec.origin
+    return origin is not None and os.path.realpath(origin) == os.path.realpath(folder / INIT)

@@ -1,0 +1,16 @@
+"""Detects that gevent or eventlet has replaced Python's threads, which the scheduler cannot undo."""
+
+from __future__ import annotations
+
+# These references stay valid when ddtrace removes the modules from `sys.modules`.
+import _thread
+import inspect
+import threading
+
+
+def threads_are_greenlets() -> bool:
+    """Return whether the threads that the scheduler would start are greenlets.
+
+    Debuggers also wrap the function that starts a thread, but only greenlets need another `get_ident`.
+    """
+    return not (inspect.isbuiltin(_thread.get_ident) and inspect.isbuiltin(threading.get_ident))
