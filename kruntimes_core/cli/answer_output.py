@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from kruntimes_core.cli.older_documents import completed_answer
 from kruntimes_core.engine.decision_format import CandidateDocument
-from kruntimes_core.engine.decisions import HOST, INSUFFICIENT_CAPACITY
+from kruntimes_core.engine.decisions import HOST, INSUFFICIENT_CAPACITY, PLUGIN_ERROR
 from kruntimes_core.explanation import BasisSource, group_of
 from kruntimes_core.explanation.answer_format import (
     ActionDocument,
@@ -191,6 +191,8 @@ def _one_pod(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
 
 
 def _standing(candidate: CandidateDocument, best: PodGroupDocument) -> str:
+    if candidate["reason"] == PLUGIN_ERROR:
+        return f"is rejected because {candidate['plugin']} fails ({candidate['detail']})"
     if candidate["reason"]:
         return f"is rejected by {candidate['plugin'] or HOST} ({candidate['reason']})"
     total, first = candidate["total"], best["pods"][0]

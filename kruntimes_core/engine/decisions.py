@@ -7,7 +7,7 @@ its arguments may give another result. Stateful plugins are not called again: th
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -388,10 +388,29 @@ def candidates_document(
     filters = profile.implementing("filter")
     filtered = {pod: PodRejection(filters[no[0]].name, no[1]) for pod, no in verdicts.items() if no}
     rejected = {**decision.turned_down, **filtered}
+    if decision.error is not None:
+        rejected.update(error_rejections(decision.error, verdicts.keys() - rejected.keys()))
+        scored = {pod: scores for pod, scores in scored.items() if pod not in rejected}
     return [
         candidate_document(pod, chosen, rejected.get(pod), scored.get(pod), profile)
         for pod in sorted(verdicts)
     ]
+
+
+def error_rejections(error: PluginError, passing: Iterable[str]) -> dict[str, PodRejection]:
+    """Return the rejections that a document shows if a plugin has failed for one Pod, by the Pods' names.
+
+    passing: the Pods that nothing else rejects. A plan ends at the first failure, so the plugin may fail for
+    these too, and none is shown as feasible. Only `reserve` is called after all Pods have their results.
+    """
+    if not error.pod:
+        return {}
+    rejections = {}
+    if error.hook != "reserve":
+        detail = f"no Pod is chosen while {error.hook} fails for the Pod {error.pod}"
+        rejections = dict.fromkeys(passing, PodRejection(error.plugin, Reject(PLUGIN_ERROR, detail)))
+    rejections[error.pod] = PodRejection(error.plugin, Reject(PLUGIN_ERROR, error.problem))
+    return rejections
 
 
 def candidate_document(

@@ -85,12 +85,12 @@ class Runners:
 
 
 @contextmanager
-def as_plugin_error(plugin: ActivePlugin, hook: str) -> Iterator[None]:
-    """Turn any exception in the block into a `PluginError` that reports the plugin and the hook."""
+def as_plugin_error(plugin: ActivePlugin, hook: str, pod: str = "") -> Iterator[None]:
+    """Turn any exception in the block into a `PluginError` that reports the plugin, hook and Pod."""
     try:
         yield
     except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
-        raise plugin_calls.plugin_error(plugin, hook, error) from None
+        raise plugin_calls.plugin_error(plugin, hook, error, pod) from None
 
 
 def or_failure(call: Callable[[], T]) -> T | PluginFailure:

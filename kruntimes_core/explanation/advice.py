@@ -79,6 +79,8 @@ class Facts(NamedTuple):
     """The selectors of `StartTargets`, which are the same in all suggestions."""
     all_stale: bool = False
     """The result of `all_heartbeats_stale` for the Run's Runtime."""
+    deleted_uids: Mapping[str, str | None] = MappingProxyType({})
+    """The UID of each deleted Run that still uses capacity, by its name. A Run from a file may have none."""
 
 
 class _Action(NamedTuple):
@@ -168,7 +170,7 @@ def advice(answer: AnswerDocument, facts: Facts) -> list[ActionDocument]:
     """Return what to do, the best action first. Each has a `text`, and a `command` or None."""
     if facts.deleted_seconds is not None:
         overdue = facts.deleted_seconds >= DELETION_DUE_SECONDS
-        return _documents(_for_overdue_deletion(answer, answer["run"])) if overdue else []
+        return _documents(_for_overdue_deletion(answer, answer["run"], answer["uid"])) if overdue else []
     return _documents(_FOR_OUTDATED if facts.outdated else _actions(answer, facts))
 
 
@@ -294,13 +296,16 @@ def _for_overdue_start(answer: AnswerDocument, pod: str, run: str) -> Iterator[_
     )
 
 
-def _for_overdue_deletion(answer: AnswerDocument, run: str) -> Iterator[_Action]:
+def _for_overdue_deletion(answer: AnswerDocument, run: str, uid: str | None) -> Iterator[_Action]:
     yield _Action(
         f"repair the controller that should remove the finalizer of the deleted Run {run}",
         _command(answer, "kubectl", "get", "runs.kruntimes.io", run, "-o", "jsonpath={.metadata.finalizers}"),
         _ABOUT_FINALIZERS,
     )
-    patch = '{"metadata":{"finalizers":null}}'
+    # No patch may change these fields, so the API server refuses this one for a new Run of the same name.
+    # Where the UID is unknown, the grace period serves instead, because only a deleted Run has one.
+    precondition = {"uid": uid} if uid else {"deletionGracePeriodSeconds": 0}
+    patch = json.dumps({"metadata": {**precondition, "finalizers": None}}, separators=(",", ":"))
     yield _Action(
         f"remove the finalizers of {run}, if that controller is gone for good",
         _command(answer, "kubectl", "patch", "runs.kruntimes.io", run, "--type=merge", "-p", patch),
@@ -308,10 +313,11 @@ def _for_overdue_deletion(answer: AnswerDocument, run: str) -> Iterator[_Action]
     )
 
 
-def _for_stuck_runs(answer: AnswerDocument, obstacles: Obstacles) -> Iterator[_Action]:
+def _for_stuck_runs(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     """Yield the actions for the Runs in its way that should have gone or started by now."""
+    obstacles = facts.obstacles
     for run, _ in obstacles.deleted[:1]:
-        yield from _for_overdue_deletion(answer, run)
+        yield from _for_overdue_deletion(answer, run, facts.deleted_uids.get(run))
     for run, pod, _ in obstacles.unstarted[:1]:
         yield from _for_overdue_start(answer, pod, run)
 
@@ -346,7 +352,7 @@ def _for_limit(answer: AnswerDocument, limit: LimitDocument | None, facts: Facts
         ending, which = f"other Runs of {whose} end", f"the limit of {whose}"
     else:
         ending, which = f"other Runs end that count against the limit of {plugin}", "the limit"
-    yield from _for_stuck_runs(answer, facts.obstacles)
+    yield from _for_stuck_runs(answer, facts)
     if not never and not facts.obstacles.blocked:
         yield _Action(f"wait until {ending}; more Pods do not lift the limit")
     yield _Action(f"ask an operator to raise {which} in {plugin}")
@@ -405,7 +411,7 @@ def _for_waiting(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
 def _for_obstacles(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     """Yield the actions for a Run that later Runs keep passing, or that waits behind Runs that stay."""
     obstacles = facts.obstacles
-    yield from _for_stuck_runs(answer, obstacles)
+    yield from _for_stuck_runs(answer, facts)
     # A hold does not keep out the Runs that the order of the queue puts first.
     if not obstacles.staying and not obstacles.holds_enabled and not obstacles.passed_because_of:
         # A plan does not know the scheduler's plugins.

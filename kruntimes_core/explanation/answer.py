@@ -182,7 +182,7 @@ class Answer(Sliced[AnswerDocument]):
                 yield from self._find_obstacles(replays.surveyor, found)
                 yield from self._count_pods(Replays(replays.surveyor, replays.hurried), found)
             chosen = found.decision.pod.name if found.decision.pod is not None else None
-            found.candidates = yield from surveyed_candidates(found.survey, chosen)
+            found.candidates = yield from surveyed_candidates(found.survey, chosen, errors)
             found.groups = yield from candidate_groups(found.candidates)
         return self._document(found)
 
@@ -454,6 +454,7 @@ class Answer(Sliced[AnswerDocument]):
             limits_tenants=rejecting is not None and rejecting.group_label is not None,
             larger_runtimes=question.larger_runtimes(found.situation.run) if never else None,
             obstacles=found.obstacles,
+            deleted_uids={name: self._uid(uid) for name, uid in question.deleted_uids.items()},
             stale_heartbeats=question.stale_heartbeats,
             missing_targets=targets,
             all_stale=all_heartbeats_stale(pods.values()),

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from fractions import Fraction
 
 from kruntimes_core.engine.decision_format import CandidateDocument, ScoreDocument
-from kruntimes_core.engine.decisions import HOST, PLUGIN_ERROR, candidate_document
+from kruntimes_core.engine.decisions import HOST, PLUGIN_ERROR, candidate_document, error_rejections
 from kruntimes_core.explanation.answer_format import (
     FilterDocument,
     PodGroupDocument,
@@ -23,12 +24,17 @@ _NAMED_PODS = 5
 _NUMBER = re.compile(r"[0-9]{1,40}(?:\.[0-9]{1,40})?")
 
 
-def surveyed_candidates(survey: Survey, chosen: str | None) -> Pausing[list[SurveyedCandidateDocument]]:
+def surveyed_candidates(
+    survey: Survey, chosen: str | None, errors: Sequence[PluginError] = ()
+) -> Pausing[list[SurveyedCandidateDocument]]:
     """Return a document for each Pod of the survey, with the result of every filter.
 
     The chosen Pod comes first, then the other Pods that pass, by total score. The rejected Pods follow,
     beginning with those that passed the most filters.
+
+    errors: the failures of the plugins that the survey has left out.
     """
+    survey = _with_errors(survey, chosen, errors)
     candidates: list[SurveyedCandidateDocument] = []
     for pod in survey.results:
         made = candidate_document(
@@ -47,6 +53,22 @@ def surveyed_candidates(survey: Survey, chosen: str | None) -> Pausing[list[Surv
         )
 
     return sorted(candidates, key=rank)
+
+
+def _with_errors(survey: Survey, chosen: str | None, errors: Sequence[PluginError]) -> Survey:
+    """Return a survey like this one, in which no Pod passes for which a plugin has failed."""
+    for error in errors:
+        if error.pod not in survey.results or error.pod == chosen:
+            continue
+        # If the Run has a Pod already, the failure has not kept it from the others.
+        passing = () if chosen else survey.results.keys() - survey.rejected.keys()
+        failed = error_rejections(error, passing)
+        scores = {pod: scored for pod, scored in survey.scores.items() if pod not in failed}
+        results = dict(survey.results)
+        if error.hook == "filter":
+            results[error.pod] = {**results[error.pod], error.plugin: error}
+        survey = replace(survey, results=results, rejected=survey.rejected | failed, scores=scores)
+    return survey
 
 
 def _filter(survey: Survey, pod: str, plugin: str) -> FilterDocument:

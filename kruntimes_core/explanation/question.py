@@ -98,6 +98,8 @@ class Question:
     """The seconds since the bind for those of them that should have started, but are still Scheduled."""
     deleted: Mapping[str, float] = field(default_factory=dict)
     """The seconds since the deletion, for each deleted Run that is still active and may be in its way."""
+    deleted_uids: Mapping[str, str] = field(default_factory=dict)
+    """The UID of each Run in `deleted`."""
     waiters: Sequence[Waiter] = ()
     """The Runs that wait for the same Runtime; empty if this Run does not wait."""
     standing: Standing = field(default_factory=Standing)
@@ -222,7 +224,7 @@ class Questions:
         return replace(question, age_orders=found, unstarted=unstarted)
 
     def _with_deleted_runs(self, question: Question) -> Pausing[Question]:
-        """Return the question with its `deleted`."""
+        """Return the question with its `deleted` and `deleted_uids`."""
         if not self._runs.deleted_but_active:
             return question
         run = question.seen.run
@@ -231,16 +233,18 @@ class Questions:
         if not (question.competition.standings.limited or run.affinity.required):
             others = on_pods(others, run.namespace, question.situation.snapshot.pods)
         deleted = {}
+        uids = {}
         for start in range(0, len(others), RUNS_A_STEP):
             for other in others[start : start + RUNS_A_STEP]:
                 if other.namespace != run.namespace:
                     continue
                 entry = self._runs.named(other.namespace, other.run_name)
                 seconds = seconds_since_deletion(entry.observation, question.now) if entry else None
-                if seconds is not None:
+                if entry is not None and seconds is not None:
                     deleted[other.run_name] = seconds
+                    uids[other.run_name] = entry.run.uid
             yield
-        return replace(question, deleted=deleted)
+        return replace(question, deleted=deleted, deleted_uids=uids)
 
     def _scheduled_since(self, entry: RunEntry, now: datetime) -> datetime | None:
         """Return when a Run in the phase Scheduled was bound; None in another phase, or if it is unknown."""

@@ -260,7 +260,7 @@ class Surveyor:
                 given = call(pod, state.states[place], situation.run, situation.snapshot, watched)
                 result = plugin_calls.check_rejection(plugin, given)
             except BaseException as error:  # noqa: BLE001 - a filter may rely on those before it
-                result = in_time(plugin_calls.plugin_error(plugin, "filter", error))
+                result = in_time(plugin_calls.plugin_error(plugin, "filter", error, pod.name))
             yield plugin.name, result
 
     def _scorer(self, situation: Situation) -> Explainer:

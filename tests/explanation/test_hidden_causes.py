@@ -141,6 +141,7 @@ def test_a_deleted_run_that_a_finalizer_keeps_is_reported_for_both_runs(why, nam
     repair, remove = answer["explanation"]["actions"][:2]
     assert repair["command"].startswith("kubectl get runs.kruntimes.io stuck ")
     assert remove["command"].startswith("kubectl patch runs.kruntimes.io stuck ")
+    assert f'"uid":"{ask(scheduler, "stuck")["uid"]}"' in remove["command"]
     assert "stored artifacts" in remove["text"]
 
 

@@ -18,7 +18,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from itertools import chain
-from numbers import Real
+from numbers import Integral, Real
 from pathlib import PurePath
 from typing import Any
 
@@ -34,7 +34,9 @@ from kruntimes_core.framework.profile import (
     PluginError,
 )
 from kruntimes_core.model.messages import counted
+from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.quantity import Ratio
+from kruntimes_core.model.run import Run
 from kruntimes_core.model.validation import whole
 
 MAX_SCORE = 100
@@ -46,6 +48,15 @@ _OF_SIGNALS = "only works in main thread"
 _ORDERED = frozenset({int, str, Ratio})
 # The form of a reason: CamelCase as in Kubernetes, and no longer than a metav1.Condition allows.
 CAMEL_CASE = re.compile(r"[A-Z][A-Za-z0-9]{0,1023}")
+# What a hook reads instead of each part of a Kubernetes object.
+_INSTEAD_OF_PART = {
+    (RuntimePod, "metadata"): "pod.labels, pod.annotations or pod.name",
+    (RuntimePod, "spec"): "pod.node or pod.capacity",
+    (RuntimePod, "status"): "pod.available or pod.usage",
+    (Run, "metadata"): "run.labels, run.annotations or run.name",
+    (Run, "spec"): "run.request, run.runtime or run.timeout",
+    (Run, "status"): "run.attempt",
+}
 
 # All arguments of each hook, in the order in which the scheduler passes them to `positional`. `score` has the
 # same as `filter`. The arguments of `prefilter` are looked up by name instead.
@@ -76,13 +87,16 @@ def positional(hook: Hook, canonical: Sequence[str]) -> Callable[..., Any]:
     return lambda *arguments: hook.function(*[arguments[place] for place in places])
 
 
-def plugin_error(plugin: ActivePlugin, hook: str, error: BaseException) -> PluginError:
+def plugin_error(plugin: ActivePlugin, hook: str, error: BaseException, pod: str = "") -> PluginError:
     """Return a `PluginError` that attributes `error` to this plugin and hook.
 
-    An error that is a `PluginError` already is returned unchanged, and a `KeyboardInterrupt` is raised again.
+    An error that is a `PluginError` already is not wrapped, and a `KeyboardInterrupt` is raised again.
     The full traceback is attached if `KRUNTIMES_DEBUG` is set.
+
+    pod: the name of the Pod for which the hook failed, if there is one.
     """
     if isinstance(error, PluginError):
+        error.pod = pod
         return error
     if isinstance(error, KeyboardInterrupt):
         raise error
@@ -97,6 +111,8 @@ def plugin_error(plugin: ActivePlugin, hook: str, error: BaseException) -> Plugi
     if not problem:
         problem = describe(error)
     attributed = plugin.error(hook, problem, overtime, place)
+    if not overtime:  # the calls for other Pods may have used up the time
+        attributed.pod = pod
     if os.environ.get("KRUNTIMES_DEBUG"):
         attributed.traceback = "".join(traceback.format_exception(error))
     return attributed
@@ -300,8 +316,17 @@ def _scores(plugin: ActivePlugin, hook: str, values: list[Any], verb: str, advic
         try:
             scores.append(whole("a score", value, 0, MAX_SCORE))
         except (TypeError, ValueError):
-            raise InvalidResultError(plugin, hook, f"{verb} {safe_repr(value)}", advice) from None
+            if hook == "score" and _is_fractional(value):
+                advice += ", or add a `normalize` hook that turns the scores into such ints"
+            raise InvalidResultError(
+                plugin, hook, f"{verb} {safe_repr(value)}", advice, len(scores)
+            ) from None
     return scores
+
+
+def _is_fractional(value: Any) -> bool:
+    """Return whether a score is a number such as a float, which is valid if the plugin has `normalize`."""
+    return isinstance(value, Real) and not isinstance(value, Integral) and can_be_ordered(value)
 
 
 def can_be_ordered(value: Any) -> bool:
@@ -343,7 +368,17 @@ def describe(error: BaseException) -> str:
         # Plugins run on threads of their own, so that a hook that hangs can be abandoned.
         return "it handles signals, which belong to the scheduler: remove that"
     name = _name(error)
-    return one_line(f"{name}: {text}" if text else name)
+    return one_line(f"{name}: {text}{_attribute_hint(error)}" if text else name)
+
+
+def _attribute_hint(error: BaseException) -> str:
+    """Return what to read instead if a plugin took a Pod or a Run for a Kubernetes object, or else ""."""
+    # Only exact types are accepted, so that no code of the plugin runs here.
+    if type(error) is AttributeError and type(error.name) is str:
+        for (kind, part), instead in _INSTEAD_OF_PART.items():
+            if type(error.obj) is kind and error.name == part:
+                return f"; use an attribute such as {instead}"
+    return ""
 
 
 def safe_repr(value: object) -> str:

@@ -20,7 +20,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from operator import attrgetter
 from typing import Any
 
-from kruntimes_core.framework.profile import ActivePlugin, Profile
+from kruntimes_core.framework.profile import ActivePlugin, InvalidResultError, Profile
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.plan_results import PodScores
 from kruntimes_core.framework.runtime.pod_set import bits_of, members
@@ -297,14 +297,16 @@ class Scorers:
         totals = [0] * len(order)
         for cache, results in zip(self.caches, scores, strict=True):
             raw = [results.raw[position] for position in order]
-            values = _normalized(cache, inputs, raw)
+            values = _normalized(cache, inputs, raw, order)
             weight = cache.plugin.weight
             totals = [total + value * weight for total, value in zip(totals, values, strict=True)]
             normalized.append(values)
         return normalized, totals
 
 
-def _normalized(scorer: HookCache[CachedScores], inputs: PlanInputs, raw: list[Any]) -> list[int]:
+def _normalized(
+    scorer: HookCache[CachedScores], inputs: PlanInputs, raw: list[Any], order: Sequence[int]
+) -> list[int]:
     """Return what the scorer's `normalize` makes of the raw scores, or these themselves if it has none."""
     plugin = scorer.plugin
     hook = plugin.hooks.get("normalize")
@@ -316,4 +318,7 @@ def _normalized(scorer: HookCache[CachedScores], inputs: PlanInputs, raw: list[A
         result = normalize(tuple(raw), state, inputs.run, inputs.snapshot)
         return plugin_calls.check_normalized_scores(plugin, result, len(raw))
     except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
-        raise plugin_calls.plugin_error(plugin, "normalize", error) from None
+        pod = ""
+        if isinstance(error, InvalidResultError) and error.index is not None:
+            pod = inputs.pods.pod(order[error.index]).name
+        raise plugin_calls.plugin_error(plugin, "normalize", error, pod) from None

@@ -283,7 +283,8 @@ class Planner:
             self._note(decision.error)
 
     def _note(self, error: PluginError) -> None:
-        if error.with_place not in {known.with_place for known in self.plugin_errors}:
+        # The same failure for another Pod is not reported again.
+        if (error.args, error.place) not in {(known.args, known.place) for known in self.plugin_errors}:
             self.plugin_errors.append(error)
 
     def _plugins(self) -> list[PluginDocument]:

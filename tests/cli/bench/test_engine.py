@@ -242,8 +242,8 @@ def test_a_broken_plugin_gives_a_one_line_error(
     shown = capsys.readouterr()
     assert shown.out == ""
     assert shown.err == (
-        "error: plugin Broken (fake-broken 1.0) failed in filter: LookupError: no such thing:"
-        " correct it, or disable it with --config\n"
+        "error: plugin Broken (fake-broken 1.0) failed in filter: LookupError: no such thing"
+        " (for the Pod pod-0-00000): correct it, or disable it with --config\n"
     )
 
 

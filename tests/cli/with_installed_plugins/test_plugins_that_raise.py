@@ -55,7 +55,8 @@ def test_plan_names_the_line_of_the_plugins_own_code(tmp_path: Path, cluster: Pa
     shown = site.plan("-f", cluster)
     error, _ = shown.stderr.splitlines()
     assert error.startswith(f"error: {says}")
-    assert f", at {place}; its Runs stay Pending" in error
+    pod = " (for the Pod py-0)" if KINDS[kind][0] in ("filter", "score", "reserve") else ""
+    assert f", at {place}{pod}; its Runs stay Pending" in error
     assert (shown.returncode, "Traceback" in shown.stderr) == (2, False)
 
 
@@ -77,6 +78,7 @@ def test_dev_reports_a_failing_filter_and_exits_when_no_run_can_be_placed(tmp_pa
     shown = site.run("dev", "--runs=2", "--exit-when-done")
     warning, last = shown.stderr.splitlines()
     assert f" WARNING {says}" in warning
+    assert " (for the Pod " in warning
     assert warning.endswith(f" at={place} run=default/run-0001")
     assert last == "error: no Run has moved for 10 s, and 2 Runs cannot be placed: Broken fails in filter"
     assert (shown.returncode, shown.stdout.splitlines()[-1][:21]) == (1, "2 Runs: 2 not ended; ")

@@ -100,7 +100,8 @@ def test_the_problem_is_reported_once_with_what_to_do(hook: str, hooks: dict[str
         planned(**hooks)
     error = raised.value
     assert (error.plugin, error.hook, error.problem, error.overtime) == ("Fake", hook, problem, False)
-    assert str(error) == f"plugin Fake (fake-fake 1.0) failed in {hook}: {problem}"
+    said = str(error).removesuffix(f" (for the Pod {error.pod})")
+    assert said == f"plugin Fake (fake-fake 1.0) failed in {hook}: {problem}"
 
 
 @pytest.mark.parametrize(

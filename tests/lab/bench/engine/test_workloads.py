@@ -95,7 +95,7 @@ def test_a_broken_plugin_is_named(name: str, means_of: MakeMeans, tiny: Shape) -
         raise LookupError("no such thing")
 
     broken = means_of(profiles_of(fake_plugin("Broken", filter=fail)))
-    with pytest.raises(InputError, match=r"^plugin Broken .* failed in filter: LookupError: no such thing: "):
+    with pytest.raises(InputError, match=r"^plugin Broken .* failed in filter: LookupError: no such thing "):
         list(TIMED[name].samples(tiny, broken, 1))
 
 
