@@ -108,3 +108,31 @@ def test_an_invalid_default_is_refused_without_its_value(output, command, code, 
     shown = output(command, f"{field}, min_length=40, validate_default=True)", code)
     assert VALUE not in shown
     assert "arguments.token must have at least" in shown
+
+
+FAILS_FOR_THE_TOKEN = """
+import os
+from pydantic import BaseModel
+from kruntimes_core import hookimpl
+
+class Billing:
+    class Arguments(BaseModel):
+        token: str = os.environ["BILLING_TOKEN"]
+
+    def __init__(self, arguments):
+        self.token = arguments.token
+
+    @hookimpl
+    def filter(self, pod, run):
+        if run.labels.get("account") == self.token:
+            raise ValueError("a finding would show the labels of this Run")
+"""
+
+
+@pytest.mark.heavy
+@pytest.mark.usefixtures("output")
+def test_the_check_makes_no_sample_run_from_the_secret(capsys):
+    Path("billing.py").write_text(FAILS_FOR_THE_TOKEN)
+    code = main(["plugins", "check", "--plugin", "billing.py"])
+    assert VALUE not in "".join(capsys.readouterr())
+    assert code == 0

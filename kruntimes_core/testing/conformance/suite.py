@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
-from kruntimes_core.framework.configuration.arguments import masked
+from kruntimes_core.framework.configuration.arguments import from_environment, masked
 from kruntimes_core.framework.hookspecs import hook_names
 from kruntimes_core.framework.host_api import HOST_APIS
 from kruntimes_core.framework.plugin_registry import (
@@ -222,7 +222,8 @@ class _Suite:
         model = self._loaded.declaration.arguments
         defaults = {name: one.default for name, one in model.model_fields.items()} if model else {}
         given = masked(model, defaults | dict(self._arguments or {}))
-        words = re.findall(r"[-\w.]+", " ".join(texts_in(list(given.values()))))
+        texts = [text for text in texts_in(list(given.values())) if not from_environment(text)]
+        words = re.findall(r"[-\w.]+", " ".join(texts))
         return [
             *words,
             *(one for one in self._own.texts(self._observer.executed) if one not in self._plugin.reasons),
