@@ -10,6 +10,7 @@ from kruntimes_core.cli.answer_output import OUTCOME_COLOURS, candidate_table
 from kruntimes_core.cli.competition_output import competition_lines
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.engine.decision_format import DecisionDocument
+from kruntimes_core.engine.decisions import PLUGIN_ERROR
 from kruntimes_core.explanation import alike, group_of
 from kruntimes_core.explanation.queue_document import outage_of
 from kruntimes_core.explanation.queue_format import StandingsDocument
@@ -121,6 +122,8 @@ def _explanation(decisions: Iterable[ExplainedDecision], screen: Screen, *, all_
         if candidates:
             rows = [[candidate] for candidate in candidates] if all_pods else alike(candidates)
             yield from candidate_table(map(group_of, rows), len(candidates), screen)
+        elif decision["reason"] == PLUGIN_ERROR:
+            yield f"{_INDENT}no candidates, because a plugin failed"
         else:
             yield f"{_INDENT}no candidates"
 

@@ -32,7 +32,7 @@ from kruntimes_core.explanation.answer_format import (
 )
 from kruntimes_core.explanation.answer_reading import waiting_helps
 from kruntimes_core.explanation.backlog import Backlog, backlog_of
-from kruntimes_core.explanation.candidates import candidate_groups, surveyed_candidates
+from kruntimes_core.explanation.candidates import candidate_groups, surveyed_candidates, with_errors
 from kruntimes_core.explanation.changes import (
     AddPod,
     Change,
@@ -182,7 +182,8 @@ class Answer(Sliced[AnswerDocument]):
                 yield from self._find_obstacles(replays.surveyor, found)
                 yield from self._count_pods(Replays(replays.surveyor, replays.hurried), found)
             chosen = found.decision.pod.name if found.decision.pod is not None else None
-            found.candidates = yield from surveyed_candidates(found.survey, chosen, errors)
+            found.survey = with_errors(found.survey, chosen, errors)
+            found.candidates = yield from surveyed_candidates(found.survey, chosen)
             found.groups = yield from candidate_groups(found.candidates)
         return self._document(found)
 

@@ -24,17 +24,12 @@ _NAMED_PODS = 5
 _NUMBER = re.compile(r"[0-9]{1,40}(?:\.[0-9]{1,40})?")
 
 
-def surveyed_candidates(
-    survey: Survey, chosen: str | None, errors: Sequence[PluginError] = ()
-) -> Pausing[list[SurveyedCandidateDocument]]:
+def surveyed_candidates(survey: Survey, chosen: str | None) -> Pausing[list[SurveyedCandidateDocument]]:
     """Return a document for each Pod of the survey, with the result of every filter.
 
     The chosen Pod comes first, then the other Pods that pass, by total score. The rejected Pods follow,
     beginning with those that passed the most filters.
-
-    errors: the failures of the plugins that the survey has left out.
     """
-    survey = _with_errors(survey, chosen, errors)
     candidates: list[SurveyedCandidateDocument] = []
     for pod in survey.results:
         made = candidate_document(
@@ -55,8 +50,11 @@ def surveyed_candidates(
     return sorted(candidates, key=rank)
 
 
-def _with_errors(survey: Survey, chosen: str | None, errors: Sequence[PluginError]) -> Survey:
-    """Return a survey like this one, in which no Pod passes for which a plugin has failed."""
+def with_errors(survey: Survey, chosen: str | None, errors: Sequence[PluginError]) -> Survey:
+    """Return a survey like this one, in which no Pod passes for which a plugin has failed.
+
+    errors: the failures of the plugins that the survey has left out.
+    """
     for error in errors:
         if error.pod not in survey.results or error.pod == chosen:
             continue

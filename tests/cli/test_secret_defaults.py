@@ -107,7 +107,8 @@ def test_the_schema_keeps_an_ordinary_default_beside_a_nested_secret(output):
 def test_an_invalid_default_is_refused_without_its_value(output, command, code, field):
     shown = output(command, f"{field}, min_length=40, validate_default=True)", code)
     assert VALUE not in shown
-    assert "arguments.token must have at least" in shown
+    problem = "is too short" if field.startswith("SecretStr") else "must have at least 40"
+    assert f"arguments.token {problem}" in shown
 
 
 FAILS_FOR_THE_TOKEN = """

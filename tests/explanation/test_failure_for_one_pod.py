@@ -63,6 +63,11 @@ def test_the_answer_reports_the_pod(rule, names, bad):
     assert (candidate["filters"][-1]["verdict"] == "failed") == ("filter" in RULES[rule](()))
 
 
+def test_the_table_of_filters_counts_the_pod_as_failed():
+    step = ask(decided(**RULES["filter raises"]({"py-1"})))["funnel"][-1]
+    assert (step["after"], step["reasons"]) == (2, {"PluginError": 1})
+
+
 def test_a_second_bad_pod_is_not_feasible_either():
     answer = ask(decided(**RULES["invalid score"]({"py-0", "py-2"})))
     assert {group["verdict"] for group in answer["groups"]} == {"rejected"}
@@ -133,5 +138,7 @@ def test_a_plan_reports_the_same_failure_for_many_pods_once(tmp_path, capsys):
         "def score(pod, run): return -10 if pod.name == run.name else 1\n"
     )
     files = ["-f", str(tmp_path / "dump.json"), "--plugin", str(tmp_path / "namesake.py")]
-    main(["plan", *files, "--now", scheduler.now.wall.isoformat()])
-    assert capsys.readouterr().err.count("(for the Pod py-") == 1
+    main(["plan", *files, "--explain", "--now", scheduler.now.wall.isoformat()])
+    shown = capsys.readouterr()
+    assert shown.out.count("no candidates, because a plugin failed") == len(NAMES)
+    assert shown.err.count("(for the Pod py-") == 1

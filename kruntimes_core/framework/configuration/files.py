@@ -136,7 +136,8 @@ def worded(message: str, value: object, kind: str = "", *, hidden: bool = False)
         message = message.replace(opening, ours)
     message = message[:1].lower() + message[1:]
     if hidden and not isinstance(value, list | dict):
-        return _PLAINER.get(kind, message)
+        # pydantic reports a secret text that is too short as if it were a list.
+        return "is too short" if kind == "too_short" else _PLAINER.get(kind, message)
     return message if kind in _COMPLETE else f"{_PLAINER.get(kind, message)}, not {what(value)}"
 
 
