@@ -56,7 +56,8 @@ def answer_lines(
     if not explained[
         "sentences"
     ]:  # a scheduler of release 0.2.0 has its advice in the summary and the tables
-        explained, wide = {"sentences": [answer["summary"]], "actions": []}, True
+        explained = {"sentences": [answer["summary"]], "actions": []}
+        wide = True
     colour = "red" if answer["tier"] in ("never", "error") else OUTCOME_COLOURS.get(answer["outcome"])
     first, *others = explained["sentences"]
     yield from (screen.painted(line, colour) for line in _prose(first, screen))
@@ -195,7 +196,8 @@ def _standing(candidate: CandidateDocument, best: PodGroupDocument) -> str:
         return f"is rejected because {candidate['plugin']} fails ({candidate['detail']})"
     if candidate["reason"]:
         return f"is rejected by {candidate['plugin'] or HOST} ({candidate['reason']})"
-    total, first = candidate["total"], best["pods"][0]
+    total = candidate["total"]
+    first = best["pods"][0]
     if candidate["pod"] == first or best["total"] is None:
         return f"is {candidate['verdict']}, with a total of {total}"
     if total == best["total"] and first < candidate["pod"]:

@@ -199,7 +199,8 @@ def both_failed(planning: InputError, problem: str, asking: Exception | None) ->
     problem: why the scheduler gave none. asking: the error behind that, if there was one. If the API server
     failed both in the same way, as it does for a user without permissions, the cause is told only once.
     """
-    first, second = asking and asking.__cause__, planning.__cause__
+    first = asking and asking.__cause__
+    second = planning.__cause__
     same = isinstance(first, ApiFailure) and isinstance(second, ApiFailure) and first.kind is second.kind
     return InputError(str(planning) if same else f"{planning}; {problem}")
 

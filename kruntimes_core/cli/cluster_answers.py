@@ -120,7 +120,8 @@ class ClusterAnswers:
 
     def _compared(self, answer: AnswerDocument, theirs: _Setup | None) -> AnswerDocument:
         """Returns the answer with notes about packages, and for a plan settings, unlike the scheduler's."""
-        notes, planned = answer["basis"]["notes"], answer["basis"]["source"] != BasisSource.HOST
+        notes = answer["basis"]["notes"]
+        planned = answer["basis"]["source"] != BasisSource.HOST
         if theirs is None:
             if planned:
                 notes.append("the scheduler may have other plugins or another configuration than this plan")
@@ -151,7 +152,8 @@ def _other_packages(ours: _Setup, theirs: _Setup) -> Iterator[str]:
 
 def _other_settings(ours: _Setup, theirs: _Setup) -> Iterator[str]:
     """Yields a clause for each plugin that is active on one side only, and one for other differences."""
-    here, there = active_versions(ours[0]), active_versions(theirs[0])
+    here = active_versions(ours[0])
+    there = active_versions(theirs[0])
     for name in sorted(here.keys() ^ there.keys()):
         yield f"{name} is active only {'here' if name in here else 'there'}"
     our_settings = _without_disabled(ours[1])

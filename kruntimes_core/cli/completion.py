@@ -14,7 +14,8 @@ from kruntimes_core.cli.short_options import KubectlStyleCommand
 
 _SHELLS: dict[str, type[ShellComplete]] = {"bash": BashComplete, "zsh": ZshComplete, "fish": FishComplete}
 # The last line of the output for kubectl: cobra's ShellCompDirectiveDefault and ShellCompDirectiveNoFileComp.
-_OFFER_FILES, _OFFER_NO_FILES = ":0", ":4"
+_OFFER_FILES = ":0"
+_OFFER_NO_FILES = ":4"
 
 
 @click.command(

@@ -63,7 +63,8 @@ def validate(file: str, plugin_files: tuple[PluginFile, ...]) -> Exit:
         note_waiting("a configuration")
         configuration = load_configuration(read_stream(sys.stdin.buffer, name, SETTINGS_BYTES), name)
     else:
-        name, configuration = file, configuration_from(file)
+        name = file
+        configuration = configuration_from(file)
     registry = PluginRegistry(files=plugin_files)
     profiles = with_time_limit(registry.current).call(lambda: build_profiles(configuration, registry))
     named = ", ".join(f"{one.name} ({counted(len(one.plugins), 'plugin')})" for one in profiles.all)
@@ -136,7 +137,8 @@ def _account(_: click.Context, __: click.Parameter, given: str | None) -> tuple[
     from kruntimes_core.model.fields import is_subdomain
 
     namespace, _colon, name = given.partition(":")
-    namespace, name = NAMESPACE_KIND.without_kind(namespace), SERVICE_ACCOUNT.without_kind(name)
+    namespace = NAMESPACE_KIND.without_kind(namespace)
+    name = SERVICE_ACCOUNT.without_kind(name)
     if "." in namespace or not (is_subdomain(namespace) and is_subdomain(name)):
         raise click.BadParameter(f"{quoted(given)} is not NAMESPACE:NAME, as in {_ACCOUNT}")
     return namespace, name

@@ -24,7 +24,8 @@ from kruntimes_core.output.text import printable
 from kruntimes_core.plugin_execution.process_end import ProcessEnd
 
 # The name by which kubectl finds the command, and the words with which its users call it.
-_KUBECTL_PLUGIN, _BY_KUBECTL = "kubectl-kruntimes", "kubectl kruntimes"
+_KUBECTL_PLUGIN = "kubectl-kruntimes"
+_BY_KUBECTL = "kubectl kruntimes"
 _SCHEDULER = "kruntimes-scheduler"
 """Under this name the program is `kruntimes scheduler` alone, like the reference scheduler's binary."""
 _KUBECTL_COMPLETION = "kubectl_complete-kruntimes"

@@ -19,7 +19,8 @@ def without_size(action: ActionDocument) -> ActionDocument:
     Up to release 0.5.0, a scheduler computes a size from the Pods that it sees. Under a quota, that size can
     be below `spec.replicas`. If the text does not say how many Pods to add, the command is left out.
     """
-    text, scale = action["text"], _SCALE_TO_SIZE.fullmatch(action["command"] or "")
+    text = action["text"]
+    scale = _SCALE_TO_SIZE.fullmatch(action["command"] or "")
     if scale is None:
         return action
     start, size, namespace = scale.groups()

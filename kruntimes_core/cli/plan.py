@@ -215,7 +215,8 @@ def _answers(
     """
     from kruntimes_core.explanation import BasisSource, WhatIf
 
-    source, plain = BasisSource.LIVE if words else BasisSource.FILE, replace(options, what_if=WhatIf())
+    source = BasisSource.LIVE if words else BasisSource.FILE
+    plain = replace(options, what_if=WhatIf())
     answers = []
     for run in (find(world.find) for find in named):
         answer = planner.answer(run, plain, source, options.what_if)
@@ -302,12 +303,14 @@ def _planned(
     if lacking := ", ".join(sorted(reading.dumped_plugins - active)):
         advice = "to plan as it does, give its --config, and install its plugins or give them with --plugin"
         print_notes([f"warning: active in the dump's scheduler, but not here: {lacking}; {advice}"])
-    world, runs = reading.world, [run(reading.world.find) for run in named]
+    world = reading.world
+    runs = [run(reading.world.find) for run in named]
     if what_if.changes:
         what_if.check(
             profiles.all, {seen.pod.name for seen in world.pods if namespace in (None, seen.pod.namespace)}
         )
-        world, profiles = changed_objects(world, what_if, runs, at), changed_profiles(profiles, what_if)
+        world = changed_objects(world, what_if, runs, at)
+        profiles = changed_profiles(profiles, what_if)
     words = None
     if access is not None:
         from kruntimes_core.cli.live_planner import live_input

@@ -34,7 +34,8 @@ _HEADINGS = ("RUN", "RUNTIME", "OUTCOME", "POD", "REASON")
 _WIDE_HEADINGS = ("UNTIL", "NEVER-FITS", "UID")
 _CAUSE_HEADINGS = ("NAMESPACE", "RUNTIME", "REASON", "FITS", "RUNS")
 _SHOWN_CAUSES = 20
-_AVAILABLE, _DRAINED = "Available", "PodDrained"
+_AVAILABLE = "Available"
+_DRAINED = "PodDrained"
 _INDENT = "  "
 _INVALID_RESOURCES = "InvalidResources"
 
@@ -130,7 +131,8 @@ def _explanation(decisions: Iterable[ExplainedDecision], screen: Screen, *, all_
 
 def _heading(decision: DecisionDocument) -> str:
     run = f"{decision['namespace']}/{decision['run']} (runtime {decision['runtime']})"
-    outcome, reason = decision["outcome"], decision["reason"]
+    outcome = decision["outcome"]
+    reason = decision["reason"]
     more = f" on {decision['pod']}" if decision["pod"] else f", {reason}" if reason != outcome else ""
     return printable(f"{run}: {outcome}{more}")
 
@@ -197,7 +199,8 @@ def guessed_usage(unreadable: Iterable[Unreadable], namespace: str | None) -> It
     It is not an error: the plan is what the scheduler would do all the same.
     """
     for found in unreadable:
-        seen, invalid = found.observation, found.observation.invalid
+        seen = found.observation
+        invalid = found.observation.invalid
         guessed = seen.active and invalid and invalid.reason == _INVALID_RESOURCES
         if guessed and namespace in (None, seen.run.namespace):
             yield f"warning: {found}; of its requests, only what can be read counts as in use"

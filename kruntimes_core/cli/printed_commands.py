@@ -28,7 +28,8 @@ def on_cluster(command: str, cluster: ClusterOptions) -> str:
     """
     words = shlex.split(command)
     end = words.index("--") if "--" in words else len(words)
-    own, other = words[:end], words[end:]
+    own = words[:end]
+    other = words[end:]
     return shlex.join([*own, *_options(own, cluster), *other, *_options(other[1:], cluster)])
 
 

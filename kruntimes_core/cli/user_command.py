@@ -97,7 +97,8 @@ class _Bystander:
 
     def end(self) -> int:
         """End the process by closing its input. Returns minus the number of a signal that it got, or 0."""
-        process, self._process = self._process, None
+        process = self._process
+        self._process = None
         if process is None:
             return 0
         # Ctrl-Z may have stopped it.

@@ -89,7 +89,8 @@ def _stored(write: Write, run: Mapping[str, object], decoder: Decoder) -> WriteR
 
 def _other_fields(write: Write, stored: Mapping[str, object]) -> list[str]:
     """Return the status fields that the write is meant to set, and that were not stored as written."""
-    written, fields = write.body["status"], ["phase"]
+    written = write.body["status"]
+    fields = ["phase"]
     if write.kind in (WriteKind.MESSAGE, WriteKind.WITHDRAW):
         fields.append("message")
     elif write.kind is WriteKind.BIND:

@@ -122,7 +122,8 @@ class MissingPermissions:
         refused = {key: one.timer.lasts for key, one in self._refusals.items() if key[0] in _UNSEEN}
         kinds = {_text(permission, "", lasts) for (permission, _), lasts in refused.items()}
         names = {_text(*key, lasts) for key, lasts in refused.items()}
-        text, without_names = "; ".join(sorted(names)), "; ".join(sorted(kinds))
+        text = "; ".join(sorted(names))
+        without_names = "; ".join(sorted(kinds))
         if not leading or namespaces - {namespace for _, namespace in refused}:
             return HealthCheck("permissions", note=text, without_names=without_names)
         return HealthCheck("permissions", text, without_names=without_names)

@@ -73,7 +73,8 @@ class PodLookups:
 def pod_named(name: str, body: object, now: datetime) -> PodFound | PodNotFound:
     """Return what a list shows of the Pod with this name. Raises `ApiFailure` unless it is complete."""
     fields = members(body)
-    items, more = fields.get("items"), members(fields.get("metadata")).get("continue")
+    items = fields.get("items")
+    more = members(fields.get("metadata")).get("continue")
     if fields.get("kind") != "PodList" or not isinstance(items, list) or more:
         raise _incomplete()
     for pod in map(members, items):

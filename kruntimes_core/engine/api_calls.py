@@ -419,7 +419,8 @@ class CallQueue:
         If `read` was called again while it was in flight, queue another read and return False.
         """
         calls = self._calls[entry]
-        again, calls.read_again = calls.read_again, False
+        again = calls.read_again
+        calls.read_again = False
         calls.reading = calls.read_urgent = calls.read_sent = False
         if again:
             self.read(entry)
@@ -439,7 +440,8 @@ class CallQueue:
 
     def waits_for_turn(self, entry: RunEntry) -> bool:
         """Return whether a read or write of this Run is queued, and waits only for other Runs' calls."""
-        calls, pending = self._calls.get(entry), self.pending(entry)
+        calls = self._calls.get(entry)
+        pending = self.pending(entry)
         if calls is None:
             return False
         if calls.reading and not calls.read_sent:

@@ -89,7 +89,8 @@ class Cause(NamedTuple):
 RETRY_DELAY = Cause(None, HOST, "RetryDelay", "the delay before the next attempt has not ended")
 WRITE_FAILED = Cause(Tier.ERROR, HOST, "FailedUpdateStatus", "the decision cannot be written")
 # The reasons in a Run's history for a decision that did not take effect.
-WRITE_REFUSED, WRITE_CONFLICT = "WriteRefused", "WriteConflict"
+WRITE_REFUSED = "WriteRefused"
+WRITE_CONFLICT = "WriteConflict"
 _REFUSALS = (WRITE_REFUSED, WRITE_CONFLICT)
 _WRITTEN = (Outcome.SCHEDULED, Outcome.FAILED, Outcome.CANCELLED)
 """The outcomes that take effect only by a write."""
@@ -161,7 +162,9 @@ def with_decision(history: History, decision: Decision, at: datetime, woken_by: 
 
     Return it unchanged if the decision has no Pod, and has the same outcome and reason as the last entry.
     """
-    outcome, reason, pod = decision.outcome, decision.reason, decision.pod
+    outcome = decision.outcome
+    reason = decision.reason
+    pod = decision.pod
     if history and pod is None and history[-1][1] is outcome and history[-1][2] == reason:
         return history
     return (*history[1 - HISTORY_LENGTH :], (at, outcome, reason, pod.name if pod else None, woken_by))
@@ -345,7 +348,8 @@ def plugin_document(plugin: ActivePlugin) -> PluginDocument:
 
 def decision_document(decision: Decision, uid: Uid, never: bool) -> DecisionDocument:
     """Return the entry of a decision in the plan document, without its candidate Pods."""
-    run, pod = decision.run, decision.pod
+    run = decision.run
+    pod = decision.pod
     scheduled = pod is not None and decision.outcome is Outcome.SCHEDULED
     until = decision.until if decision.outcome is Outcome.BACKOFF else None
     return {
@@ -372,13 +376,16 @@ def candidates_document(
     is called. The list is empty if the decision has no snapshot, or if the filters' results were not kept and
     cannot be reproduced.
     """
-    profile, snapshot = decision.profile, decision.snapshot
+    profile = decision.profile
+    snapshot = decision.snapshot
     if profile is None or snapshot is None or (decision.error is not None and decision.error.hook == "admit"):
         return []
     if (refusal := decision.not_admitted) is not None:
         everywhere = PodRejection(refusal.plugin, Reject(refusal.reason, refusal.limit or None))
         return [candidate_document(pod, None, everywhere, None, profile) for pod in sorted(snapshot.pods)]
-    verdicts, scored, excluded = decision.verdicts or {}, decision.scores or {}, decision.turned_down.keys()
+    verdicts = decision.verdicts or {}
+    scored = decision.scores or {}
+    excluded = decision.turned_down.keys()
     with suppress(PluginError):
         if decision.verdicts is None and profile.repeatable:
             verdicts, scored = explainer_of(profile).explain(decision.run, snapshot, excluded)

@@ -165,7 +165,8 @@ class QueueListing:
         heaps: defaultdict[Hashable, list[tuple[int, Order, int]]] = defaultdict(list)
         for position, member in enumerate(self._members):
             if member.bucket in self._indexes:
-                tenant, due = self._tenant_of(member.entry.run), max(member.until or 0, self._now.ticks)
+                tenant = self._tenant_of(member.entry.run)
+                due = max(member.until or 0, self._now.ticks)
                 key = member.bucket.key
                 line = None if tenant is None else (key.namespace, key.runtime, tenant)
                 heapq.heappush(heaps[line], (due, member.entry.order, position))
@@ -177,8 +178,10 @@ class QueueListing:
             member = self._members[heapq.heappop(heap)[-1]]
             if heap:
                 heapq.heappush(turns, (heap[0][0], turn + 1, heap[0], heap))
-            run, next_try = member.entry.run, _next_try(member, self._now)
-            last, ahead = self._last_places[member.bucket], listed[member.bucket.pace]
+            run = member.entry.run
+            next_try = _next_try(member, self._now)
+            last = self._last_places[member.bucket]
+            ahead = listed[member.bucket.pace]
             place = last._replace(ahead=ahead, passed=self._is_passed(member, self._now)) if last else None
             listed[member.bucket.pace] += 1
             self.runs.append(
@@ -316,7 +319,8 @@ class PendingRuns:
 
     def passed_because_of(self, entry: RunEntry, now: Now) -> str | None:
         """Return the name of the plugin that keeps putting later Runs before this one, or None."""
-        member, plugin = self._index.member(entry), self._profiles.current.queue_plugin
+        member = self._index.member(entry)
+        plugin = self._profiles.current.queue_plugin
         return plugin.name if plugin and member and self._is_passed(member, now) else None
 
     def members(self) -> list[BucketMember]:
@@ -339,7 +343,8 @@ class PendingRuns:
     def _groups(self, now: Now, namespace: str | None) -> Pausing[list[PendingGroup]]:
         # Runs move between buckets while this is paused. Counting first keeps each in exactly one group.
         buckets = self._index.buckets()
-        firsts, sizes = [one.heap[0] for one in buckets], [one.size for one in buckets]
+        firsts = [one.heap[0] for one in buckets]
+        sizes = [one.size for one in buckets]
         alike: dict[tuple[Hashable, Cause], list[int]] = {}
         queue_sizes: Counter[Pace | None] = Counter()
         for place, first in enumerate(firsts):
@@ -350,10 +355,12 @@ class PendingRuns:
                 shown = (key.namespace, key.runtime, key.state, key.needs)
                 alike.setdefault((shown, first.bucket.cause), []).append(place)
             yield
-        pods_of, usable = cache(self._pods), cache(self._usable_capacities)
+        pods_of = cache(self._pods)
+        usable = cache(self._usable_capacities)
         heap: list[tuple[_Urgency, PendingGroup]] = []
         for (_, cause), places in alike.items():
-            own, count = tuple([firsts[one] for one in places]), sum([sizes[one] for one in places])
+            own = tuple([firsts[one] for one in places])
+            count = sum([sizes[one] for one in places])
             last_places = []
             for first in own:
                 last_places.append(self._place(first, queue_sizes[first.bucket.pace] - 1, usable, now))

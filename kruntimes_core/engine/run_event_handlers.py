@@ -194,9 +194,11 @@ class RunEventHandlers:
         If its status lacks the start or the end, use the start in `before` and the current time, provided
         that the Run was active in `before`. If one of the times is still missing, record nothing.
         """
-        started, ended = last.started_at, last.ended_at
+        started = last.started_at
+        ended = last.ended_at
         if before is not None and before.active and (started is None or ended is None):
-            started, ended = before.started_at, self.clock.now.wall
+            started = before.started_at
+            ended = self.clock.now.wall
         if started is not None and ended is not None:
             self.cache.durations.add(last.run.namespace, last.run.runtime, started, ended)
 

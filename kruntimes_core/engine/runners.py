@@ -71,7 +71,8 @@ class Runners:
 
     def explainer(self, profile: Profile) -> Explainer:
         """Return the explainer of a profile, with the same plugin instances as its runner."""
-        own, known = self.of(profile).profile, self._explainers.get(profile.name)
+        own = self.of(profile).profile
+        known = self._explainers.get(profile.name)
         if known is None or known.profile is not own:
             known = self._explainers[profile.name] = Explainer(own, self._reuse)
         return known

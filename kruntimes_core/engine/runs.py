@@ -89,7 +89,8 @@ class Assumption:
 
     def take_reserved_by(self) -> list[ActivePlugin]:
         """Return the plugins whose `reserve` was called and clear the list, so each gets one `unreserve`."""
-        plugins, self._reserved_by = self._reserved_by, []
+        plugins = self._reserved_by
+        self._reserved_by = []
         return plugins
 
     def sent(self, guard: str) -> None:
@@ -213,7 +214,8 @@ class RunEntry:
 
     def observe(self, observation: RunObservation) -> RunObservation:
         """Store this version of the Run, ignore older versions from now on, and return the former one."""
-        before, self.observation = self.observation, observation
+        before = self.observation
+        self.observation = observation
         self.floor = observation.version
         return before
 
@@ -329,7 +331,8 @@ class RunEntry:
         """Store the Run's latest decision, and add it to its history and the journal unless it is a
         repeat.
         """
-        former, self.decision = self.decision, decision
+        former = self.decision
+        self.decision = decision
         self.history = with_decision(self.history, decision, at, self.woken_by)
         journal.note(former, decision, self.history)
 

@@ -186,7 +186,8 @@ class StrandedRuns:
         Only Scheduled Runs are tracked. If the cache does not show the Run's Pod alive, queue a lookup of
         that Pod. If a take-back was already prepared for the former version, drop it and begin again.
         """
-        seen, pod = entry.observation, self._pod_of.get(entry)
+        seen = entry.observation
+        pod = self._pod_of.get(entry)
         scheduled = seen.phase is Phase.SCHEDULED and self._runs.get(entry.key) is entry
         name = seen.assigned_pod if scheduled else None
         if pod is not None and pod.key[1] != name:
@@ -267,7 +268,8 @@ class StrandedRuns:
         for entry, placement in lookup.placements.items():
             suspect = pod.runs.get(entry)
             if suspect is not None and _shows_gone(response, uid=placement[1]):
-                suspect.step, suspect.gone = _Step.READ, placement
+                suspect.step = _Step.READ
+                suspect.gone = placement
                 self._calls.read(entry)
         # No watch tells when a living Pod without the label goes, so such a Pod is looked up again and again.
         if _awaiting_lookup(pod):
@@ -323,7 +325,8 @@ class StrandedRuns:
 
     def _living_uid(self, pod: _AssignedPod) -> str | None:
         """Return the UID of the Pod if the cache shows it alive. If it is terminating, also set a timer."""
-        uid, ends_at = self._cache.pods.living_uid(*pod.key), self._cache.pods.grace_ends_at(*pod.key)
+        uid = self._cache.pods.living_uid(*pod.key)
+        ends_at = self._cache.pods.grace_ends_at(*pod.key)
         if ends_at == END_OF_TIME:
             return uid
         if ends_at <= self._clock.now.wall:
@@ -350,7 +353,8 @@ class StrandedRuns:
 
         If the Pod is alive, the Run is no longer a suspect, and its unsent take-back is dropped.
         """
-        alive, suspect = _is_alive(pod, entry), pod.runs[entry]
+        alive = _is_alive(pod, entry)
+        suspect = pod.runs[entry]
         if alive and suspect is not None:
             pod.runs[entry] = None
             self._drop_write(entry)

@@ -55,7 +55,8 @@ class StuckRuns:
         A Run is stuck after `PATIENCE` plus the longest backoff; it is then counted and read again. Call this
         every `interval` ticks. Only these calls count as time, so suspending the process makes no Run stuck.
         """
-        passing, stuck = self.runs.passing, []
+        passing = self.runs.passing
+        stuck = []
         for entry, still in passing.items():
             if entry.run.namespace in self.runs.paused or self._waits_for_turn(entry):
                 passing[entry] = None

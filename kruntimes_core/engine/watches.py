@@ -32,7 +32,9 @@ from kruntimes_core.model.kept_values import KeepFailure, KeptValues, MissingObj
 from kruntimes_core.model.status_patches import WAITING_PREFIX
 from kruntimes_core.model.watch import RBAC_COMMAND, Source, Watch, object_key, selects, source_of
 
-NOT_LISTED, FORBIDDEN, NOT_SERVED = "WatchNotListed", "WatchForbidden", "WatchNotServed"
+NOT_LISTED = "WatchNotListed"
+FORBIDDEN = "WatchForbidden"
+NOT_SERVED = "WatchNotServed"
 _COMPLETIONS = {
     NOT_LISTED: "the scheduler's first list of {what}",
     FORBIDDEN: f"the scheduler's permission to {{verbs}} {{what}} (see `{RBAC_COMMAND}`)",
@@ -170,7 +172,8 @@ class Watches:
                     store = former.get((profile.name, plugin.name, name))
                     if store is None or store.watch is not watch:
                         store = WatchStore(profile, plugin, name, watch, KeptValues(watch.index))
-                    store.profile, store.plugin = profile, plugin
+                    store.profile = profile
+                    store.plugin = plugin
                     self.stores.append(store)
         self._values.for_queue_key = self._values_of(self._of_the_queue())
         profiles = self._profiles.current.all if self.stores else ()
@@ -193,7 +196,9 @@ class Watches:
                     event.plugin,
                     event.watch,
                 ):
-                    store.listed, store.pending, store.at_work = True, {}, None
+                    store.listed = True
+                    store.pending = {}
+                    store.at_work = None
                     store.keep_has_worked = True
                     self._apply(store, {**dict.fromkeys(store.values.by_key), **event.values})
             elif event.source != source_of(store.watch):
@@ -298,14 +303,19 @@ class Watches:
 
     def _listed(self, store: WatchStore, objects: Mapping[str, Object]) -> None:
         gone = [key for key in store.values.by_key if key not in objects]
-        store.listed, store.at_work, store.timed_out = True, None, {}
+        store.listed = True
+        store.at_work = None
+        store.timed_out = {}
         store.pending = {**dict.fromkeys(gone), **objects}
         self._apply(store, {})
 
     def _lost(self, store: WatchStore, event: events.ObjectsUnavailable) -> None:
         reason = FORBIDDEN if event.forbidden else NOT_LISTED if event.failing else NOT_SERVED
         store.for_user = event.for_user
-        store.listed, store.pending, store.at_work, store.timed_out = False, {}, None, {}
+        store.listed = False
+        store.pending = {}
+        store.at_work = None
+        store.timed_out = {}
         if (store.missing, store.detail) != (reason, event.detail):
             store.missing, store.detail, store.values = reason, event.detail, KeptValues(store.watch.index)
             self._publish(store, [])
@@ -313,7 +323,8 @@ class Watches:
     def _apply(self, store: WatchStore, values: Mapping[str, object]) -> None:
         former = store.values
         for key, value in values.items():
-            before, store.values = store.values, store.values.replacing(key, value)
+            before = store.values
+            store.values = store.values.replacing(key, value)
             if store.values is not before and store.missing is None:
                 self._journal.count_replaced((id(store), key), before.by_key.get(key))
         if not store.pending and not store.values.by_key:
@@ -335,7 +346,8 @@ class Watches:
         if orders_queue := store in of_the_queue:
             self._values.for_queue_key = self._values_of(of_the_queue)
         for profile in self._profiles.current.all if orders_queue else (store.profile,):
-            before, now = self._values.by_profile[profile.name], self._collect(profile)
+            before = self._values.by_profile[profile.name]
+            now = self._collect(profile)
             if before.missing != now.missing:
                 self._values.by_profile[profile.name] = now
                 self._queue.unschedulable.activate_profile(profile.name)

@@ -330,7 +330,8 @@ def _undo_drain(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
 
 
 def _for_error(answer: AnswerDocument) -> Iterator[_Action]:
-    reason, plugin = PLUGIN_ERROR if answer["error"] else answer["reason"], answer["plugin"]
+    reason = PLUGIN_ERROR if answer["error"] else answer["reason"]
+    plugin = answer["plugin"]
     if reason == FORBIDDEN and answer["basis"]["source"] == BasisSource.LIVE:
         yield _Action("ask the scheduler instead, or get that permission")
     elif reason in FOR_OPERATOR:
@@ -349,9 +350,11 @@ def _for_limit(answer: AnswerDocument, limit: LimitDocument | None, facts: Facts
     plugin = f"the plugin {limit['plugin'] if limit else answer['plugin']}"
     if limit and facts.limits_tenants:
         whose = f"the tenant {limit['tenant']}" if limit["tenant"] else "its tenant"
-        ending, which = f"other Runs of {whose} end", f"the limit of {whose}"
+        ending = f"other Runs of {whose} end"
+        which = f"the limit of {whose}"
     else:
-        ending, which = f"other Runs end that count against the limit of {plugin}", "the limit"
+        ending = f"other Runs end that count against the limit of {plugin}"
+        which = "the limit"
     yield from _for_stuck_runs(answer, facts)
     if not never and not facts.obstacles.blocked:
         yield _Action(f"wait until {ending}; more Pods do not lift the limit")
@@ -388,7 +391,8 @@ def _for_no_pods(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
 
 def _for_waiting(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     """Yield the advice to wait, and other ways as well if the wait is long."""
-    wait, found = waiting_suggestion(answer), answer["help"]
+    wait = waiting_suggestion(answer)
+    found = answer["help"]
     if answer["reason"] == QUEUED:
         yield _Action("wait until the scheduler gets to it")
     elif answer["plugin"] in found["leftOut"]:
@@ -439,7 +443,8 @@ def _instead_of_waiting(answer: AnswerDocument, facts: Facts) -> Iterator[_Actio
 
 def _for_blocked(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     """Yield the actions for a Run that does not start unless somebody changes something."""
-    suggestions, mild = answer["help"]["suggestions"], _mild(answer)
+    suggestions = answer["help"]["suggestions"]
+    mild = _mild(answer)
     if not mild and answer["help"]["queueTooLong"]:
         yield _Action("remove that cause; the queue is too long to work out what else the Run needs")
     elif not mild and answer["funnel"]:
@@ -531,7 +536,8 @@ def _raise_capacity(answer: AnswerDocument, amounts: Mapping[str, int]) -> _Acti
 
     A change of that field replaces all Pods of the Runtime, which ends their Runs unless they are drained.
     """
-    runtime, resources = answer["runtime"], {name: format_amount(n) for name, n in amounts.items()}
+    runtime = answer["runtime"]
+    resources = {name: format_amount(n) for name, n in amounts.items()}
     # The field only says what a Pod advertises. It gives the containers no more memory or devices.
     condition = ", if its containers can get that much" if amounts.keys() - {"runs"} else ""
     text = f"raise spec.capacity of Runtime {runtime} to {amounts_text(amounts)}{condition}."
@@ -554,9 +560,11 @@ def _more_pods(answer: AnswerDocument, facts: Facts, needed: int, effect: str) -
         text = f"if no new Pod appears soon, find out why Runtime {answer['runtime']} gets none"
         return _Action(text, _describe_deployment(answer), _ABOUT_DEPLOYMENT)
     if waiting_helps(answer) and needed > facts.replicas:
-        text, added = "double the number of Pods, to shorten the wait", facts.replicas
+        text = "double the number of Pods, to shorten the wait"
+        added = facts.replicas
     else:
-        text, added = f"add {counted(needed, 'Pod')}, {effect}", needed
+        text = f"add {counted(needed, 'Pod')}, {effect}"
+        added = needed
     command = _scale(answer, added)
     return _Action(text, command, _ABOUT_SCALE if command else None)
 

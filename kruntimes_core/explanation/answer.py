@@ -129,7 +129,9 @@ class Answer(Sliced[AnswerDocument]):
         Raises `InputError` if `options` mentions a Pod or plugin that the Run's Runtime does not have, or has
         a what-if for a Run that is invalid or whose affinity the engine has discarded.
         """
-        self._question, self._options, self._uid = question, options, uid
+        self._question = question
+        self._options = options
+        self._uid = uid
         self._changes = options.what_if.changes
         self._assumed = (*(assumed.changes if assumed else ()), *self._changes)
         for pod in (options.pod, *(added.like for added in options.what_if.pods)):
@@ -189,7 +191,8 @@ class Answer(Sliced[AnswerDocument]):
 
     @property
     def _asks_plugins(self) -> bool:
-        seen, made = self._question.seen, self._question.decision
+        seen = self._question.seen
+        made = self._question.decision
         if seen.invalid is not None or self._situation.run.affinity is DISCARDED_AFFINITY:
             return False
         if self._changes or self._options.pod:
@@ -208,7 +211,8 @@ class Answer(Sliced[AnswerDocument]):
 
         In a what-if, the Runs that would start before this one are placed first.
         """
-        question, run = self._question, found.situation.run
+        question = self._question
+        run = found.situation.run
         found.backlog = yield from backlog_of(question.waiters, question.standing, self._unasked, run.uid)
         if self._options.what_if.without:
             found.backlog = found.backlog.after_reload()
@@ -226,7 +230,8 @@ class Answer(Sliced[AnswerDocument]):
         try:
             yield from replay.settle()
         except QueueTooLongError:
-            found.complete, found.crowded = False, True
+            found.complete = False
+            found.crowded = True
         except PluginError as error:  # the survey meets it again
             in_time(error)
         found.situation = replace(found.situation, snapshot=replay.snapshot)
@@ -243,7 +248,8 @@ class Answer(Sliced[AnswerDocument]):
 
     def _count_pods(self, replays: Replays, found: _Findings) -> Pausing[None]:
         """Store in `found` how many more Pods would place the Runtime's waiting Runs."""
-        now, stays = found.situation, found.decision.plugin in self._unasked
+        now = found.situation
+        stays = found.decision.plugin in self._unasked
         backlog = found.backlog if stays else found.backlog.including(now.run)
         waiting = (yield from waiting_now(self._question.waiters, now.snapshot)) - len(found.first)
         found.missing_pods = yield from count_missing_pods(
@@ -279,15 +285,15 @@ class Answer(Sliced[AnswerDocument]):
         Otherwise it is the recorded decision. The recorded decision also stays if the survey finds a Pod but
         cannot repeat what a stateful plugin or `reserve` did.
         """
-        made, run, snapshot = self._question.decision, found.situation.run, found.situation.snapshot
+        made = self._question.decision
+        run = found.situation.run
+        snapshot = found.situation.snapshot
         survey = found.survey
         open_now = bool(self._changes) or made.outcome is Outcome.WAITING
         new = Decision(run=run, snapshot=snapshot, outcome=Outcome.WAITING, reason=QUEUED)
         if open_now and (missing := self._watched.missing):
-            text, snapshot = (
-                waiting_text(missing.completion, run.runtime),
-                replace(snapshot, watched=self._watched),
-            )
+            text = waiting_text(missing.completion, run.runtime)
+            snapshot = replace(snapshot, watched=self._watched)
             return replace(new, snapshot=snapshot, reason=missing.reason, message=text, plugin=missing.plugin)
         if (no := survey.invalid) and (open_now or made.outcome is Outcome.FAILED):
             return replace(
@@ -330,7 +336,8 @@ class Answer(Sliced[AnswerDocument]):
         Nothing is searched if the Run waits because of a failed write, or if a broken plugin checks capacity
         and so cannot be disabled.
         """
-        made, plugins = found.decision, replays.surveyor.profile.plugins
+        made = found.decision
+        plugins = replays.surveyor.profile.plugins
         dispensable = {plugin.name for plugin in plugins if CAPACITY not in plugin.provides}
         broken = dict.fromkeys([*self._lacking, *(error.plugin for error in errors)])
         if made.reason == WRITE_FAILED.reason or not dispensable.issuperset(broken):
@@ -356,7 +363,8 @@ class Answer(Sliced[AnswerDocument]):
     # The document
 
     def _document(self, found: _Findings) -> AnswerDocument:
-        question, made = self._question, found.decision
+        question = self._question
+        made = found.decision
         tier = {QUEUED: None, WRITE_FAILED.reason: Tier.ERROR}.get(made.reason, tier_of(made))
         document: AnswerDocument = {
             "apiVersion": ANSWER_API_VERSION,
@@ -428,7 +436,9 @@ class Answer(Sliced[AnswerDocument]):
 
     def _facts(self, found: _Findings) -> Facts:
         """Return what the sentences need besides the document."""
-        question, runtime, pods = self._question, found.situation.run.runtime, found.situation.snapshot.pods
+        question = self._question
+        runtime = found.situation.run.runtime
+        pods = found.situation.snapshot.pods
         staying = (pod for pod in pods.values() if pod.unavailable is not Unavailability.TERMINATING)
         replicas = sum(pod.name not in question.ended and not is_retired(pod.labels) for pod in staying)
         changes = (change for suggestion in found.suggestions for change in suggestion.changes)
@@ -464,7 +474,9 @@ class Answer(Sliced[AnswerDocument]):
 
     def _missing(self, found: _Findings) -> Iterator[str]:
         """Yield notes about a Runtime without Pods, and about affinity targets that do not exist."""
-        run, snapshot, runtimes = found.situation.run, found.situation.snapshot, self._question.runtimes
+        run = found.situation.run
+        snapshot = found.situation.snapshot
+        runtimes = self._question.runtimes
         if found.decision.outcome is not Outcome.WAITING:
             return
         if runtimes and not snapshot.pods:
@@ -479,7 +491,8 @@ class Answer(Sliced[AnswerDocument]):
         return candidates if self._options.all_pods else candidates[:MOST_CANDIDATES]
 
     def _history(self) -> Iterator[PastDecisionDocument]:
-        history, seen = self._question.history, self._question.seen
+        history = self._question.history
+        seen = self._question.seen
         last_until = self._question.now if seen.active or seen.phase is Phase.PENDING else None
         for (at, outcome, reason, pod, woken_by), later in zip(history, [*history[1:], None], strict=False):
             until = later[0] if later else last_until
@@ -503,7 +516,8 @@ class Answer(Sliced[AnswerDocument]):
         }
 
     def _basis_notes(self, found: _Findings) -> Iterator[str]:
-        question, made = self._question, self._question.decision
+        question = self._question
+        made = self._question.decision
         if made.outcome is Outcome.SCHEDULED and made.snapshot is None:
             why = "its record is no longer kept" if question.tried else "placed before this scheduler began"
             shown = ": the Pods are shown as they are now, without this Run" if found.candidates else ""

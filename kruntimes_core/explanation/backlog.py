@@ -68,12 +68,16 @@ def waiters_of(
     meanwhile still counts as waiting, as it does in a snapshot of that time.
     holds: whether a plugin makes holds.
     """
-    found, clock, cause_of = [], EngineClock(now), cache(attrgetter("cause"))
+    found = []
+    clock = EngineClock(now)
+    cause_of = cache(attrgetter("cause"))
     shared: dict[tuple[Hashable, ...], tuple[Hashable, ...]] = {}
     for number, member in enumerate(members):
         if not number % RUNS_A_STEP:
             yield
-        entry, bucket, seen = member.entry, member.bucket, member.entry.observation
+        entry = member.entry
+        bucket = member.bucket
+        seen = member.entry.observation
         if (bucket.key.namespace, bucket.key.runtime) != runtime or bucket.key.state is PendingState.BINDING:
             continue
         if seen.cancel_requested or seen.invalid is not None:
@@ -122,7 +126,8 @@ class Backlog:
 
         again: the Run is deleted and created again, so it goes to the end of the queue.
         """
-        place, waiter = maxsize, Waiter((3,), maxsize, run, (None,))
+        place = maxsize
+        waiter = Waiter((3,), maxsize, run, (None,))
         if self.own is not None and not again:
             place, was = self.own
             waiter = was._replace(run=run, blocked_by=None, due=None, failing=False)
@@ -165,7 +170,8 @@ def backlog_of(
             heapq.heappush(heap, (0, one.due, one.order, number) if early else (1, one.order, number))
         yield
     lines: dict[Hashable, Line] = {}
-    asked, least = None, None
+    asked = None
+    least = None
     for place in range(len(heap)):
         waiter = waiters[heapq.heappop(heap)[-1]]
         if waiter.run.uid == own:

@@ -141,5 +141,6 @@ def _with_ranges(details: Sequence[str]) -> str:
 
 def _score(plugin: str, score: ScoreDocument) -> str:
     """Return `plugin normalized*weight (raw)`, without the raw score if it equals the normalized one."""
-    normalized, raw = str(score["normalized"]), score["raw"]
+    normalized = str(score["normalized"])
+    raw = score["raw"]
     return f"{plugin} {normalized}*{score['weight']}" + (f" ({raw})" if raw != normalized else "")

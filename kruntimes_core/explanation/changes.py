@@ -252,7 +252,8 @@ class EndTargets(Change):
     @property
     def text(self) -> str:
         """See `Change`."""
-        first, others = f"the Run {self.ending[0].run_name}", len(self.ending) - 1
+        first = f"the Run {self.ending[0].run_name}"
+        others = len(self.ending) - 1
         return (
             f"{first} and {counted(others, 'other target')} of its affinity end"
             if others
@@ -502,7 +503,9 @@ class AddPod(Change):
 
     def pod_for(self, snapshot: Snapshot) -> RuntimePod:
         """Return the Pod that this change would add to the snapshot."""
-        namespace, runtime, pods = snapshot.namespace, snapshot.runtime, snapshot.pods
+        namespace = snapshot.namespace
+        runtime = snapshot.runtime
+        pods = snapshot.pods
         labels = LabelSet({RUNTIME_LABEL: runtime})
         bare = RuntimePod(namespace=namespace, name="", uid="", runtime=runtime, labels=labels)
         return self.copy_of(pods[self.like] if self.like else bare, pods)

@@ -159,7 +159,8 @@ class Competition:
         passable = yield from self._passable(holds)
         if not self._profiles.counts_usage:
             return Standings(holds, passable=passable)
-        shares, limited = [], []
+        shares = []
+        limited = []
         for bucket in list(self._queue.index.buckets()):
             if bucket.size and wanted(bucket.key.namespace, bucket.key.runtime):
                 limited += _limited(bucket)
@@ -173,7 +174,9 @@ class Competition:
 
     def of_run(self, entry: RunEntry) -> RunStandings:
         """Return the holds, the share and the limit that concern a waiting Run."""
-        run, view, bucket = entry.run, self._queue.holds_view(entry), self._queue.index.bucket_of(entry)
+        run = entry.run
+        view = self._queue.holds_view(entry)
+        bucket = self._queue.index.bucket_of(entry)
         name = self._profiles.dependencies(self._profiles.of(run)).group_of(run)
         runtime = self._queue.groups.of_runtime(run.namespace, run.runtime)
         group = runtime.groups.get(name or "") if runtime is not None else None
@@ -201,7 +204,9 @@ class Competition:
 
     def _may_pass(self, bucket: Bucket, held: Held) -> bool:
         """Return whether a Run of the bucket could use the held Pod even if that delays the holder."""
-        oldest, waiting, pod = bucket.heap[0].entry, bucket.key.blocked_by, held.hold.pod
+        oldest = bucket.heap[0].entry
+        waiting = bucket.key.blocked_by
+        pod = held.hold.pod
         run = oldest.run
         is_holder = bucket.size == 1 and self._holds.of(oldest) is held.hold
         if is_holder or not fits(pod.capacity, {}, run.request):
@@ -258,10 +263,12 @@ def tenant_text(tenant: str | None) -> str:
 
 
 def _limited(bucket: Bucket) -> list[_Limited]:
-    waiting, oldest = bucket.key.blocked_by, bucket.heap[0]
+    waiting = bucket.key.blocked_by
+    oldest = bucket.heap[0]
     if not isinstance(waiting, EquivalenceClass) or waiting.message.limit is None:
         return []
-    tenant, name = (*waiting.key.runtime_key, waiting.group), oldest.entry.run.name
+    tenant = (*waiting.key.runtime_key, waiting.group)
+    name = oldest.entry.run.name
     return [_Limited(oldest.since, oldest.arrival, name, tenant, waiting.message, bucket.size)]
 
 

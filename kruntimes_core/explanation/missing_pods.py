@@ -114,7 +114,8 @@ def count_missing_pods(
         placed = placed + replay.placed
     # Runs that are placed before any new Pod is used were only waiting for their turn, so they do not count.
     helped = [one.pod_name for one in dropwhile(lambda one: one.pod_name in snapshot.pods, placed)]
-    pods, runs = len(set(helped).difference(snapshot.pods)), len(helped)
+    pods = len(set(helped).difference(snapshot.pods))
+    runs = len(helped)
     document: MissingPodsDocument = {
         "namespace": snapshot.namespace,
         "runtime": snapshot.runtime,
@@ -147,7 +148,9 @@ def _start_pods(replay: Replay, model: RuntimePod, only_one: bool) -> Pausing[bo
 
 def _text(found: MissingPodsDocument) -> str:
     """Return the count in words, to follow the name of the Runtime."""
-    pods, like, left = found["pods"], found["like"], found["notHelped"]
+    pods = found["pods"]
+    like = found["like"]
+    left = found["notHelped"]
     if like is None:
         return "it has no Pods, " + ("and needs at least 1" if pods else "and a Pod alone would start no Run")
     more = f"{counted(pods, 'more Pod')} like {like} would start {counted(found['runs'], 'waiting Run')}"

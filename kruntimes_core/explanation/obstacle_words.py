@@ -118,5 +118,6 @@ def _names(names: Sequence[str]) -> str:
     """Return the first names and the number of the others, as in `a, b, c and 2 others`."""
     *first, last = names
     if len(names) > _MOST_NAMES + 1:
-        first, last = [*names[:_MOST_NAMES]], counted(len(names) - _MOST_NAMES, "other")
+        first = [*names[:_MOST_NAMES]]
+        last = counted(len(names) - _MOST_NAMES, "other")
     return f"{', '.join(first)} and {last}" if first else last

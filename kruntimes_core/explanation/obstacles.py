@@ -124,8 +124,11 @@ class ObstacleSearch:
     def __init__(
         self, question: Question, surveyor: Surveyor, situation: Situation, survey: Survey, backlog: Backlog
     ) -> None:
-        self._question, self._surveyor, self._situation = question, surveyor, situation
-        self._survey, self._backlog = survey, backlog
+        self._question = question
+        self._surveyor = surveyor
+        self._situation = situation
+        self._survey = survey
+        self._backlog = backlog
         self._run, self._now = situation.run, situation.snapshot.now
         longest = max(situation.snapshot.durations, default=0)
         self._long_run_seconds = max(_LONG_RUN_SECONDS, 2 * longest)
@@ -180,7 +183,8 @@ class ObstacleSearch:
     def _look_at(self, pod: RuntimePod) -> None:
         """Record a Pod's drain and its conflicting Runs, and whether the Run could start there."""
         self._note_drain(pod)
-        results, limit = self._survey.results[pod.name], self._survey.admission.rejection
+        results = self._survey.results[pod.name]
+        limit = self._survey.admission.rejection
         rules = (one for one in self._survey.filters if CAPACITY not in one.provides)
         rejected = any(results.get(one.name) and not (limit and limit[0].name == one.name) for one in rules)
         self._rejected |= rejected
@@ -213,7 +217,8 @@ class ObstacleSearch:
 
     def _by_place(self, names: set[str]) -> Pausing[tuple[list[Run], list[Run]]]:
         """Return the waiting Runs with these names: those ahead of the Run or with a hold, and the others."""
-        own, holders = self._backlog.own, {one.hold.run.uid for one in self._backlog.standing.holds}
+        own = self._backlog.own
+        holders = {one.hold.run.uid for one in self._backlog.standing.holds}
         earlier: list[Run] = []
         later: list[Run] = []
         if not names:
@@ -256,7 +261,8 @@ class ObstacleSearch:
     def _find_staying(self, earlier: Sequence[Run]) -> Pausing[None]:
         """Record the Runs that stay, if they keep the Run off every Pod or use up its limit."""
         staying = (yield from self._staying_on_pods(earlier)) or (yield from self._staying_at_limit())
-        unstarted, found = self._question.unstarted, self._found
+        unstarted = self._question.unstarted
+        found = self._found
         targets = awaited(found.elsewhere)
         staying |= {name: one.stay for name, one in targets.items() if one.stay and self._stays(one)}
         # Whatever else is true of a deleted Run, only its finalizer matters now.
@@ -319,10 +325,8 @@ class ObstacleSearch:
 
     def _accepting_after(self, ending: Sequence[Allocation]) -> Pausing[set[str]]:
         """Return the names of the refusing Pods that would take the Run if these Runs ended."""
-        snapshot, names = (
-            replace(self._situation.snapshot, pods=self._situation.snapshot.pods.detached()),
-            set(),
-        )
+        snapshot = replace(self._situation.snapshot, pods=self._situation.snapshot.pods.detached())
+        names = set()
         for one in ending:
             snapshot = carried(snapshot, one, -1)
             yield
@@ -361,7 +365,8 @@ class ObstacleSearch:
 
     def _find_passing(self, later: Sequence[Run]) -> Pausing[None]:
         """Record why a large Run has no hold, and the later Runs that keep passing it for that reason."""
-        run, at_limit = self._run, self._survey.admission.rejection is not None
+        run = self._run
+        at_limit = self._survey.admission.rejection is not None
         if self._backlog.standing.pod_held_for(run):
             return
         if not at_limit:

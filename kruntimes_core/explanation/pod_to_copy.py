@@ -42,16 +42,19 @@ def pod_to_copy(
     if len(models) <= 1:
         return models[0].name if models else None
     asked = yield from _longest_lines(surveyor, snapshot, without, backlog)
-    best, fewest = models[0], sum(one.runs for one in asked)
+    best = models[0]
+    fewest = sum(one.runs for one in asked)
     for model in models:
-        copy, rejected = AddPod(model.name).pod_for(snapshot), 0
+        copy = AddPod(model.name).pod_for(snapshot)
+        rejected = 0
         for situation, state, runs in asked:
             if rejected >= fewest:
                 break
             rejected += 0 if surveyor.passes(situation, state, copy) else runs
             yield
         if rejected < fewest:
-            best, fewest = model, rejected
+            best = model
+            fewest = rejected
         if not fewest:
             break
     return best.name

@@ -154,7 +154,8 @@ class Question:
 
     def runtime_mismatch(self, pod: str | None) -> str | None:
         """Return a message if `pod` belongs to another Runtime than the Run's, and otherwise None."""
-        own, candidates = self.seen.run.runtime, self.situation.snapshot.pods
+        own = self.seen.run.runtime
+        candidates = self.situation.snapshot.pods
         other = next((name for name, pods in self.runtimes.items() if name != own and pod in pods), None)
         if other is None or pod in candidates:
             return None
@@ -196,9 +197,12 @@ class Questions:
         question = self._without_other_runs(entry, now, source)
         if question.decision.outcome not in WAITS:
             return question
-        members, pace, order = self._pending.members(), self._pending.pace_of(entry), entry.order
+        members = self._pending.members()
+        pace = self._pending.pace_of(entry)
+        order = entry.order
         first = self._pending.first_place(entry, now) if source is BasisSource.HOST else None
-        plugin, passing = self._profiles.current.queue_plugin, self._pending.passed_because_of(entry, now)
+        plugin = self._profiles.current.queue_plugin
+        passing = self._pending.passed_because_of(entry, now)
         question = replace(question, queue_plugin=plugin.name if plugin else None, passed_because_of=passing)
         waiters = yield from waiters_of(members, (namespace, entry.run.runtime), now, self._profiles.holds)
         question = yield from self._with_active_runs(question)
@@ -211,8 +215,10 @@ class Questions:
 
     def _with_active_runs(self, question: Question) -> Pausing[Question]:
         """Return the question with its `age_orders` and `unstarted`."""
-        pods, unstarted = question.situation.snapshot.pods, {}
-        found, rivals = {}, on_pods(question.allocations, question.seen.run.namespace, pods)
+        pods = question.situation.snapshot.pods
+        unstarted = {}
+        found = {}
+        rivals = on_pods(question.allocations, question.seen.run.namespace, pods)
         for start in range(0, len(rivals), RUNS_A_STEP):
             for one in rivals[start : start + RUNS_A_STEP]:
                 if entry := self._runs.named(one.namespace, one.run_name):
@@ -256,14 +262,16 @@ class Questions:
 
     def _without_other_runs(self, entry: RunEntry, now: Now, source: BasisSource) -> Question:
         namespace = entry.run.namespace
-        seen, failure = entry.observation, entry.write_failure
+        seen = entry.observation
+        failure = entry.write_failure
         pending = seen.phase is Phase.PENDING
         last, kept = (None, ()) if pending else self._journal.last_of(seen.run)
         history = entry.history or kept
         decision = self._of_pending(entry, now) if pending else _of_others(seen, entry.decision or last)
         decided_at = history[-1][0] if history and history[-1][1] is decision.outcome else None
         placed_at = decided_at or self._scheduled_since(entry, now.wall)
-        waits, problem = decision.outcome in WAITS, self._pod_problem(seen)
+        waits = decision.outcome in WAITS
+        problem = self._pod_problem(seen)
         return Question(
             source=source,
             now=now.wall,
@@ -313,15 +321,14 @@ class Questions:
         """Do the same as `missing_pods`, but with pauses, as in `about_in_steps`."""
         profile = self._profiles.current.of(runtime)
         snapshot = self._cache.snapshot(namespace, runtime, now.wall)
-        members, standing = self._pending.members(), self._standing(namespace, runtime, now)
+        members = self._pending.members()
+        standing = self._standing(namespace, runtime, now)
         waiters = yield from waiters_of(members, (namespace, runtime), now, self._profiles.holds)
         return MissingPods(profile, snapshot, waiters, standing)
 
     def _standing(self, namespace: str, runtime: str, now: Now) -> Standing:
-        holds, shares = (
-            self._holds.of_runtime(namespace, runtime),
-            self._groups.of_runtime(namespace, runtime),
-        )
+        holds = self._holds.of_runtime(namespace, runtime)
+        shares = self._groups.of_runtime(namespace, runtime)
         return Standing(tuple(holds.values()), shares.record(now.ticks) if shares else SharesRecord())
 
     def _allocations(self, entry: RunEntry, decision: Decision) -> tuple[Allocation, ...]:
@@ -331,12 +338,15 @@ class Questions:
         """
         if decision.outcome is Outcome.SCHEDULED and decision.snapshot is not None:
             return ()
-        every, own = self._cache.all_allocations(), self._cache.allocation(entry.key)
+        every = self._cache.all_allocations()
+        own = self._cache.allocation(entry.key)
         return every if own is None else tuple([one for one in every if one is not own])
 
     def _of_pending(self, entry: RunEntry, now: Now) -> Decision:
         """Return the decision that describes a Pending Run now, making one up if no recorded one is valid."""
-        made, run, invalid = entry.decision, entry.run, entry.observation.invalid
+        made = entry.decision
+        run = entry.run
+        invalid = entry.observation.invalid
         cause, next_try = self._pending.cause_of(entry, now)
         if cause and cause.reason == WRITE_FAILED.reason and entry.stage is not Stage.UNSCHEDULABLE:
             failure = entry.write_failure

@@ -161,7 +161,8 @@ def _traits(one: PendingGroup | GroupDocument) -> _Traits:
     if isinstance(one, PendingGroup):
         cause: str = one.reason or one.state
         return _Traits(one.namespace, one.runtime, one.tier, cause, one.outage, one.count, one.since)
-    cause, since = one["reason"] or one["state"], datetime.fromisoformat(one["since"])
+    cause = one["reason"] or one["state"]
+    since = datetime.fromisoformat(one["since"])
     return _Traits(one["namespace"], one["runtime"], one["tier"], cause, one["outage"], one["count"], since)
 
 

@@ -76,7 +76,9 @@ class Replay:
         closed: the names of the Pods that `own` cannot get.
         """
         self._closed = closed
-        self._shared, self._backlog, self._own = shared, backlog, own
+        self._shared = shared
+        self._backlog = backlog
+        self._own = own
         self._plans = self._steps = 0
         self._runner = shared.surveyor.runner(without)
         self.snapshot = replace(snapshot, pods=snapshot.pods.detached())
@@ -98,7 +100,8 @@ class Replay:
     @classmethod
     def of(cls, shared: Replays, situation: Situation, backlog: Backlog, again: bool = False) -> Replay:
         """Return a replay that includes the Run of a situation. For `again`, see `Backlog.including`."""
-        run, backlog = situation.run, backlog.including(situation.run, again)
+        run = situation.run
+        backlog = backlog.including(situation.run, again)
         return cls(
             shared, situation.snapshot, situation.without, backlog, run, situation.started, situation.closed
         )
@@ -121,7 +124,8 @@ class Replay:
             yield from queue.rank_groups()
             if (turn := queue.pop()) is None:
                 break
-            calls, result = self._runner.calls, self._plan(turn) if queue.has_rank(turn) else None
+            calls = self._runner.calls
+            result = self._plan(turn) if queue.has_rank(turn) else None
             queue.looks += self._runner.calls - calls
             if isinstance(result, Unschedulable):
                 queue.sleep(turn, result)
@@ -136,7 +140,8 @@ class Replay:
 
     def start(self, model: RuntimePod) -> Pausing[int]:
         """Add a copy of an idle Pod, and call `settle`. Return how many other Runs that places."""
-        name, before = next(self._names), len(self.placed)
+        name = next(self._names)
+        before = len(self.placed)
         pod = replace(model, name=name, uid=name)
         self._changed(replace(self.snapshot, pods=self.snapshot.pods.replacing(name, pod)), name)
         self._queue.pod_started(pod, self.snapshot)
@@ -155,7 +160,8 @@ class Replay:
         A plugin's error is raised instead for the Run of the question, and for a call that timed out. If the
         plugins choose a Pod on which the Run does not fit, the Run is planned again without such Pods.
         """
-        run, holds = turn.entry.run, turn.holds
+        run = turn.entry.run
+        holds = turn.holds
         excluded = set(self._closed if run is self._own else ())
         snapshot = self.snapshot if self._sees_all else replace(self.snapshot, pods=self._open)
         while True:

@@ -61,7 +61,8 @@ class ReplayQueue:
     """
 
     def __init__(self, profile: Profile, snapshot: Snapshot) -> None:
-        profiles, clock = CurrentProfiles(Profiles((profile,))), EngineClock(Now(snapshot.now, 0))
+        profiles = CurrentProfiles(Profiles((profile,)))
+        clock = EngineClock(Now(snapshot.now, 0))
         self.needs = profiles.dependencies(profile)
         self.looks = 0
         """How many Runs, groups and Pods were visited since the replay last charged its budget."""
@@ -193,7 +194,9 @@ class ReplayQueue:
         This updates the usage of its group, and wakes the Runs that the change may help.
         """
         self._current.pods = after.pods
-        namespace, name, waiting = allocation.namespace, allocation.pod_name, self._queue.unschedulable
+        namespace = allocation.namespace
+        name = allocation.pod_name
+        waiting = self._queue.unschedulable
         if allocation.runtime == after.runtime:
             self._queue.groups.allocated(allocation, sign)
         if name in after.pods:

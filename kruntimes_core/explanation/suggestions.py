@@ -291,12 +291,14 @@ class HelpSearch:
             if not isinstance(change, SetRequest):
                 continue
             free = int(max(taker.free(change.resource) for taker in takers))
-            low, high = change.amount, min(free, self._run.request[change.resource] - 1)
+            low = change.amount
+            high = min(free, self._run.request[change.resource] - 1)
             amount = high
             while low < high:
                 tried = (*changes[:place], replace(change, amount=amount), *changes[place + 1 :])
                 if (yield from self._passes(tried, pod, holds)):
-                    low, changes = amount, tried
+                    low = amount
+                    changes = tried
                 else:
                     high = amount - 1
                 amount = (low + high + 1) // 2
@@ -328,7 +330,8 @@ class HelpSearch:
         of those kinds. The suggestion says how many were needed. The result is also None if the changes were
         to end Runs but no Run had to end.
         """
-        kinds, again = set(map(type, changes)), any(isinstance(one, RunChange) for one in changes)
+        kinds = set(map(type, changes))
+        again = any(isinstance(one, RunChange) for one in changes)
         situation, backlog, first = (
             (yield from self._deleted(replays)) if again else (self._situation, self._backlog, [])
         )
@@ -341,9 +344,12 @@ class HelpSearch:
         for change in changes:
             # A workspace or a target ties the Run to the first new Pod.
             if isinstance(change, AddPod) and not kinds & {BindWorkspace, StartTargets}:
-                pods, placed, model = 1, len(replay.placed) - len(first), change.pod_for(situation.snapshot)
+                pods = 1
+                placed = len(replay.placed) - len(first)
+                model = change.pod_for(situation.snapshot)
                 while placed and replay.own_pod is None:
-                    pods, placed = pods + 1, (yield from replay.start(model))
+                    pods = pods + 1
+                    placed = yield from replay.start(model)
                 made.append(replace(change, count=pods))
             elif isinstance(change, EndRuns):
                 made.append(replace(change, later=(yield from _end_runs(replay, change))))
@@ -475,7 +481,8 @@ class HelpSearch:
         """
         if not (reads := self._survey.admission.reads):
             return None
-        limit, namespace = FreeLimit((), tuple(sorted(reads))), self._run.namespace
+        limit = FreeLimit((), tuple(sorted(reads)))
+        namespace = self._run.namespace
         counting = [one for one in self._allocations if one.namespace == namespace and limit.covers(one)]
         return replace(limit, ending=tuple(sorted(counting, key=lambda one: one.run_name)))
 
@@ -550,12 +557,15 @@ class HelpSearch:
 
 def _end_runs(replay: Replay, idle: EndRuns) -> Pausing[int]:
     """End Runs one by one until the Run is placed or none is left. Return how many were not in `ending`."""
-    ending, looked_at, ended = deque(idle.ending), 0, 0
+    ending = deque(idle.ending)
+    looked_at = 0
+    ended = 0
     while replay.own_pod is None:
         ending.extend(filter(idle.covers, replay.placed[looked_at:]))
         if not ending:
             break
-        looked_at, ended = len(replay.placed), ended + 1
+        looked_at = len(replay.placed)
+        ended = ended + 1
         yield from replay.end(ending.popleft())
     return max(ended - len(idle.ending), 0)
 

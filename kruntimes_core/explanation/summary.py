@@ -121,7 +121,9 @@ def _opening(answer: AnswerDocument, obstacles: Obstacles) -> str:
 
 
 def _state(answer: AnswerDocument, obstacles: Obstacles) -> str:
-    reason, message, during = answer["reason"], answer["message"], during_drains(obstacles)
+    reason = answer["reason"]
+    message = answer["message"]
+    during = during_drains(obstacles)
     match answer["outcome"]:
         case "Scheduled":
             return _placed(answer)
@@ -140,7 +142,8 @@ def _state(answer: AnswerDocument, obstacles: Obstacles) -> str:
 
 
 def _placed(answer: AnswerDocument) -> str:
-    pod, pending = answer["pod"], answer["phase"] == Phase.PENDING
+    pod = answer["pod"]
+    pending = answer["phase"] == Phase.PENDING
     if answer["whatIf"]:
         unasked = ", ".join(answer["help"]["leftOut"])
         return f"would be placed on {pod}" + (f" ({unasked} was not asked)" if unasked else "")
@@ -198,7 +201,8 @@ def _cause(answer: AnswerDocument, obstacles: Obstacles) -> str:
 
 def _cause_in_pods(answer: AnswerDocument, obstacles: Obstacles) -> str | None:
     """Return the cause if it is the number, size or state of the Pods, or a hold. Otherwise return None."""
-    reason, runtime = answer["reason"], f"Runtime {answer['runtime']}"
+    reason = answer["reason"]
+    runtime = f"Runtime {answer['runtime']}"
     if not answer["pods"]:
         return f"{runtime} has no Pods in this namespace"
     large = next(filter(None, map(raised_capacity, answer["help"]["suggestions"])), None)
@@ -217,7 +221,8 @@ def _cause_in_pods(answer: AnswerDocument, obstacles: Obstacles) -> str | None:
 
 def _pods_are(answer: AnswerDocument, state: str) -> str:
     """Return a clause that says how many of the Pods are rejected for the Run's reason."""
-    pods, runtime = answer["pods"], f"Runtime {answer['runtime']}"
+    pods = answer["pods"]
+    runtime = f"Runtime {answer['runtime']}"
     # No filter has the reason if the scheduler's own check of capacity rejects the Pods.
     count = max((step["reasons"].get(answer["reason"], 0) for step in answer["funnel"]), default=0) or pods
     every = counted(pods, "Pod")
@@ -249,7 +254,8 @@ def _outlook(answer: AnswerDocument, obstacles: Obstacles) -> Iterator[str]:
 
 
 def _place(answer: AnswerDocument, obstacles: Obstacles) -> str | None:
-    ahead, wait = answer["ahead"], waiting_suggestion(answer)
+    ahead = answer["ahead"]
+    wait = waiting_suggestion(answer)
     # Nobody knows the order between tenants, and other tenants do not count against a limit.
     # A rule that lets the Run wait until a certain time need not be about tenants.
     timed = wait and any(change["kind"] == "WaitUntil" for change in wait["changes"])

@@ -96,7 +96,8 @@ class Survey:
                 no.reason, waiting_text(by.reasons[no.reason], runtime), by.name, permanent=no.permanent
             )
         places = {plugin.name: place for place, plugin in enumerate(self.filters)}
-        kinds, holding = [], None
+        kinds = []
+        holding = None
         for results in self.results.values():
             plugin, reject = _first_no(results.items())
             if not isinstance(reject, Reject):
@@ -134,7 +135,8 @@ class Surveyor:
         self.profile = profile
         self._prefilters: dict[frozenset[str], PreFilters] = {}
         self._admissions: dict[frozenset[str], Admission] = {}
-        filters, self._holding = profile.implementing("filter"), profile.implementing("postfilter")
+        filters = profile.implementing("filter")
+        self._holding = profile.implementing("postfilter")
         self._admitting = profile.implementing("admit")
         steps = {plugin.name: plugin for plugin in (*self._admitting, *filters, *self._holding)}
         self._steps = tuple(steps.values())
@@ -164,7 +166,8 @@ class Surveyor:
         found.watch_reads.update({**(state.watch_reads or {}), **(admission.watch_reads or {})})
         admitted = dict(self._admitted(situation, admission))
         for name in sorted(situation.snapshot.pods):
-            pod, kept = situation.snapshot.pods[name], recorded.get(name)
+            pod = situation.snapshot.pods[name]
+            kept = recorded.get(name)
             found.results[name] = results = admitted.copy()
             reads = WatchReads()
             for plugin, no in chain(

@@ -26,7 +26,9 @@ def targets_elsewhere(
     situation: Situation, allocations: Sequence[Allocation]
 ) -> Pausing[list[TargetsElsewhere]]:
     """Return each such term of the situation's Run. allocations: those of all other Runs."""
-    run, snapshot, found = situation.run, situation.snapshot, []
+    run = situation.run
+    snapshot = situation.snapshot
+    found = []
     for selector in dict.fromkeys(term.selector for term in run.affinity.required):
         yield
         if not snapshot.targets.any(selector) or any(

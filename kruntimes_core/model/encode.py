@@ -34,7 +34,8 @@ def encode_run(seen: RunObservation, now: datetime) -> ObjectDict:
 
     now: stands for the time of a deletion, if that was not readable.
     """
-    run, affinity = seen.run, seen.run.affinity
+    run = seen.run
+    affinity = seen.run.affinity
     stopped = {"type": "Running", "status": "False", "lastTransitionTime": encode_time(seen.stopped_at)}
     metadata = _metadata(
         run,
@@ -78,7 +79,8 @@ def encode_pod(seen: PodObservation, now: datetime) -> ObjectDict:
 
     now: as for `encode_run`.
     """
-    pod, why = seen.pod, seen.pod.unavailable
+    pod = seen.pod
+    why = seen.pod.unavailable
     metadata = _metadata(
         pod,
         seen.version,

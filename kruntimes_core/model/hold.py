@@ -52,7 +52,9 @@ class Hold:
     """The usage of the Pod at the expected start, with the holder."""
 
     def __post_init__(self) -> None:
-        pod, expected, now = self.pod, self.expected_duration, self.renewed or self.since
+        pod = self.pod
+        expected = self.expected_duration
+        now = self.renewed or self.since
         start, usage = forecast(pod, self.run.request, pod.latest_ends)
         object.__setattr__(self, "start", start)
         if expected is not None:
@@ -233,7 +235,8 @@ def forecast(
     """
     if fits(pod.capacity, pod.usage, request):
         return None, pod.usage
-    start, usage = None, dict(pod.usage.items())
+    start = None
+    usage = dict(pod.usage.items())
     for end, freed in ends:
         if end == END_OF_TIME or (start is not None and end > start):
             break

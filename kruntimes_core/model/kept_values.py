@@ -139,14 +139,21 @@ class KeptValues:
 
         If that changes nothing, the result is this object itself.
         """
-        index, former = self.index, self.by_key.get(key)
+        index = self.index
+        former = self.by_key.get(key)
         # A state dump may have values that an earlier version of the plugin kept, without an index.
         value = checked_for_index(value, index)
         if same_value(former, value):
             return self
-        by_key, failures, rows, mark = self.by_key.replacing(key, value), self.failures, self.rows, self.mark
-        old_row, new_row, in_rows = self._row_of(former), self._row_of(value), self.failures_in_rows
-        failed_before, fails = type(former) is KeepFailure, type(value) is KeepFailure
+        by_key = self.by_key.replacing(key, value)
+        failures = self.failures
+        rows = self.rows
+        mark = self.mark
+        old_row = self._row_of(former)
+        new_row = self._row_of(value)
+        in_rows = self.failures_in_rows
+        failed_before = type(former) is KeepFailure
+        fails = type(value) is KeepFailure
         if (failed_before and old_row is None) or (fails and new_row is None):
             failures = failures.replacing(key, value if fails and new_row is None else None)
         if index is None:
@@ -169,7 +176,8 @@ class KeptValues:
         """Return the keys for which `read` may return something else than it does for `former`."""
         changed = self.mark.since(former.mark)
         if changed is None:
-            now, before = self.for_hooks, former.for_hooks
+            now = self.for_hooks
+            before = former.for_hooks
             changed = sorted(key for key in {*now, *before} if not same_value(now.get(key), before.get(key)))
         return [*changed, *([] if self.failures is former.failures else [WholeWatch.FAILURES])]
 

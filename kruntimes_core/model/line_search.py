@@ -93,10 +93,12 @@ def _members(text: str, offset: int) -> Iterator[tuple[str, int, int]]:
     opening = text[offset]
     if opening not in "{[":
         return
-    decoder, count = json.JSONDecoder(), 0
+    decoder = json.JSONDecoder()
+    count = 0
     position = _next(text, offset + 1)
     while text[position] not in "}]":
-        start, step = position, str(count)
+        start = position
+        step = str(count)
         if opening == "{":
             step, position = decoder.raw_decode(text, position)
             position = _next(text, _next(text, position) + 1)
@@ -115,7 +117,8 @@ def _next(text: str, offset: int) -> int:
 
 def _find_in_yaml(text: str, documents: Mapping[int, Wanted]) -> None:
     """Do as `find_lines`. A text that turns out to be broken ends the search: what was found before stays."""
-    number, events = -1, yaml.parse(text, YamlLoader)
+    number = -1
+    events = yaml.parse(text, YamlLoader)
     try:
         for event in events:
             if isinstance(event, yaml.DocumentStartEvent):

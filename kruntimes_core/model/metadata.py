@@ -38,13 +38,15 @@ def version_number(version: str) -> int | None:
 
 def older(version: str, than: str) -> bool:
     """Return whether `version` is known to be older. It is not if the two cannot be ordered."""
-    left, right = version_number(version), version_number(than)
+    left = version_number(version)
+    right = version_number(than)
     return left is not None and right is not None and left < right
 
 
 def newer(version: str, than: str) -> bool:
     """Return whether `version` is known to be newer, or differs from one that it cannot be ordered with."""
-    left, right = version_number(version), version_number(than)
+    left = version_number(version)
+    right = version_number(than)
     if left is None or right is None:
         return version != than
     return left > right
@@ -60,7 +62,8 @@ def within_list(version: str, listed: str) -> bool:
 
     Such a list overrules what was known: if it shows an older state, the server was restored from a backup.
     """
-    left, right = version_number(version), version_number(listed)
+    left = version_number(version)
+    right = version_number(listed)
     return left is not None and right is not None and left <= right
 
 

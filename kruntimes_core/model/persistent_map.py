@@ -33,7 +33,8 @@ class PersistentMap(Mapping[K, V]):
 
     def __init__(self, items: Mapping[K, V] | Iterable[tuple[K, V]] = ()) -> None:
         whole = dict(items)
-        self._size, self._parts = len(whole), [whole]
+        self._size = len(whole)
+        self._parts = [whole]
         self._hash: int | None = None
         self._order: list[K] | None = None
         if self._size > _SMALL:
@@ -67,7 +68,9 @@ class PersistentMap(Mapping[K, V]):
         """Return a copy, and its part for `key`, which no other map shares."""
         copy: PersistentMap[K, V] = object.__new__(PersistentMap)
         parts = copy._parts = self._parts[:]
-        copy._size, copy._hash, copy._order = self._size, None, None
+        copy._size = self._size
+        copy._hash = None
+        copy._order = None
         at = hash(key) % len(parts) if len(parts) > 1 else 0
         part = parts[at] = parts[at].copy()
         return copy, part

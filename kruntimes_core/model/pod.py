@@ -242,7 +242,8 @@ def lacks_capacity(pod: RuntimePod, request: Request) -> bool:
 def shortage(pod: RuntimePod, request: Request) -> str | None:
     """Return a message with figures about the first resource that `pod` lacks; None if the request fits."""
     for resource, amount in request.items():
-        used, limit = pod.usage.get(resource, 0), pod.capacity.get(resource)
+        used = pod.usage.get(resource, 0)
+        limit = pod.capacity.get(resource)
         if limit is None:
             return f"{resource} is not advertised"
         if used + amount > limit:

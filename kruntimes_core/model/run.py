@@ -296,10 +296,12 @@ class RunDecoder:
         then everything else is taken from `before`.
         """
         fields = members(obj)
-        metadata, status = members(fields.get("metadata")), members(fields.get("status"))
+        metadata = members(fields.get("metadata"))
+        status = members(fields.get("status"))
         unchanged = before is not None and self._asks_the_same(fields, before)
         desired = before if before is not None and unchanged else self._desired(fields, metadata, status)
-        phase, conditions = _phase(status.get("phase")), status.get("conditions")
+        phase = _phase(status.get("phase"))
+        conditions = status.get("conditions")
         deleting = marked_for_deletion(metadata)
         return RunObservation(
             run=desired.run,
@@ -330,7 +332,8 @@ class RunDecoder:
         """
         if before.generation is None or before.invalid is not None:
             return False
-        run, metadata = before.run, members(fields.get("metadata"))
+        run = before.run
+        metadata = members(fields.get("metadata"))
         status = fields.get("status")
         return (
             _generation(metadata) == before.generation
@@ -344,7 +347,8 @@ class RunDecoder:
         )
 
     def _has_same_metadata(self, metadata: Mapping[str, object], run: Run) -> bool:
-        labels, annotations = metadata.get("labels"), metadata.get("annotations")
+        labels = metadata.get("labels")
+        annotations = metadata.get("annotations")
         if not (is_whole(labels, run.labels) and self._metadata.labels(labels) is run.labels):
             return False
         if annotations is None:
@@ -392,7 +396,8 @@ class RunDecoder:
         Zero is dropped, but a zero or missing `runs` is 1. The first amount that is not an integer from 0
         up to 2^63-1 makes the request invalid (docs/concepts.md).
         """
-        entries, invalid = NOTHING, None
+        entries = NOTHING
+        invalid = None
         amounts: dict[str, int] = {}
         try:
             entries = optional_members(optional_members(value, "spec.resources").get("requests"), _REQUESTS)
@@ -412,7 +417,8 @@ class RunDecoder:
 
     def _compile_affinity(self, value: object) -> tuple[Affinity, InvalidInput | None]:
         try:
-            affinity, invalid = compile_affinity(value), None
+            affinity = compile_affinity(value)
+            invalid = None
         except DecodeError as error:
             affinity, invalid = Affinity(), _invalid(InvalidReason.AFFINITY, error)
         key = (affinity.required, affinity.required_anti, affinity.preferred, affinity.preferred_anti)

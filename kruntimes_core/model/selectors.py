@@ -88,7 +88,9 @@ class _CachedMatches:
         self._tables[id(matches)] = matches
         self._size += selector_size(selector) + _MATCH_ENTRY
         if self._size > RESULT_BYTES:
-            tables, self._tables, self._size = self._tables, {}, 0
+            tables = self._tables
+            self._tables = {}
+            self._size = 0
             for table in list(tables.values()):
                 table.clear()
 
@@ -487,14 +489,16 @@ def written_requirements(text: str) -> Iterator[tuple[str, str, list[str]]]:
 
     The operator is an `Operator`, `<` or `>`. Raises `ValueError` if the text cannot be parsed.
     """
-    place, more = 0, bool(text.strip())
+    place = 0
+    more = bool(text.strip())
     while more:
         found = _REQUIREMENT.match(text, place)
         if found is None or (found["negated"] and (found["operator"] or found["set"])):
             rest = text[place:]
             raise ValueError(f"cannot read {rest!r}" if rest else "a requirement is missing at the end")
         yield found["key"], *_operator_and_values(found)
-        place, more = found.end(), bool(found["end"])
+        place = found.end()
+        more = bool(found["end"])
 
 
 def _operator_and_values(found: re.Match[str]) -> tuple[str, list[str]]:
@@ -507,7 +511,9 @@ def _operator_and_values(found: re.Match[str]) -> tuple[str, list[str]]:
 
 
 def _written(requirement: Requirement) -> str:
-    key, operator, values = requirement.key, requirement.operator, ",".join(sorted(requirement.values))
+    key = requirement.key
+    operator = requirement.operator
+    values = ",".join(sorted(requirement.values))
     if not requirement.values:
         return key if operator is Operator.EXISTS else f"!{key}"
     if len(requirement.values) == 1:

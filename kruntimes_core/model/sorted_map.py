@@ -30,19 +30,23 @@ class SortedMap(Mapping[str, V]):
     def replacing(self, key: str, value: V | None) -> SortedMap[V]:
         """Return a copy in which `key` has this value, or is absent if the value is None."""
         at = bisect_right(self._limits, key)
-        former, limits = self._parts[at], self._limits
+        former = self._parts[at]
+        limits = self._limits
         part = _replaced(former, key, value)
         parts = [part]
         if len(part) > _LARGEST_PART:
-            items, half = list(part.items()), len(part) // 2
+            items = list(part.items())
+            half = len(part) // 2
             parts = [dict(items[:half]), dict(items[half:])]
             limits = [*limits[:at], items[half][0], *limits[at:]]
         elif not part and limits:
             # The part before it takes over its range. For the first part, the next one does.
-            parts, limits = [], limits[:]
+            parts = []
+            limits = limits[:]
             del limits[max(at - 1, 0)]
         changed: SortedMap[V] = object.__new__(SortedMap)
-        changed._parts, changed._limits = self._parts[:], limits
+        changed._parts = self._parts[:]
+        changed._limits = limits
         changed._parts[at : at + 1] = parts
         changed._size = self._size + len(part) - len(former)
         return changed

@@ -90,7 +90,8 @@ def terminal_patch(
 
     reason: CamelCase; a reason that the API would refuse is made to fit. message: cut to the API's limits.
     """
-    name, text = _camel_case(reason, phase), _cut(message, _MAX_CONDITION_MESSAGE)
+    name = _camel_case(reason, phase)
+    text = _cut(message, _MAX_CONDITION_MESSAGE)
     ended = [condition(kind, "False", name, text, now) for kind in ("Running", "Completed")]
     status = {
         "phase": phase.value,

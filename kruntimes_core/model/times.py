@@ -28,7 +28,10 @@ _DURATION_PART = re.compile(r"(?=\.?[0-9])([0-9]*)(?:\.([0-9]*))?(" + "|".join(_
 _MAX_DURATION_LENGTH = 256
 _MAX_NANOSECONDS = 2**63 - 1
 
-_MINUTE, _HOUR, _DAY, _YEAR = 60, 3600, 86400, 365 * 86400
+_MINUTE = 60
+_HOUR = 3600
+_DAY = 86400
+_YEAR = 365 * 86400
 _STEPS = (
     # (upper bound, unit, its symbol, the smaller unit or 0, its symbol)
     (2 * _MINUTE, 1, "s", 0, ""),

@@ -204,7 +204,8 @@ def _served_versions(crd: Object) -> list[str]:
 
 def selects(watch: Watch, obj: Object) -> bool:
     """Return whether the API server would list an object for a watch. The object comes from a file."""
-    source, metadata = source_of(watch), members(obj.get("metadata"))
+    source = source_of(watch)
+    metadata = members(obj.get("metadata"))
     kind = text(obj.get("kind"))
     plural = _METRICS_PLURALS.get(kind) if source.group == METRICS_GROUP else plural_of(kind)
     return (
@@ -255,5 +256,6 @@ def plural_of(kind: str) -> str:
 def object_key(obj: Object) -> str:
     """Return `namespace/name`, or only the name if the object has no namespace, as client-go does."""
     metadata = members(obj.get("metadata"))
-    namespace, name = text(metadata.get("namespace")), text(metadata.get("name"))
+    namespace = text(metadata.get("namespace"))
+    name = text(metadata.get("name"))
     return f"{namespace}/{name}" if namespace else name

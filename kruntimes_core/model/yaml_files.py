@@ -131,9 +131,11 @@ def _json_documents(text: str, source: str) -> list[tuple[int, object]] | None:
 
 
 def _with_lines(text: str, documents: list[tuple[int, object]]) -> Iterator[tuple[int, object]]:
-    line, counted = 1, 0
+    line = 1
+    counted = 0
     for offset, value in documents:
-        line, counted = line + text.count("\n", counted, offset), offset
+        line = line + text.count("\n", counted, offset)
+        counted = offset
         yield line, value
 
 

@@ -26,7 +26,8 @@ def shortened(text: str, columns: int) -> str:
     """The first words of `text` that fit in `columns`, with an ellipsis where something is left out."""
     if width(text) <= columns:
         return text
-    used, end = 1, 0
+    used = 1
+    end = 0
     while end < len(text) and used + _columns(text[end]) <= columns:
         used += _columns(text[end])
         end += 1

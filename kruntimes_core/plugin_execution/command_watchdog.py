@@ -72,7 +72,8 @@ def _end_of_job(
 ) -> BaseException | None:
     """What the job raised, if anything. The limit applies to each `CurrentCall.call`, and not to the job."""
     seen: tuple[int, LoadingStep | None] = (-1, None)
-    looks, began = 0, 0.0
+    looks = 0
+    began = 0.0
     while True:
         try:
             return ended.get(timeout=limits.call_seconds / _LOOKS)

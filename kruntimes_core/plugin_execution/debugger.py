@@ -21,7 +21,8 @@ from kruntimes_core.output.screen import Terminal
 from kruntimes_core.plugin_execution.code_owners import CORE_PACKAGE, function_of, package_of
 from kruntimes_core.plugin_execution.thread import lift_time_limit
 
-_INPUT, _OUTPUT = 0, 1
+_INPUT = 0
+_OUTPUT = 1
 _END_SECONDS = 10
 
 
@@ -87,7 +88,8 @@ class PluginDebugger(pdb.Pdb):
     def set_continue(self) -> None:
         """Give the terminal back."""
         super().set_continue()
-        lent, self._lent = self._lent, None
+        lent = self._lent
+        self._lent = None
         if lent is not None:
             lent.close()
         if self._stopped is current_thread():
@@ -140,7 +142,8 @@ def _in_plugin(innermost: FrameType | None) -> bool:
 
 def _terminal_streams() -> tuple[TextIO, TextIO] | None:
     """Keyboard and screen, even if manifests come through a pipe; None without a terminal."""
-    keys, screen = _INPUT, _OUTPUT
+    keys = _INPUT
+    screen = _OUTPUT
     if not (os.isatty(keys) and os.isatty(screen)):
         try:
             keys = screen = os.open(os.ctermid(), os.O_RDWR | os.O_NOCTTY)

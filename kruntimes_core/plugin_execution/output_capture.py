@@ -44,7 +44,8 @@ class PluginOutput:
 
     def install(self) -> ExitStack:
         """Replace `sys.stdout` and `sys.stderr`, and capture logs and warnings. Returns an undo function."""
-        undo, root = ExitStack(), logging.getLogger()
+        undo = ExitStack()
+        root = logging.getLogger()
         undo.callback(vars(sys).update, stdout=sys.stdout, stderr=sys.stderr)
         self.reset_streams()
         logging.captureWarnings(True)
@@ -59,7 +60,8 @@ class PluginOutput:
     def redirected(self, tell: Tell, level: int = logging.WARNING) -> Iterator[None]:
         """Pass the lines to `tell` for a while. level: the lowest `logging` level to pass on."""
         root = logging.getLogger()
-        former_tell, former_level = self._tell, root.level
+        former_tell = self._tell
+        former_level = root.level
         self._tell = tell
         root.setLevel(level)
         try:
@@ -161,7 +163,8 @@ class PrintedLines(io.TextIOBase, TextIO):
 
     def after_fork(self) -> None:
         """Forget the parent's unfinished line, and a lock that one of its threads may have acquired."""
-        self._lock, self._begun = threading.RLock(), ""
+        self._lock = threading.RLock()
+        self._begun = ""
 
     def reconfigure(self, **_: object) -> None:
         """Accept what a real stream accepts. Encoding and buffering stay those of the scheduler."""
@@ -175,7 +178,8 @@ class PrintedLines(io.TextIOBase, TextIO):
         with self._lock:
             *lines, self._begun = (self._begun + text).split("\n")
             if len(self._begun) > _LONGEST_LINE:
-                lines, self._begun = [*lines, self._begun], ""
+                lines = [*lines, self._begun]
+                self._begun = ""
         for line in lines:
             self._say(line)
         return len(text)
@@ -185,7 +189,8 @@ class PrintedLines(io.TextIOBase, TextIO):
         if sys.is_finalizing():  # Python has stopped the other threads, with whatever locks they had
             return
         with self._lock:
-            line, self._begun = self._begun, ""
+            line = self._begun
+            self._begun = ""
         if line:
             self._say(line)
 

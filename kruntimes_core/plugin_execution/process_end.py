@@ -122,7 +122,9 @@ def _note(left: Sequence[str]) -> None:
 
 def left_running() -> list[str]:
     """What keeps the process from ending: threads, processes, and a handler that the main thread calls."""
-    frames, owners, main = current_frames(), PluginOwners(), threading.main_thread()
+    frames = current_frames()
+    owners = PluginOwners()
+    main = threading.main_thread()
     left = [
         f"thread {thread.name} in {owners.place(_stack(frames.get(thread.ident or 0))) or _target(thread)}"
         for thread in threading.enumerate()

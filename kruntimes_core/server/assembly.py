@@ -267,7 +267,8 @@ async def scheduler_of(
     arguments: SchedulerArguments, connection: Connection, clock: Clock, log: Log
 ) -> AsyncIterator[Scheduler]:
     """The scheduler for these arguments. Raises `InputError` for a server that cannot be used."""
-    options, configuration = arguments.options, arguments.configuration
+    options = arguments.options
+    configuration = arguments.configuration
     permissions = MissingPermissions(clock, log)
     async with AsyncExitStack() as stack:
         elector = await _elector(stack, arguments, connection, clock, log, permissions)

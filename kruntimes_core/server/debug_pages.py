@@ -87,14 +87,16 @@ def queue_page(scheduler: Scheduler, clock: Clock) -> Page:
     """The queue document. `?namespace=` for one namespace; `?runs=N` lists the first N Runs."""
 
     async def page(query: Mapping[str, str]) -> tuple[str, str]:
-        namespace, runs = query.get("namespace") or None, query.get("runs", "0")
+        namespace = query.get("namespace") or None
+        runs = query.get("runs", "0")
         if not re.fullmatch(r"[0-9]{1,9}", runs):
             raise PageError(400, f"runs={quoted(runs)} is not a number of Runs: write one such as 100")
         if namespace:
             _check_namespace(scheduler, namespace)
         await scheduler.missing_pods.refresh(await _groups(scheduler, namespace))
         groups, listed = await _queue(scheduler, clock, namespace, int(runs))
-        missing, now = scheduler.missing_pods.latest(groups), clock.now().wall
+        missing = scheduler.missing_pods.latest(groups)
+        now = clock.now().wall
         standings = await scheduler.read_standings(namespace)
         document = await asyncio.to_thread(queue_document, groups, now, listed, "host", missing, standings)
         if namespace is None:
@@ -137,7 +139,8 @@ def answer_page(scheduler: Scheduler) -> Page:
     """The answer document for the Run `?namespace=&run=`, with the options of `kruntimes why`."""
 
     async def page(query: Mapping[str, str]) -> tuple[str, str]:
-        namespace, name = query.get("namespace"), query.get("run")
+        namespace = query.get("namespace")
+        name = query.get("run")
         if not namespace or not name:
             raise PageError(400, "name a Run: /answer?namespace=NAME&run=NAME")
         _check_namespace(scheduler, namespace)

@@ -39,7 +39,8 @@ _SILENCE_SECONDS = 120.0
 
 def serve_guard(options: GuardOptions, errors: TextIO) -> None:
     """Run the guard, with its log on `errors`. Raises `InputError` for whatever keeps it from starting."""
-    clock, writer = SystemClock(), log_writer(errors)
+    clock = SystemClock()
+    writer = log_writer(errors)
     try:
         run_loop(_serve(options, clock, Log(writer, clock, options.verbosity, Format(options.log_format))))
     except BaseExceptionGroup as group:

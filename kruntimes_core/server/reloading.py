@@ -114,7 +114,8 @@ class Reloading:
 
     def _changed_code(self, registry: PluginRegistry) -> str | None:
         """Packages and files whose version on disk differs from the loaded one: `acme-plugin 1.0 -> 1.1`."""
-        changed, core_version = {**registry.changed, **registry.changed_files}, registry.version_of(_CORE)
+        changed = {**registry.changed, **registry.changed_files}
+        core_version = registry.version_of(_CORE)
         if core_version != self._core_version:
             changed[_CORE] = f"{self._core_version} -> {core_version}"
         return ", ".join(f"{package} {change}" for package, change in sorted(changed.items())) or None
@@ -134,10 +135,12 @@ class Reloading:
             if name not in _AT_ONCE and getattr(configuration, name) != getattr(self._started_with, name)
         )
         plugins = sum(len(profile.plugins) for profile in profiles.all)
-        log, message = self._log.info, "the configuration was reloaded"
+        log = self._log.info
+        message = "the configuration was reloaded"
         if restart_needed is not None:
             what = "plugin files" if registry.changed_files else "packages"
-            log, message = self._log.warning, f"{message}, but {what} that changed need a restart"
+            log = self._log.warning
+            message = f"{message}, but {what} that changed need a restart"
         log(
             message,
             profiles=len(profiles.all),

@@ -16,8 +16,8 @@ from kruntimes_core.engine.api_calls import Refused, Write, WriteResponse
 from kruntimes_core.engine.decision_format import CandidateDocument
 from kruntimes_core.engine.decisions import Decision, candidates_document
 from kruntimes_core.engine.events import ObjectsGiven
+from kruntimes_core.framework.competing_hookspecs import SINGLE_HOOKS
 from kruntimes_core.framework.configuration import SUPPLIED, Profiles
-from kruntimes_core.framework.hookspecs import SINGLE_HOOKS
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import Explainer
 from kruntimes_core.lab.apiserver.errors import ApiError
@@ -218,7 +218,8 @@ class Cluster:
 
         Here and in `pods`, the label `kruntimes.io/retired: "true"` retires the Pod as the guard does.
         """
-        server, place = self._scheduler.server, (PODS, self._namespace(PODS, name), name)
+        server = self._scheduler.server
+        place = (PODS, self._namespace(PODS, name), name)
         pod = server.get(*place)
         marks = pod_life.retire(pod, self.now)["metadata"] if is_retired(texts(labels)) else {}
         server.change(*place, {"metadata": {**marks, "labels": dict(labels)}})
@@ -385,11 +386,13 @@ class Cluster:
         """The current `Placement` of a Run."""
         self.settle()
         namespace = self._namespace(RUNS, name)
-        status, entry = self._scheduler.status(name, namespace), self._scheduler.engine.find(namespace, name)
+        status = self._scheduler.status(name, namespace)
+        entry = self._scheduler.engine.find(namespace, name)
         # The journal omits a decision with the same message as the last one, whatever the plugins returned.
         decision = (entry and entry.decision) or self._decisions.get(name)
         reason = decision.reason if decision is not None else None
-        pod, message = status.get("assignedPod"), status.get("message", "")
+        pod = status.get("assignedPod")
+        message = status.get("message", "")
         # The tests of authors compare the phase with Scheduled to learn whether a Run was placed.
         phase = "Scheduled" if status["phase"] == "Running" and reason == "Assigned" else status["phase"]
         return Placement(name, phase, pod, reason, message, decision)
@@ -450,7 +453,8 @@ class Cluster:
     def _add_run(self, name: str, on: RuntimePod | None = None, /, **fields: Unpack[RunFields]) -> None:
         for unknown in fields.keys() - RunFields.__annotations__.keys():
             raise TypeError(f"a Run has no {unknown!r}{did_you_mean(unknown, RunFields.__annotations__)}")
-        timeout, function = fields.get("timeout"), fields.get("function", False)
+        timeout = fields.get("timeout")
+        function = fields.get("function", False)
         check_instance("function", function, bool)
         attempt = whole("attempt", fields.get("attempt", 1), 1)
         spec = run_spec(
@@ -460,7 +464,8 @@ class Cluster:
         )
         if (source := fields.get("source")) is not None:
             spec["source"] = _stored_source(source, spec)
-        namespace, annotations = fields.get("namespace", NAMESPACE), dict(fields.get("annotations", {}))
+        namespace = fields.get("namespace", NAMESPACE)
+        annotations = dict(fields.get("annotations", {}))
         created = {"creationTimestamp": time_text(self.now), "generation": 1}
         run = run_object(
             name,

@@ -38,7 +38,8 @@ def find_plugin(plugin: object) -> tuple[PluginRegistry, str]:
     """The registry of a plugin, and its name there. plugin: a name, or what an entry point could name."""
     if isinstance(plugin, str):
         return _installed(*sys.path), plugin
-    registry, name = PluginRegistry(()), getattr(plugin, "__name__", type(plugin).__name__)
+    registry = PluginRegistry(())
+    name = getattr(plugin, "__name__", type(plugin).__name__)
     registry.register(name, plugin)
     return registry, name
 

@@ -67,7 +67,8 @@ def selectors(
     keys: Sequence[str] = _KEYS, values: Sequence[str] = _VALUES
 ) -> st.SearchStrategy[LabelSelector]:
     """Selectors of one or two requirements on such labels, with all four operators."""
-    key, some = st.sampled_from(keys), st.frozensets(st.sampled_from(values), min_size=1)
+    key = st.sampled_from(keys)
+    some = st.frozensets(st.sampled_from(values), min_size=1)
     by_value = st.builds(Requirement, key, st.sampled_from([Operator.IN, Operator.NOT_IN]), some)
     by_key = st.builds(Requirement, key, st.sampled_from([Operator.EXISTS, Operator.DOES_NOT_EXIST]))
     return st.lists(by_value | by_key, min_size=1, max_size=2).map(LabelSelector)

@@ -111,7 +111,7 @@ def test_an_invalid_default_is_refused_without_its_value(output, command, code, 
     assert f"arguments.token {problem}" in shown
 
 
-FAILS_FOR_THE_TOKEN = """
+COMPARING_PLUGIN = """
 import os
 from pydantic import BaseModel
 from kruntimes_core import hookimpl
@@ -133,7 +133,7 @@ class Billing:
 @pytest.mark.heavy
 @pytest.mark.usefixtures("output")
 def test_the_check_makes_no_sample_run_from_the_secret(capsys):
-    Path("billing.py").write_text(FAILS_FOR_THE_TOKEN)
+    Path("billing.py").write_text(COMPARING_PLUGIN)
     code = main(["plugins", "check", "--plugin", "billing.py"])
     assert VALUE not in "".join(capsys.readouterr())
     assert code == 0

@@ -32,7 +32,8 @@ _STEPS = (
 )
 GROWTH = ("WORKLOAD", "GROWS WITH", "FROM", "TO", "FIGURE", "FIRST", "LAST", "UNIT", "EXPONENT", "OF CALLS")
 # Show a hook only if its time or number of calls grows, and its cost is not negligible.
-_GROWS, _COUNTS_MICROSECONDS = 0.2, 1.0
+_GROWS = 0.2
+_COUNTS_MICROSECONDS = 1.0
 # Figures vary by this much even on a quiet machine.
 _WAITED = 0.1
 _PLACING = frozenset(one.name for one in WORKLOADS if isinstance(one, Timed) and one.places)
@@ -137,7 +138,8 @@ def _growth(growth: Document) -> Iterator[tuple[object, ...]]:
             ends = _ends(figure["medians"])
             yield *about, figure["name"], *ends, figure["unit"], f"{figure['exponent']:.2f}", None
     for hook in filter(_is_shown, growth["hooks"]):
-        ends, name = _ends(hook["microseconds"]), f"{hook['plugin']} {hook['hook']}"
+        ends = _ends(hook["microseconds"])
+        name = f"{hook['plugin']} {hook['hook']}"
         exponents = (f"{hook['exponent']:.2f}", f"{hook['callsExponent']:.2f}")
         yield *about, name, *ends, MICROSECONDS, *exponents
 

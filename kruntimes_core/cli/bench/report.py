@@ -187,8 +187,12 @@ def verdict(results: Results) -> list[str]:
 
 # The picture: a self-contained HTML file, with light and dark modes
 
-WIDTH, HEIGHT = 720, 220
-_LEFT, _RIGHT, _TOP, _BOTTOM = 64, 16, 14, 30
+WIDTH = 720
+HEIGHT = 220
+_LEFT = 64
+_RIGHT = 16
+_TOP = 14
+_BOTTOM = 30
 _TICKS = 5
 _NICE = (1, 2, 2.5, 5, 10)
 _MOST_PIECES, _SHORTEST_SECONDS = 60, 0.1

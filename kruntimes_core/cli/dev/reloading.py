@@ -51,7 +51,8 @@ class PluginFileWatcher:
 
     async def poll(self, use: Callable[[Profiles], None]) -> None:
         """Load a file once two polls in a row agree, because a half-written file may also be valid."""
-        before, self._seen = self._seen, self._read()
+        before = self._seen
+        self._seen = self._read()
         if self._seen != before or self._seen == self._tried:
             return
         self._tried = self._seen

@@ -35,7 +35,8 @@ _COLOURS = {
     "Cancelled": "bright_black",
 }
 _BARS = {True: ("█", "░"), False: ("#", ".")}
-_SHORTEST_BAR, _LONGEST_BAR = 4, 16
+_SHORTEST_BAR = 4
+_LONGEST_BAR = 16
 _DECISIONS = 8
 # Lines of the picture beside Pods and decisions: headings, empty lines, and the line of the cursor.
 _OTHER_LINES = 8
@@ -44,7 +45,8 @@ _GAP = 3
 # Not just POD, because a name such as node-0 could be taken for that of a Node.
 _POD_HEADING = "RUNTIME POD"
 # From the first width on, decisions appear beside the Pods, which then get the second width.
-_WIDE, _PODS_BESIDE = 110, 64
+_WIDE = 110
+_PODS_BESIDE = 64
 
 
 class Display:
@@ -94,7 +96,8 @@ class Lines(Display):
         phases = ", ".join(f"{number} {phase}" for phase, number in overview.phases)
         line = f"{phases}; {overview.placements} placed so far" if phases else ""
         if line != self._last and self._silent_for > _SILENT_LOOKS:
-            self._last, self._silent_for = line, 0
+            self._last = line
+            self._silent_for = 0
             click.echo(line, file=self._out)
         elif has_no_reader(self._out):
             raise BrokenPipeError
@@ -182,7 +185,9 @@ class Picture:
         self._zone = zone
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[RenderableType]:
-        overview, width, unicode = self._overview, options.max_width, not options.ascii_only
+        overview = self._overview
+        width = options.max_width
+        unicode = not options.ascii_only
         # Show errors separately: a decision's line is truncated before the error's location.
         errors = [Text(printable(one.error), "red") for one in overview.decisions[-1:]]
         whole = [line for text in (self._announced, *errors) if text for line in text.wrap(console, width)]
@@ -240,7 +245,8 @@ def _pods(pods: Sequence[RuntimePod], width: int, height: int, *, unicode: bool)
     bar = min(max((width - longest) // max(len(resources), 1) - fixed, _SHORTEST_BAR), _LONGEST_BAR)
     table = Table(box=None, padding=(0, _GAP, 0, 0), header_style="bold", show_edge=False, pad_edge=False)
     if hidden:
-        table.caption, table.caption_justify = printable(f"too narrow to show {', '.join(hidden)}"), "left"
+        table.caption = printable(f"too narrow to show {', '.join(hidden)}")
+        table.caption_justify = "left"
     for heading in (_POD_HEADING, *(resource.upper() for resource in resources)):
         table.add_column(heading, no_wrap=True, overflow="ellipsis")
     for name, pod in zip(names, shown, strict=True):
@@ -266,7 +272,8 @@ def _cells(pod: RuntimePod, resources: Sequence[str], bar: int, *, unicode: bool
 
 def _bar(pod: RuntimePod, resource: str, width: int, *, unicode: bool) -> Text:
     full, empty = _BARS[unicode]
-    used, capacity = pod.usage.get(resource, 0), pod.capacity[resource]
+    used = pod.usage.get(resource, 0)
+    capacity = pod.capacity[resource]
     # Rounded up: a Pod in use never looks idle.
     filled = min(-(-used * width // capacity), width) if used else 0
     colour = "red" if used > capacity else "yellow" if used == capacity else "green"

@@ -71,8 +71,10 @@ from kruntimes_core.server.process_setup import require_descriptors, run_loop, s
 API_VERSION = "kruntimes.io/dev/v1"
 _ENDS = tuple(phase.value for phase in Phase if phase in TERMINAL_PHASES)
 _RUNTIMES = ("py",)
-_DURATION, _DEMO_DURATION = (2.0, 2.0), (3.0, 8.0)
-_FAILURES, _DEMO_FAILURES = 0.0, 0.05
+_DURATION = (2.0, 2.0)
+_DEMO_DURATION = (3.0, 8.0)
+_FAILURES = 0.0
+_DEMO_FAILURES = 0.05
 _DEMO_PLUGINS = ("Backfill", "FairShare")
 _DESCRIPTORS = 256
 """Both ends of the connections are in this process."""
@@ -111,8 +113,10 @@ def serve(options: DevOptions) -> Exit:
     configuration = _configuration(options)
     # Resolve this before loading plugins, which may change the working directory and the environment.
     out = options.kubeconfig_out and os.path.abspath(options.kubeconfig_out)
-    options, environment = replace(options, kubeconfig_out=out), dict(os.environ)
-    clock, display = SystemClock(), _display(options)
+    options = replace(options, kubeconfig_out=out)
+    environment = dict(os.environ)
+    clock = SystemClock()
+    display = _display(options)
     log = Log(display.notices, clock, Level.WARNING)
     plugin_worker = ThreadPluginWorker(log, slow_load=say_slow_load)
     with plugin_output().redirected(notes_to(display.notices)):
@@ -138,7 +142,8 @@ async def _serve(
     display: Display,
     log: Log,
 ) -> Exit:
-    settings, profiles = _settings(options), placing.profiles
+    settings = _settings(options)
+    profiles = placing.profiles
     async with (
         dev_cluster(settings, placing, clock, log) as cluster,
         _debug_address(
@@ -198,7 +203,8 @@ async def _show_until_done(
     terminal = own_terminal()
 
     def draw() -> None:
-        overview, arriving = observer.overview(), not cluster.all_arrived
+        overview = observer.overview()
+        arriving = not cluster.all_arrived
         display.show(replace(overview, arriving=arriving, caption=cluster.caption, live_page=live_page))
 
     def show() -> None:

@@ -63,7 +63,8 @@ def check(
     from kruntimes_core.framework.configuration import configuration_from
     from kruntimes_core.output.documents import write_json
 
-    configuration, screen = configuration_from(config), standard_output()
+    configuration = configuration_from(config)
+    screen = standard_output()
     reports: list[ConformanceReport] = []
     registry, names = select_plugins(wanted, plugin_files)
     ignored = () if wanted in registry.names or plugin_files else registry.ignored

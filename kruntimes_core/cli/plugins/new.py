@@ -74,7 +74,8 @@ def new(name: str, hook: str) -> Exit:
     Exit codes: 0 done, 2 the name cannot be used, or the folder exists or cannot be written.
     """
     values = _values(name, hook)
-    folder, commands = Path(values["distribution"]), _commands()
+    folder = Path(values["distribution"])
+    commands = _commands()
     files = {Template(path).substitute(values): _rendered(parts, values) for path, parts in _FILES.items()}
     if hook == "watch":
         files["README.md"] += f"\n## Grant the permission\n{_PERMISSION}\n```bash\n{RBAC_COMMAND}\n```\n"
@@ -93,7 +94,8 @@ def _values(given: str, hook: str) -> dict[str, str]:
     if not _NAME.fullmatch(given):
         raise InputError(f"{given!r} is not a valid plugin name: write it as GpuLast or gpu-last")
     words = _WORD.findall(re.sub(r"^kruntimes[-_](?=\D)", "", given))
-    name, stem = "".join(word[0].upper() + word[1:] for word in words), "_".join(words).lower()
+    name = "".join(word[0].upper() + word[1:] for word in words)
+    stem = "_".join(words).lower()
     if name in kruntimes_core.__all__ or hasattr(builtins, name):
         raise InputError(f"{name} is a name of Python or of kruntimes_core: choose another")
     if name in PluginRegistry().names or find_spec(f"kruntimes_{stem}") is not None:
@@ -115,7 +117,8 @@ def _commands() -> dict[str, str]:
 
     After `uv tool install` or `pipx install`, or without activation, `pip` and `python` belong to another.
     """
-    prefix, own = Path(sys.prefix), Path(sys.executable)
+    prefix = Path(sys.prefix)
+    own = Path(sys.executable)
 
     def is_on_path(name: str) -> bool:
         return Path(shutil.which(name) or "").parent == own.parent

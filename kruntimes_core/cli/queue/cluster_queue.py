@@ -72,7 +72,8 @@ def changes(read: Callable[[], QueueDocument]) -> Iterator[QueueDocument]:
 
     Only the first read raises `InputError`. A later failure is a note: the watch must outlast an outage.
     """
-    document, problem = read(), ""
+    document = read()
+    problem = ""
     yield document
     while not has_no_reader(own_output()):
         sleep(_SECONDS_AFTER_EFFORT if problem or _was_costly(document) else _SECONDS_AFTER_RESPONSE)

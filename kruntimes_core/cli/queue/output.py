@@ -87,7 +87,8 @@ def queue_lines(
 
 
 def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wide: bool) -> Iterator[str]:
-    causes, now = document["groups"], datetime.fromisoformat(document["now"])
+    causes = document["groups"]
+    now = datetime.fromisoformat(document["now"])
     where = f" in the namespace {namespace}: -A shows all" if namespace and not causes else ""
     *outage, counts = summary_parts(document)
     for part in (*outage, counts + where):
@@ -171,7 +172,8 @@ def _runs(document: QueueDocument, screen: Screen, namespace: str | None, now: d
     rows: list[_Row] = []
     for run in runs:
         cause = document["groups"][run["group"]]
-        tenant, runtime = run["tenant"], runtime_text(cause, namespace)
+        tenant = run["tenant"]
+        runtime = runtime_text(cause, namespace)
         line = None if tenant is None else (runtime, tenant)
         places[line] += 1
         rows.append(

@@ -108,7 +108,8 @@ def simulate(
     rules = [file for file in (config, *(one.file for one in plugin_files)) if file]
     wanted = {"--runs-out": runs_out, "--html": html}
     if live is None:
-        workloads, whose = workload.read(scenario), config or "the default configuration"
+        workloads = workload.read(scenario)
+        whose = config or "the default configuration"
     else:
         from kruntimes_core.cli.simulate.live_input import SCHEDULERS, read_live
 
@@ -117,7 +118,9 @@ def simulate(
         checked_outputs({key: name for key, name in wanted.items() if not is_in(name, live.save)}, rules)
         read = read_live(live, workload, configuration if config else None, plugin_files)
         read.say_how_to_repeat(workload, {"--pods-for": pods_for}, plugin_files)
-        workloads, configuration, whose = read.workloads, read.configuration, config or SCHEDULERS
+        workloads = read.workloads
+        configuration = read.configuration
+        whose = config or SCHEDULERS
         rules = rules if config else [SCHEDULERS, *rules]
     outputs = checked_outputs(wanted, [*workloads.files, *rules])
     if scenario is None and not targets:
@@ -130,7 +133,8 @@ def simulate(
         drawn, simulator, findings = size_runtimes(drawn, targets, runner.simulate, label)
         workloads = replace(workloads, cluster=replace(workloads.cluster, pods=drawn.pods))
     else:
-        simulator, findings = runner.simulate(drawn, "simulating"), []
+        simulator = runner.simulate(drawn, "simulating")
+        findings = []
     print_notes(plugin_lines(simulator.engine.profiles, whose))
     if config is None:
         print_notes(unused_dump_lines(simulator.engine.profiles, workloads.cluster.dumped_plugins))

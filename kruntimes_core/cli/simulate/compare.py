@@ -85,7 +85,8 @@ def compare(
 
     conditions = [parse_condition(text) for text in fail_if]
     _check_arguments(arguments, config, live=live is not None)
-    workloads, scenario = None, arguments[2] if arguments[2:] else None
+    workloads = None
+    scenario = arguments[2] if arguments[2:] else None
     a: Configuration | Simulation
     b: Configuration | Simulation
     if live is None:
@@ -95,7 +96,8 @@ def compare(
         from kruntimes_core.cli.simulate.live_input import SCHEDULERS, read_live
 
         workload.check_for_live(None)
-        files, b = (config or SCHEDULERS, arguments[0]), read_compared(arguments[0])
+        files = (config or SCHEDULERS, arguments[0])
+        b = read_compared(arguments[0])
         if isinstance(b, dict):
             raise InputError(f"{arguments[0]} is a result: with --live, give a configuration")
         given = None if config is None else configuration_from(config)
@@ -103,7 +105,8 @@ def compare(
         read.say_how_to_repeat(
             workload, {"--seeds": [seeds] if seeds else [], "--fail-if": fail_if}, plugin_files
         )
-        a, workloads = read.configuration, read.workloads
+        a = read.configuration
+        workloads = read.workloads
     drawn: Sequence[int] = ()
     if isinstance(a, dict) and isinstance(b, dict):
         if scenario or seeds or plugin_files or workload.any_given:

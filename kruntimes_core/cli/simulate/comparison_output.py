@@ -79,7 +79,8 @@ def _path(name: str) -> str:
 
 def _mean_waits(figure: ComparedFigure) -> Iterator[str]:
     if figure["a"] is not None and figure["b"] is not None:
-        a, b = shown_figure(SECONDS, figure["a"]), shown_figure(SECONDS, figure["b"])
+        a = shown_figure(SECONDS, figure["a"])
+        b = shown_figure(SECONDS, figure["b"])
         yield f"Placed Runs wait {a} on average with A, and {b} with B."
 
 
@@ -137,7 +138,9 @@ def _table(title: str, names: Sequence[str], document: Comparison, screen: Scree
 
 
 def _row(name: str, figure: ComparedFigure) -> list[str | None]:
-    difference, relative, interval = figure["difference"], figure["relative"], figure["interval"]
+    difference = figure["difference"]
+    relative = figure["relative"]
+    interval = figure["interval"]
     if difference is None:
         change = None
     elif not difference:

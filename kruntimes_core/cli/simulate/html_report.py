@@ -50,7 +50,8 @@ def page(
     used = sorted(
         (one for one in document["utilization"] if one["mean"]), key=lambda one: -(one["mean"] or 0)
     )
-    bins, placed = series.wait_histogram(runs), document["runs"]["placed"]
+    bins = series.wait_histogram(runs)
+    placed = document["runs"]["placed"]
     return render(
         "simulation",
         document=document,

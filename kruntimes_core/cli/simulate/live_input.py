@@ -55,7 +55,8 @@ from kruntimes_core.output.screen import print_note, print_notes
 
 SCHEDULERS = "the scheduler's configuration"
 """What messages and results call it, in the place of a file's name."""
-_TRACE, _OBJECTS = "runs.csv", "objects.json"
+_TRACE = "runs.csv"
+_OBJECTS = "objects.json"
 _CONFIGURATIONS = ("config.yaml", "new.yaml")
 _ASK = "give its configuration with --config"
 
@@ -110,7 +111,8 @@ def read_live(
             # In a comparison, a plugin of --plugin that the scheduler lacks is a part of the change.
             current, versions = _of_scheduler(access, registry, registry.file_names if new else ())
         else:
-            current, versions = given, {}
+            current = given
+            versions = {}
         configurations = [current] if new is None else [current, new]
         profiles = _built(configurations, registry, from_scheduler=given is None)
         print_notes(_other_versions(profiles[0], versions))
@@ -231,7 +233,8 @@ def _pods(access: ClusterAccess, namespace: str | None, where: str) -> list[Obje
     (listed,) = access.list_objects([Source(PODS, namespace=namespace, selector=RUNTIME_LABEL)])
     if not isinstance(listed, ObjectsListed):
         raise InputError(f"cannot list the Pods of {where}: {_why_not(listed)}")
-    decoder, now = Decoder(), datetime.now(UTC)
+    decoder = Decoder()
+    now = datetime.now(UTC)
     pods: list[Object] = []
     for one in _objects_of(listed):
         if seen := decoder.pod(one):

@@ -40,7 +40,8 @@ def is_in(name: str | None, folder: str | None) -> bool:
 
 def check_new_folder(option: str, name: str) -> None:
     """Raises `InputError` unless the folder is empty, or can be made."""
-    path, problem = Path(name), None
+    path = Path(name)
+    problem = None
     if name in ("", "-"):
         problem = "is not the name of a folder"
     elif not os.path.lexists(path):

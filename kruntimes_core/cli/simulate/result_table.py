@@ -61,7 +61,8 @@ def _how_long(waits: Waits[float | None]) -> str:
 
 
 def _waits(document: Simulation, screen: Screen) -> Iterator[str]:
-    rows, notes = [_row("all", document)], []
+    rows = [_row("all", document)]
+    notes = []
     for breakdown, entries in rows_of(document).items():
         key = BREAKDOWNS[breakdown]
         if len(entries) > _SHOWN_ROWS:
@@ -92,7 +93,8 @@ def _real_waits(overall: RealWaits, document: Simulation, screen: Screen) -> Ite
 
 
 def _real_row(title: str, waits: RealWaits) -> tuple[object, ...]:
-    real, simulated = waits["real"], waits["simulated"]
+    real = waits["real"]
+    simulated = waits["simulated"]
     figures = real["mean"], simulated["mean"], real["p95"], simulated["p95"]
     return title, waits["runs"], *map(seconds_text, figures)
 

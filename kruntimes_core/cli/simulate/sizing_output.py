@@ -18,7 +18,8 @@ _MOST_REASONS = 3
 def sizing_lines(findings: Sequence[Sizing], screen: Screen) -> Iterator[str]:
     """Yield for each Runtime the number of Pods that it needs, and the trials that show this."""
     for finding in findings:
-        pods, trials = finding["pods"], finding["trials"]
+        pods = finding["pods"]
+        trials = finding["trials"]
         shown = trials[-1:] if pods is None else [one for one in trials if pods - 1 <= one["pods"] <= pods]
         rows = [
             (one["pods"], "yes" if one["met"] else "no", *starmap(shown_figure, one["figures"].items()))
@@ -34,7 +35,8 @@ def sizing_lines(findings: Sequence[Sizing], screen: Screen) -> Iterator[str]:
 
 
 def _sentence(finding: Sizing) -> str:
-    runtime, wanted = f"{finding['namespace']}/{finding['runtime']}", " and ".join(finding["conditions"])
+    runtime = f"{finding['namespace']}/{finding['runtime']}"
+    wanted = " and ".join(finding["conditions"])
     if finding["pods"] is None:
         return f"No number of Pods is enough for the Runtime {runtime} to place every Run with {wanted}."
     needs = f"The Runtime {runtime} needs {counted(finding['pods'], 'Pod')} for {wanted}"

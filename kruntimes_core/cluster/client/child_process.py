@@ -111,7 +111,8 @@ async def _output(process: subprocess.Popen[bytes], seconds: float) -> bytes:
     """
     pipe: Any = process.stdout
     loop = asyncio.get_running_loop()
-    deadline, output = loop.time() + seconds, b""
+    deadline = loop.time() + seconds
+    output = b""
     with pipe:
         os.set_blocking(pipe.fileno(), False)
         while len(output) <= _MOST_BYTES:

@@ -22,7 +22,8 @@ from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.model.messages import InputError
 
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
-HOST, PORT = "KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"
+HOST = "KUBERNETES_SERVICE_HOST"
+PORT = "KUBERNETES_SERVICE_PORT"
 DEBUG_EXTENSION = "kruntimes.io/debug"
 """The extension of a kubeconfig's context whose `address` leads to the scheduler's debug pages."""
 _ORIGIN = "in-cluster"
@@ -137,7 +138,9 @@ async def connect_by_kubeconfig(
     """
     credentials = KubeconfigCredentials(existing_files(path, environment), context, environment, clock)
     await credentials.load()
-    chosen, found, tls = credentials.context, credentials.configuration, credentials.tls
+    chosen = credentials.context
+    found = credentials.configuration
+    tls = credentials.tls
     return Connection(
         server=found.host,
         credentials=credentials,
@@ -213,10 +216,12 @@ def choose_proxy(server: str, environment: Mapping[str, str], given: str | None 
 
     Raises `InputError` for a kind of proxy that is not supported, and for an invalid address.
     """
-    proxy, named = given, "the proxy-url of the kubeconfig"
+    proxy = given
+    named = "the proxy-url of the kubeconfig"
     if proxy is None and not bypasses(server, _variable(environment, "no_proxy")):
         name = f"{urlsplit(server).scheme}_proxy"
-        proxy, named = _variable(environment, name) or None, f"the proxy that ${name.upper()} names"
+        proxy = _variable(environment, name) or None
+        named = f"the proxy that ${name.upper()} names"
     if not proxy:
         return None
     if "://" not in proxy:
@@ -232,7 +237,8 @@ def choose_proxy(server: str, environment: Mapping[str, str], given: str | None 
 def bypasses(server: str, no_proxy: str) -> bool:
     """Return whether `server` needs no proxy: it is this machine, or an entry of `no_proxy` covers it."""
     url = urlsplit(server)
-    host, port = (url.hostname or "").lower(), url.port or _DEFAULT_PORTS.get(url.scheme, 0)
+    host = (url.hostname or "").lower()
+    port = url.port or _DEFAULT_PORTS.get(url.scheme, 0)
     address = _address(host)
     if is_loopback(host):
         return True

@@ -144,7 +144,9 @@ class KubeconfigCredentials:
             self.tls.use(settings)
         elif context.server.startswith("https://"):
             self.tls = RotatingTls(settings, context.origin, self._clock)
-        self.configuration, self._token_file, self._login = configuration, token_file, login
+        self.configuration = configuration
+        self._token_file = token_file
+        self._login = login
         self._loaded_at = self._clock.now().ticks
 
     def _token_file_of(self, context: Context) -> TokenFile | None:

@@ -72,7 +72,8 @@ def status_object(body: Mapping[str, object], code: int = 0, header: float | Non
 
     code, header: status and Retry-After of the response that carried the object; they take precedence.
     """
-    own_code, details = body.get("code"), body.get("details")
+    own_code = body.get("code")
+    details = body.get("details")
     details = details if isinstance(details, Mapping) else {}
     seconds = details.get("retryAfterSeconds")
     if header is None and type(seconds) is int and seconds > 0:
@@ -90,7 +91,8 @@ def status_object(body: Mapping[str, object], code: int = 0, header: float | Non
 
 
 def _is_namespace_gone(body: Mapping[str, object]) -> bool:
-    details, message = body.get("details"), body.get("message")
+    details = body.get("details")
+    message = body.get("message")
     details = details if isinstance(details, Mapping) else {}
     causes = details.get("causes")
     found = [body, *causes] if isinstance(causes, list) else [body]
@@ -194,7 +196,8 @@ class ApiFailure(Exception):  # noqa: N818 - often a legitimate refusal, not an 
         verb, _, resource = self.request.partition(" ")
         why = _FOR_NOW + self._why.removeprefix(_GRANT)
         failure = ApiFailure(self.kind, verb, resource, why, self.retry_after)
-        failure.code, failure.explanation = self.code, _FOR_NOW
+        failure.code = self.code
+        failure.explanation = _FOR_NOW
         return failure
 
     @property
@@ -227,14 +230,16 @@ def not_served(verb: str, resource: str, version: str = "", detail: str = "") ->
     why = "the API server does not serve them" + (f" in version {version}" if version else "")
     why += f" ({detail})" if detail else ""
     failure = ApiFailure(FailureKind.MISSING, verb, resource, why)
-    failure.detail, failure.explanation = detail, why
+    failure.detail = detail
+    failure.explanation = why
     return failure
 
 
 def forbidden(verb: str, resource: str, said: str = "") -> ApiFailure:
     """Return the failure of a request that RBAC refuses. said: appended, for the server's own message."""
     failure = ApiFailure(FailureKind.FORBIDDEN, verb, resource, _GRANT + said)
-    failure.by_rbac, failure.explanation = True, _GRANT
+    failure.by_rbac = True
+    failure.explanation = _GRANT
     return failure
 
 

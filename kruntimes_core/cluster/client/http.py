@@ -122,7 +122,8 @@ class HttpTransport:
     async def request(self, call: Call) -> Response:
         """Send the call once and return the response, whatever its status. Raises `TransportError`."""
         headers = dict(call.headers)
-        body, earlier_uses = self._body(call, headers), self._pool.uses
+        body = self._body(call, headers)
+        earlier_uses = self._pool.uses
         try:
             await self._authorize(headers)
             async with asyncio.timeout(call.timeout_seconds):
@@ -241,7 +242,8 @@ async def _next_chunk(response: aiohttp.ClientResponse, deadline: float) -> byte
 
 
 async def _read_at_most(response: aiohttp.ClientResponse, most_bytes: int) -> bytes:
-    chunks, length = [], 0
+    chunks = []
+    length = 0
     while chunk := await response.content.readany():
         chunks.append(chunk)
         length += len(chunk)

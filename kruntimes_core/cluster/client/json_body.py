@@ -58,7 +58,9 @@ def _read_repaired(body: bytes) -> Any:
 
 
 def _without_deep_values(text: str) -> str:
-    pieces, depth, kept_from = [], 0, 0
+    pieces = []
+    depth = 0
+    kept_from = 0
     for found in _BRACKET.finditer(text):
         if found.lastgroup == "open":
             if depth == _KEPT_DEPTH:

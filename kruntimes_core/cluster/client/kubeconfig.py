@@ -178,7 +178,8 @@ def _chosen(paths: Sequence[str], files: Sequence[Mapping[str, Any]], wanted: st
     if name is None:
         raise InputError("it has no current-context: give --context NAME")
     fields = entry("context", name, "--context" if wanted else "current-context")
-    cluster_name, user_name = fields.get("cluster", ""), fields.get("user")
+    cluster_name = fields.get("cluster", "")
+    user_name = fields.get("user")
     cluster = entry("cluster", cluster_name, f"the context {name}")
     user = entry("user", user_name, f"the context {name}") if user_name else {}
     if problem := address_problem(cluster.get("server", "")):

@@ -42,4 +42,5 @@ class RefusalTimer:
 
     def reset(self) -> None:
         """Record that the request is not forbidden now."""
-        self._first_at, self.lasts = None, False
+        self._first_at = None
+        self.lasts = False

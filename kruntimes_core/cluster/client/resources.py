@@ -39,7 +39,8 @@ class ApiResource:
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
 
-_GROUP, _VERSION = "kruntimes.io", "v1alpha1"
+_GROUP = "kruntimes.io"
+_VERSION = "v1alpha1"
 
 RUNS = ApiResource(plural="runs", group=_GROUP, version=_VERSION)
 PODS = ApiResource(plural="pods", selector=(("labelSelector", "runtime"),))

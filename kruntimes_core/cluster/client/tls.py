@@ -81,7 +81,8 @@ class RotatingTls:
                 if pair[0] is not None:
                     for context in contexts:
                         _identify(context, pair[0], pair[1] or b"")
-                self._contexts, self._contents = contexts, contents
+                self._contexts = contexts
+                self._contents = contents
         except (OSError, ValueError) as error:
             raise InputError(f"{self._origin}: {problem}: {error}: correct it") from error
         self._settings = settings

@@ -165,7 +165,8 @@ class PlacementEvaluator:
 
 def _decided_without_plugins(placed: DivergentPlacement) -> Difference:
     """Return the difference for a Run that the dry run would end, or keep waiting, without asking plugins."""
-    decision, error = placed.decision, placed.decision.error
+    decision = placed.decision
+    error = placed.decision.error
     ends = decision.outcome in (Outcome.FAILED, Outcome.CANCELLED)
     return placed.difference(
         DifferenceKind.PLACED_ENDED if ends else DifferenceKind.PLACED_HELD_BACK,
@@ -212,7 +213,8 @@ def _placed_elsewhere(placed: DivergentPlacement, decided: Evaluation, seen: Eva
     """
     if seen.best == placed.pod:
         placed = replace(placed, hints=(*placed.hints, Hint.TIMING))
-    decision, name = placed.decision, placed.pod
+    decision = placed.decision
+    name = placed.pod
     known = decision.snapshot.pods.get(name) if decision.snapshot is not None else None
     if known is None or placed.pod_uid not in (None, known.uid):
         return placed.difference(DifferenceKind.POD_UNKNOWN)
@@ -226,7 +228,8 @@ def _placed_elsewhere(placed: DivergentPlacement, decided: Evaluation, seen: Eva
 
 
 def _outscored(placed: DivergentPlacement, decided: Evaluation) -> Difference:
-    chosen, other = decided.scored.get(ours(placed.decision)), decided.scored.get(placed.pod)
+    chosen = decided.scored.get(ours(placed.decision))
+    other = decided.scored.get(placed.pod)
     scores = _score_pairs(placed.profile, chosen, other)
     if chosen is None or other is None or other.total > chosen.total:
         # The choice was made a moment before the recorded snapshot, or a plugin now returns another result.

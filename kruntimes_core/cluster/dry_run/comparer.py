@@ -192,7 +192,8 @@ class DryRunComparer(Observer):
     def after(self, event: events.Event) -> None:
         """Compare the Run of an event that the engine has handled, and drop obsolete unsent writes."""
         self._take_backs.after(event)
-        compared, self._compared = self._compared, None
+        compared = self._compared
+        self._compared = None
         if compared is not None and compared.counted:
             self._observed(compared)
         elif isinstance(event, events.RunGone):
@@ -214,7 +215,8 @@ class DryRunComparer(Observer):
         if unsent is not None and seen.active and not same_pod:
             # What is reserved here must not count when the plugins are called again.
             self._unsent.release(unsent, NOT_SENT)
-        run, now = entry.run, self._clock.now()
+        run = entry.run
+        now = self._clock.now()
         return ComparedRun(
             entry=entry,
             former=entry.observation,
@@ -234,7 +236,8 @@ class DryRunComparer(Observer):
                 self._changed(compared)
             return
         self._decided(compared)
-        key, unsent = compared.entry.key, compared.unsent
+        key = compared.entry.key
+        unsent = compared.unsent
         self._unsent.forget(key)
         if unsent is not None and self._unsent.of(key) is unsent:
             self._unsent.release(unsent, NOT_SENT, followed=compared.same_pod)

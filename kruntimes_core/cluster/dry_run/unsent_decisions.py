@@ -92,7 +92,8 @@ class UnsentDecisions:
 
         followed: the Run is where the write would have placed it.
         """
-        write, now = unsent.write, self._clock.now()
+        write = unsent.write
+        now = self._clock.now()
         del self._unsent[unsent.key]
         if write.kind is WriteKind.BIND and not followed:
             self._diverged.append((write.namespace, unsent.at, now.ticks))

@@ -60,7 +60,8 @@ class UnsentTakeBacks:
             return False
         del self._due[key]
         _, seen = self._unsent[key]
-        kind, pod = DifferenceKind.LEFT_STRANDED, seen.assigned_pod or ""
+        kind = DifferenceKind.LEFT_STRANDED
+        pod = seen.assigned_pod or ""
         self._report.differ(Difference(run=seen.run, kind=kind, ours="pending", theirs=pod))
         return True
 

@@ -27,7 +27,8 @@ from kruntimes_core.model.pausing import Pausing
 
 _MOST_CONDITIONS = 20_000
 # Rounds per `EventSettings.after`. A round over 20,000 conditions takes about 0.1 s.
-_ROUNDS_AT_LEAST, _ROUNDS_AT_MOST = 4, 20
+_ROUNDS_AT_LEAST = 4
+_ROUNDS_AT_MOST = 20
 _OF_TIER = {Tier.NOW: EventReason.FAILED_SCHEDULING, Tier.NEVER: EventReason.NEVER_FITS}
 
 
@@ -198,9 +199,11 @@ class PendingConditions:
                 return False
             found = self._conditions[key] = PendingCondition(key, name, kind, now, now)
         elif found.kind is not kind:
-            found.kind, found.since = kind, now
+            found.kind = kind
+            found.since = now
         found.last = now
-        found.refusal, found.said = refusal, said
+        found.refusal = refusal
+        found.said = said
         return True
 
     def end(self, key: RunKey) -> None:
@@ -243,13 +246,16 @@ class PendingConditions:
 
     def abandon_round(self) -> None:
         """Discard the round, the rows and the queued causes. A later round finds those that still last."""
-        self._round, self._urgent, self._others = None, [], []
+        self._round = None
+        self._urgent = []
+        self._others = []
         while self._with_rows:
             self._with_rows.pop().rows = WaitingRows()
 
     def early(self, condition: PendingCondition) -> None:
         """Remove a condition from its shared cause, because it makes no Event at this time."""
-        shared, condition.shares = condition.shares, None
+        shared = condition.shares
+        condition.shares = None
         if shared is not None:
             del shared.conditions[condition.key]
 

@@ -265,7 +265,8 @@ def _not_sent(status: Status, verb: str, namespace: str) -> SendResult:
 _LONGEST_REST = SECOND
 """Timers of the loop stand still while the machine is suspended, and a pending condition wakes no loop."""
 _QUIET = 60 * SECOND
-_FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS = 1.0, 60.0
+_FIRST_PAUSE_SECONDS = 1.0
+_LONGEST_PAUSE_SECONDS = 60.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -428,7 +429,8 @@ class EventRecorder:
     async def _send(self, event: QueuedEvent) -> None:
         self._bucket.take(self._clock.now().ticks)
         result = await self._sender.send(event.content)
-        reason, outcome = event.content.reason, result.outcome
+        reason = event.content.reason
+        outcome = result.outcome
         if outcome is EventOutcome.FAILED and not self._may_record():
             outcome = EventOutcome.DROPPED
         self.counts[reason.value, outcome.value] += 1

@@ -81,7 +81,8 @@ class DeletionReviewer:
             return None
         # A request to delete a whole collection has no name, but the API server asks for each of its Pods.
         old = members(members(request.get("oldObject")).get("metadata"))
-        namespace, name = text(request.get("namespace")), text(request.get("name") or old.get("name"))
+        namespace = text(request.get("namespace"))
+        name = text(request.get("name") or old.get("name"))
         if not (is_dns_label(namespace) and is_subdomain(name)):
             return None
         if problem := self._why_not_watched(namespace):
@@ -137,9 +138,11 @@ class DeletionReviewer:
 
     async def _becomes_empty(self, pod: GuardedPod, deadline: float) -> bool:
         """Wait until the deleter has found an idle Pod empty. Return False at once if it has Runs."""
-        loop, known = asyncio.get_running_loop(), False
+        loop = asyncio.get_running_loop()
+        known = False
         while not self._cache.runs_on(pod):
-            cached, retirement = self._cache.pods.get(pod.key), self._cache.retirements.get(pod.key)
+            cached = self._cache.pods.get(pod.key)
+            retirement = self._cache.retirements.get(pod.key)
             if cached is not None and cached.uid == pod.uid:
                 known = True
                 if retirement is not None and retirement.empty_since is not None:
@@ -177,7 +180,8 @@ def _owners(pod: Object, runtime: Object) -> list[Object]:
 
     The ReplicaSet then replaces the Pod and does not adopt it again, and the Pod still goes with its Runtime.
     """
-    metadata, listed = members(runtime.get("metadata")), members(pod.get("metadata")).get("ownerReferences")
+    metadata = members(runtime.get("metadata"))
+    listed = members(pod.get("metadata")).get("ownerReferences")
     owner = {
         "apiVersion": runtime.get("apiVersion"),
         "kind": runtime.get("kind"),

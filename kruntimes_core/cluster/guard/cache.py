@@ -74,8 +74,10 @@ class Retirement:
 
 def decode_pod(obj: Object) -> GuardedPod | None:
     """Return the Pod that an object describes, or None if it is a stranger's or is being deleted already."""
-    metadata, status = members(obj.get("metadata")), members(obj.get("status"))
-    labels, annotations = texts(metadata.get("labels")), texts(metadata.get("annotations"))
+    metadata = members(obj.get("metadata"))
+    status = members(obj.get("status"))
+    labels = texts(metadata.get("labels"))
+    annotations = texts(metadata.get("annotations"))
     if not selects_replicas(labels) or marked_for_deletion(metadata):
         return None
     retired_at = parse_time(annotations.get(RETIRED_AT))
@@ -100,7 +102,8 @@ def decode_run(decoder: Decoder, obj: Object) -> PlacedRun | None:
     seen = decoder.run(obj)
     if not seen.active or seen.assigned_pod is None:
         return None
-    run, started = seen.run, seen.phase is not Phase.SCHEDULED
+    run = seen.run
+    started = seen.phase is not Phase.SCHEDULED
     return PlacedRun(
         (run.namespace, run.name), (run.namespace, seen.assigned_pod), seen.assigned_pod_uid, started
     )
@@ -124,7 +127,8 @@ class GuardCache:
 
     def put_pod(self, pod: GuardedPod) -> None:
         """Store a version of a Pod."""
-        before, self.pods[pod.key] = self.pods.get(pod.key), pod
+        before = self.pods.get(pod.key)
+        self.pods[pod.key] = pod
         is_new = before is None or before.uid != pod.uid
         if is_new and not pod.has_grace_period:
             self._log.warning(

@@ -91,7 +91,9 @@ class Deleter:
 
     async def _round(self, namespace: str, retired: list[Retirement]) -> bool:
         """Take the next step for each of these Pods, and return whether no step failed."""
-        began, to_confirm, steps = loop_time(), list[Retirement](), list[Awaitable[None]]()
+        began = loop_time()
+        to_confirm = list[Retirement]()
+        steps = list[Awaitable[None]]()
         for one in retired:
             if not one.pod.fully_retired or self._is_due(one):
                 steps.append(self._write(namespace, one))

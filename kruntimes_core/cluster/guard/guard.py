@@ -44,8 +44,10 @@ class Guard(Collector):
         limit_seconds: float = 0,
     ) -> None:
         """namespaces: empty for all. limit_seconds: see `Deleter`."""
-        api, cache = PodApi(transport, clock), GuardCache(log)
-        self._api, self._cache = api, cache
+        api = PodApi(transport, clock)
+        cache = GuardCache(log)
+        self._api = api
+        self._cache = cache
         self.admission = DeletionReviewer(api, cache, log, namespaces)
         handlers = [
             # The cache is changed at once, so there is no event to handle.

@@ -34,7 +34,9 @@ class Webhook:
 
     def __init__(self, cert_dir: Path, secret_file: Path, warn: RareWarning) -> None:
         """Read the files. Raises `InputError` if one of them cannot be used."""
-        self._cert_dir, self._secret_file, self._warn = cert_dir, secret_file, warn
+        self._cert_dir = cert_dir
+        self._secret_file = secret_file
+        self._warn = warn
         self._path = _read_path(secret_file)
         self.tls = self._newest_tls = _read_certificate(cert_dir)
         self.tls.sni_callback = self._choose_certificate

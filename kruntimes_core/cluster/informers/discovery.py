@@ -65,7 +65,8 @@ class Discovery:
         if group is None:
             return None
         named = _mappings([group.get("preferredVersion")]) + _mappings(group.get("versions"))
-        served, failures = {}, []
+        served = {}
+        failures = []
         for version in dict.fromkeys(str(one["version"]) for one in named if one.get("version")):
             try:
                 if (entry := await self._entry(version)) is not None:

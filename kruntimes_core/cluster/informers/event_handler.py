@@ -199,7 +199,8 @@ def _run_decoder(decoder: Decoder, known_run: KnownRun) -> Callable[[Object], Ru
     def decode(obj: Object) -> RunObservation:
         metadata = obj.get("metadata")
         if isinstance(metadata, dict):
-            namespace, name = metadata.get("namespace"), metadata.get("name")
+            namespace = metadata.get("namespace")
+            name = metadata.get("name")
             if isinstance(namespace, str) and isinstance(name, str):
                 return decoder.run(obj, known_run(namespace, name))
         return decoder.run(obj)

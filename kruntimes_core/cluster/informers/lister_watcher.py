@@ -49,7 +49,9 @@ _VERSION_TIMEOUT_SECONDS = 2.0
 _PAGE_BYTES = 8_000_000
 # Large objects may follow small ones. A page past this size is dropped, and the smallest one is requested.
 _MOST_PAGE_BYTES = 4 * _PAGE_BYTES
-_FIRST_PAGE, _SMALLEST_PAGE, _LARGEST_PAGE = 100, 20, 1_000
+_FIRST_PAGE = 100
+_SMALLEST_PAGE = 20
+_LARGEST_PAGE = 1_000
 _EXPIRIES_BEFORE_UNLIMITED = 2
 _SAME_PAGE_SECONDS = 60.0
 """For how long a page that fails is requested again, before its list begins anew."""
@@ -151,7 +153,8 @@ class ListerWatcher:
         return await read()
 
     async def _list(self, first_page_seconds: float) -> ResourceList:
-        pages, self._unfinished = self._unfinished, None
+        pages = self._unfinished
+        self._unfinished = None
         if pages is None or loop_time() - (pages.failing_since or 0.0) > _SAME_PAGE_SECONDS:
             pages = _Pages(None if self._expiries >= _EXPIRIES_BEFORE_UNLIMITED else _FIRST_PAGE)
         try:
@@ -189,7 +192,8 @@ class ListerWatcher:
             if observation is not None:
                 pages.observations.append(observation)
             await slices.give_way()
-        pages.token, pages.failing_since = token, None
+        pages.token = token
+        pages.failing_since = None
         if pages.limit is not None and items:
             fitting = _PAGE_BYTES * len(items) // max(len(response.body), 1)
             pages.limit = min(max(fitting, _SMALLEST_PAGE), _LARGEST_PAGE)

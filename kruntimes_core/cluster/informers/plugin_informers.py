@@ -34,7 +34,8 @@ class PluginInformers:
         """Follow the sources of the current profiles. No object is cached, so a new `keep` needs a list."""
         if self._spawn is None:
             return
-        sources, unlisted = self._watches.sources, self._watches.unlisted
+        sources = self._watches.sources
+        unlisted = self._watches.unlisted
         for source in list(self._tasks):
             if source not in sources or source in unlisted:
                 self._end(source)
@@ -53,7 +54,8 @@ class PluginInformers:
         """Return, by the name of each plugin that watches, whether changes of all its objects arrive now."""
         following: dict[str, bool] = {}
         for store in self._watches.stores:
-            one, name = self.reflectors.get(source_of(store.watch)), store.plugin.name
+            one = self.reflectors.get(source_of(store.watch))
+            name = store.plugin.name
             arrive = one is not None and one.status.receives_changes
             following[name] = following.get(name, True) and arrive
         return following

@@ -133,7 +133,8 @@ class Reflector:
 
     async def _catch_up(self) -> bool:
         """Read the server's version consistently, and watch up to it. Return False if that proves nothing."""
-        unbroken, self._unbroken = self._unbroken, False
+        unbroken = self._unbroken
+        self._unbroken = False
         if not (unbroken and self.status.following):
             return False
         try:
@@ -147,7 +148,8 @@ class Reflector:
             return False
         if older(self._version, current):
             return False
-        self._unbroken, self._version_in_doubt = True, False
+        self._unbroken = True
+        self._version_in_doubt = False
         self._log.debug("caught up", resource=self.handler.title, version=self._version)
         return True
 
@@ -195,7 +197,8 @@ class Reflector:
         if self._is_outdated(listed.version):
             raise outdated("list", self.handler.title)
         self.status.liveness.caught_up()
-        self._version, self._version_in_doubt = listed.version, False
+        self._version = listed.version
+        self._version_in_doubt = False
         self._unbroken, self._listed_at, self.size = True, loop_time(), len(listed.observations)
         self.handler.on_replace(listed.observations, listed.version)
         self.status.note_listed(len(listed.observations), self._lister_watcher.resource.version)
@@ -217,7 +220,9 @@ class Reflector:
 
     async def _watch(self) -> ReflectorState:
         """Watch once, pause if the watch failed or ended early, and return the next state."""
-        began, version, heard_at = self._clock.now().ticks, self._version, self.status.heard_at
+        began = self._clock.now().ticks
+        version = self._version
+        heard_at = self.status.heard_at
         failure = await self._watch_to_its_end()
         if not self._lister_watcher.can_watch(self._version):
             return ReflectorState.LIST_ONLY
@@ -271,7 +276,8 @@ class Reflector:
         try:
             if self._version_in_doubt:
                 await self._check_version()
-            version, self._version_in_doubt = self._version, True
+            version = self._version
+            self._version_in_doubt = True
             began = self._clock.now().ticks
             await self._read_events()
         except ApiFailure as failure:

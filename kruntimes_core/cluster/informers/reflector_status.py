@@ -173,7 +173,9 @@ class ReflectorStatus:
         if self.problem is not None and self.forbidden is None and self.not_served is None:
             self._log.info("following", resource=self._handler.title)
         if self.problem is not None or not self.refreshed:
-            self.problem, self.failure, self.refreshed = None, None, True
+            self.problem = None
+            self.failure = None
+            self.refreshed = True
             self._changed()
 
     def note_list_only(self, pause_seconds: float) -> None:
@@ -186,7 +188,8 @@ class ReflectorStatus:
 
     def note_forbidden(self, failure: ApiFailure) -> None:
         """Record that the scheduler goes on without an optional resource that it may not read."""
-        handler, lasted = self._handler, self.forbidden is not None and self.lacks_permission
+        handler = self._handler
+        lasted = self.forbidden is not None and self.lacks_permission
         failure = self._refusals.note_failure(failure)
         if self.lacks_permission and not lasted:
             self._log.warning(
@@ -197,7 +200,8 @@ class ReflectorStatus:
             )
         elif self.forbidden is None:
             self._log.warning(str(failure), meanwhile=handler.meanwhile)
-        self.forbidden, self.not_served = failure, None
+        self.forbidden = failure
+        self.not_served = None
         self.note_following()
 
     def note_not_served(self, failure: ApiFailure, *, new: bool) -> None:

@@ -5,4 +5,6 @@ fence stops a write that the network delays; `docs/design/leader-election.md` sa
 """
 
 # The defaults of Go electors. They stand here because the command's help must not import the elector.
-LEASE_SECONDS, RENEW_DEADLINE_SECONDS, RETRY_SECONDS = 15.0, 10.0, 2.0
+LEASE_SECONDS = 15.0
+RENEW_DEADLINE_SECONDS = 10.0
+RETRY_SECONDS = 2.0

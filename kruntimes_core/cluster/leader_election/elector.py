@@ -336,7 +336,8 @@ class LeaderElector:
         Raises `LeaseConflictError` if the Lease changed meanwhile, and `ApiFailure`.
         """
         # The state of the Lease is unknown until the response arrives.
-        before, self._lease = self._lease or await self._read(), None
+        before = self._lease or await self._read()
+        self._lease = None
         if before is None:
             return "the lease is gone"
         if before.holder != self.identity:
@@ -369,7 +370,8 @@ class LeaderElector:
         Raises `ApiFailure`.
         """
         for _ in range(_RELEASE_TRIES):
-            before, self._lease = self._lease or await self._read(), None
+            before = self._lease or await self._read()
+            self._lease = None
             if before is None or before.holder != self.identity:
                 return False
             try:

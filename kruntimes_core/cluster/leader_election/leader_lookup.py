@@ -79,7 +79,8 @@ class LeaderLookup:
         """
         try:
             if lease_namespace:
-                leases, run_namespace = await self._leases_in(lease_namespace), None
+                leases = await self._leases_in(lease_namespace)
+                run_namespace = None
             else:
                 leases = await self._search(own_namespace, run_namespace)
             pods = await self._leaders(leases, run_namespace)
@@ -102,7 +103,8 @@ class LeaderLookup:
 
     async def _leases_in(self, *namespaces: str) -> list[Lease]:
         """Return the Leases of these namespaces. A failure counts only if no Lease is found."""
-        leases, failures = [], []
+        leases = []
+        failures = []
         for namespace in dict.fromkeys(namespaces):
             try:
                 if found := await self._read(LEASES, namespace, LEASE):
@@ -115,7 +117,8 @@ class LeaderLookup:
 
     async def _leaders(self, leases: list[Lease], run_namespace: str | None) -> list[LeaderPod]:
         """Return the Pods that hold these Leases and, if a namespace is given, serve it."""
-        pods, failures = [], []
+        pods = []
+        failures = []
         for lease in leases:
             try:
                 # An installation that was removed leaves its Lease behind, but not its Pod.
@@ -135,13 +138,15 @@ class LeaderLookup:
 
     async def _holder(self, lease: Lease) -> LeaderPod | None:
         # An identity begins with the host name, which in a Pod is the Pod's name.
-        namespace, name = _namespace(lease), lease.holder.partition("_")[0]
+        namespace = _namespace(lease)
+        name = lease.holder.partition("_")[0]
         pod = await self._read(PODS, namespace, name) if is_subdomain(name) else None
         return LeaderPod(namespace, name, debug_port(pod), _listed_namespaces(pod)) if pod else None
 
     async def _read(self, resource: ApiResource, namespace: str | None, name: str) -> Json:
         """Return one object, which is empty if it is missing. Without a namespace, list all of that name."""
-        verb, title = "get" if namespace else "list", in_namespace(resource.title, namespace)
+        verb = "get" if namespace else "list"
+        title = in_namespace(resource.title, namespace)
         path = resource.path(namespace, name if namespace else None)
         query = () if namespace else (("fieldSelector", f"metadata.name={name}"),)
         return await get_object(self._transport, self._clock, path, title, verb=verb, query=query) or {}

@@ -178,7 +178,8 @@ def _other_origin(request: web.BaseRequest) -> str:
 
     A browser sends no `Origin` for an image or a script, but it sends fetch metadata. A link is allowed.
     """
-    headers, own = request.headers, f"http://{request.host}"
+    headers = request.headers
+    own = f"http://{request.host}"
     if headers.get("Origin", own) != own:
         return f"the Origin {headers['Origin']!r} is not this address"
     foreign = headers.get("Sec-Fetch-Site") in ("cross-site", "same-site")

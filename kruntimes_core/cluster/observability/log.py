@@ -96,7 +96,8 @@ class Log:
         """Write a line if its level is enabled. If lines were lost, a warning about them comes first."""
         if not self.speaks(level):
             return
-        line, lost = self._line(level, message, fields), self._out.lost
+        line = self._line(level, message, fields)
+        lost = self._out.lost
         if lost > self._lost:
             line = self._line(Level.WARNING, "lines of this log were lost", {"lines": lost}) + line
         if self._out.write(line):
@@ -129,7 +130,8 @@ class RareWarning:
         if now < self._quiet_until:
             return
         self._quiet_until = now + _PAUSE
-        unsaid, self._said = self.count - self._said - 1, self.count
+        unsaid = self.count - self._said - 1
+        self._said = self.count
         self._log.warning(message, **fields, unsaid=unsaid or None)
 
 
@@ -228,7 +230,8 @@ class PluginLines:
         if now < self._until:
             return 0
         unsaid = max(0, self._count - PLUGIN_LINES)
-        self._until, self._count = now + _PAUSE, 0
+        self._until = now + _PAUSE
+        self._count = 0
         return unsaid
 
 

@@ -64,7 +64,8 @@ class _Reading(Thread):
     def __init__(self, collector: Collector, title: str, encode: Encoder) -> None:
         # It is a daemon, so that a collector that hangs does not delay the end of the process.
         super().__init__(name="kruntimes-plugin-metrics", daemon=True)
-        self._collector, self._encode = collector, encode
+        self._collector = collector
+        self._encode = encode
         self.title = title
         self.names: set[str] = set()
         self.text = b""
@@ -94,7 +95,9 @@ class PluginMetrics:
         log: Log,
     ) -> None:
         """scrape_own: returns the scheduler's page. count_error: counts a collector that is left out."""
-        self._scrape_own, self._count_error, self._log = scrape_own, count_error, log
+        self._scrape_own = scrape_own
+        self._count_error = count_error
+        self._log = log
         self._process_names = {name for family in PROCESS_COLLECTOR.collect() for name in _names_of(family)}
         self._one_scrape = asyncio.Lock()
         self._readings: dict[Collector, _Reading] = {}

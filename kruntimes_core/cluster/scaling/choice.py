@@ -108,7 +108,8 @@ def _check_number(state: State) -> None:
 
     Under a quota, Pods may be missing for good. Only the Deployment tells that from a controller's delay.
     """
-    replicas, pods = state.runtime.replicas, len(state.pods)
+    replicas = state.runtime.replicas
+    pods = len(state.pods)
     if state.lags or pods > replicas or (pods < replicas and state.deployment is None):
         raise StoppedError(
             f"replicas is {replicas}, but "
@@ -119,7 +120,8 @@ def _check_number(state: State) -> None:
 
 def _check_order_of_deletion(state: State, usage: PodRuns, chosen: Sequence[Pod]) -> None:
     """Raise `StoppedError` unless the lowest deletion cost would make just the chosen Pods go."""
-    uids, highest = {pod.uid for pod in chosen}, max(pod.rank for pod in chosen)
+    uids = {pod.uid for pod in chosen}
+    highest = max(pod.rank for pod in chosen)
     for pod in state.pods:
         if pod.uid in uids:
             continue

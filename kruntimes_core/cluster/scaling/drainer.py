@@ -170,7 +170,8 @@ class Drainer:
 
     async def _resolve(self, *, pods_must_exist: bool) -> None:
         """Find the selected Runtimes and Pods. Raises `InputError` for an unknown name."""
-        selection, namespace = self._selection, self._api.namespace
+        selection = self._selection
+        namespace = self._api.namespace
         if selection.runtimes or selection.all_runtimes:
             existing = await self._api.runtimes()
             names = [name for _, name in existing]
@@ -266,7 +267,8 @@ class Drainer:
         while True:
             began = loop_time()
             # The Runs are read first, as the slowest list: the versions that guard the writes stay fresh.
-            usage, self._pods = await self._api.usage(), await self._api.pods()
+            usage = await self._api.usage()
+            self._pods = await self._api.pods()
             self._check_pods(usage)
             for pod in self._selected:
                 if self._id in pod.drained_by:
@@ -341,7 +343,8 @@ class Drainer:
         effects.report_missing(self._selected)
 
     async def _lost_runs(self, witness: Witness) -> list[tuple[str, Key]]:
-        usage, self._pods = await self._api.usage(), await self._api.pods()
+        usage = await self._api.usage()
+        self._pods = await self._api.pods()
         if not (suspected := witness.lost(usage, self._pods)):
             return []
         # A Run may have succeeded between those two lists, before its Pod went.

@@ -46,14 +46,16 @@ class Effects:
 
         marking: the task that drains new Pods, which may fail. allow: sets the time for a rollout to start.
         """
-        rollouts, ended = self.rollouts, loop_time()
+        rollouts = self.rollouts
+        ended = loop_time()
         while True:
             if marking.done():
                 marking.result()
             # In this order, a Deployment's reaction is never seen before the change of its Runtime.
             deployments = await self._api.deployments() if rollouts.followed else {}
             runtimes = await self._api.runtimes() if rollouts.followed else {}
-            pods, since = await self._api.pods(), max(ended, self._api.outages.caught_up_at)
+            pods = await self._api.pods()
+            since = max(ended, self._api.outages.caught_up_at)
             was_late = bool(rollouts.late)
             rollouts.observe(runtimes, deployments, pods, at=loop_time(), since=since)
             if was_late and not rollouts.late:  # the rollout does not get the rest of the controller's time

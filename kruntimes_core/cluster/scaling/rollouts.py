@@ -53,8 +53,10 @@ class _Changes:
 
     def note(self, runtime: _Revision, deployment: _Revision, at: float) -> None:
         """Count the changes up to these revisions."""
-        asked, answered = _steps(self.runtime, runtime), _steps(self.deployment, deployment)
-        self.runtime, self.deployment = runtime, deployment
+        asked = _steps(self.runtime, runtime)
+        answered = _steps(self.deployment, deployment)
+        self.runtime = runtime
+        self.deployment = deployment
         self.reacted |= bool(answered and self.unanswered + asked)
         self.unanswered = max(self.unanswered + asked - answered, 0)
         if asked or answered:

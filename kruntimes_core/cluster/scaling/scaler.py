@@ -174,7 +174,8 @@ class Scaler:
 
     async def _attempt(self, state: State) -> bool:
         """Try to reach the goal from this state. Returns False if the state has to be read again."""
-        runtime, replicas = state.runtime, self._goal.size_from(state.runtime.replicas)
+        runtime = state.runtime
+        replicas = self._goal.size_from(state.runtime.replicas)
         self._id = secrets.token_hex(8)
         self._may_release |= {self._id, runtime.claimed_by}
         if replicas >= runtime.replicas:
@@ -212,7 +213,8 @@ class Scaler:
         while True:
             began = loop_time()
             # The Runs are read first, as the slowest list: the versions that guard the writes stay fresh.
-            usage, state = await self._api.usage(), await self._state()
+            usage = await self._api.usage()
+            state = await self._state()
             if last is not None and (state.runtime.stage, state.runtime.claimed_by) == (REMOVING, self._id):
                 break  # step 5 was applied, and only its response was lost
             self._check_undisturbed(state, before)
@@ -223,7 +225,8 @@ class Scaler:
             if all(pod.scaled_by == self._id for pod in pods):
                 empty.observe(pods, usage, began)
             if empty.finished and not state.abandoned:
-                last, self._size = state, self._size_without(state, pods)
+                last = state
+                self._size = self._size_without(state, pods)
                 if await self._api.update(state.runtime, f"{REMOVING} {self._id}", self._size):
                     break
                 continue
@@ -263,7 +266,8 @@ class Scaler:
 
     def _check_removed(self, before: State, after: State) -> None:
         """Raise `StoppedError` if a chosen Pod stayed, unless one that had not started went in its place."""
-        left, chosen = {pod.uid for pod in after.pods}, {pod.uid for pod in self._chosen}
+        left = {pod.uid for pod in after.pods}
+        chosen = {pod.uid for pod in self._chosen}
         stayed = [pod for pod in self._chosen if pod.uid in left]
         instead = [pod for pod in before.pods if pod.uid not in left and pod.uid not in chosen]
         if stayed and (at_risk := [pod for pod in instead if pod.ready]):

@@ -24,7 +24,8 @@ Annotations = dict[str, str | None]
 
 CLAIM = "kruntimes.io/scaling"
 """On a Runtime: `draining ID` or `removing ID`. The ID is that of one attempt of `scale`."""
-DRAINING, REMOVING = "draining", "removing"
+DRAINING = "draining"
+REMOVING = "removing"
 LOWEST_COST = str(-(2**31))
 
 GIVEN_UP = "given-up"
@@ -231,7 +232,8 @@ class State:
 
 def decode_runtime(obj: Object) -> Runtime:
     """Return the Runtime that an object describes."""
-    metadata, spec = members(obj.get("metadata")), members(obj.get("spec"))
+    metadata = members(obj.get("metadata"))
+    spec = members(obj.get("spec"))
     stage, _, command = texts(metadata.get("annotations")).get(CLAIM, "").partition(" ")
     return Runtime(
         key=(text(metadata.get("namespace")), text(metadata.get("name"))),
@@ -271,15 +273,18 @@ def decode_pod(obj: Object, *, with_namespace: bool) -> Pod | None:
     with_namespace: whether its title begins with its namespace.
     """
     metadata, spec, status = (members(obj.get(part)) for part in ("metadata", "spec", "status"))
-    labels, conditions = texts(metadata.get("labels")), status.get("conditions")
+    labels = texts(metadata.get("labels"))
+    conditions = status.get("conditions")
     retired = selects_replicas(labels) and is_retired(labels)
     is_replica = selects_replicas(labels) and bool(metadata.get("ownerReferences")) and not retired
     # Other applications use the label `runtime` too, but their Pods send no heartbeat.
     is_stranger = not is_replica and not condition(conditions, RUNTIMED_READY)
     if is_stranger or has_ended(obj) or marked_for_deletion(metadata):
         return None
-    namespace, name = text(metadata.get("namespace")), text(metadata.get("name"))
-    node, phase = text(spec.get("nodeName")), text(status.get("phase"))
+    namespace = text(metadata.get("namespace"))
+    name = text(metadata.get("name"))
+    node = text(spec.get("nodeName"))
+    phase = text(status.get("phase"))
     ready = phase == "Running" and condition(conditions, "Ready").get("status") == "True"
     return Pod(
         namespace=namespace,

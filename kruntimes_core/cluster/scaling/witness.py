@@ -28,7 +28,8 @@ class Witness:
     ) -> None:
         """Take the lists from before the command. drain_id: that of the `drain` that runs it."""
         self._id = drain_id
-        self._runtimes, self._deployments = runtimes, deployments
+        self._runtimes = runtimes
+        self._deployments = deployments
         names = {(pod.namespace, pod.name) for pod in pods}
         self._over = {
             seen.run.uid
@@ -54,7 +55,9 @@ class Witness:
         """Return the Runtimes that have changed so that Kubernetes deletes Pods that nobody has drained."""
 
         def loses_pods(key: Key, exposed: int) -> bool:
-            runtime, deployment, earlier = runtimes.get(key), deployments.get(key), self._deployments.get(key)
+            runtime = runtimes.get(key)
+            deployment = deployments.get(key)
+            earlier = self._deployments.get(key)
             return (
                 runtime is None
                 or runtime.replicas < min(exposed, self._runtimes[key].replicas)

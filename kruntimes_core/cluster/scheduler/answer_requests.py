@@ -153,7 +153,8 @@ class AnswerRequests:
         began: int,
         result: _SliceResult | PluginFailure,
     ) -> None:
-        ended, share = self._clock.now().ticks, self._shares[work.profile.name]
+        ended = self._clock.now().ticks
+        share = self._shares[work.profile.name]
         share.overdue_at = ended + _PLANS_PER_SLICE * (ended - began)
         if isinstance(result, PluginFailure):
             problem = str(result.error)

@@ -76,7 +76,8 @@ class CacheComparer:
 
         before: the cache before the lists. cached: the cache some time after them.
         """
-        keys, slices = [], TimeSlices(self._clock)
+        keys = []
+        slices = TimeSlices(self._clock)
         for key, version in listed.items():
             known = cached.get(key)
             if known != version and (known in (None, before.get(key)) or older(known or "", version)):
@@ -89,7 +90,8 @@ class CacheComparer:
         return keys
 
     async def _cached(self) -> _Versions:
-        versions, slices = {}, TimeSlices(self._clock)
+        versions = {}
+        slices = TimeSlices(self._clock)
         for seen in self._engine.dump(self._clock.now()).observations():
             versions[_key(seen)] = seen.version
             await slices.give_way()

@@ -62,7 +62,8 @@ class SchedulerLeadership:
         leading = self._leadership.leading
         if leading and self._leadership.since != self._since:
             # A former leader may have bound Runs that no watch has shown yet.
-            self._since, self._decided_in_term = self._leadership.since, False
+            self._since = self._leadership.since
+            self._decided_in_term = False
             self._informers.refresh()
         self._apply_pauses()
         self._decide(leading and self._informers.synced and not self.stopping)

@@ -38,7 +38,10 @@ class MissingPodCounts:
         log: Log,
     ) -> None:
         """groups: gives None while this scheduler does not decide."""
-        self._engine, self._answers, self._clock, self._groups = engine, answers, clock, groups
+        self._engine = engine
+        self._answers = answers
+        self._clock = clock
+        self._groups = groups
         self._log = log
         self._counts: dict[_Runtime, tuple[Hashable, MissingPodsDocument | None]] = {}
         """With the state for which each was made."""
@@ -66,7 +69,8 @@ class MissingPodCounts:
         """Count for the Runtimes where something changed, one at a time, until cancelled."""
         while True:
             await self._wanted.wait()
-            began, groups = self._clock.now().ticks, await self._groups() or ()
+            began = self._clock.now().ticks
+            groups = await self._groups() or ()
             if began > self._wanted_until:
                 self._wanted.clear()
                 groups = ()
@@ -94,7 +98,8 @@ class MissingPodCounts:
             waiting[group.namespace, group.runtime].append((group.count, group.arrival, group.reason))
         outdated: dict[_Runtime, Hashable] = {}
         for runtime in waiting_runtimes(groups):
-            profile, watched = self._engine.profiles.of(runtime[1]), self._engine.watches.of(runtime[1])
+            profile = self._engine.profiles.of(runtime[1])
+            watched = self._engine.watches.of(runtime[1])
             state = (self._engine.cache.version(runtime[0]), ref(profile), watched, *waiting[runtime])
             if runtime not in self._counts or self._counts[runtime][0] != state:
                 outdated[runtime] = state

@@ -151,7 +151,8 @@ class _WatchedNamespaces:
         self._listed(RUNS, version, changed, newest)
 
     def _take(self, seen: RunObservation) -> list[PodKey]:
-        run, pod = seen.run, seen.assigned_pod
+        run = seen.run
+        pod = seen.assigned_pod
         allocation = None
         if pod is not None and seen.active:
             allocation = Allocation(run.namespace, pod, seen.assigned_pod_uid, seen.uses, _NO_LABELS)
@@ -209,14 +210,16 @@ class _WatchedNamespaces:
 
     def bookmark(self, resource: ApiResource, version: str) -> None:
         """Advance a watch to the version of a bookmark, and judge the suspected Pods."""
-        number, reached = version_number(version), self._reached[resource]
+        number = version_number(version)
+        reached = self._reached[resource]
         if number is not None and reached is not None and number > reached:
             self._reached[resource] = number
             self._judge()
 
     def _advance(self, resource: ApiResource, version: str) -> bool:
         """Advance a watch to the version of its next event. Return False if that event is outdated."""
-        number, reached = version_number(version), self._reached[resource]
+        number = version_number(version)
+        reached = self._reached[resource]
         if number is None or reached is None:
             self._reached[resource] = None
             return True
@@ -243,7 +246,8 @@ class _WatchedNamespaces:
         changed since it arose; all other Pods are examined again.
         """
         self._reached[resource] = version_number(version)
-        suspects, self._suspects = self._suspects, {}
+        suspects = self._suspects
+        self._suspects = {}
         for key, suspect in suspects.items():
             same = suspect.over and suspect.over == self._over(key)
             if same and newest.get(key, _NEVER) <= suspect.version < _NEVER:

@@ -33,10 +33,12 @@ class PluginWatchCheck:
 
     def checks(self) -> list[HealthCheck]:
         """Return the check with a list of the watches that fail now, or no check if nothing is watched."""
-        passes, reflectors = self.passes(), self._plugin_informers.reflectors.values()
+        passes = self.passes()
+        reflectors = self._plugin_informers.reflectors.values()
         if not reflectors:
             return []
-        notes, kinds = [], []
+        notes = []
+        kinds = []
         for one in reflectors:
             if one.status.problem is not None:
                 notes.append(one.status.problem)
@@ -58,7 +60,8 @@ class PluginWatchCheck:
         return [HealthCheck("plugin-watches", why, note, without_names)]
 
     def _may_stop_placements(self) -> bool:
-        watches, silent = self._engine.watches, self._plugin_informers.never_worked()
+        watches = self._engine.watches
+        silent = self._plugin_informers.never_worked()
         blocked = watches.profiles_needing(
             [
                 store

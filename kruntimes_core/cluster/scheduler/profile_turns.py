@@ -42,7 +42,8 @@ class ProfileTurns:
 
     def take(self, now: Now) -> Work | None:
         """Take the next piece of work that can begin now from the engine. Return None if there is none."""
-        engine, busy = self._engine, self._plugin_worker.busy
+        engine = self._engine
+        busy = self._plugin_worker.busy
         if busy and all(profile.name in busy for profile in engine.profiles.all):
             return None
         if not self._giving_way:

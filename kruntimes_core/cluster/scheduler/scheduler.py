@@ -106,10 +106,13 @@ class Scheduler:
         `transport`.
         """
         if dry_run is not None:  # a dry run gets no way to write, no Lease and no Events
-            transport, leadership, events = ReadOnlyTransport(transport), AlwaysLeading(), None
+            transport = ReadOnlyTransport(transport)
+            leadership = AlwaysLeading()
+            events = None
             settings = replace(settings, dry_run=DryRun.LIVE)
         self._clock, self._log, self._wakeup = clock, log, asyncio.Event()
-        self._election, self._plugin_worker = leadership, plugin_worker
+        self._election = leadership
+        self._plugin_worker = plugin_worker
         self._permissions = permissions or MissingPermissions(clock, log)
         self._permissions.require_watches(profiles.sources)
         self.transport = PermissionTransport(transport, self._permissions)
@@ -282,7 +285,8 @@ class Scheduler:
         """Note how long the Run was queued, and how often it was tried."""
         entry = self.engine.find(bind.namespace, bind.name)
         if entry is not None and entry.run.uid == bind.uid:
-            queued, tenants = _queue_ticks(entry, self._clock.now()), self.engine.counters.tenants
+            queued = _queue_ticks(entry, self._clock.now())
+            tenants = self.engine.counters.tenants
             self.metrics.bound(queued, entry.attempts, entry.run.runtime, tenants.of(entry.run.labels))
 
     def _will_catch_up(self, reflector: Reflector) -> bool:

@@ -206,7 +206,8 @@ def _by_reason(groups: Sequence[PendingGroup], metrics: Metrics) -> Samples:
         (HOST, NO_RUNTIME_PODS, Tier.NOW),
         (HOST, WRITE_FAILED.reason, Tier.ERROR),
     ]
-    counts, known = dict.fromkeys(series, 0), {labels[:2] for labels in series}
+    counts = dict.fromkeys(series, 0)
+    known = {labels[:2] for labels in series}
     for group in groups:
         if group.tier is not None:
             plugin = group.plugin if group.plugin in metrics.plugins else HOST

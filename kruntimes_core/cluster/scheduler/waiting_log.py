@@ -34,7 +34,8 @@ def _write(
     """Write the line if Runs wait, and return their counts by tier and reason. before: the last counts."""
     counts: Counter[str] = Counter()
     outages: dict[tuple[str, str], PendingGroup] = {}
-    oldest, has_errors = None, False
+    oldest = None
+    has_errors = False
     for group in groups:
         if group.tier is not None:
             counts[f"{group.tier}/{group.reason}"] += group.count

@@ -257,7 +257,9 @@ class PodCache:
             self._enter(key, _KnownPod(observation, heartbeat, stale, pod))
         else:
             former = _available(known.observation.pod, known.stale)
-            known.observation, known.heartbeat, known.stale = observation, heartbeat, stale
+            known.observation = observation
+            known.heartbeat = heartbeat
+            known.stale = stale
             self._recompose(known, former, WakeupSource.RUNTIME_POD)
         self._arm(key)
 

@@ -43,7 +43,8 @@ class RunBackoff:
         the Run. It is never more than the full delay after that moment, even if a wrong clock wrote the stop
         time.
         """
-        seen, now = entry.observation, self._clock.now
+        seen = entry.observation
+        now = self._clock.now
         if seen.run.attempt <= 1 or seen.stopped_at is None:
             return 0
         of = (seen.run.attempt, seen.stopped_at)

@@ -61,7 +61,8 @@ class CapacityOffer:
         if not self._pods:
             self.cause = cause
         self._pods.update(dict.fromkeys(pods))
-        self._last, self._step = [], 1
+        self._last = []
+        self._step = 1
 
     def changed(self, pod: str, cause: WakeupSource) -> None:
         """Add a changed Pod to the offer and restart it, also for the Runs that holds have blocked."""
@@ -104,7 +105,9 @@ class CapacityOffer:
             return self._end()
         self._classes.refresh()
         if self._order_version != self._classes.version:
-            self._order_version, self._last, self._step = self._classes.version, [], 1
+            self._order_version = self._classes.version
+            self._last = []
+            self._step = 1
         if self._last and all(map(_is_pending, self._last)):
             return []
         self._pods = {pod.name: None for pod in offered}
@@ -146,7 +149,8 @@ class CapacityOffer:
         return (one for one in classes if one.is_untried(changes) and one.first() not in self._barred)
 
     def _end(self) -> list[Candidate]:
-        self._pods, self._last = {}, []
+        self._pods = {}
+        self._last = []
         self._barred.clear()
         return []
 

@@ -81,7 +81,8 @@ class ClassKey(NamedTuple):
 def class_key(entry: RunEntry, profile: str, states: Hashable, dependencies: ProfileDependencies) -> ClassKey:
     """Return the key of the class in which a Run belongs. states: see `ClassKey.states`."""
     run = entry.run
-    group, holder = dependencies.group_of(run), run.uid if entry.holder else None
+    group = dependencies.group_of(run)
+    holder = run.uid if entry.holder else None
     flow = key.flow if dependencies.holds and (key := key_of(entry.order)) is not None else ()
     return ClassKey(run.namespace, run.runtime, profile, states, group, run.request, flow, holder)
 

@@ -31,7 +31,8 @@ class Flows:
 
     def set_waiting(self, entry: RunEntry, waiting: bool) -> None:
         """Count a Run as waiting at its place in its flow, or stop counting it."""
-        key, former = key_of(entry.order) if waiting else None, self._keys.get(entry)
+        key = key_of(entry.order) if waiting else None
+        former = self._keys.get(entry)
         if key is former:
             return
         if former is not None:

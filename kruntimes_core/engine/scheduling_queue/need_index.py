@@ -107,7 +107,8 @@ class NeedIndex(Generic[T]):
                 )
 
     def _split(self, number: int) -> None:
-        block, half = self._blocks[number], _LARGEST_BLOCK // 2
+        block = self._blocks[number]
+        half = _LARGEST_BLOCK // 2
         later = _Block(block.keys[half:], block.items[half:], block.needs[half:])
         del block.keys[half:], block.items[half:], block.needs[half:]
         self._blocks.insert(number + 1, later)

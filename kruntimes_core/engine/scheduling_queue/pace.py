@@ -39,7 +39,8 @@ class Pace:
 
     def count_until(self, now: int) -> None:
         """Bring `counted` up to date. Call this before `classes` changes."""
-        self.counted, self.counted_at = self.since_last_placement(now), now
+        self.counted = self.since_last_placement(now)
+        self.counted_at = now
 
     def is_recent(self, now: int) -> bool:
         """Return whether the pace of an empty queue is still valid. A slow pace stays valid for longer."""
@@ -63,7 +64,8 @@ class Paces:
 
         key: what the Runs of the class have in common.
         """
-        now, pace = self._clock.now.ticks, self._waiting.get(key)
+        now = self._clock.now.ticks
+        pace = self._waiting.get(key)
         if pace is None:
             key_hash = hash(key)
             pace = self._empty.get(key_hash)
@@ -91,7 +93,8 @@ class Paces:
         Only the latest `KEPT_PLACEMENTS` gaps are kept.
         """
         pace.count_until(self._clock.now.ticks)
-        pace.gaps, pace.counted = (*pace.gaps[1 - KEPT_PLACEMENTS :], pace.counted), 0
+        pace.gaps = (*pace.gaps[1 - KEPT_PLACEMENTS :], pace.counted)
+        pace.counted = 0
         if not pace.classes:  # the last Run can leave its class before it is placed
             self._remember(pace)
 

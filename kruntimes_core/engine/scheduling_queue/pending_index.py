@@ -137,7 +137,9 @@ class PendingIndex:
 
         until: the end of its backoff, in ticks.
         """
-        run, former, now = entry.run, self._members.get(entry), self._clock.now
+        run = entry.run
+        former = self._members.get(entry)
+        now = self._clock.now
         needs = (run.request, run.affinity.required, run.affinity.required_anti, run.workspace)
         key = BucketKey(run.namespace, run.runtime, state, needs, blocked_by)
         waits = not isinstance(blocked_by, Cause) or blocked_by.tier is not None
@@ -151,7 +153,8 @@ class PendingIndex:
         self.remove(entry)
         pace = None if isinstance(blocked_by, Cause) else blocked_by.pace
         bucket = self._buckets.setdefault(key, Bucket(key, pace))
-        since, blocked_since = former.since if former else pending_since(entry, now), now.ticks
+        since = former.since if former else pending_since(entry, now)
+        blocked_since = now.ticks
         if former is not None and former.bucket.cause.tier is bucket.cause.tier:
             blocked_since = former.blocked_since
         self._number += 1
@@ -168,7 +171,8 @@ class PendingIndex:
         """Remove all Runs and buckets."""
         for bucket in self._buckets.values():
             bucket.heap.clear()
-        self._buckets, self._members = {}, {}
+        self._buckets = {}
+        self._members = {}
         self._counters.tenant_waiting_runs.clear()
 
     def requeued(self, entry: RunEntry) -> None:
@@ -188,7 +192,8 @@ class PendingIndex:
             return
         if member.waits_as is not None:
             self._counters.tenant_waiting_runs[member.waits_as] -= 1
-        bucket, heap = member.bucket, member.bucket.heap
+        bucket = member.bucket
+        heap = member.bucket.heap
         bucket.size -= 1
         if not bucket.size:
             del self._buckets[bucket.key]

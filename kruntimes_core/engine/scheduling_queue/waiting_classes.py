@@ -55,7 +55,8 @@ class WaitingClasses:
 
     def refresh(self) -> None:
         """Reposition the classes that were passed to `moved`. Remove those that are empty or left out."""
-        moved, self._moved = self._moved, {}
+        moved = self._moved
+        self._moved = {}
         for waiting in moved:
             first = waiting.first() if waiting.wakes_at is not WakesAt.POD_ITSELF else None
             self._move(waiting, _Place(self._groups.of(first), first.order, waiting.need) if first else None)

@@ -58,7 +58,8 @@ class WaitingRuntime:
 
         view: the holds that the plan saw. None if there are no holds, or if the plan has missed a change.
         """
-        turn, former_turn = None, waiting.hold_turn
+        turn = None
+        former_turn = waiting.hold_turn
         if view is not None and view.asked and outcome.postfilter is not None:
             result = outcome.postfilter
             turn = HoldTurn(entry.arrival, self.changes, view.may_hold, result.left, result.queued)

@@ -18,6 +18,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
+from kruntimes_core.framework.competing_hookspecs import SINGLE_HOOKS
 from kruntimes_core.framework.configuration.arguments import (
     from_environment,
     hides,
@@ -36,7 +37,7 @@ from kruntimes_core.framework.configuration.models import (
     dotted,
 )
 from kruntimes_core.framework.configuration.pitfalls import CheckedProfile, pitfalls
-from kruntimes_core.framework.hookspecs import SINGLE_HOOKS, hook_names
+from kruntimes_core.framework.hookspecs import hook_names
 from kruntimes_core.framework.plugin_registry import (
     CAPACITY,
     DiscoveredPlugin,
@@ -263,7 +264,8 @@ class _ProfileBuilder:
 
         A supplied plugin may be disabled even if it is missing.
         """
-        path, plugins = self.profile.path, self.profile.plugins
+        path = self.profile.path
+        plugins = self.profile.plugins
         named = [((*path, "disabled", at), name) for at, name in enumerate(plugins.disabled)]
         named += [((*path, "enabled", at), entry.name) for at, entry in enumerate(plugins.enabled)]
         for place, name in named:
@@ -283,7 +285,8 @@ class _ProfileBuilder:
 
         Also logs hooks that would never be called, and bundled plugins that an installed one replaces.
         """
-        active, plugins = [], []
+        active = []
+        plugins = []
         for plugin in configured_plugins(self.profile, self.registry):
             try:
                 if is_active(plugin, self.registry):
@@ -322,9 +325,11 @@ class _ProfileBuilder:
             return
         for name, constraint in self._dropped_constraints(built).items():
             if claims := self.registry.discovered(name):
-                state, remedy = f"of {claims[0].distribution} is off by default", "enable or uninstall it"
+                state = f"of {claims[0].distribution} is off by default"
+                remedy = "enable or uninstall it"
             else:
-                state, remedy = "is not installed", to_install(name)
+                state = "is not installed"
+                remedy = to_install(name)
             raise self.origin.complaint(
                 self.profile.path,
                 f"plugin {name} {state}, so profile {built.name} would place Runs against {constraint}:"
@@ -434,7 +439,8 @@ class _ProfileBuilder:
         problem = _PROBLEMS.get(kind) or worded(details["msg"], details["input"], kind, hidden=hidden)
         if plugin.path is not None:
             return self.origin.error((*plugin.path, "arguments", *details["loc"]), problem)
-        where, enabled = dotted(("arguments", *details["loc"])), (*self.profile.path, "enabled")
+        where = dotted(("arguments", *details["loc"]))
+        enabled = (*self.profile.path, "enabled")
         advice = f"name {plugin.name} in {dotted(enabled)} with its arguments, or disable it"
         return self.origin.complaint(
             enabled, f"{plugin.name} is on by default: its {where} {problem}: {advice}"
@@ -513,10 +519,8 @@ def _check_single_hooks(profiles: Profiles, origin: Origin) -> None:
 
 
 def _why_not_shared(loaded: LoadedPlugin, other_profile: str) -> str:
-    what, remedy = (
-        "a single object",
-        f"name a class {'after the file' if loaded.file else 'in its entry point'}",
-    )
+    what = "a single object"
+    remedy = f"name a class {'after the file' if loaded.file else 'in its entry point'}"
     if inspect.ismodule(loaded.value):
         what = "a module with state (stateful, reserve or queue_key)"
         remedy = "move its hooks into a class" + ("" if loaded.file else " and name that in its entry point")

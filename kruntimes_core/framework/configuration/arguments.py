@@ -101,7 +101,8 @@ def describe_arguments(model: type[BaseModel], above: tuple[type, ...] = ()) -> 
     """
     described = []
     for name, field in model.model_fields.items():
-        key, kind = _names(model, name, field)[0], _unwrapped(field.annotation)
+        key = _names(model, name, field)[0]
+        kind = _unwrapped(field.annotation)
         # A factory is plugin code that may read a secret, so only those for empty collections are called.
         factory: Any = field.default_factory
         default = field.default if factory is None else factory() if factory in _EMPTY else _COMPUTED
@@ -158,7 +159,8 @@ def with_defaults(model: type[BaseModel], given: Mapping[str, Any]) -> dict[str,
 
     A default is left out if it is secret or computed, or if writing it down would change the result.
     """
-    meaning, again = _meaning(model, given), _meaning(model, given)
+    meaning = _meaning(model, given)
+    again = _meaning(model, given)
     steady = {key: value for key, value in meaning.items() if again.get(key) == value}
     written = dict(given)
     for path, default in _defaults(model, given):
@@ -218,7 +220,8 @@ def _as_json(value: object) -> Any:
 
 
 def _type_name(annotation: Any) -> str:
-    origin, arguments = typing.get_origin(annotation), typing.get_args(annotation)
+    origin = typing.get_origin(annotation)
+    arguments = typing.get_args(annotation)
     if origin is typing.Annotated:
         return _type_name(arguments[0])
     if origin is typing.Literal:
@@ -301,7 +304,8 @@ def _parts(annotation: Any, value: object) -> list[tuple[str | int, Any, Any]] |
             for name in _names(annotation, field_name, field)
         }
         return [(key, fields[key], part) for key, part in value.items() if key in fields]
-    origin, arguments = typing.get_origin(annotation), typing.get_args(annotation)
+    origin = typing.get_origin(annotation)
+    arguments = typing.get_args(annotation)
     if origin in (dict, Mapping) and isinstance(value, Mapping):
         return [(key, arguments[1], part) for key, part in value.items()]
     if origin in _SEQUENCES and isinstance(value, list) and len({*arguments} - {...}) == 1:
@@ -311,7 +315,8 @@ def _parts(annotation: Any, value: object) -> list[tuple[str | int, Any, Any]] |
 
 def _unwrapped(annotation: Any) -> Any:
     """Return the type without `Annotated` and `Optional` around it."""
-    origin, arguments = typing.get_origin(annotation), typing.get_args(annotation)
+    origin = typing.get_origin(annotation)
+    arguments = typing.get_args(annotation)
     if origin is typing.Annotated:
         return _unwrapped(arguments[0])
     present = [one for one in arguments if one is not type(None)]

@@ -54,7 +54,8 @@ class Origin:
     def error(self, path: Path, problem: str) -> ConfigurationError:
         """Return, without raising it, the error `FILE:LINE: path: problem` for the field at `path`."""
         error = ConfigurationError(": ".join(filter(None, (self.place(path), dotted(path), problem))))
-        error.path, error.problem = path, problem
+        error.path = path
+        error.problem = problem
         return error
 
     def place(self, path: Path) -> str:

@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from kruntimes_core.framework.competing_hookspecs import GROUP_HOOKS
 from kruntimes_core.framework.configuration.models import EVERY, ConfiguredProfile, dotted
-from kruntimes_core.framework.hookspecs import GROUP_HOOKS
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
 from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles, Subject
 
@@ -49,7 +49,8 @@ def pitfalls(profile: CheckedProfile) -> Iterator[Pitfall]:
 
 def _flows_pass_holds(profile: CheckedProfile) -> Iterator[Pitfall]:
     """Without groups, the keys of all tenants are compared, so one tenant's turn passes another's hold."""
-    built, ordering = profile.built, profile.profiles.queue_plugin
+    built = profile.built
+    ordering = profile.profiles.queue_plugin
     if ordering is None or not ordering.flow_labels or any(map(built.implementing, GROUP_HOOKS)):
         return
     grouping = [
@@ -97,7 +98,8 @@ def _limits(plugin: ActivePlugin) -> Mapping[str, Subject | str]:
 def _scorers_cancel(profile: CheckedProfile) -> Iterator[Pitfall]:
     """Enabling a scorer does not turn off the default scorer that does the opposite."""
     scorers = {plugin.name for plugin in profile.built.implementing("score")}
-    plugins, place = profile.configured.plugins, dotted(profile.configured.path)
+    plugins = profile.configured.plugins
+    place = dotted(profile.configured.path)
     for name, opposite in profile.opposites.items():
         if {name, opposite} <= scorers:
             steps = []
@@ -126,7 +128,8 @@ def _weights_are_ignored(profile: CheckedProfile) -> Iterator[Pitfall]:
 
 def _queue_arguments_are_ignored(profile: CheckedProfile) -> Iterator[Pitfall]:
     """The instance of one profile orders the queue for all, whatever arguments the other instances have."""
-    ordering, owner = profile.profiles.queue_plugin, profile.profiles.queue_profile
+    ordering = profile.profiles.queue_plugin
+    owner = profile.profiles.queue_profile
     if ordering is None or owner is None:
         return
     used = profile.sections[owner.name]

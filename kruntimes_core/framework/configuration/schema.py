@@ -50,7 +50,8 @@ def configuration_schema(registry: PluginRegistry) -> ConfigurationSchema:
     """
     document = section_schema(Configuration)
     definitions = document["$defs"]
-    rules, problems = [], []
+    rules = []
+    problems = []
     for name in registry.names:
         try:
             rules.append(_rule(name, _arguments(registry.load(name), definitions)))
@@ -152,7 +153,8 @@ def _rule(name: str, arguments: Mapping[str, Any]) -> Schema:
 
 def _name_plugins(definitions: Schema, rules: list[Schema], installed: tuple[str, ...]) -> None:
     """Limit each field for a plugin's name to the installed ones, and add the rules for their arguments."""
-    entry, plugins = definitions["EnabledPlugin"], definitions["PluginSet"]["properties"]
+    entry = definitions["EnabledPlugin"]
+    plugins = definitions["PluginSet"]["properties"]
     entry["properties"]["name"] |= {"enum": list(installed)}
     if rules:
         entry["allOf"] = rules

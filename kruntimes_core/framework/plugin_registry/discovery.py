@@ -112,7 +112,8 @@ def changed_owners(before: Iterable[DiscoveredPlugin], after: Iterable[Discovere
     Each name maps to a description such as `1.0 -> 1.1`. Shadowed claims do not count, because they were
     never imported.
     """
-    then, now = _owners(before), _owners(after)
+    then = _owners(before)
+    now = _owners(after)
     return {
         owner: _change(then.get(owner), now.get(owner))
         for owner in sorted({*then, *now})
@@ -206,7 +207,9 @@ def in_order(installed: Iterable[Distribution]) -> Iterator[Metadata]:
 def _metadata(distribution: Distribution) -> Metadata:
     # No public attribute gives the folder. For a distribution without one, use the name of its class.
     folder = str(getattr(distribution, "_path", type(distribution).__name__))
-    name, version, problem = "", "", None
+    name = ""
+    version = ""
+    problem = None
     try:
         # Not `distribution.name`, which fails in its own way in each version of Python.
         headers = distribution.metadata

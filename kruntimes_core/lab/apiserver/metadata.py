@@ -156,7 +156,8 @@ def check_place(obj: Mapping[str, Any], namespace: str, name: str | None) -> Non
     Raises `ApiError` (400).
     """
     metadata = metadata_of(obj)
-    said, place = metadata.get("name", ""), metadata.get("namespace") or namespace
+    said = metadata.get("name", "")
+    place = metadata.get("namespace") or namespace
     if name is not None and said != name:
         problem = f"metadata.name ({said}) must be the name in the path ({name})"
         raise bad_request(problem if said else f"metadata.name is required: the path names {name}")

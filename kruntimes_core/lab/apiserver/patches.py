@@ -47,7 +47,10 @@ _MERGE_KEYS: Mapping[str, str] = {
     "resourceClaimStatuses": "name",
 }
 _MERGED_TEXTS = frozenset({"finalizers"})
-_DELETE, _ORDER, _RETAIN, _PATCH = "$deleteFromPrimitiveList/", "$setElementOrder/", "$retainKeys", "$patch"
+_DELETE = "$deleteFromPrimitiveList/"
+_ORDER = "$setElementOrder/"
+_RETAIN = "$retainKeys"
+_PATCH = "$patch"
 
 
 def check_patch(patch: Patch, accepted: Sequence[str]) -> None:
@@ -176,7 +179,8 @@ def _ordered(items: list[Any], wanted: Sequence[Any], standing: Sequence[Any], k
     others = [item for item in items if known(item) not in order]
     result: list[Any] = []
     while named and others:
-        first, other = known(named[0]), known(others[0])
+        first = known(named[0])
+        other = known(others[0])
         stays = first in before and other in before and before.index(other) < before.index(first)
         result.append((others if stays else named).pop(0))
     return [*result, *named, *others]

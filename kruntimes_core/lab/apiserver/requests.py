@@ -21,7 +21,9 @@ from kruntimes_core.lab.apiserver.errors import (
 from kruntimes_core.lab.apiserver.kinds.strategy import Resource, Resources
 from kruntimes_core.model.fields import ObjectDict
 
-STRICT, WARN, IGNORE = "Strict", "Warn", "Ignore"
+STRICT = "Strict"
+WARN = "Warn"
+IGNORE = "Ignore"
 _MATCH = "resourceVersionMatch"
 
 
@@ -69,7 +71,8 @@ class ListOptions:
 
     def check_list(self) -> None:
         """Check that the options fit a list. Raises `ApiError`."""
-        match, version = self.resource_version_match, self.resource_version
+        match = self.resource_version_match
+        version = self.resource_version
         if self.continue_token and version not in ("", "0"):
             raise bad_request("resourceVersion and continue cannot be used together")
         self._check(
@@ -82,7 +85,8 @@ class ListOptions:
 
     def check_watch(self) -> None:
         """Check that the options fit a watch. Raises `ApiError`."""
-        match, initial = self.resource_version_match, self.send_initial_events
+        match = self.resource_version_match
+        initial = self.send_initial_events
         self._check(
             ("", "NotOlderThan"),
             (initial and match != "NotOlderThan", _MATCH, "must be NotOlderThan with sendInitialEvents"),
@@ -199,17 +203,20 @@ def request_info(
     # The old form of a watch, of a collection or of one object.
     by_path = rest[:1] == ["watch"] and len(rest) > 1
     if by_path:
-        watch, rest = True, rest[1:]
+        watch = True
+        rest = rest[1:]
     namespace = ""
     if len(rest) >= 3 and rest[0] == "namespaces" and rest[2] not in ("status", "finalize"):
-        namespace, rest = rest[1], rest[2:]
+        namespace = rest[1]
+        rest = rest[2:]
     resource = resources.find(group, version, rest[0])
     if resource is None:
         typed = any((one.group, one.version, one.typed) == (group, version, True) for one in resources)
         raise no_such_path() if typed else PlainNotFound
     if namespace and not resource.namespaced:
         raise no_such_path()
-    name, subresource = (rest[1:2] or [""])[0], (rest[2:3] or [""])[0]
+    name = (rest[1:2] or [""])[0]
+    subresource = (rest[2:3] or [""])[0]
     if resource.namespaced and name and not namespace:
         raise no_such_path() if resource.typed else PlainNotFound
     if len(rest) > 3 or (subresource and subresource not in resource.subresources):
@@ -231,7 +238,8 @@ def _verb(
 ) -> str:
     if method == "HEAD" and not resource.typed:
         # HEAD is a GET without the body, so it never starts a watch.
-        method, watch = "GET", False
+        method = "GET"
+        watch = False
     if not name:
         verb = _ON_COLLECTION.get(method)
         if resource.namespaced and not namespace and verb != "list":

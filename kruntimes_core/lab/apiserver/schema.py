@@ -81,7 +81,8 @@ def read_schema(schema: Mapping[str, Any]) -> Node:
     additional = schema.get("additionalProperties")
     values = read_schema(additional) if isinstance(additional, dict) else None
     items = read_schema(schema["items"]) if "items" in schema else None
-    list_type, pattern = schema.get("x-kubernetes-list-type"), schema.get("pattern", "")
+    list_type = schema.get("x-kubernetes-list-type")
+    pattern = schema.get("pattern", "")
     rules = tuple(map(_validation_rule, schema.get("x-kubernetes-validations", ())))
     below = [*properties.values(), *(node for node in (values, items) if node is not None)]
     return Node(

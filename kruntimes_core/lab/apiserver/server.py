@@ -198,7 +198,8 @@ class ApiServer:
         options: WriteOptions | None = None,
     ) -> ApiResponse:
         """Create an object. Raises `ApiError`: 400, 403, 404 (namespace), 409 (exists), 422."""
-        options, namespace = options or WriteOptions(), namespace or ""
+        options = options or WriteOptions()
+        namespace = namespace or ""
         if "create" not in resource.verbs:
             raise method_not_allowed()
         decoded = read(resource, body, None, options)
@@ -234,7 +235,8 @@ class ApiServer:
         options: WriteOptions | None = None,
     ) -> ApiResponse:
         """Replace an object, or its status. Raises `ApiError`: 400, 404, 409 (stale), 422."""
-        options, namespace = options or WriteOptions(), namespace or ""
+        options = options or WriteOptions()
+        namespace = namespace or ""
         if "update" not in resource.verbs:
             raise method_not_allowed()
         found = self.table(resource).get((namespace, name))
@@ -262,7 +264,8 @@ class ApiServer:
         options: WriteOptions | None = None,
     ) -> ApiResponse:
         """Patch an object, or its status. Raises `ApiError`: 400, 404, 409 (stale), 415, 422."""
-        options, namespace = options or WriteOptions(), namespace or ""
+        options = options or WriteOptions()
+        namespace = namespace or ""
         check_patch(patch, resource.patch_types)
         old = self.stored(resource, namespace, name).object
         shown = resource.strategy.from_storage(old)
@@ -402,7 +405,8 @@ class ApiServer:
         found = self.store.table("namespaces").get(("", namespace or ""))
         if not self._controllers or found is None or not is_terminating(found.object):
             return
-        resource, obj = self.resources.named("namespaces"), found.object
+        resource = self.resources.named("namespaces")
+        obj = found.object
         remaining = self._content(metadata_of(obj)["name"])
         if remaining:
             after = waiting(obj, remaining, self.now())
@@ -428,7 +432,8 @@ class ApiServer:
 
 def _check_uid(resource: Resource, obj: ObjectDict, old: ObjectDict) -> None:
     """Check that the UID in a write is that of the stored object. Raises `ApiError` (409)."""
-    wanted, uid = metadata_of(obj).get("uid"), metadata_of(old).get("uid")
+    wanted = metadata_of(obj).get("uid")
+    uid = metadata_of(old).get("uid")
     if wanted and wanted != uid:
         why = f"metadata.uid is {wanted}, and that of the object {uid or 'unset'}"
         raise conflict(resource.group, resource.plural, metadata_of(old)["name"], why)

@@ -153,7 +153,8 @@ def _phase(obj: ObjectDict, _: datetime) -> str:
     shown: str = status.get("reason") or status.get("phase", "")
     for container in reversed(_containers(obj)):
         state = container.get("state", {})
-        waiting, ended = state.get("waiting", {}), state.get("terminated", {})
+        waiting = state.get("waiting", {})
+        ended = state.get("terminated", {})
         shown = waiting.get("reason") or ended.get("reason") or shown
     if "deletionTimestamp" in metadata_of(obj) and status.get("phase") not in ("Succeeded", "Failed"):
         return "Terminating"
@@ -201,7 +202,8 @@ def _node_status(node: ObjectDict, _: datetime) -> str:
 
 
 def _roles(node: ObjectDict, _: datetime) -> str:
-    labels, prefix = metadata_of(node).get("labels", {}), "node-role.kubernetes.io/"
+    labels = metadata_of(node).get("labels", {})
+    prefix = "node-role.kubernetes.io/"
     roles = {key.removeprefix(prefix) for key in labels if key.startswith(prefix)}
     return ",".join(sorted(filter(None, {*roles, labels.get("kubernetes.io/role")}))) or _NONE
 

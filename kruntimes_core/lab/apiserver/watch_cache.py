@@ -177,9 +177,11 @@ class CacheWatcher:
         """What is new since the last call, in order. Raises `ApiError` (410) when some of it is lost."""
         if self._table.history.missed(self.version):
             raise self._lost()
-        events, self._initial = self._initial, []
+        events = self._initial
+        self._initial = []
         for change in self._table.history.after(self.version):
-            self.version, self.advanced = change.version, True
+            self.version = change.version
+            self.advanced = True
             event = self._event(change)
             if event is not None:
                 events.append(event)

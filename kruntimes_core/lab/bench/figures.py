@@ -8,7 +8,10 @@ from math import ceil
 from statistics import median
 from typing import Any, NamedTuple
 
-MICROSECONDS, MILLISECONDS, BYTES, MEGABYTES = "microseconds", "milliseconds", "bytes", "megabytes"
+MICROSECONDS = "microseconds"
+MILLISECONDS = "milliseconds"
+BYTES = "bytes"
+MEGABYTES = "megabytes"
 TIMES = "times"
 """The unit of a ratio."""
 NANOSECONDS = {MICROSECONDS: 1_000, MILLISECONDS: 1_000_000}
@@ -128,7 +131,8 @@ def windows(
     number = max(ceil(end / length - _INEXACT), 1)
     found = []
     for place in range(number):
-        start, stop = place * length, (place + 1) * length
+        start = place * length
+        stop = (place + 1) * length
         if place == number - 1:
             # The last window includes the final moment. Even a round of zero length has a window.
             stop = end if end > start else stop

@@ -89,7 +89,8 @@ def occupying(pod_name: str, pod_uid: str) -> ObjectDict:
 
 def bare_bind(version: str, pod_name: str, number: int) -> ObjectDict:
     """A patch of the shape of a bind, for a Run that has ended: it changes a condition, and moves no Run."""
-    status, message = "True" if number % 2 else "False", f"assigned to runtime pod {pod_name}"
+    status = "True" if number % 2 else "False"
+    message = f"assigned to runtime pod {pod_name}"
     return {
         "metadata": {"resourceVersion": version},
         "status": {

@@ -151,7 +151,8 @@ async def dev_cluster(
     settings: DevSettings, placing: DevScheduling, clock: Clock, log: Log
 ) -> AsyncIterator[DevCluster]:
     """Serve a cluster with its Runtimes. Raises `InputError` for a port that cannot be used."""
-    server, counts = EmbeddedServer(port=settings.port, log=log), PhaseCounts(clock)
+    server = EmbeddedServer(port=settings.port, log=log)
+    counts = PhaseCounts(clock)
     server.api.observers.append(counts.note)
     random = Random(settings.behaviour.seed)  # noqa: S311 - for jitter
     async with AsyncExitStack() as stack:

@@ -86,7 +86,8 @@ class PhaseCounts:
             self._run(write.before, write.after)
 
     def _run(self, before: ObjectDict | None, after: ObjectDict | None) -> None:
-        was, now = _phase(before), _phase(after)
+        was = _phase(before)
+        now = _phase(after)
         if before is not None and after is not None and attempt(after) > attempt(before):
             self.retries += 1
         if was == now:

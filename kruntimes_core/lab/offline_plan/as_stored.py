@@ -67,7 +67,8 @@ _Misfit = tuple[tuple[Step, ...], object, type]
 
 def store(manifest: Manifest) -> tuple[Place, str] | None:
     """Treat nulls as a server does, in place. Returns the first field that it would refuse, and why."""
-    content, metadata = manifest.content, manifest.content["metadata"]
+    content = manifest.content
+    metadata = manifest.content["metadata"]
     labels = metadata.get("labels")
     if manifest.kind == POD and isinstance(labels, dict | None) and RUNTIME_LABEL not in members(labels):
         return None
@@ -101,8 +102,11 @@ def store_watched(manifest: Manifest, namespace: str, namespaced: bool) -> None:
 
     namespace: for an object that specifies none. namespaced: whether its kind has namespaces.
     """
-    content, group = manifest.content, manifest.content["apiVersion"].rpartition("/")[0]
-    identity, metadata, shapes = identify(manifest, namespace), content["metadata"], _WATCHED_SHAPE
+    content = manifest.content
+    group = manifest.content["apiVersion"].rpartition("/")[0]
+    identity = identify(manifest, namespace)
+    metadata = content["metadata"]
+    shapes = _WATCHED_SHAPE
     metadata.pop("managedFields", None)  # as the scheduler does
     if identity.invented:
         del metadata["uid"]

@@ -74,7 +74,8 @@ class DumpTime:
 
     def outlived_by(self, limit: int) -> NewestObject | None:
         """The newest object, if all heartbeats were stale by then. limit: the staleness limit, in ticks."""
-        newest, heartbeat = self.newest, self.heartbeat
+        newest = self.newest
+        heartbeat = self.heartbeat
         if newest is None or heartbeat is None or self.taken is not None:
             return None
         return newest if ticks((newest.at - heartbeat).total_seconds()) > limit else None
@@ -120,7 +121,8 @@ class PodStates:
 def pod_states(pods: Sequence[PodObservation], now: Now, limit: int) -> PodStates:
     """Judge each Pod and its heartbeat as the engine does. limit: in ticks."""
     states = [(_state(seen, now, limit), seen.pod.drained) for seen in pods]
-    counts, drained = Counter(state for state, _ in states), states.count((None, True))
+    counts = Counter(state for state, _ in states)
+    drained = states.count((None, True))
     runtimes = {((seen.pod.namespace, seen.pod.runtime), seen.ended) for seen in pods}
     ended = frozenset(runtime for runtime, _ in runtimes if (runtime, False) not in runtimes)
     return PodStates(counts=counts, drained=drained, ended=ended, at=now.wall, limit_seconds=limit / SECOND)

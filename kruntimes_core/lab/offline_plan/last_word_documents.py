@@ -97,12 +97,15 @@ def _with_word(planned: AnswerDocument, word: LastWord, options: AnswerOptions) 
         "basis": {**planned["basis"], "notes": [*planned["basis"]["notes"], *_error_notes([word])]},
     }
     if not options.pod and not options.all_pods:  # a table in which Pods pass would contradict the cause
-        answer["funnel"], answer["groups"], answer["candidates"] = [], [], []
+        answer["funnel"] = []
+        answer["groups"] = []
+        answer["candidates"] = []
     return answer
 
 
 def _sentences(planned: AnswerDocument, reported: ReportedRun) -> Iterator[str]:
-    word, now = reported.word, datetime.fromisoformat(planned["now"])
+    word = reported.word
+    now = datetime.fromisoformat(planned["now"])
     name = f"{planned['namespace']}/{planned['run']}"
     yield f"{name} has been Pending for {_age(reported.since, now)}: {_cause(reported)}."
     source = "the Run's status.message"

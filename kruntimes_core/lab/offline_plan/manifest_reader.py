@@ -110,7 +110,8 @@ class Unreadable:
     where: str
 
     def __str__(self) -> str:
-        run, invalid = self.observation.run, self.observation.invalid
+        run = self.observation.run
+        invalid = self.observation.invalid
         return f"{self.where}: Run {run.namespace}/{run.name}: {invalid.message if invalid else ''}"
 
 

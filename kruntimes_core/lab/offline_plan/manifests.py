@@ -17,7 +17,9 @@ from kruntimes_core.model.messages import InputError, other_format
 
 GROUP = "kruntimes.io"
 VERSION = "v1alpha1"
-RUN, POD, WORKSPACE = "Run", "Pod", "PersistentWorkspace"
+RUN = "Run"
+POD = "Pod"
+WORKSPACE = "PersistentWorkspace"
 _WORDS = {list: "a list", str: "a string", bool: "a boolean", type(None): "null"}
 _WHAT_TO_WRITE = {
     list: "make it the items of a List (apiVersion: v1, kind: List, items: ...)",
@@ -80,7 +82,8 @@ def _objects(
         yield kind, content, place
         return
     _check_complete(content, kind, place)
-    items, kind = content["items"] or [], kind.removesuffix("List")
+    items = content["items"] or []
+    kind = kind.removesuffix("List")
     if not isinstance(items, list):
         where = name_place(place.at("items"))
         raise InputError(f"{where}: the items of a list must be a list: write a dash before each")
@@ -93,7 +96,8 @@ def _check_response(content: dict[str, Any], place: Place) -> None:
 
     Without it, an error in the place of a list would count as an input without Runs.
     """
-    version, kind = content.get("apiVersion"), content.get("kind")
+    version = content.get("apiVersion")
+    kind = content.get("kind")
     if version == "v1" and kind == "Status":
         said = content.get("message") or content.get("reason") or content.get("status") or "no message"
         problem = f"a Status of an API server, not objects: {said}"

@@ -182,7 +182,8 @@ class Planner:
             replace(group, state=PendingState.QUEUED) if group.state is PendingState.BINDING else group
             for group in listing.groups
         ]
-        questions, now = Questions(self._driver.engine), self._now
+        questions = Questions(self._driver.engine)
+        now = self._now
         counts = (questions.missing_pods(*runtime, now) for runtime in waiting_runtimes(groups))
         missing = [self._computed(count, count.profile) for count in counts]
         standings = Competition(self._driver.engine).standings()
@@ -233,7 +234,8 @@ class Planner:
 
         assumed: the changes with which this plan was made.
         """
-        engine, now = self._driver.engine if self._driver else None, self._now
+        engine = self._driver.engine if self._driver else None
+        now = self._now
         question = Questions(engine).about(run.namespace, run.name, now, source) if engine and now else None
         if question is None:
             raise self._world.no_time_error()
@@ -254,7 +256,8 @@ class Planner:
         return self._current.call(plugins, lambda: candidates_document(decision, runners.explainer))
 
     def _lists(self) -> tuple[events.Event, ...]:
-        world, inside = self._world, self._inside
+        world = self._world
+        inside = self._inside
         return (
             *world.watched.events(self._profiles),
             events.PodsListed(observations=self._pods()),
@@ -338,7 +341,8 @@ class _Moment(VirtualTimeDriver):
         return self._feed.keep_once()
 
     def serve_write(self, write: Write) -> Applied:
-        status, packed = write.body["status"], self._watched_runs.get(f"{write.namespace}/{write.name}")
+        status = write.body["status"]
+        packed = self._watched_runs.get(f"{write.namespace}/{write.name}")
         # Messages are left out: a plugin that reacts to them could keep the plan from ending.
         if packed is not None and status.get("phase") != Phase.PENDING:
             run = packed.unpacked()

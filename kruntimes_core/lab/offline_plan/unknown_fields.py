@@ -31,7 +31,8 @@ class UnknownFields:
 
     def note(self, manifest: Manifest, run: Identity) -> None:
         """Record the unknown fields of a Run."""
-        spec, found = members(manifest.content.get("spec")), set()
+        spec = members(manifest.content.get("spec"))
+        found = set()
         for key in ("resources", "affinity"):
             if key not in spec:
                 continue

@@ -89,7 +89,9 @@ class WatchedInput:
         given: list[events.WatchEvent] = []
         changed: dict[object, events.WatchEvent] = {}
         for one in declared_watches(profiles):
-            source, dumped, objects = source_of(one.watch), self._dumped(one), self._objects(one.watch)
+            source = source_of(one.watch)
+            dumped = self._dumped(one)
+            objects = self._objects(one.watch)
             if dumped is None or not dumped.missing or objects or not self.follows_dump:
                 values = dumped.values if dumped is not None else {}
                 given.append(events.ValuesGiven(one.profile, one.plugin, one.name, values))
@@ -171,7 +173,8 @@ class WatchedInput:
 
     def _wrong_version(self, watch: Watch) -> str | None:
         """What speaks against the version that a watch gives: a CRD, or else the objects of the input."""
-        version, read = source_of(watch).version, [one.content for one in self._read[0]]
+        version = source_of(watch).version
+        read = [one.content for one in self._read[0]]
         if not version:
             return None
         if (problem := wrong_version(watch, read)) is not None:

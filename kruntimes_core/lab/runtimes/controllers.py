@@ -53,7 +53,8 @@ def is_ready(pod: Object) -> bool:
 
 def pod_stage(pod: Object) -> Hashable:
     """Each heartbeat is a stage, from which the time to the next one counts."""
-    metadata, probed = pod["metadata"], condition(pod, HEARTBEAT).get("lastProbeTime")
+    metadata = pod["metadata"]
+    probed = condition(pod, HEARTBEAT).get("lastProbeTime")
     retired = is_retired(metadata.get("labels", {}))
     return metadata["uid"], is_ready(pod), "deletionTimestamp" in metadata, retired, probed
 
@@ -75,7 +76,8 @@ def pod_step(behaviour: Behaviour, seen: KnownObject, world: ObjectIndex) -> Nex
 
 def _orphaned(pod: Object, world: ObjectIndex) -> bool:
     """Whether the Runtime that the Pod belongs to is gone."""
-    uid, runtimes = pod_life.owning_runtime_uid(pod), world.objects(RUNTIMES, pod["metadata"]["namespace"])
+    uid = pod_life.owning_runtime_uid(pod)
+    runtimes = world.objects(RUNTIMES, pod["metadata"]["namespace"])
     return uid is not None and all(one["metadata"]["uid"] != uid for _, one in runtimes)
 
 
@@ -142,7 +144,8 @@ def _template_hash(runtime: Object) -> str:
 
 def _deletion_priority(pod: Object) -> tuple[bool, int, int, str]:
     """As in a ReplicaSet, unready Pods go first, then those of the lowest cost, then the highest numbers."""
-    name, cost = pod["metadata"]["name"], pod["metadata"].get("annotations", {}).get(DELETION_COST, "")
+    name = pod["metadata"]["name"]
+    cost = pod["metadata"].get("annotations", {}).get(DELETION_COST, "")
     unready = condition(pod, "Ready").get("status") != "True"
     return unready, -int(cost) if re.fullmatch(r"-?[0-9]{1,10}", cost) else 0, len(name), name
 
@@ -154,7 +157,8 @@ def _owns(runtime: Object, pod: Object) -> bool:
 
 
 def _creation(runtime: Object, name: str, node: str) -> WriteRequest:
-    owner, spec = runtime["metadata"], runtime["spec"]
+    owner = runtime["metadata"]
+    spec = runtime["spec"]
     labels = {RUNTIME_LABEL: owner["name"], TEMPLATE_HASH: _template_hash(runtime)}
     pod = {
         "apiVersion": "v1",

@@ -34,7 +34,8 @@ TEMPLATE_HASH = "pod-template-hash"
 _USUAL_HASH = "7d9f8b6c54"
 _REPLICA_SET_OF = "-replicaset-of-"
 """No imitation has ReplicaSets. So the UID of one ends with this text and the UID of its Runtime."""
-_USUAL_PORT, _HEALTH_PORT = 9091, 9094
+_USUAL_PORT = 9091
+_HEALTH_PORT = 9094
 _OF_KUBELET = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled")
 
 
@@ -49,7 +50,8 @@ def create(pod: Pod, runtime_uid: str = "", port: int = _USUAL_PORT) -> ObjectDi
     pod: has a name, the label `runtime` and the annotations of its capacity. Its `spec`, if it has one, is
     that of the Runtime's template.
     """
-    metadata, spec = pod["metadata"], pod.get("spec", {})
+    metadata = pod["metadata"]
+    spec = pod.get("spec", {})
     runtime = metadata["labels"][RUNTIME_LABEL]
     labels = {**platform_labels(runtime), **metadata["labels"]}
     replica_set = f"runtime-{runtime}-{labels[TEMPLATE_HASH]}"
@@ -97,7 +99,8 @@ def store(pod: Pod, now: datetime) -> ObjectDict:
 
 def run(pod: Pod, now: datetime, *, ready: bool = True) -> ObjectDict:
     """Let a Pod run and send a heartbeat. What others wrote into its status stays, and so do its times."""
-    status, moment = pod.get("status", {}), format_time(now)
+    status = pod.get("status", {})
+    moment = format_time(now)
     standing = status.get("conditions", ())
 
     def reported(kind: str, is_true: bool = True) -> ObjectDict:
@@ -207,10 +210,8 @@ def _with(listed: object, entry: ObjectDict) -> list[object]:
 
 def _started(pod: Pod, moment: str, ready: bool) -> ObjectDict:
     """Return the fields of the status that the kubelet writes once. The addresses lead nowhere."""
-    node, own = (
-        _address("192.0.2", pod["spec"].get("nodeName", "")),
-        _address("198.51.100", pod["metadata"]["name"]),
-    )
+    node = _address("192.0.2", pod["spec"].get("nodeName", ""))
+    own = _address("198.51.100", pod["metadata"]["name"])
     containers = [
         {
             "name": one["name"],

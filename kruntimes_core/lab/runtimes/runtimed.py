@@ -68,7 +68,8 @@ def _on_its_pod(behaviour: Behaviour, run: Object) -> tuple[float, _Step]:
         return run_life.backoff_seconds(run), run_life.begin_retry
     metadata = run["metadata"]
     if LONG_RUN in metadata.get("annotations", {}):
-        seconds, fails = LONG_RUN_SECONDS, False
+        seconds = LONG_RUN_SECONDS
+        fails = False
     else:
         seconds, fails = behaviour.fate(metadata["namespace"], metadata["name"], run_life.attempt(run))
     left = _seconds_left(run)
@@ -79,7 +80,8 @@ def _on_its_pod(behaviour: Behaviour, run: Object) -> tuple[float, _Step]:
 
 def _seconds_left(run: Object) -> float | None:
     """Return the time from the beginning of the current attempt to the Run's deadline, if it has one."""
-    status, deadline = run["status"], run_life.deadline(run)
+    status = run["status"]
+    deadline = run_life.deadline(run)
     running = condition(status.get("conditions"), "Running")
     began = parse_time(running.get("lastTransitionTime") or status.get("startTime"))
     return None if deadline is None or began is None else (deadline - began).total_seconds()

@@ -108,7 +108,8 @@ class SimulatedRuntimes:
 
     def _take(self, request: WriteRequest, response: Response) -> bool:
         """Observe the object in a response. Return whether the response showed a change."""
-        resource, now = request.resource, self._clock.now()
+        resource = request.resource
+        now = self._clock.now()
         if response.status in (200, 201):
             body = read_json(response.body)
             if body["kind"] == "Status":

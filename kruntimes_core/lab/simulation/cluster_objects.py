@@ -53,10 +53,8 @@ class ClusterObjects:
     @property
     def pool(self) -> Pool:
         """The namespace and Runtime for Runs that specify none: each that all Pods share, or the default."""
-        namespaces, runtimes = (
-            {one.pod.namespace for one in self.pods},
-            {one.pod.runtime for one in self.pods},
-        )
+        namespaces = {one.pod.namespace for one in self.pods}
+        runtimes = {one.pod.runtime for one in self.pods}
         return (
             namespaces.pop() if len(namespaces) == 1 else DEFAULT_NAMESPACE,
             runtimes.pop() if len(runtimes) == 1 else DEFAULT_RUNTIME,
@@ -140,13 +138,15 @@ def _lacking_line(resource: str, pool: Pool, offered: set[str]) -> str:
 
 def read_dump(filenames: Sequence[str], note: Note) -> ClusterObjects:
     """The Runtime Pods in manifests, without their Runs. Raises `InputError` if there are none."""
-    reader, files = Reader(Decoder()), []
+    reader = Reader(Decoder())
+    files = []
     for source in read_sources(filenames, sys.stdin.buffer):
         files.append(source.name)
         for _ in reader.read(source):
             pass
     reading = reader.reading()
-    world, named = reading.world, ", ".join(filenames)
+    world = reading.world
+    named = ", ".join(filenames)
     pods = [WorkloadPod(seen.pod) for seen in world.pods]
     if not pods:
         raise InputError(f"{named} has no Runtime Pods: give what {DUMP_COMMAND} prints")

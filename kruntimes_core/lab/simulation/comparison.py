@@ -106,7 +106,9 @@ def _mean(values: Sequence[float | None]) -> float | None:
 
 
 def _figure(difference: PairedFigure) -> ComparedFigure:
-    a, b, interval = difference.a, difference.b, difference.interval
+    a = difference.a
+    b = difference.b
+    interval = difference.interval
     change = None if a is None or b is None else b - a
     return {
         "a": None if a is None else _rounded(a),
@@ -146,7 +148,8 @@ def _other_tenants(a: Simulation, b: Simulation) -> list[str]:
 
 
 def _setting_warnings(a: Side, b: Side) -> list[str]:
-    ours, theirs = _without_effect(a), _without_effect(b)
+    ours = _without_effect(a)
+    theirs = _without_effect(b)
     # Those of B alone come first, because they are about the change.
     return setting_lines(
         [
@@ -223,8 +226,10 @@ def _verdict(condition: Condition, differences: Mapping[Figure, PairedFigure]) -
 def _judged(condition: Condition, differences: Mapping[Figure, PairedFigure]) -> tuple[bool, str]:
     """Whether the check fails, and why. B must not pass by leaving Runs out."""
     figure = condition.figure
-    difference, unplaced = differences[figure], differences.get(figure._replace(path=UNPLACED))
-    a, b = difference.a, difference.b
+    difference = differences[figure]
+    unplaced = differences.get(figure._replace(path=UNPLACED))
+    a = difference.a
+    b = difference.b
     if figure.path == SLOT_SHARE and (b is None or (a is None and condition.of_change)):
         return False, f"{'B' if b is None else 'A'} has no such figure, as no two tenants wait at a time"
     if b is None:

@@ -64,7 +64,8 @@ def parse_condition(text: str) -> Condition:
         )
     figure = Figure(found["path"], found["breakdown"] or "", found["row"] or "")
     _check_name(figure)
-    of_change, percent = bool(found["sign"]), bool(found["percent"])
+    of_change = bool(found["sign"])
+    percent = bool(found["percent"])
     limit = _number(found["limit"].strip(), in_seconds=not percent and is_time(figure.path))
     if limit is None:
         raise InputError(f"{quoted(text)} does not end in a number: write one such as 2 or 0.5")

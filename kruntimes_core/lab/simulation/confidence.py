@@ -16,14 +16,16 @@ def interval_of_mean(sample: Sequence[float]) -> tuple[float, float] | None:
     freedom = len(sample) - 1
     if freedom < 1:
         return None
-    mean, half = fmean(sample), critical_t(freedom) * stdev(sample) / sqrt(len(sample))
+    mean = fmean(sample)
+    half = critical_t(freedom) * stdev(sample) / sqrt(len(sample))
     return mean - half, mean + half
 
 
 @cache
 def critical_t(freedom: int) -> float:
     """The t for which the share `CONFIDENCE` of the distribution lies between -t and t."""
-    low, high = 0.0, pi / 2
+    low = 0.0
+    high = pi / 2
     for _ in range(_HALVINGS):
         angle = (low + high) / 2
         low, high = (angle, high) if _share_within(angle, freedom) < CONFIDENCE else (low, angle)
@@ -33,7 +35,8 @@ def critical_t(freedom: int) -> float:
 def _share_within(angle: float, freedom: int) -> float:
     """P(|T| < sqrt(freedom) * tan(angle)), which is a finite series for whole degrees of freedom."""
     odd = freedom % 2
-    total, term = 0.0, cos(angle) if odd else 1.0
+    total = 0.0
+    term = cos(angle) if odd else 1.0
     for power in range(odd, freedom - 1, 2):
         total += term
         term *= cos(angle) ** 2 * (power + 1) / (power + 2)

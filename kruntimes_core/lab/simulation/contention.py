@@ -49,7 +49,8 @@ def _contended_until(runs: Sequence[SimulatedRun], label: str) -> dict[float | N
     for at, run, step in changes:
         if len(waiting) > 1:
             total += at - before
-        before, tenant = at, _tenant(run, label)
+        before = at
+        tenant = _tenant(run, label)
         if step < 1:
             until[at] = total
         waiting[tenant] += step

@@ -73,7 +73,8 @@ def _figures(document: Simulation) -> Iterator[tuple[Figure, float | None]]:
 
 def _of_runs(part: RunFigures) -> Iterator[tuple[str, float | None]]:
     """Pair each path in `OF_RUNS` with its value."""
-    runs, waits = part["runs"], (part["waitSeconds"][key] for key in WAIT_FIGURES)
+    runs = part["runs"]
+    waits = (part["waitSeconds"][key] for key in WAIT_FIGURES)
     values = (runs["total"], runs["placed"], runs["unplaced"], *waits, part["boundedSlowdown"]["mean"])
     return zip(OF_RUNS, values, strict=True)
 

@@ -35,12 +35,14 @@ def _template(template: RunTemplate) -> str:
         [(one.weight, bytes(one.term.selector)) for one in half]
         for half in (affinity.preferred, affinity.preferred_anti)
     ]
-    request, labels = sorted(template.request.items()), sorted(template.labels.items())
+    request = sorted(template.request.items())
+    labels = sorted(template.labels.items())
     return ascii((template.pool, request, labels, required, preferred))
 
 
 def _pod(one: WorkloadPod) -> str:
     pod = one.pod
     times = float(one.joins), None if one.leaves is None else float(one.leaves)
-    capacity, labels = sorted(pod.capacity.items()), sorted(pod.labels.items())
+    capacity = sorted(pod.capacity.items())
+    labels = sorted(pod.labels.items())
     return ascii((pod.namespace, pod.runtime, capacity, labels, offers_capacity(pod), times))

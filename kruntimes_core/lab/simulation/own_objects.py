@@ -111,8 +111,10 @@ class OwnPods:
         self._feed.changed(encode_pod(seen, self._driver.now.wall), None)
 
     def _object(self, seen: PodObservation) -> ObjectDict:
-        now, why = self._driver.now.wall, seen.pod.unavailable
-        plain, joined = encode_pod(seen, now), self._joined.setdefault(seen.pod.uid, now)
+        now = self._driver.now.wall
+        why = seen.pod.unavailable
+        plain = encode_pod(seen, now)
+        joined = self._joined.setdefault(seen.pod.uid, now)
         pod = pod_life.started(plain, joined)
         if why is Unavailability.TERMINATING:
             return pod_life.delete(pod, now)
@@ -129,7 +131,8 @@ def supplies(workload: Workload, watch: Watch) -> bool:
 
 def remove_unsimulated(driver: VirtualTimeDriver, workload: Workload) -> None:
     """Take the Runs that came with the Pods out of the watches, and the Pods that others have replaced."""
-    given, uids = workload.watched, {one.pod.uid for one in workload.pods}
+    given = workload.watched
+    uids = {one.pod.uid for one in workload.pods}
     gone = {
         RUNS: given.left_out_runs,
         PODS: [k for k, uid in given.simulated_pods.items() if uid not in uids],

@@ -127,7 +127,8 @@ def _notes(
             f" by creation time (first: {first.pod.name}, simulated from {time(first.joins)})"
         )
     if left := [uses[one.pod.name] for one in (*existing, *deleted) if one.leaves is not None]:
-        since, until = min(use.first_start for use in left), max(use.last_end for use in left)
+        since = min(use.first_start for use in left)
+        until = max(use.last_end for use in left)
         yield (
             f"warning: the size of the Runtime {runtime} is unknown from {time(since)} to {time(until)}, when"
             f" Runs used {counted(len(left), 'Pod')} that cannot take Runs now; each such Pod is simulated"

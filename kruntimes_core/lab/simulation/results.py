@@ -70,7 +70,8 @@ def simulation_document(
     seconds = duration_of(runs)
     sizes = {run.arrival.template.request for run in runs}
     size = _size if len(sizes) <= _MOST_SIZES else _size_class
-    figures, real = _waits(runs), _real_waits(runs)
+    figures = _waits(runs)
+    real = _real_waits(runs)
     return {
         "apiVersion": SIMULATION_API_VERSION,
         "seconds": seconds,

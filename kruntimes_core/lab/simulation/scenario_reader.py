@@ -67,7 +67,8 @@ class _Reader:
         if len(dump.pods) + sum(pod_set.pods for pod_set in scenario.fleet) > MOST_PODS:
             problem = f"has more than {MOST_PODS:,} {plural(MOST_PODS, 'Pod')} in all: give fewer"
             raise self._origin.error(("fleet",), problem)
-        pods, usual = list(dump.pods), dump.pool
+        pods = list(dump.pods)
+        usual = dump.pool
         taken = {(one.pod.namespace, one.pod.name) for one in pods}
         numbers: defaultdict[Pool, Iterator[int]] = defaultdict(count)
         for index, pod_set in enumerate(scenario.fleet):
@@ -110,7 +111,9 @@ class _Reader:
         return list(streams.values())
 
     def _stream(self, section: StreamSection, path: FieldPath, usual: Pool) -> Stream:
-        poisson, bursts, trace = section.poisson, section.bursts, section.trace
+        poisson = section.poisson
+        bursts = section.bursts
+        trace = section.trace
         if [poisson, bursts, trace].count(None) != 2:
             raise self._origin.error(
                 path, "must say how its Runs arrive: give one of poisson, bursts and trace"

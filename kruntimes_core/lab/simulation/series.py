@@ -81,7 +81,8 @@ class ResourceUse:
     def __init__(
         self, runs: Sequence[SimulatedRun], changes: Sequence[CapacityChange], buckets: Buckets
     ) -> None:
-        self._changes, self._buckets = changes, buckets
+        self._changes = changes
+        self._buckets = buckets
         self._placed: defaultdict[str, list[SimulatedRun]] = defaultdict(list)
         for run in runs:
             if run.placed is not None:
@@ -128,7 +129,8 @@ def _series(buckets: Buckets, *streams: Iterable[_Change]) -> Series:
     level: int | Fraction = 0
     now = 0.0
     for end in buckets.ends:
-        begin, area = now, 0.0
+        begin = now
+        area = 0.0
         peak: int | Fraction = 0
         while now < end:
             # All changes of an instant first: a Run that is placed as it arrives was never in the queue.
@@ -137,7 +139,8 @@ def _series(buckets: Buckets, *streams: Iterable[_Change]) -> Series:
                 change = next(changes, None)
             until = end if change is None else min(change[0], end)
             area += level * (until - now)
-            peak, now = max(peak, level), until
+            peak = max(peak, level)
+            now = until
         series.mean.append(area / (end - begin))
         series.peak.append(float(peak))
     if change is not None:  # those of the last instant

@@ -171,16 +171,22 @@ class Simulator(VirtualTimeDriver):
         fire late, by a share of that time which grows with their work: the cost is then logarithmic in time.
         """
         calls = self._current
-        since, first, earliest = self.now.ticks, calls.number, 0
+        since = self.now.ticks
+        first = calls.number
+        earliest = 0
         for number in count(1):
-            due, action = self.next_moment, self.next_action
+            due = self.next_moment
+            action = self.next_action
             if due is None or due >= _NEVER:
                 return
             due = max(due, earliest) if action is None else max(due, min(earliest, action))
-            before, settled = calls.number, self._settled
+            before = calls.number
+            settled = self._settled
             self.go_to(due)
             if (action is not None and action <= due) or self._settled != settled:
-                since, first, earliest = due, calls.number, 0
+                since = due
+                first = calls.number
+                earliest = 0
             elif calls.number - first > _EXACT_RETRIES:
                 if action is None and due - since > _PATIENCE:
                     return
@@ -210,8 +216,10 @@ class Simulator(VirtualTimeDriver):
     # Runs
 
     def _arrive(self) -> None:
-        arrivals, number = self.workload.arrivals, len(self.runs)
-        arrival, uid = arrivals[number], str(number)
+        arrivals = self.workload.arrivals
+        number = len(self.runs)
+        arrival = arrivals[number]
+        uid = str(number)
         template = arrival.template
         self.runs.append(SimulatedRun(arrival, self.seconds))
         # A second Run of one name would replace the first.
@@ -240,7 +248,9 @@ class Simulator(VirtualTimeDriver):
 
     def serve_write(self, write: Write) -> Applied:
         """Start a Run that is bound, and remove one that a plugin finds invalid."""
-        version, pending, record = self._version(), write.pending, self.runs[int(write.uid)]
+        version = self._version()
+        pending = write.pending
+        record = self.runs[int(write.uid)]
         if self._own_runs:
             self._own_runs.written(write)
         if isinstance(pending, PendingBind):

@@ -81,7 +81,8 @@ def _searches(
         arrivals[arrival.template.pool].append(arrival)
     for one in workload.pods:
         pods[_pool(one.pod)].append(one.pod)
-    searches, known = [], set()
+    searches = []
+    known = set()
     for pool in sorted(arrivals):
         models = [WorkloadPod(replace(undrained(pod), unavailable=None)) for pod in typical_pods(pods[pool])]
         alone = replace(workload, arrivals=arrivals[pool], pods=models)
@@ -135,12 +136,14 @@ class _Search:
 
     def fewest(self) -> int | None:
         """A number that meets the conditions while one fewer does not; None if no number helps."""
-        low, high = 0, min(_busy_pods(self._workload, self._models), self._plenty)
+        low = 0
+        high = min(_busy_pods(self._workload, self._models), self._plenty)
         while not (trial := self._trial(high)).met:
             stalled = trial.unplaced or (low and trial.figures == self._trial(low).figures)
             if high == MOST_PODS or ((stalled or high >= self._plenty) and self._hopeless()):
                 return None
-            low, high = high, min(2 * high, MOST_PODS)
+            low = high
+            high = min(2 * high, MOST_PODS)
         while high - low > 1:
             middle = (low + high) // 2
             low, high = (low, middle) if self._trial(middle).met else (middle, high)

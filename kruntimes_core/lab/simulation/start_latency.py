@@ -80,7 +80,8 @@ def _freed(uses: Sequence[_Use]) -> Iterator[tuple[_Use, float]]:
     taken = list(accumulate(use.amount for use in in_order))
     capacity: defaultdict[float, int] = defaultdict(int)
     for use, so_far in zip(in_order, taken, strict=True):
-        period, in_use = use.start // _PERIOD_SECONDS, so_far - returned[bisect_right(times, use.start)]
+        period = use.start // _PERIOD_SECONDS
+        in_use = so_far - returned[bisect_right(times, use.start)]
         # A Run that starts and ends within one second is never in use at a whole second, but it did fit.
         capacity[period] = max(capacity[period], in_use, use.amount)
     for use, so_far in zip(in_order, taken, strict=True):

@@ -120,7 +120,8 @@ class Poisson(Stream):
         return self.per_second * (self.until - self.start)
 
     def _times(self, random: Random) -> Iterator[float]:
-        gap, passed = Exponential(1 / self.per_second), 0.0
+        gap = Exponential(1 / self.per_second)
+        passed = 0.0
         while (passed := passed + gap.draw(random)) < self.until - self.start:
             yield self.start + passed
 

@@ -100,7 +100,8 @@ class Workload:
 def equal_pods(pool: Pool, number: int, capacity: Mapping[str, int | Fraction]) -> list[WorkloadPod]:
     """So many Pods of one capacity, named after their Runtime."""
     namespace, runtime = pool
-    labels, shared = LabelSet({RUNTIME_LABEL: runtime}), Capacity(capacity)
+    labels = LabelSet({RUNTIME_LABEL: runtime})
+    shared = Capacity(capacity)
     return [
         WorkloadPod(
             RuntimePod(

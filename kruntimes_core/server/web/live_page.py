@@ -61,7 +61,8 @@ class LivePage:
             self.viewers -= 1
 
     async def _html(self, view: View, template: str, **more: object) -> str:
-        scheduler, now = self._scheduler, self._clock.now()
+        scheduler = self._scheduler
+        now = self._clock.now()
         content = await view.read(now)
         frame = more | {
             "view": view,

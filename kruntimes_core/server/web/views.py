@@ -34,7 +34,8 @@ T = TypeVar("T")
 Values = dict[str, object]
 ROWS = 50
 """On one page of a table."""
-_ANSWER_SECONDS, _ANSWER_SECONDS_A_POD = 5.0, 0.01
+_ANSWER_SECONDS = 5.0
+_ANSWER_SECONDS_A_POD = 0.01
 _URGENCY: Mapping[str, float] = {"unavailable": 2, "drained": 1}
 
 
@@ -90,7 +91,9 @@ class View(ABC):
 class WaitingView(View):
     """Why Runs wait: the rows of the queue document, by Runtime and reason or one by one."""
 
-    name, path, title = "waiting", "/", "Waiting"
+    name = "waiting"
+    path = "/"
+    title = "Waiting"
     choices: ClassVar = {"tier": (*Tier, "none"), "sort": ("size", "age"), "rows": ("groups",)}
 
     async def read(self, now: Now) -> Callable[[], Values]:
@@ -150,7 +153,9 @@ class WaitingView(View):
 class PodsView(View):
     """The Runtime Pods as the cache has them, assumed Runs included."""
 
-    name, path, title = "pods", "/ui/pods", "Pods"
+    name = "pods"
+    path = "/ui/pods"
+    title = "Pods"
     choices: ClassVar = {"state": ("unavailable", "full", "busy", "idle", "drained"), "sort": ("load",)}
 
     async def read(self, now: Now) -> Callable[[], Values]:
@@ -194,10 +199,13 @@ def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, allocations: Iterab
 
 def _loads(pods: Iterable[RuntimePod]) -> list[float]:
     """For each Pod, the used share of its fullest resource. Requests are whole, so 8 of 8.5 is full."""
-    loads, capacity, offered = [], None, {}
+    loads = []
+    capacity = None
+    offered = {}
     for pod in pods:
         if pod.capacity is not capacity:  # the Pods of a Runtime mostly share one
-            capacity, offered = pod.capacity, {name: int(amount) for name, amount in pod.capacity.items()}
+            capacity = pod.capacity
+            offered = {name: int(amount) for name, amount in pod.capacity.items()}
         load = 0.0
         for resource, used in pod.usage.items():
             if (share := used / (offered.get(resource) or 1)) > load:
@@ -225,7 +233,9 @@ def _by_name(pods: Pods) -> list[RuntimePod]:
 class DecisionsView(View):
     """The journal of the latest decisions, newest first."""
 
-    name, path, title = "decisions", "/ui/decisions", "Decisions"
+    name = "decisions"
+    path = "/ui/decisions"
+    title = "Decisions"
     choices: ClassVar = {"outcome": tuple(Outcome)}
 
     async def read(self, now: Now) -> Callable[[], Values]:
@@ -254,7 +264,9 @@ class DecisionsView(View):
 class RunView(View):
     """The answer document of one Run."""
 
-    name, path, title = "run", "/ui/run", "Run"
+    name = "run"
+    path = "/ui/run"
+    title = "Run"
     fields: ClassVar = {"namespace": "Namespace", "run": "Run", "pod": "Details of Pod"}
 
     def __init__(self, scheduler: Scheduler, query: Mapping[str, str]) -> None:
@@ -268,7 +280,8 @@ class RunView(View):
         """See `View`. An answer calls plugins, so a stream keeps it for a while unless the Run changes."""
         if not self._scheduler.deciding:
             return lambda: {"answer": None, "problem": "Only the scheduler that decides can explain a Run."}
-        name, engine = self.filters["run"], self._scheduler.engine
+        name = self.filters["run"]
+        engine = self._scheduler.engine
         searched = [self.filters["namespace"]] if self.filters["namespace"] else await self._namespaces()
         entries = {namespace: entry for namespace in searched if (entry := engine.find(namespace, name))}
         state = [(entry.observation.version, entry.history) for entry in entries.values()]

@@ -92,7 +92,8 @@ class Vocabulary:
         resources = looked_up_in(Request, Capacity, FrozenMap)
         words = _first(_MOST_WORDS, (text for text in texts if text and is_label_value(text)))
         names = _names(texts) if attributes & {"namespace", "runtime", "node"} else ()
-        labels, annotations = looked_up_in(LabelSet), looked_up_in(FrozenMap)
+        labels = looked_up_in(LabelSet)
+        annotations = looked_up_in(FrozenMap)
         # A `keep` may return all labels, in which a hook then looks.
         fields = looked_up_in(Texts, FrozenMap, KeptDict)
         return cls(labels, annotations, resources, words if legal else (), names, fields)
@@ -125,7 +126,8 @@ class Case:
     @property
     def arguments(self) -> dict[str, Any]:
         """The arguments of hooks that follow from the Run and the snapshot."""
-        run, snapshot = self.run, self.snapshot
+        run = self.run
+        snapshot = self.snapshot
         return {
             "run": run,
             "namespace": run.namespace,
@@ -153,7 +155,8 @@ def make_cases(vocabulary: Vocabulary) -> list[Case]:
     """The cases for a plugin, the plainest first. Equal vocabularies give equal cases."""
     chance = Random(0)  # noqa: S311 - test data
     marked = list(_marked(vocabulary, chance))
-    runs, pods = list(_runs(vocabulary)), _built(*_pods(vocabulary), *marked)
+    runs = list(_runs(vocabulary))
+    pods = _built(*_pods(vocabulary), *marked)
     ladder = _built(*(_busy(number, 200) for number in (0, 1, 2, 3, 100, 101, 199)))
     pairs = [(runs[0], pods[:1]), (runs[0], pods), (runs[0], ladder), (("whose Runtime has no Pods", {}), [])]
     for about, fields in marked:
@@ -162,7 +165,8 @@ def make_cases(vocabulary: Vocabulary) -> list[Case]:
         pairs.append(((about, fields), [pods[0], *alike, *chance.sample(pods, _RANDOM_PODS)]))
     pairs += [(run, [*pods[:4], *chance.sample(pods, _RANDOM_PODS)]) for run in runs[1:]]
     for name in vocabulary.names:
-        scope, about = {"namespace": name, "runtime": name}, f"on the node {name!r}"
+        scope = {"namespace": name, "runtime": name}
+        about = f"on the node {name!r}"
         there = [
             (f"{about} {load}", fields | scope | {"node": name})
             for load, fields in (_busy(0, 2), _busy(1, 2))
@@ -180,7 +184,8 @@ def _built(*variants: _Variant) -> list[tuple[str, RuntimePod]]:
 
 def active_runs(usage: Mapping[str, int]) -> list[ActiveRun]:
     """Return one Run for each slot in `usage`. The first also requests the other resources."""
-    slots, started = usage.get("runs", 0), NOW - timedelta(minutes=1)
+    slots = usage.get("runs", 0)
+    started = NOW - timedelta(minutes=1)
     requests = [Request({**usage, "runs": 1}), *[Request({"runs": 1})] * (slots - 1)] if slots else []
     return [
         ActiveRun(request=request, started=started, longest_stay=timeout, function=function)
@@ -247,7 +252,8 @@ def _runs(vocabulary: Vocabulary) -> Iterator[_Variant]:
     yield "with a name of 253 characters", {"name": "r." * 126 + "r"}
     for workspace in ("bound", "pending", "lost", "unknown", "missing"):
         yield f"whose workspace is {workspace}", {"workspace": workspace}
-    web, no_app = matching(app="web"), LabelSelector([Requirement("app", Operator.DOES_NOT_EXIST)])
+    web = matching(app="web")
+    no_app = LabelSelector([Requirement("app", Operator.DOES_NOT_EXIST)])
     yield "with required affinity", {"affinity": make_affinity(required=[web])}
     yield "with required anti-affinity", {"affinity": make_affinity(required_anti=[web, no_app])}
     yield (

@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any
 
-from kruntimes_core.framework.hookspecs import GROUP_HOOKS
+from kruntimes_core.framework.competing_hookspecs import GROUP_HOOKS
 from kruntimes_core.framework.profile import ActivePlugin, Hook, PluginError, wrap_hooks
 from kruntimes_core.framework.runtime import Runner
 from kruntimes_core.framework.runtime.plugin_calls import plugin_error
@@ -51,7 +51,8 @@ def check_cost(trial: Trial, played: Sequence[CaseResults]) -> None:
     # A Run without labels takes the early exit of most plugins.
     typical = max(played, key=lambda one: (bool(one.feasible), bool(one.case.run.labels)))
     holder = next((one for one in played if _gets_a_hold(one)), typical)
-    run, like = typical.case.run, (typical.feasible or typical.case.pods)[0]
+    run = typical.case.run
+    like = (typical.feasible or typical.case.pods)[0]
     loads = [_pod(like, run, runs) for runs in range(_SLOTS)]
     pods_of_runtime = [
         replace(loads[at % _SLOTS], name=f"py-{at}", uid=f"uid-py-{at}", node=f"node-{at // _SLOTS}")
@@ -66,7 +67,8 @@ def check_cost(trial: Trial, played: Sequence[CaseResults]) -> None:
         return
     report.done(Check.SPEED, f"{meter.milliseconds} for the first Run on {counted(_PODS, 'Pod')}")
     changed = replace(loads[1], node="node-0")
-    pods, targets = snapshot.pods.replacing(changed.name, changed), snapshot.targets.changed_by(run.labels, 1)
+    pods = snapshot.pods.replacing(changed.name, changed)
+    targets = snapshot.targets.changed_by(run.labels, 1)
     if meter.decide(replace(run, name="next", uid="uid-next"), replace(snapshot, pods=pods, targets=targets)):
         calls = counted(meter.calls, "call")
         read = f"; postfilter reads {counted(meter.candidates, 'candidate')}" if meter.candidates else ""
@@ -99,7 +101,8 @@ class _Meter:
 
     def __init__(self, trial: Trial, holder: Case) -> None:
         """holder: the case for which `postfilter` is called, as most Runs take its early exit."""
-        self._trial, self._holder = trial, holder
+        self._trial = trial
+        self._holder = holder
         self.candidates = 0
         """How many `postfilter` read in the last decision."""
         self._runner = Runner(wrap_hooks(profiles_of(trial.plugin), self._timed).all[0])
@@ -139,13 +142,15 @@ class _Meter:
 
     def _compete(self, snapshot: Snapshot) -> None:
         """Call the hooks that a plan on Pods with free capacity does not reach."""
-        plugin, case = self._trial.plugin, self._holder
+        plugin = self._trial.plugin
+        case = self._holder
         for hook in filter(plugin.hooks.__contains__, GROUP_HOOKS):
             self._call(
                 hook, snapshot, [*situations.shares(hook, plugin.group_label or "", case).values()][-1]
             )
         if "postfilter" in plugin.hooks:
-            now, capacity = case.snapshot.now + situations.YEAR, make_pod(capacity=case.run.request).capacity
+            now = case.snapshot.now + situations.YEAR
+            capacity = make_pod(capacity=case.run.request).capacity
             pods = [situations.filled(replace(pod, capacity=capacity), now) for pod in snapshot.pods.values()]
             arguments = situations.holding(case.run, pods, now) | {"durations": situations.MANY_DURATIONS}
             self._call("postfilter", snapshot, arguments)

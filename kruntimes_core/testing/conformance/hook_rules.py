@@ -9,8 +9,8 @@ from itertools import cycle, pairwise, product
 from typing import Any
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import greatest
+from kruntimes_core.framework.competing_hookspecs import GROUP_HOOKS
 from kruntimes_core.framework.hook_results import InvalidRun, Nomination, Reject
-from kruntimes_core.framework.hookspecs import GROUP_HOOKS
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.runtime.plugin_calls import describe
 from kruntimes_core.model.messages import counted
@@ -69,7 +69,8 @@ def check_prefilter_result(trial: Trial, results: CaseResults) -> None:
 
     A `Reject` is a valid state as long as a later hook returns it.
     """
-    state, hooks = results.state, trial.plugin.hooks
+    state = results.state
+    hooks = trial.plugin.hooks
     is_taken = any("state" in hook.names for hook in hooks.values())
     if isinstance(state, InvalidRun):
         advice = "raise it, so that the Run fails"
@@ -105,7 +106,8 @@ def check_capacity(trial: Trial, results: CaseResults) -> None:
 
 def check_retry_at(trial: Trial, results: CaseResults) -> None:
     """A rejection that expires with time must set `retry_at`."""
-    case, plugin = results.case, trial.plugin
+    case = results.case
+    plugin = trial.plugin
     if plugin.stateful or not any("snapshot" in hook.names for hook in plugin.hooks.values()):
         return
     lasting = [pod for pod in case.pods if getattr(results.verdicts.get(pod.name), "retry_at", True) is None]
@@ -132,7 +134,8 @@ def check_groups(trial: Trial, results: CaseResults) -> None:
 
 def check_admissions(trial: Trial, results: CaseResults) -> None:
     """A rejection is `permanent` exactly if waiting does not help."""
-    said, plugin = _valid(results, "admit"), trial.plugin
+    said = _valid(results, "admit")
+    plugin = trial.plugin
     verdicts = [one for about, one in said.items() if about not in LATER_TIMES]
     if not verdicts or plugin.stateful:
         return
@@ -185,7 +188,8 @@ def check_scores(trial: Trial, results: CaseResults) -> None:
     try:
         ranked = _ranked(list(results.scores.values()))
     except Exception as error:  # noqa: BLE001 - the comparison is the plugin's
-        problem, advice = f"scores cannot be ordered: {describe(error)}", "return numbers, or tuples of them"
+        problem = f"scores cannot be ordered: {describe(error)}"
+        advice = "return numbers, or tuples of them"
         trial.report.fail(Check.SCORES, trial.place("score"), problem, advice, results.case.example())
         return
     for chosen in _selections(ranked):
@@ -219,12 +223,15 @@ def _selections(ranked: list[tuple[int, Any]]) -> Iterator[list[tuple[int, Any]]
 
 def _check_order(trial: Trial, ranks: Sequence[int], scores: Sequence[Any], normalized: list[int]) -> None:
     pairs = sorted(zip(ranks, normalized, strict=True))
-    best_rank, best = max(ranks), max(normalized)
+    best_rank = max(ranks)
+    best = max(normalized)
     if trial.plugin.normalize_keeps_best and any((rank == best_rank) != (one == best) for rank, one in pairs):
-        add, problem = trial.report.fail, "normalize_keeps_best is not true"
+        add = trial.report.fail
+        problem = "normalize_keeps_best is not true"
         advice = "give the highest result to the best raw scores and to no others, or remove the declaration"
     elif any(a[1] > b[1] or (a[0] == b[0] and a[1] != b[1]) for a, b in pairwise(pairs)):
-        add, problem = trial.report.warn, "normalize does not keep the order of the scores"
+        add = trial.report.warn
+        problem = "normalize does not keep the order of the scores"
         advice = (
             "return the results in the order of `scores`; more is better, so return a cost negated from score"
         )
@@ -336,10 +343,8 @@ class Reservations:
             self._fail(f"unreserve changes the plugin's state for a Run {which}", advice)
 
     def _reserved(self) -> Hashable:
-        own, instance = (
-            self._trial.own,
-            getattr(self._trial.plugin.hooks["reserve"].function, "__self__", None),
-        )
+        own = self._trial.own
+        instance = getattr(self._trial.plugin.hooks["reserve"].function, "__self__", None)
         return own.contents(instance) if instance is not None else tuple(own.shared().items())
 
     def _reserve(self, name: str) -> bool:

@@ -116,7 +116,8 @@ class CallObserver:
 
     def call(self, function: Callable[..., Any], arguments: Sequence[object]) -> Any:
         """Return what `function` returns, and raise what it raises."""
-        self.effects, self.returned_at = [], None
+        self.effects = []
+        self.returned_at = None
         self._seeded.clear()
         former = sys.getprofile()
         # Finalizers of other code would be blamed on the plugin.
@@ -159,7 +160,8 @@ class CallObserver:
             self._seeded.add(id(frame.f_locals["self"]))
 
     def _c_call(self, frame: FrameType, function: Any) -> None:
-        owner, name = getattr(function, "__self__", None), function.__name__
+        owner = getattr(function, "__self__", None)
+        name = function.__name__
         module = getattr(function, "__module__", None)
         effect = _of_function(f"{module}.{name}", frame) if module else self._of_method(owner, name)
         if function is hash and self._own.has(frame.f_code) and frame.f_code.co_name != "__hash__":

@@ -29,8 +29,10 @@ def _end_unplaced(phase: Phase, reason: str, run: Mapping[str, Any], now: dateti
 
 def run_samples() -> dict[str, ObjectDict]:
     """Return Runs by their description. All their times are before the kit's initial time."""
-    bind, bind_again = bind_to("py-0", "uid-py-0"), bind_to("py-1", "uid-py-1")
-    retried, timed = run_spec(max_attempts=2), run_spec(timeout=_STEP_SECONDS)
+    bind = bind_to("py-0", "uid-py-0")
+    bind_again = bind_to("py-1", "uid-py-1")
+    retried = run_spec(max_attempts=2)
+    timed = run_spec(timeout=_STEP_SECONDS)
     cancelled = {"cancelRequested": True}
     pinned = _REPOSITORY | {"commitSHA": "0123abcd" * 5}
     again = (bind, start, fail, begin_retry)

@@ -47,7 +47,10 @@ class Candidates:
     """Like the real `candidates`, this is neither a sequence nor an iterator, and makes holds on demand."""
 
     def __init__(self, run: Run, pods: Sequence[RuntimePod], now: datetime, own: Hold | None = None) -> None:
-        self._run, self._pods, self._now, self._own = run, pods, now, own
+        self._run = run
+        self._pods = pods
+        self._now = now
+        self._own = own
         self.names = [pod.name for pod in pods]
         self.read = 0
 
@@ -63,7 +66,8 @@ class Candidates:
 
 def usages(case: Case) -> Situations:
     """For `admit`: more and more Runs like that of the case are active."""
-    labels, request = case.run.labels, case.run.request
+    labels = case.run.labels
+    request = case.run.request
     return {
         about: {"usage": ReadUsage(NO_USAGE.changed_by(labels, request, number) if number else NO_USAGE)}
         for about, number in _ACTIVE.items()
@@ -93,7 +97,9 @@ def shares(hook: str, group_label: str, case: Case) -> Situations:
 
 def holds(case: Case) -> Situations:
     """For `postfilter`: the Pods of the case are full, and the Run or another one may have a hold."""
-    run, now, later = case.run, case.snapshot.now, case.snapshot.now + YEAR
+    run = case.run
+    now = case.snapshot.now
+    later = case.snapshot.now + YEAR
     offering = filter(offers_capacity, case.pods)
     large = [pod for pod in offering if replace(pod, usage=FrozenMap()).fits(run.request)]
     situations = {"no Pod that could be held": holding(run, [], later)}

@@ -113,7 +113,10 @@ class _Suite:
         current: CurrentCall,
         report: ConformanceReport,
     ) -> None:
-        self._loaded, self._arguments, self._plugin, self._report = loaded, arguments, plugin, report
+        self._loaded = loaded
+        self._arguments = arguments
+        self._plugin = plugin
+        self._report = report
         self._own = OwnCode(loaded)
         self._observer = CallObserver(self._own)
         self._watched = Trial(plugin, self._own, report, current, self._observer)
@@ -171,7 +174,8 @@ class _Suite:
         report.done(Check.TEMPLATE, "nothing is left of the template")
 
     def _check_host_api(self) -> None:
-        hooks, plugin = self._plugin.hooks, self._loaded.value
+        hooks = self._plugin.hooks
+        plugin = self._loaded.value
         used = used_names(hooks, self._plugin.watches.values())
         advice = (
             f'declare host_api = "{host_api_range(used)}", so that a scheduler with other hooks refuses it'
@@ -190,14 +194,17 @@ class _Suite:
 
     def _explore(self) -> list[CaseResults]:
         """Play cases until they have all keys that the hooks look up. Return the results of the last."""
-        vocabulary, label = Vocabulary(), self._plugin.group_label
+        vocabulary = Vocabulary()
+        label = self._plugin.group_label
         if label is not None:
             self._observer.keys[LabelSet, label] = None  # the scheduler looks it up for the plugin
         for _ in range(_ROUNDS):
-            cases, reads = make_cases(vocabulary), len(self._watched.reads)
+            cases = make_cases(vocabulary)
+            reads = len(self._watched.reads)
             played = self._play([*cases, *watch_rules.with_objects(self._watched, cases, vocabulary)])
             attributes = {name for code in self._observer.executed for name in code.co_names}
-            known, vocabulary = vocabulary, Vocabulary.of(self._observer.keys, self._texts(), attributes)
+            known = vocabulary
+            vocabulary = Vocabulary.of(self._observer.keys, self._texts(), attributes)
             if vocabulary == known and len(self._watched.reads) == reads:
                 break
         watch_rules.check_keys(self._watched)
@@ -230,7 +237,8 @@ class _Suite:
         ]
 
     def _play(self, cases: Sequence[Case]) -> list[CaseResults]:
-        trial, originals = self._watched, [repr(case) for case in cases]
+        trial = self._watched
+        originals = [repr(case) for case in cases]
         hook_rules.check_queue_keys(trial, cases)
         played = trial.play(cases)
         for results, original in zip(played, originals, strict=True):

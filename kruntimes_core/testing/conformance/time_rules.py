@@ -28,7 +28,8 @@ _SAY_WHEN = "return Reject(reason, retry_at=...) with the first time at which th
 
 def check_admission_times(trial: Trial, results: CaseResults) -> None:
     """Report a rejection by `admit` that ends with time, unless it says correctly when."""
-    said, start = results.in_situations.get("admit", {}), results.case.snapshot.now
+    said = results.in_situations.get("admit", {})
+    start = results.case.snapshot.now
     if not said or not trial.takes_now("admit"):
         return
     times = {IDLE: start} | {about: start + delay for about, delay in LATER_TIMES.items()}

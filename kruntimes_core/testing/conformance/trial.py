@@ -13,8 +13,8 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import check_key
+from kruntimes_core.framework.competing_hookspecs import GROUP_HOOKS
 from kruntimes_core.framework.hook_results import InvalidRun, Nomination, Reject
-from kruntimes_core.framework.hookspecs import GROUP_HOOKS
 from kruntimes_core.framework.profile import (
     ActivePlugin,
     CurrentCall,
@@ -192,7 +192,8 @@ class Trial:
         return result
 
     def _attempt(self, hook: str, arguments: Sequence[object], more: dict[str, Any], example: str) -> Any:
-        began, processor_began = time.monotonic(), time.thread_time()
+        began = time.monotonic()
+        processor_began = time.thread_time()
         self._calls += 1
         try:
             return self.current.call(
@@ -204,7 +205,8 @@ class Trial:
             returned_at = self.observer and self.observer.returned_at
             if returned_at or self.report.passes(Check.ANSWERS):
                 place = self.own.place(*returned_at) if returned_at else self.place(hook)
-                problem, advice = error.problem, ""
+                problem = error.problem
+                advice = ""
                 if isinstance(error, InvalidResultError):
                     problem, advice = error.mistake, error.advice
                 self.report.fail(Check.ANSWERS, place, f"{hook} {problem}", advice, example)
@@ -276,10 +278,12 @@ class Trial:
         frames = list(traceback.walk_tb(error.__traceback__))
         own = [(frame.f_code.co_filename, line) for frame, line in frames if self.own.has(frame.f_code)]
         place = self.own.place(*own[-1]) if own else self.place(hook)
-        check, described = self.blamed, plugin_calls.describe(error)
+        check = self.blamed
+        described = plugin_calls.describe(error)
         advice = "return a result for this case too, or the Run stays Pending"
         if _IMMUTABLE.search(described):
-            check, advice = Check.MUTATION, _COPY
+            check = Check.MUTATION
+            advice = _COPY
         elif check is Check.THREADS:
             advice = "each profile has its own thread: create what the hooks use in the constructor"
         elif isinstance(error, InvalidRun):

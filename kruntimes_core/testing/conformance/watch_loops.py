@@ -49,7 +49,8 @@ def _is_large(watch: Watch) -> bool:
 
 def _cost(trial: Trial, name: str, call: HookCall, played: Sequence[CaseResults]) -> str:
     """Repeat a call with more and more objects. Return its time in words, or nothing if it is unknown."""
-    plugin, snapshot = trial.plugin, call.case.snapshot
+    plugin = trial.plugin
+    snapshot = call.case.snapshot
     examples = (one.case.snapshot.watched.values.get((plugin.name, name)) for one in played)
     value = next((value for kept in examples if kept for value in kept.by_key.each_value()), None)
     # Another call of `reserve` or `unreserve` could claim or release something.
@@ -57,7 +58,8 @@ def _cost(trial: Trial, name: str, call: HookCall, played: Sequence[CaseResults]
         return ""
     # No cluster has so many equal objects, so a hook that fails for them is not reported.
     apart = replace(trial, report=ConformanceReport("", ""), observer=None, reads_of_all={})
-    kept, cost = KeptValues(plugin.watches[name].index), ""
+    kept = KeptValues(plugin.watches[name].index)
+    cost = ""
     for size in _SIZES:
         kept = _filled(kept, value, size)
         watched = Watched({**snapshot.watched.values, (plugin.name, name): kept})

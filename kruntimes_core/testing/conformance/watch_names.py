@@ -15,7 +15,8 @@ class NotingWatched(dict[str, Any]):
 
     def __init__(self, watched: Mapping[str, Any], unknown: UnknownWatches) -> None:
         super().__init__(watched)
-        self._watched, self._unknown = watched, unknown
+        self._watched = watched
+        self._unknown = unknown
 
     def __missing__(self, name: str) -> Any:
         return self._watched[name]  # raises the error that the scheduler raises

@@ -18,8 +18,10 @@ from kruntimes_core.testing.conformance.platform_samples import pod_samples, run
 from kruntimes_core.testing.objects import time_text
 from kruntimes_core.testing.platform_objects import node_status
 
-_TIME, _LATER = time_text(NOW), "2026-01-02T03:09:05Z"
-_RUNS, _PODS = "runs.kruntimes.io", "pods"
+_TIME = time_text(NOW)
+_LATER = "2026-01-02T03:09:05Z"
+_RUNS = "runs.kruntimes.io"
+_PODS = "pods"
 _USUAL_LABELS = {"app.kubernetes.io/managed-by": "Helm"}
 _TAINTS = [
     {"key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule"},
@@ -181,7 +183,8 @@ def _selected(labels: Mapping[str, str], selector: LabelSelector) -> dict[str, s
     """The labels, changed as little as the selector demands: `keep` may rely on it."""
     changed = dict(labels)
     for requirement in sorted(selector.requirements, key=repr):
-        alone, key = LabelSelector([requirement]), requirement.key
+        alone = LabelSelector([requirement])
+        key = requirement.key
         if not LabelSet(changed).satisfies(alone):
             changed.pop(key, None)
         if not LabelSet(changed).satisfies(alone):

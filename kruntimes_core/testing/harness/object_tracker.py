@@ -27,7 +27,9 @@ from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.status_patches import status_conditions
 from kruntimes_core.testing.builders import NAMESPACE, NOW
 
-RUNS, PODS, WORKSPACES = "Run", "Pod", "PersistentWorkspace"
+RUNS = "Run"
+PODS = "Pod"
+WORKSPACES = "PersistentWorkspace"
 PLURALS = {RUNS: "runs", PODS: "pods", WORKSPACES: "persistentworkspaces"}
 _ALL_CHANGES = 1_000_000
 
@@ -83,7 +85,8 @@ class ObjectTracker:
 
     def create(self, obj: ObjectDict) -> ObjectDict:
         """Create an object, or replace the one of that name as if it had been deleted before."""
-        kind, metadata = obj["kind"], obj["metadata"]
+        kind = obj["kind"]
+        metadata = obj["metadata"]
         if self.exists(kind, metadata["namespace"], metadata["name"]):
             self.delete(kind, metadata["namespace"], metadata["name"])
         return self._spelled(self.api.accept(self._resources[kind], "", None, deepcopy(obj)).object)

@@ -177,7 +177,8 @@ class VirtualScheduler(SimulatedCluster, VirtualTimeDriver):
 
     def take_unreserve_errors(self) -> list[PluginError]:
         """The failures of `unreserve` since the last call. No decision shows them."""
-        errors, self._unreserve_errors = self._unreserve_errors, []
+        errors = self._unreserve_errors
+        self._unreserve_errors = []
         return errors
 
     # Inside

@@ -225,7 +225,8 @@ NOT_FOUND = "404 page not found\n"
 
 def about(resources: Resources, segments: list[str], request: ReceivedRequest, address: str) -> Sent | None:
     """Return the response for a path about the server itself, or None for the path of a resource."""
-    first, rest = (segments or [""])[0], segments[1:]
+    first = (segments or [""])[0]
+    rest = segments[1:]
     if first in _HEALTH:
         return sent_text("ok")
     if first == "openapi":

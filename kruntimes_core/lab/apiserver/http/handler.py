@@ -94,7 +94,8 @@ class Handler:
         segments = _segments_of(http)
         if segments[:1] not in (["api"], ["apis"]) or len(segments) < (3 if segments[0] == "api" else 4):
             return None
-        watch, continued = is_set(http.query, "watch"), bool(http.query.get("continue"))
+        watch = is_set(http.query, "watch")
+        continued = bool(http.query.get("continue"))
         resources = self._api.resources
         info = request_info(resources, http.method, segments, watch=watch, continued=continued)
         if self._authorizer is not None:

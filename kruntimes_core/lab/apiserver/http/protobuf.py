@@ -58,7 +58,8 @@ def _fields(message: bytes) -> Iterator[tuple[int, bytes]]:
             raise ValueError(f"wire type {tag & 7} has no place in this kind")
         number, place = _varint(message, start)
         if tag & 7 == 2:
-            start, place = place, place + number
+            start = place
+            place = place + number
             if place > len(message):
                 raise ValueError("a field is longer than its message")
         yield tag >> 3, message[start:place]
@@ -72,6 +73,7 @@ def _varint(message: bytes, place: int) -> tuple[int, int]:
             raise ValueError("the message ends in the middle of a number")
         byte = message[place]
         value |= (byte & 0x7F) << shift
-        place, shift = place + 1, shift + 7
+        place = place + 1
+        shift = shift + 7
         if byte < 0x80:
             return value, place

@@ -117,7 +117,10 @@ def _rendered(renderer: Renderer, response: ApiResponse) -> Sent:
 
 
 def _write(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> ApiResponse:
-    resource, place, name, body = info.resource, info.place, info.name, request.body
+    resource = info.resource
+    place = info.place
+    name = info.name
+    body = request.body
     if info.verb == "delete":
         return api.delete(resource, place, name, delete_options(request.query, request.content_type, body))
     options = write_options(request.query, info.verb)

@@ -19,7 +19,8 @@ class NodeStrategy(TypedStrategy):
     def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
         """`allocatable` defaults to `capacity`, and Go omits what is false or empty."""
         decoded = super().decode(obj, old)
-        spec, status = decoded.object["spec"], decoded.object["status"]
+        spec = decoded.object["spec"]
+        status = decoded.object["status"]
         spec = without(spec, *(name for name, value in spec.items() if not value))
         if "capacity" in status:
             status = {"allocatable": status["capacity"], **status}

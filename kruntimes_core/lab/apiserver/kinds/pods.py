@@ -163,7 +163,8 @@ class PodStrategy(TypedStrategy):
 
 def _with_addresses(status: ObjectDict) -> ObjectDict:
     """Fill in the list of addresses from the single address, which is all that older clients write."""
-    address, listed = status.get("podIP"), status.get("podIPs")
+    address = status.get("podIP")
+    listed = status.get("podIPs")
     return {**status, "podIPs": [{"ip": address}]} if address and not listed else status
 
 

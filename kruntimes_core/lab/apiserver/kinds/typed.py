@@ -86,7 +86,8 @@ def _read_object(node: Node, value: ObjectDict, path: str, unknown: list[str]) -
 
 
 def _read_time(text: str, path: str, *, micro: bool) -> str:
-    moment, fraction = parse_time(text), text[len("2006-01-02T15:04:05") :]
+    moment = parse_time(text)
+    fraction = text[len("2006-01-02T15:04:05") :]
     if moment is None:
         raise Misshapen(f"{path} must be an RFC 3339 time, not {text!r}")
     if not micro:

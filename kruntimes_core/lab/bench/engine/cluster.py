@@ -109,7 +109,8 @@ class MeasuredCluster:
 
     def pods(self, probed_at: datetime = START) -> Iterator[PodObservation]:
         """Every Pod, with a heartbeat of that time."""
-        capacity, status = self._capacity, alive(probed_at)["status"]
+        capacity = self._capacity
+        status = alive(probed_at)["status"]
         for place in range(self.pods_in_all):
             pool, name = self._pod(place)
             observed = self._decoder.pod(self._stored(pool, pod_object(name, pool.runtime, capacity), status))
@@ -159,7 +160,8 @@ class MeasuredCluster:
         status: Mapping[str, Any] | None = None,
     ) -> BenchRun:
         """A Run that was not there before; Pending unless `status` says otherwise."""
-        name, labels = f"run-{next(self._names):07}", {COHORT_LABEL: f"c{cohort % self.shape.cohorts}"}
+        name = f"run-{next(self._names):07}"
+        labels = {COHORT_LABEL: f"c{cohort % self.shape.cohorts}"}
         obj = run_object(name, pool.runtime, labels, {"runs": 1, **request}, affinity)
         stored = self._stored(pool, obj, status or {"phase": "Pending"})
         return BenchRun(pool, stored, self._decoder, self.next_version)

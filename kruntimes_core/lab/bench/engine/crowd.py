@@ -18,7 +18,8 @@ from kruntimes_core.model.times import format_time
 
 BACKFILL = {"name": "Backfill", "arguments": {"afterSeconds": 0}}
 FAIR_SHARE = {"name": "FairShare", "arguments": {"tenantLabel": COHORT_LABEL}}
-_PODS, _RUNS_A_POD = 4, 8
+_PODS = 4
+_RUNS_A_POD = 8
 _GIB = 2**30
 _DAY_SECONDS = 86_400
 
@@ -66,7 +67,8 @@ class CrowdedCluster(MeasuredCluster):
 
     def __init__(self, crowd: Crowd, runs: int, kinds: int, profiles: Profiles) -> None:
         super().__init__(Shape(pods=_PODS, waiting=runs), profiles, full=True)
-        self._difference, self._kinds = crowd.difference, kinds
+        self._difference = crowd.difference
+        self._kinds = kinds
         self._kind_by_name: dict[str, int] = {}
         slots, gibs = (2, 1) if crowd.scarce_memory else (1, 2)
         memory = gibs * _RUNS_A_POD * (_GIB + kinds)

@@ -60,7 +60,8 @@ class Stopwatch:
 
     def taken(self) -> dict[str, int]:
         """The time spent since the last call."""
-        spent, self.spent = self.spent, {}
+        spent = self.spent
+        self.spent = {}
         return spent
 
 

@@ -108,7 +108,8 @@ def hook_pass(workload: Timed, shape: Shape, setup: EngineSetup) -> Mapping[str,
         begun.append((setup.clock(), setup.fine_clock()))
 
     (done,) = workload.repeats(shape, observed, 1, begin=begin)
-    processor, wall = setup.clock() - begun[0][0], setup.fine_clock() - begun[0][1]
+    processor = setup.clock() - begun[0][0]
+    wall = setup.fine_clock() - begun[0][1]
     waited = max(1 - processor / wall, 0.0) if wall else 0.0
     hooks = clocks.costs(done.units)
     return {"units": done.units, "placed": done.placed, "waited": waited, "hooks": hooks}

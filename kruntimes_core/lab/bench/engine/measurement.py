@@ -150,7 +150,8 @@ def exponent(sizes: Sequence[float], values: Sequence[float]) -> float:
     """
     places = [log(size) for size in sizes]
     heights = [log1p(value) for value in values]
-    middle, level = sum(places) / len(places), sum(heights) / len(heights)
+    middle = sum(places) / len(places)
+    level = sum(heights) / len(heights)
     slope = sum((x - middle) * (y - level) for x, y in zip(places, heights, strict=True))
     return slope / sum((x - middle) ** 2 for x in places)
 

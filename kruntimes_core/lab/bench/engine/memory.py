@@ -37,7 +37,8 @@ class Memory:
         """Measure `repeat` times. Raises: `InputError` where that process fails."""
         for _ in range(repeat):
             found = _measured_by_a_process(shape, setup.config)
-            pods, runs = found["pods"] - found["start"], found["runs"] - found["pods"]
+            pods = found["pods"] - found["start"]
+            runs = found["runs"] - found["pods"]
             yield {
                 Quantity("a Pod", BYTES): _each(pods, found["podsKnown"]),
                 Quantity("a Run", BYTES): _each(runs, found["runsKnown"]),

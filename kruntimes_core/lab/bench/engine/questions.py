@@ -49,16 +49,19 @@ class QuestionSteps:
 
 def _longest(steps: Iterator[None], clock: ReadNanoseconds) -> float:
     """The longest step, in milliseconds. What follows the last pause is a step too."""
-    longest, began = 0, clock()
+    longest = 0
+    began = clock()
     for _ in steps:
         ended = clock()
-        longest, began = max(longest, ended - began), ended
+        longest = max(longest, ended - began)
+        began = ended
     return max(longest, clock() - began) / NANOSECONDS[MILLISECONDS]
 
 
 def _why(driver: EngineDriver) -> Iterator[None]:
     last = next(reversed(driver.runs.values()))
-    questions, namespace = Questions(driver.engine), last.pool.namespace
+    questions = Questions(driver.engine)
+    namespace = last.pool.namespace
     question = yield from questions.about_in_steps(namespace, last.name, driver.now, BasisSource.HOST)
     if question is not None:
         yield from _computed(Answer(question, AnswerOptions()), question.profile)

@@ -39,7 +39,8 @@ class SimulationWorkload:
 
     def samples(self, shape: Shape, setup: EngineSetup, repeat: int) -> Iterator[Sample]:
         """Measure `repeat` times. Raises: `InputError` where a plugin fails."""
-        memory, sizes = _bytes_each(shape.runs, setup), (shape.runs, _MORE * shape.runs)
+        memory = _bytes_each(shape.runs, setup)
+        sizes = (shape.runs, _MORE * shape.runs)
         for placement in self.placement(shape, setup, repeat):
             few, many = (_microseconds(shape.pods, runs, _SHORT, setup) for runs in sizes)
             short, long = (_microseconds(1, runs, _LONG, setup) for runs in sizes)
@@ -65,7 +66,8 @@ def _simulator(pods: int, runs: int, duration: float, setup: EngineSetup) -> Sim
 
 def _microseconds(pods: int, runs: int, duration: float, setup: EngineSetup) -> float:
     """The time for these Runs and for the document, from when the Pods are known and judged."""
-    simulator, began = _simulator(pods, runs, duration, setup), []
+    simulator = _simulator(pods, runs, duration, setup)
+    began = []
     simulator.later(0.5, lambda: began.append(setup.clock()))
     with laid_aside():
         list(simulator.steps())
@@ -75,7 +77,8 @@ def _microseconds(pods: int, runs: int, duration: float, setup: EngineSetup) -> 
 
 def _bytes_each(runs: int, setup: EngineSetup) -> float:
     """What a Run takes in the workload and in the results."""
-    runs, readings = max(runs, _FILLING), []
+    runs = max(runs, _FILLING)
+    readings = []
 
     def read() -> None:
         gc.collect()

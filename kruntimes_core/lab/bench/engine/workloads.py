@@ -81,7 +81,8 @@ class Timed:
 
         begin: called when everything is prepared, before the first repeat that counts.
         """
-        driver, watch = self.prepare(shape, setup), Stopwatch(setup.clock)
+        driver = self.prepare(shape, setup)
+        watch = Stopwatch(setup.clock)
         with laid_aside():
             self.repeat(driver, watch)
             driver.check()

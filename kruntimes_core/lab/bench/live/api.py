@@ -22,7 +22,8 @@ from kruntimes_core.model.messages import InputError
 from kruntimes_core.server.startup import first_defect
 
 NAMESPACES = ApiResource(plural="namespaces")
-GONE, FORBIDDEN = 404, 403
+GONE = 404
+FORBIDDEN = 403
 TIMEOUT_SECONDS = 60.0
 # A Run that comes back whole costs the server and us more than its name and version.
 _METADATA = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json"

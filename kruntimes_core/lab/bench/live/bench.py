@@ -69,7 +69,8 @@ async def measure(settings: BenchSettings, folder: Path, tell: Tell, log: Log) -
     watches. Raises `InputError` for whatever keeps it from measuring.
     """
     _check(settings)
-    clock, name = SystemClock(), secrets.token_hex(4)
+    clock = SystemClock()
+    name = secrets.token_hex(4)
     way = connect_by_kubeconfig if _uses_kubeconfig(settings) else connect
     connection = await way(settings.kubeconfig, settings.context, os.environ, clock)
     if not settings.anywhere:
@@ -158,8 +159,10 @@ class _Bench:
 
         Raises `InputError` if the scheduler ends, or does not place at all.
         """
-        settings, cluster = self._settings, self._cluster
-        started_at, load_average = format_time(datetime.now(UTC)), os.getloadavg()[0]
+        settings = self._settings
+        cluster = self._cluster
+        started_at = format_time(datetime.now(UTC))
+        load_average = os.getloadavg()[0]
         heartbeats = [keep_alive(cluster)] if settings.load.heartbeat_seconds else []
         async with beside([*cluster.watch.tasks(), self._lateness.watch(), *heartbeats]):
             await cluster.watch.started()
@@ -191,7 +194,8 @@ class _Bench:
         )
 
     def _choose_command(self) -> None:
-        settings, namespaces = self._settings, self._cluster.namespaces
+        settings = self._settings
+        namespaces = self._cluster.namespaces
         if _uses_kubeconfig(settings):
             self._kubeconfig = kubeconfig_for(settings.kubeconfig, settings.context, os.environ, self._folder)
         if settings.command is not None:

@@ -63,13 +63,15 @@ class Ceiling:
             return [await self._sample(ceil(self._patches / _SAMPLES)) for _ in range(_SAMPLES)]
 
     async def _sample(self, patches: int) -> float:
-        left, runs = iter(range(patches)), list(self._versions)
+        left = iter(range(patches))
+        runs = list(self._versions)
         began = time.perf_counter()
         await together(self._patch(runs[lane :: self._in_flight], left) for lane in range(self._in_flight))
         return patches / (time.perf_counter() - began)
 
     async def _prepare(self, number: int) -> None:
-        cluster, name = self._cluster, f"bare-{number:04}"
+        cluster = self._cluster
+        name = f"bare-{number:04}"
         where = cluster.cells[number % len(cluster.cells)]
         namespace = cluster.namespace(where)
         await cluster.add_run(where, name, ROLE)

@@ -76,12 +76,14 @@ class LoadedCluster:
         self, where: Cell, name: str, capacity: dict[str, int], runtime: str | None = None
     ) -> BenchPod:
         """Make a Pod, and wait until it is seen ready. runtime: overrides that of its cell."""
-        namespace, labels = self.namespace(where), {BENCH_LABEL: self.bench}
+        namespace = self.namespace(where)
+        labels = {BENCH_LABEL: self.bench}
         body = objects.pod_object(name, runtime or _runtime_of(where), capacity, labels)
         made = await self._create_pod(namespace, body)
         probed_at = datetime.now(UTC) + (timedelta() if self.load.heartbeat_seconds else _AHEAD)
         await self.api.patch_status(PODS, namespace, name, objects.alive(probed_at))
-        pod, key = BenchPod(where, namespace, name, str(made["uid"])), (namespace, name)
+        pod = BenchPod(where, namespace, name, str(made["uid"]))
+        key = (namespace, name)
         await self.watch.until(lambda: key in self.watch.pods and self.watch.pods[key].ready)
         self.pods.append(pod)
         return pod
@@ -97,7 +99,8 @@ class LoadedCluster:
         cohort: str | None = None,
     ) -> ObjectDict:
         """Make a Run; returns its metadata. runtime: overrides that of its cell."""
-        labels, affinity = {BENCH_LABEL: self.bench, ROLE_LABEL: role}, None
+        labels = {BENCH_LABEL: self.bench, ROLE_LABEL: role}
+        affinity = None
         if cohort is not None:
             labels[COHORT_LABEL], affinity = cohort, objects.near(COHORT_LABEL, cohort)
         body = objects.run_object(name, runtime or _runtime_of(where), labels, requests, affinity)
@@ -117,7 +120,8 @@ class LoadedCluster:
 
     async def remove_runs(self, role: str) -> None:
         """Delete the Runs of a role, and wait until that is seen."""
-        query, runs = (("labelSelector", f"{ROLE_LABEL}={role}"),), self.watch.runs
+        query = (("labelSelector", f"{ROLE_LABEL}={role}"),)
+        runs = self.watch.runs
         with self.watch.clearing():
             await together(self.api.delete_all(RUNS, name, query) for name in self.namespaces)
             await self.watch.until(lambda: all(run.labels.get(ROLE_LABEL) != role for run in runs.values()))
@@ -178,7 +182,8 @@ async def add_background(cluster: LoadedCluster, *, scheduled: bool) -> None:
 
     scheduled: a running scheduler places the Runs that use this capacity; otherwise the bench does.
     """
-    load, spread = cluster.load, len(cluster.cells)
+    load = cluster.load
+    spread = len(cluster.cells)
     requests = {"runs": load.slots_of_a_pod + 2}
     await together(
         cluster.add_run(cluster.cells[number % spread], f"hopeless-{number:05}", HOPELESS, requests=requests)

@@ -93,7 +93,8 @@ class BenchLoad:
         if self.mode is not Mode.OPEN:
             return [0.0] * self.runs
         random = Random(f"{self.seed}/{round_number}")  # noqa: S311 - a load
-        moments, moment = [], random.expovariate(self.rate)
+        moments = []
+        moment = random.expovariate(self.rate)
         while moment < self.seconds:
             moments.append(moment)
             moment += random.expovariate(self.rate)

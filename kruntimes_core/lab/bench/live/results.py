@@ -172,7 +172,9 @@ def round_of(
     A latency is too long if the bench saw the placement late, and too short if it saw the creation late.
     It is 0 if the bench received both together.
     """
-    released, first, last = round_.released, round_.first, round_.last
+    released = round_.released
+    first = round_.first
+    last = round_.last
     if released is None or last is None:
         raise ValueError("the round is not over")
     runs = list(round_.runs.values())
@@ -226,7 +228,8 @@ def _moments(
     known = created if released_at is None else [at for at, _ in placed]
     if not known:
         return [], []
-    began, earliest = min(known), released_at if released_at is not None else min(known)
+    began = min(known)
+    earliest = released_at if released_at is not None else min(known)
     placements = [(at - began, at - max(created_at, earliest)) for at, created_at in placed]
     return sorted(placements), sorted(at - began for at in created)
 

@@ -91,7 +91,8 @@ class LoadRound:
     async def follow(self) -> None:
         """Follow the round to its end."""
         while not self.done:
-            before, lull = self.placed, min(_LULL_SECONDS, self._patience_seconds)
+            before = self.placed
+            lull = min(_LULL_SECONDS, self._patience_seconds)
             if await self._more_than(before, lull):
                 continue
             # That placement may be the last, and idle time after it must not count as its cost.
@@ -174,8 +175,10 @@ async def create_load(cluster: LoadedCluster, round_number: int, arrivals: list[
 
     Returns when all are created.
     """
-    loop, load = asyncio.get_running_loop(), cluster.load
-    began, there = loop.time(), Counter[Cell]()
+    loop = asyncio.get_running_loop()
+    load = cluster.load
+    began = loop.time()
+    there = Counter[Cell]()
     async with beside(()) as group:
         for number, moment in enumerate(arrivals):
             if began + moment > loop.time():
@@ -205,5 +208,6 @@ class Lateness:
 
     def take(self) -> float:
         """The worst lag since the last call, in seconds."""
-        most, self._most = self._most, 0.0
+        most = self._most
+        self._most = 0.0
         return most

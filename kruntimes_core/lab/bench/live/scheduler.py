@@ -264,7 +264,9 @@ def usage_of(pid: int) -> ProcessUsage | None:
     """The usage of a process and of all that descend from it; None where that cannot be known."""
     if not sys.platform.startswith("linux") or not (_PROC / str(pid)).exists():
         return None
-    seconds, resident, peak = 0.0, 0, 0
+    seconds = 0.0
+    resident = 0
+    peak = 0
     for one in _family(pid):
         # A child may end at any moment; what it used is then added to its parent's totals.
         with suppress(OSError):

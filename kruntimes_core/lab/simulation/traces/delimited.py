@@ -74,7 +74,8 @@ class _Table:
     """The cells of the columns that we use."""
 
     def __init__(self, file: TraceFile, header: Header) -> None:
-        self._file, self._header = file, header
+        self._file = file
+        self._header = header
         self._rows = TraceRows(file, header)
         places = {**header.places, **self._slurm_counts()}
         self._cells: dict[str, list[str]] = {column: [] for column in places}
@@ -133,7 +134,8 @@ class _Table:
             )
 
     def _note_what_is_ignored(self) -> None:
-        header, used = self._header, {*self._header.places.values(), *self._rows.ci_jobs.places}
+        header = self._header
+        used = {*self._header.places.values(), *self._rows.ci_jobs.places}
         self._rows.note_odd_lines()
         if advice := header.note_on_early_arrivals():
             self._file.note(advice)
@@ -178,7 +180,8 @@ class _Table:
 
     def _measure(self) -> dict[str, Sequence[float | None]]:
         """Return the spans between arrival, start and end. Leave out the rows that did not run then."""
-        places, spans = self._header.places, dict[str, Sequence[float | None]]()
+        places = self._header.places
+        spans = dict[str, Sequence[float | None]]()
         durations: list[float] = []
         if END in places:
             durations = self._between(START, END)
@@ -349,7 +352,8 @@ class _Table:
 
         @cache
         def template(namespace: str, runtime: str, *rest: int | str) -> RunTemplate:
-            amounts, values = rest[: len(resources)], rest[len(resources) :]
+            amounts = rest[: len(resources)]
+            values = rest[len(resources) :]
             return RunTemplate(
                 namespace=namespace, runtime=runtime, request=request(*amounts), labels=labels(*values)
             )
@@ -363,7 +367,8 @@ class _Table:
         )
 
     def _amounts(self, column: str) -> list[int]:
-        title, unit = self._header.title(column), self._header.amount_unit(column)
+        title = self._header.title(column)
+        unit = self._header.amount_unit(column)
         if unit != 1:
             rounded = "" if unit.denominator == 1 else ", and each request is rounded up to a whole number"
             self._file.note(f"a bare 1 in the column {quoted(title)} is {format_amount(unit)}{rounded}")

@@ -17,7 +17,8 @@ ARRIVAL, DURATION, TIMEOUT, REAL_WAIT = TIMES = ("arrival", "duration", "timeout
 NAME, NAMESPACE, RUNTIME, REAL_POD = _TEXTS = ("name", "namespace", "runtime", "real_pod")
 START, END = MOMENTS = ("start", "end")
 """They are read only if `--column` maps them. Earlier releases ignored them, and `--runs-out` writes them."""
-REQUEST, LABEL = "request.", "label."
+REQUEST = "request."
+LABEL = "label."
 ESTIMATED = "estimated"
 ARRIVAL_TIMESTAMP = "arrival_timestamp"
 """The column that gives the date and time of an arrival that is written in seconds."""
@@ -131,7 +132,8 @@ class Header:
         finer = [one for one in measured if one in self.places and self.unit(one) < 1]
         if not finer or self.unit(column) != 1 or self._unit_name(column, _WITH_TIME_UNIT):
             return None
-        unit, title = self._unit_name(finer[0], _WITH_TIME_UNIT), self.title(column)
+        unit = self._unit_name(finer[0], _WITH_TIME_UNIT)
+        title = self.title(column)
         return (
             f"the column {quoted(title)} is read as seconds, although {quoted(self.title(finer[0]))} is in"
             f" {unit}: give its unit, as in {_options({f'{column} ({unit})': title})}"

@@ -61,7 +61,8 @@ class DecimalMark:
         """The fast way for a column of bare numbers, with 0 for an empty cell; None for any other column."""
         text = "".join(cells)
         if "," in text and "." not in text and self._marks == {","}:
-            cells, text = [cell.replace(",", ".") for cell in cells], text.replace(",", "")
+            cells = [cell.replace(",", ".") for cell in cells]
+            text = text.replace(",", "")
         elif "." in text and not self._points_are_decimal:
             return None
         try:

@@ -27,7 +27,8 @@ class TraceRows:
     """The rows below a header."""
 
     def __init__(self, file: TraceFile, header: Header) -> None:
-        self._file, self._header = file, header
+        self._file = file
+        self._header = header
         self.ci_jobs = CiRows(header)
         self.lines = array("I")
         """The line of each row that has been read and is a Run."""
@@ -78,7 +79,9 @@ class TraceRows:
         lines = islice(self._file.lines(), header.line, None)
         # Strict, or a stray quote would swallow the rows after it.
         reader = csv.reader(lines, delimiter=header.delimiter, skipinitialspace=True, strict=True)
-        width, arrival, line = len(header.titles), header.places[ARRIVAL], header.line + 1
+        width = len(header.titles)
+        arrival = header.places[ARRIVAL]
+        line = header.line + 1
         try:
             for row in reader:
                 if NO_VALUE in "".join(row):
@@ -111,7 +114,8 @@ class TraceRows:
 
     def _is_run(self, row: list[str], line: int) -> bool:
         """Whether an unusual row is a Run; if so, it has all cells afterwards."""
-        titles, arrival = self._header.titles, self._header.places[ARRIVAL]
+        titles = self._header.titles
+        arrival = self._header.places[ARRIVAL]
         if not "".join(row).strip().strip(INVISIBLE + "\x1a"):  # Ctrl-Z ends a file of DOS
             return False
         if row[0].startswith(("#", "```")) and not (len(row) == len(titles) and row[arrival][:1].isdigit()):

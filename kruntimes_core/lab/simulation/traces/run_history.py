@@ -52,7 +52,8 @@ class RecordedRun(NamedTuple):
     @classmethod
     def of(cls, obj: Mapping[str, object], decoder: Decoder) -> RecordedRun:
         """The record of a Run object."""
-        seen, status = decoder.run(obj), members(obj.get("status"))
+        seen = decoder.run(obj)
+        status = members(obj.get("status"))
         ended = seen.phase in TERMINAL_PHASES
         stay = seen.run.longest_stay
         idle = members(members(members(obj.get("spec")).get("mode")).get("function")).get(
@@ -129,7 +130,8 @@ def recorded_in(
             continue
         who = identify(manifest, namespace or DEFAULT_NAMESPACE)
         if namespace in (None, who.namespace):
-            run, key = RecordedRun.of(manifest.content, decoder), (who.namespace, who.name, who.uid)
+            run = RecordedRun.of(manifest.content, decoder)
+            key = (who.namespace, who.name, who.uid)
             found[key] = max(run, found.get(key, run), key=_progress)
     # A restore gives a Run a new UID, so only its name and its start show that it is the same one.
     distinct: dict[tuple[str, str, object], RecordedRun] = {}
@@ -174,7 +176,8 @@ def write_history(file: TextIO, recorded: Sequence[RecordedRun], now: datetime |
 
 def _arrival_order(created: datetime, recorded: RecordedRun) -> tuple[datetime, bool, datetime, str, str]:
     """A creation time has whole seconds. Within one, the order of the real starts is the best guess."""
-    run, started = recorded.seen.run, recorded.started
+    run = recorded.seen.run
+    started = recorded.started
     return created, started is None, started or created, run.namespace, run.name
 
 
@@ -210,7 +213,8 @@ def _notes(remarks: Mapping[str, Sequence[RecordedRun]]) -> list[str]:
 
 def _arrivals(kept: Sequence[tuple[datetime, RecordedRun]], now: datetime | None) -> list[Arrival]:
     times = [time for created, run in kept for time in (created, run.started, run.completed) if time]
-    earliest, latest = min(times), max(times)
+    earliest = min(times)
+    latest = max(times)
     if (latest - earliest).total_seconds() > LONGEST_SECONDS:
         raise InputError(
             f"the Runs have times from {earliest.date()} to {latest.date()}, and a trace covers at most"
@@ -220,7 +224,8 @@ def _arrivals(kept: Sequence[tuple[datetime, RecordedRun]], now: datetime | None
     template = cache(RunTemplate)
     arrivals = []
     for created, one in kept:
-        asked, pod = one.seen.run, one.seen.assigned_pod
+        asked = one.seen.run
+        pod = one.seen.assigned_pod
         shared = template(
             namespace=asked.namespace, runtime=asked.runtime, request=asked.request, labels=asked.labels
         )

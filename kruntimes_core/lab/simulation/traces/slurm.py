@@ -14,7 +14,8 @@ from kruntimes_core.model.quantity import request_amount
 MEMORY = "reqmem"
 TRES = ("alloctres", "reqtres")
 """The columns that list a job's trackable resources, as in `cpu=8,gres/gpu=1,mem=32G,node=1`."""
-_CPUS, _NODES = ("ncpus", "alloccpus", "reqcpus"), ("nnodes", "allocnodes", "reqnodes")
+_CPUS = ("ncpus", "alloccpus", "reqcpus")
+_NODES = ("nnodes", "allocnodes", "reqnodes")
 COUNTS = (*_CPUS, *_NODES, *TRES)
 """The columns that say how many CPUs or nodes a job has."""
 _MEBIBYTE = Fraction(1 << 20)
@@ -38,7 +39,9 @@ class SlurmRows:
         """Return what is special about the next row, or None for a job that has run to its end."""
         if self._is_step(row):
             return Remark.STEP
-        start, state, elapsed = self._cell(row, "start"), self._cell(row, "state"), self._cell(row, *_ELAPSED)
+        start = self._cell(row, "start")
+        state = self._cell(row, "state")
+        elapsed = self._cell(row, *_ELAPSED)
         took_no_time = bool(elapsed) and not elapsed.strip("0:")
         # A cancelled job's state also says who cancelled it.
         stayed_in_queue = state.startswith("cancelled") or self._cell(row, "eligible") in _NO_TIMESTAMP

@@ -20,7 +20,13 @@ _NUMBER = re.compile(r"-?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][-+]?[0-9]+)?")
 _JOB = re.compile(rf"(?:\s*{_NUMBER.pattern}(?!\S)){{{_FIELDS}}}\s*")
 _UNIX_START_TIME = re.compile(r"\s*;\s*UnixStartTime:\s*([1-9][0-9]{0,10})\s*", re.IGNORECASE)
 # The fields are numbered from 1, as in the format's definition.
-_SUBMIT_TIME, _RUN_TIME, _ALLOCATED, _REQUESTED, _REQUESTED_TIME, _STATUS, _USER = 2, 4, 5, 8, 9, 11, 12
+_SUBMIT_TIME = 2
+_RUN_TIME = 4
+_ALLOCATED = 5
+_REQUESTED = 8
+_REQUESTED_TIME = 9
+_STATUS = 11
+_USER = 12
 _PARTIAL = frozenset({"2", "3", "4"})
 """The statuses of a line for one part of a job that was interrupted."""
 

@@ -123,7 +123,8 @@ class TraceFile:
         return "cp1252"
 
     def _undecodable_line(self, encoding: str) -> int | None:
-        decoder, line = codecs.getincrementaldecoder(encoding)(), 1
+        decoder = codecs.getincrementaldecoder(encoding)()
+        line = 1
         for step in _steps(self._unpacked()):
             try:
                 line += decoder.decode(step, final=len(step) < _STEP_BYTES).count("\n")
