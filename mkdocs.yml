@@ -31,7 +31,7 @@ plugins:
       separator: '[\s,.:;!?=\[\](){}"`/|]+|&[lg]t;|(?<=(?:^|[^\w-])\w[\w-]*)-'
 # Adds the changelog, the chart's README and SECURITY.md as pages.
 hooks:
-  - tests/support/mkdocs_hook.py
+  - tests/tools/mkdocs_hook.py
 markdown_extensions:
   - pymdownx.highlight
   - pymdownx.superfences

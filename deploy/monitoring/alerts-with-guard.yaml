@@ -1,4 +1,4 @@
-# Written by `python -m deployment`: the chart's alerts, for a Prometheus without the operator.
+# Written by `python -m deploy_files`: the chart's alerts, for a Prometheus without the operator.
 groups:
 - name: kruntimes-scheduler-host
   rules:

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 from uv import find_uv_bin
 
+from deploy_files.locks import NAMES, ROOT, lock
 from deployment.chart import DEPLOY, render
-from deployment.locks import NAMES, ROOT, lock
 from kruntimes_core import __version__
 from tests.deploy.dockerfile import Instruction, instructions, stages
 from tests.deploy.packages import write_wheel

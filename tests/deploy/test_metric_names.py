@@ -11,8 +11,8 @@ from typing import Any
 import promql_parser
 import pytest
 
+from deploy_files.dashboard import DASHBOARD, dashboard_json
 from deployment.chart import render
-from deployment.dashboard import DASHBOARD, dashboard_json
 from tests.docs.pages import page
 
 REFERENCE = page("docs/reference/metrics-and-events.md")

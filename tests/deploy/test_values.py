@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 import yaml
 
+from deploy_files.readme import README, readme
+from deploy_files.schema import complete_schema, documented_values, paths_of, written_schema
 from deployment.chart import CHART, ChartError, lint, render
-from deployment.readme import README, readme
-from deployment.schema import complete_schema, documented_values, paths_of, written_schema
 from kruntimes_core.cluster.leader_election.elector import LeaseDurations
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.times import parse_duration

@@ -1,8 +1,8 @@
-"""The version is written in one place, and `python -m deployment` copies it to all others."""
+"""The version is written in one place, and `python -m deploy_files` copies it to all others."""
 
 import re
 
-from deployment import version
+from deploy_files import version
 
 
 def test_every_copy_of_the_version_is_current():

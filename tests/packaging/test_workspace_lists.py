@@ -1,5 +1,6 @@
 """Every distribution of the workspace is checked by every tool, however late it was added."""
 
+import re
 import tomllib
 from configparser import ConfigParser
 from pathlib import Path
@@ -32,7 +33,8 @@ def test_tox_lists_each_distribution_as_one_of_ours(member: tuple[Path, str]) ->
 
 
 def test_mutation_testing_covers_each_distribution(member: tuple[Path, str]) -> None:
-    assert str(member[0].relative_to(ROOT)) in settings("tox.ini")["testenv:mutants"]["commands_pre"].split()
+    patterns = re.findall(r"\w+/[\w/*-]+", settings("tox.ini")["testenv:mutants"]["commands_pre"])
+    assert any(member[0] in ROOT.glob(pattern) for pattern in patterns)
 
 
 def test_mypy_finds_the_sources_of_each_distribution(member: tuple[Path, str]) -> None:

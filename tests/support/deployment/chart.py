@@ -199,7 +199,9 @@ class _BlockDumper(yaml.SafeDumper):
 def alert_rules(*, guard: bool = False) -> str:
     """The alerts of a release with the default values, as a file for Prometheus' `rule_files`."""
     rule = render({"prometheusRule": {"enabled": True}, "guard": {"enabled": guard}}).one("PrometheusRule")
-    head = "# Written by `python -m deployment`: the chart's alerts, for a Prometheus without the operator.\n"
+    head = (
+        "# Written by `python -m deploy_files`: the chart's alerts, for a Prometheus without the operator.\n"
+    )
     return head + yaml.dump(rule["spec"], Dumper=_BlockDumper, sort_keys=False, width=120)
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import yaml
 
+from deploy_files.schema import Value, documented_values
 from deployment.chart import CHART
-from deployment.schema import Value, documented_values
 
 README = CHART / "README.md"
 

@@ -2,7 +2,7 @@
 
 In a page, the Markdown that `PARTS[NAME]` returns stands between a line `<!-- generated: NAME ARGUMENTS -->`
 and a line `<!-- end generated -->`. `tox -e reference` writes it there, so that the pages are complete on a
-git host. That runs `python -m reference`, with `tests/support` on the import path.
+git host. That runs `python -m reference`, with `tests/tools` on the import path.
 """
 
 import re

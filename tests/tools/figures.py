@@ -1,4 +1,4 @@
-"""`python tests/support/figures.py` measures the figures of docs/performance.md, and prints that page.
+"""`python tests/tools/figures.py` measures the figures of docs/performance.md, and prints that page.
 
 With `--go-scheduler` it measures the comparison too, and writes the page and the README. So their figures
 always come from one run. It needs a quiet machine, and starts its own kube-apiserver and a current etcd,

@@ -34,7 +34,7 @@ def lock(name: str, output: Path, *, upgrade: bool = False) -> None:
         "--universal",
         f"--python-version={_OLDEST_PYTHON}",
         "--generate-hashes",
-        "--custom-compile-command=python -m deployment",
+        "--custom-compile-command=python -m deploy_files",
         f"--output-file={output}",
         *(["--upgrade"] if upgrade else []),
     ]

@@ -1,4 +1,4 @@
-"""`python -m deployment`: write what follows from something else, after that was changed.
+"""`python -m deploy_files`: write what follows from something else, after that was changed.
 
 With `--upgrade`, the image gets the newest versions of what it needs, too.
 """
@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import sys
 
-from deployment import version
+from deploy_files import version
+from deploy_files.dashboard import DASHBOARD, dashboard_json
+from deploy_files.locks import NAMES, lock
+from deploy_files.readme import README, readme
+from deploy_files.schema import SCHEMA, complete_schema, text_of
 from deployment.chart import ALERT_FILES, DEPLOY, MANIFESTS, alert_rules, plain_manifests
-from deployment.dashboard import DASHBOARD, dashboard_json
-from deployment.locks import NAMES, lock
-from deployment.readme import README, readme
-from deployment.schema import SCHEMA, complete_schema, text_of
 from kruntimes_core.crds import crd_texts
 
 

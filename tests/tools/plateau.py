@@ -1,6 +1,6 @@
 """Rounds of Runs that are created and deleted, and the memory that a whole scheduler keeps of them.
 
-`python tests/support/plateau.py [ROUNDS]` prints the resident memory after each round.
+`python tests/tools/plateau.py [ROUNDS]` prints the resident memory after each round.
 """
 
 from __future__ import annotations
