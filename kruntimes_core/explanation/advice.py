@@ -1,4 +1,8 @@
-"""Turns the cause and the suggestions of an answer document into instructions, with commands to copy."""
+"""Turns the cause and the suggestions of an answer document into instructions, with commands to copy.
+
+`_actions` determines the kind of cause, and calls the `_for_...` function of that kind, which yields its
+actions with the best one first. `advice` drops the duplicates and keeps the first three.
+"""
 
 from __future__ import annotations
 
@@ -177,7 +181,8 @@ def advice(answer: AnswerDocument, facts: Facts) -> list[ActionDocument]:
 def advice_for_reason(answer: AnswerDocument, *, limits_usage: bool, fits: bool) -> list[ActionDocument]:
     """Return what to do if only the scheduler's reason is known, and no suggestions.
 
-    limits_usage: see `Facts`. fits: whether a plan that could give the same reason would place the Run.
+    limits_usage: see `Facts`.
+    fits: whether a plan that could give the same reason would place the Run.
     """
     if answer["reason"] in FOR_OPERATOR:
         return _documents([_for_operator(answer["reason"], answer["plugin"])])
@@ -200,6 +205,7 @@ def advice_for_reason(answer: AnswerDocument, *, limits_usage: bool, fits: bool)
 
 
 def _documents(actions: Iterable[_Action]) -> list[ActionDocument]:
+    """Return the first few distinct actions as sentences. All but the first begin with "Or"."""
     documents: list[ActionDocument] = []
     for place, (text, command, remark) in enumerate(list(dict.fromkeys(actions))[:_MOST_ACTIONS]):
         start = f"Or {text}" if place else text[0].upper() + text[1:]
@@ -253,6 +259,7 @@ def _actions(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
 
 
 def _for_outage(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
+    """Yield the advice to check the leader's clock, if all heartbeats of the Runtime are stale."""
     # A plan on live objects judges the heartbeats itself, so the leader's clock plays no part in it.
     if facts.all_stale and answer["basis"]["source"] != BasisSource.LIVE:
         yield _REPLACE_LEADER
@@ -283,6 +290,7 @@ def _examine(answer: AnswerDocument, pod: str, reason: str) -> _Action:
 
 
 def _for_overdue_start(answer: AnswerDocument, pod: str, run: str) -> Iterator[_Action]:
+    """Yield the actions for a Pod that should have started a Scheduled Run by now."""
     yield _Action(
         f"find out why {pod} does not start the Run {run}", _describe(answer, "pod", pod), _ABOUT_RUNTIMED
     )
@@ -297,6 +305,7 @@ def _for_overdue_start(answer: AnswerDocument, pod: str, run: str) -> Iterator[_
 
 
 def _for_overdue_deletion(answer: AnswerDocument, run: str, uid: str | None) -> Iterator[_Action]:
+    """Yield the actions for a deleted Run that a finalizer has kept for too long."""
     yield _Action(
         f"repair the controller that should remove the finalizer of the deleted Run {run}",
         _command(answer, "kubectl", "get", "runs.kruntimes.io", run, "-o", "jsonpath={.metadata.finalizers}"),
@@ -314,7 +323,7 @@ def _for_overdue_deletion(answer: AnswerDocument, run: str, uid: str | None) -> 
 
 
 def _for_stuck_runs(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
-    """Yield the actions for the Runs in its way that should have gone or started by now."""
+    """Yield the actions for Runs that block the waiting Run, and should have gone or started by now."""
     obstacles = facts.obstacles
     for run, _ in obstacles.deleted[:1]:
         yield from _for_overdue_deletion(answer, run, facts.deleted_uids.get(run))
@@ -323,13 +332,14 @@ def _for_stuck_runs(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
 
 
 def _undo_drain(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
-    """Yield the way out for Pods that stay drained, because `drain` had no command or has crashed."""
+    """Yield the advice to reopen Pods that stay drained, because `drain` had no command or has crashed."""
     if pods := [f"--pod={pod}" for pod in facts.obstacles.undoable]:
         text = "if no `kruntimes drain` and no rollout is running, undo the drain"
         yield _Action(text, _command(answer, "kruntimes", "drain", *pods, "--undo"))
 
 
 def _for_error(answer: AnswerDocument) -> Iterator[_Action]:
+    """Yield the actions for a Pending Run that an error blocks."""
     reason = PLUGIN_ERROR if answer["error"] else answer["reason"]
     plugin = answer["plugin"]
     if reason == FORBIDDEN and answer["basis"]["source"] == BasisSource.LIVE:
@@ -346,6 +356,7 @@ def _for_operator(reason: str, plugin: str | None) -> _Action:
 
 
 def _for_limit(answer: AnswerDocument, limit: LimitDocument | None, facts: Facts) -> Iterator[_Action]:
+    """Yield the actions for a Run that a plugin does not admit because of a limit on usage."""
     never = answer["tier"] == Tier.NEVER
     plugin = f"the plugin {limit['plugin'] if limit else answer['plugin']}"
     if limit and facts.limits_tenants:
@@ -382,6 +393,7 @@ def _rename(answer: AnswerDocument, resources: Sequence[str], facts: Facts) -> _
 
 
 def _for_no_pods(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
+    """Yield the actions for a Run whose Runtime has no Pods."""
     if similar := facts.similar_runtime:
         yield _Action(f"if you meant the Runtime {similar}, create the Run again with that name")
     # Scaling is not offered: a Runtime that exists asks for a Pod already, so something keeps it from one.
@@ -429,7 +441,9 @@ def _for_obstacles(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
 
 
 def _instead_of_waiting(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
-    if facts.obstacles.drains:  # `scale` refuses to work during a `drain`, and would overrule another `scale`
+    """Yield the actions that would shorten the wait without lowering the Run's request."""
+    # `scale` refuses to work during a `drain`, and would overrule another `scale`.
+    if facts.obstacles.drains:
         return
     others = [one for one in _mild(answer) if Job.WAIT not in one["jobs"]]
     others = [one for one in others if all(change["kind"] != "SetRequest" for change in one["changes"])]
@@ -449,7 +463,7 @@ def _for_blocked(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
         yield _Action("remove that cause; the queue is too long to work out what else the Run needs")
     elif not mild and answer["funnel"]:
         yield _Action(f"change the Run or the cluster to meet the rule of the plugin {answer['plugin']}")
-    if facts.obstacles.drains:  # as in `_instead_of_waiting`, this is no time to add Pods
+    if facts.obstacles.drains:  # As in `_instead_of_waiting`, this is no time to add Pods.
         mild = [one for one in mild if Job.FLEET not in one["jobs"]] or mild
     # Each kind of change is offered once, so that there is only one number of Pods to add.
     seen: set[str] = set()
@@ -471,7 +485,8 @@ def _other_runtime(
 ) -> Iterator[_Action]:
     """Yield the advice to move the Run to a Runtime with larger Pods, if it can move.
 
-    only_way: whether nothing else spares the Run's Runtime the change. Only then is a new Runtime worth it.
+    only_way: whether the only alternative is to raise the capacity of the Run's own Runtime. Only then is it
+    worth creating a new Runtime.
     """
     if facts.larger_runtimes:
         # Only the Run's owner knows which Runtime can run its code.
@@ -492,6 +507,7 @@ def _carry_out(answer: AnswerDocument, changes: Sequence[ChangeDocument], facts:
 
 
 def _step(answer: AnswerDocument, change: ChangeDocument, facts: Facts) -> _Action:
+    """Return the instruction for one change. It is to wait, unless somebody has to make the change."""
     action = _Action(f"wait until {change['text']}")
     match change["kind"]:
         case "WaitUntil":
@@ -556,7 +572,7 @@ def _more_pods(answer: AnswerDocument, facts: Facts, needed: int, effect: str) -
 
     It can take dozens of Pods to start a long queue at once, and they would be idle soon afterwards.
     """
-    if not facts.replicas:  # the Deployment asks for a Pod already, so asking for more would not help
+    if not facts.replicas:  # The Deployment asks for a Pod already, so asking for more would not help.
         text = f"if no new Pod appears soon, find out why Runtime {answer['runtime']} gets none"
         return _Action(text, _describe_deployment(answer), _ABOUT_DEPLOYMENT)
     if waiting_helps(answer) and needed > facts.replicas:

@@ -1,4 +1,9 @@
-"""Computes the answer document for a question: calls the plugins and searches for changes that help."""
+"""Computes the answer document for a question: calls the plugins and searches for changes that help.
+
+The steps store their results in `_Findings`. They put the competing Runs in order, survey the Pods, and
+derive the decision that a cycle would make now. For a waiting Run, they then search for suggestions, look for
+signs of a long wait, and count the missing Pods. `Answer._document` turns the findings into the document.
+"""
 
 from __future__ import annotations
 
@@ -191,6 +196,7 @@ class Answer(Sliced[AnswerDocument]):
 
     @property
     def _asks_plugins(self) -> bool:
+        """Whether to call the plugins, rather than make the answer from the engine's records alone."""
         seen = self._question.seen
         made = self._question.decision
         if seen.invalid is not None or self._situation.run.affinity is DISCARDED_AFFINITY:
@@ -232,7 +238,7 @@ class Answer(Sliced[AnswerDocument]):
         except QueueTooLongError:
             found.complete = False
             found.crowded = True
-        except PluginError as error:  # the survey meets it again
+        except PluginError as error:  # The survey will get the same error, and report it.
             in_time(error)
         found.situation = replace(found.situation, snapshot=replay.snapshot)
         found.first, found.backlog = replay.placed, replay.rest()
@@ -242,7 +248,7 @@ class Answer(Sliced[AnswerDocument]):
         waits = (one for one in found.suggestions if all(change.job is Job.WAIT for change in one.changes))
         search = ObstacleSearch(self._question, surveyor, found.situation, found.survey, found.backlog)
         found.obstacles = yield from search.obstacles(found.first, next((one.first for one in waits), None))
-        if not self._assumed:  # a what-if may change the order
+        if not self._assumed:  # A what-if may change the order of the queue.
             found.obstacles.passed_because_of = self._question.passed_because_of
             found.obstacles.queue_plugin = self._question.queue_plugin
 
@@ -363,6 +369,7 @@ class Answer(Sliced[AnswerDocument]):
     # The document
 
     def _document(self, found: _Findings) -> AnswerDocument:
+        """Build the document from the findings. The sentences come last, because they read the other keys."""
         question = self._question
         made = found.decision
         tier = {QUEUED: None, WRITE_FAILED.reason: Tier.ERROR}.get(made.reason, tier_of(made))
@@ -409,6 +416,7 @@ class Answer(Sliced[AnswerDocument]):
         return document
 
     def _help(self, found: _Findings) -> HelpDocument:
+        """Return the key `help`, still without its notes and the suggestions' actions."""
         reserving = {plugin.name for plugin in self._question.profile.implementing("reserve")}
         left_out = {*self._stateful, *reserving} - set(self._options.what_if.without)
         # The record of a placement has the results of all plugins.
@@ -422,6 +430,7 @@ class Answer(Sliced[AnswerDocument]):
         }
 
     def _first(self, found: _Findings) -> Iterator[str]:
+        """Yield a note about the Runs that would start before this one in a what-if, if there are any."""
         if found.first:
             others = f" and {counted(len(found.first) - 1, 'other Run')}" if found.first[1:] else ""
             yield f"{found.first[0].run_name}{others} would start before it"
@@ -486,11 +495,13 @@ class Answer(Sliced[AnswerDocument]):
                 yield f"no active Run matches {selector_text(selector)}: start one, or check the labels"
 
     def _listed(self, candidates: list[SurveyedCandidateDocument]) -> list[SurveyedCandidateDocument]:
+        """Return the candidates that the options ask for: one Pod, all Pods, or the best ones."""
         if self._options.pod is not None:
             return [one for one in candidates if one["pod"] == self._options.pod]
         return candidates if self._options.all_pods else candidates[:MOST_CANDIDATES]
 
     def _history(self) -> Iterator[PastDecisionDocument]:
+        """Yield the Run's past decisions, each with the time for which it was valid."""
         history = self._question.history
         seen = self._question.seen
         last_until = self._question.now if seen.active or seen.phase is Phase.PENDING else None
@@ -516,6 +527,7 @@ class Answer(Sliced[AnswerDocument]):
         }
 
     def _basis_notes(self, found: _Findings) -> Iterator[str]:
+        """Yield notes about what the answer cannot show, and about failed writes and missing permissions."""
         question = self._question
         made = self._question.decision
         if made.outcome is Outcome.SCHEDULED and made.snapshot is None:

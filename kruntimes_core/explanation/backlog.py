@@ -91,7 +91,7 @@ def waiters_of(
             # unless they were made from the same arguments.
             made_from = id(state) if any(state.reads_by_plugin) else 0
             alike = id(bucket), made_from, (seen.run.longest_stay, seen.run.function) if holds else None
-            alike = shared.setdefault(alike, alike)  # fewer objects make the collector's pauses shorter
+            alike = shared.setdefault(alike, alike)  # Fewer objects make garbage collection quicker.
         due = None if member.until is None or failing else clock.wall_at(member.until)
         # A Run that has no queue key yet sorts after all Runs that have one.
         order = (2, entry.arrival) if entry.stage is Stage.AWAITING_QUEUE_KEY else entry.order
@@ -101,7 +101,7 @@ def waiters_of(
 
 
 Line = list[tuple[int, Waiter]]
-"""Runs with equal `Waiter.alike`, as pairs of the place in the queue and the Run, sorted by place."""
+"""Runs with equal `Waiter.alike`, as pairs of the position in the queue and the Run, in that order."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +113,7 @@ class Backlog:
 
     lines: Sequence[Line] = ()
     own: tuple[int, Waiter] | None = None
-    """The Run that a question is about, with its place. It is in no line."""
+    """The Run that a question is about, with its position in the queue. It is in no line."""
     least: Mapping[str, int] | None = None
     """For each resource that all Runs in the lines request, the smallest amount requested."""
     standing: Standing = field(default_factory=Standing)
@@ -121,8 +121,8 @@ class Backlog:
     def including(self, run: Run, again: bool = False) -> Backlog:
         """Return a backlog that also has `run`, the Run of the question, in a line of its own.
 
-        The Run keeps its place in the queue, if it has one. It loses its hold if it differs from the Run for
-        which the hold was made.
+        The Run keeps its position in the queue, if it has one. It loses its hold if it differs from the Run
+        for which the hold was made.
 
         again: the Run is deleted and created again, so it goes to the end of the queue.
         """
@@ -184,6 +184,7 @@ def backlog_of(
 
 
 def _least(amounts: Mapping[str, int] | None, run: Run) -> Mapping[str, int]:
+    """Return `Backlog.least` after one more Run is added. `amounts` is None for the first Run."""
     asked = run.request
     if amounts is None:
         return asked

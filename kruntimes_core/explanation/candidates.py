@@ -51,7 +51,7 @@ def surveyed_candidates(survey: Survey, chosen: str | None) -> Pausing[list[Surv
 
 
 def with_errors(survey: Survey, chosen: str | None, errors: Sequence[PluginError]) -> Survey:
-    """Return a survey like this one, in which no Pod passes for which a plugin has failed.
+    """Return a copy of the survey that rejects each Pod for which a plugin has failed.
 
     errors: the failures of the plugins that the survey has left out.
     """
@@ -108,6 +108,7 @@ def _alike_in_steps(candidates: Iterable[CandidateDocument]) -> Pausing[list[lis
 
 
 def _what_was_said(candidate: CandidateDocument) -> object:
+    """Return a key that is equal for Pods with equal results, ignoring the numbers in a rejection."""
     if candidate["reason"]:
         return candidate["plugin"], candidate["reason"], tuple(_NUMBER.split(candidate["detail"] or ""))
     return candidate["verdict"], candidate["total"], _why([candidate])
@@ -125,6 +126,7 @@ def group_of(group: Sequence[CandidateDocument]) -> PodGroupDocument:
 
 
 def _why(group: Sequence[CandidateDocument]) -> str:
+    """Return the scores or the rejection that a group of Pods shares, in words."""
     first = group[0]
     if not first["reason"]:
         return "; ".join(_score(plugin, score) for plugin, score in first["scores"].items())

@@ -168,10 +168,11 @@ class EndRuns(Change):
         """Return whether a Run that starts meanwhile must end too."""
 
     def apply(self, situation: Situation) -> Situation:
-        """See `Change`."""
+        """Remove the Runs in `ending` from the snapshot."""
         return situation.carrying(self.ending, -1)
 
     def _text(self, which: str) -> str:
+        """Return the clause that says that Runs end. `which` describes them, as in `on py-1`."""
         if not self.ending:
             return f"{counted(self.later, 'Run')} {which} {'ends' if self.later == 1 else 'end'}"
         later = f" (and {self.later} more that {'starts' if self.later == 1 else 'start'} meanwhile)"
@@ -186,7 +187,7 @@ class IdlePod(EndRuns):
     keep: tuple[Allocation, ...] = ()
 
     def covers(self, allocation: Allocation) -> bool:
-        """See `EndRuns`."""
+        """Return whether the Run is on this Pod."""
         return allocation.pod_name == self.pod
 
     @property
@@ -217,7 +218,7 @@ class FreeLimit(EndRuns):
     labels: tuple[tuple[str, str], ...]
 
     def covers(self, allocation: Allocation) -> bool:
-        """See `EndRuns`."""
+        """Return whether the Run counts against the limit."""
         return any(allocation.labels.get(key, "") == value for key, value in self.labels)
 
     @property
@@ -246,7 +247,7 @@ class EndTargets(Change):
     ending: tuple[Allocation, ...]
 
     def apply(self, situation: Situation) -> Situation:
-        """See `Change`."""
+        """Remove the targets from the snapshot."""
         return situation.carrying(self.ending, -1)
 
     @property
@@ -273,7 +274,7 @@ class WaitUntil(Change):
     time: datetime
 
     def apply(self, situation: Situation) -> Situation:
-        """See `Change`."""
+        """Advance the snapshot's time, unless it is later already."""
         snapshot = situation.snapshot
         return replace(situation, snapshot=replace(snapshot, now=max(snapshot.now, self.time)))
 
@@ -304,7 +305,7 @@ class StartTargets(Change):
     selectors: tuple[str, ...]
 
     def apply(self, situation: Situation) -> Situation:
-        """See `Change`."""
+        """Add the imaginary Runs to the Pod, and record them in `Situation.started`."""
         pod = situation.snapshot.pods[self.pod]
         stay = Stay(_ONE_RUN, situation.snapshot.now, longest_stay=None, function=False)
         targets = tuple(
@@ -360,7 +361,7 @@ class RunChange(Change):
         """Return the Run after the change."""
 
     def apply(self, situation: Situation) -> Situation:
-        """See `Change`."""
+        """Replace the situation's Run with the changed one."""
         return replace(situation, run=self.of(situation.run))
 
 
@@ -371,14 +372,17 @@ def least_amount(resource: str) -> int:
 
 @dataclass(frozen=True)
 class SetRequest(RunChange):
-    """The Run requests another amount of a resource. before: what it requests now, for the text."""
+    """The Run requests another amount of a resource.
+
+    before: the amount that it requests now, which `text` mentions.
+    """
 
     resource: str
     amount: int
     before: int | None = None
 
     def of(self, run: Run) -> Run:
-        """See `RunChange`."""
+        """Return the Run with the new amount. An amount of 0 removes any resource but `runs`."""
         amounts = {**run.request, self.resource: max(self.amount, least_amount(self.resource))}
         return replace(run, request=Request({name: amount for name, amount in amounts.items() if amount}))
 
@@ -409,7 +413,7 @@ class SetLabel(RunChange):
     value: str
 
     def of(self, run: Run) -> Run:
-        """See `RunChange`."""
+        """Return the Run with the label set."""
         return replace(run, labels=LabelSet({**run.labels, self.key: self.value}))
 
     @property
@@ -429,7 +433,7 @@ class SetWorkspace(RunChange):
     workspace: str | None
 
     def of(self, run: Run) -> Run:
-        """See `RunChange`."""
+        """Return the Run with its workspace replaced or removed."""
         return replace(run, workspace=self.workspace)
 
     @property
@@ -446,7 +450,8 @@ class SetWorkspace(RunChange):
 class WithoutTerm(RunChange):
     """The Run drops one required term. To drop several, start with the highest index.
 
-    half: `runAffinity` or `runAntiAffinity`. selector: that of the term, for the text.
+    half: `runAffinity` or `runAntiAffinity`.
+    selector: the term's selector, which `text` mentions.
     """
 
     half: str
@@ -454,7 +459,7 @@ class WithoutTerm(RunChange):
     selector: str
 
     def of(self, run: Run) -> Run:
-        """See `RunChange`."""
+        """Return the Run without the term."""
         name = "required" if self.half == "runAffinity" else "required_anti"
         terms = getattr(run.affinity, name)
         left = terms[: self.index] + terms[self.index + 1 :]
@@ -511,7 +516,7 @@ class AddPod(Change):
         return self.copy_of(pods[self.like] if self.like else bare, pods)
 
     def apply(self, situation: Situation) -> Situation:
-        """See `Change`."""
+        """Add one new Pod to the snapshot, whatever `count` is."""
         return situation.with_pod(self.pod_for(situation.snapshot))
 
     @property
@@ -566,14 +571,14 @@ def new_pod_names(runtime: str, taken: Container[str]) -> Iterator[str]:
 
 @dataclass(frozen=True)
 class RepairPod(Change):
-    """A Pod becomes available. reason: why it is not."""
+    """A Pod becomes available. `reason` says why it is unavailable now."""
 
     job = Job.OPERATOR
     pod: str
     reason: str
 
     def apply(self, situation: Situation) -> Situation:
-        """See `Change`."""
+        """Mark the Pod as available."""
         return situation.with_pod(replace(situation.snapshot.pods[self.pod], unavailable=None))
 
     @property
@@ -596,7 +601,7 @@ class UndrainPod(Change):
     pod: str
 
     def apply(self, situation: Situation) -> Situation:
-        """See `Change`."""
+        """Remove the drain from the Pod."""
         return situation.with_pod(undrained(situation.snapshot.pods[self.pod]))
 
     @property
@@ -618,7 +623,7 @@ class BindWorkspace(Change):
     pod: str
 
     def apply(self, situation: Situation) -> Situation:
-        """See `Change`."""
+        """Bind the workspace to the Pod, and create it first if it does not exist."""
         snapshot = situation.snapshot
         new = Workspace(namespace=snapshot.namespace, name=self.workspace, runtime=snapshot.runtime)
         known = snapshot.workspaces.get(self.workspace, new)
@@ -644,7 +649,7 @@ class WithoutPlugin(Change):
     plugin: str
 
     def apply(self, situation: Situation) -> Situation:
-        """See `Change`."""
+        """Add the plugin to those that are not called."""
         return replace(situation, without=situation.without | {self.plugin})
 
     @property

@@ -46,7 +46,7 @@ _STANDINGS: Mapping[str | None, str] = {
     "even": "It has had about its share, and takes turns with the other tenants",
 }
 _Tenant = tuple[str, str, str | None]
-"""(namespace, Runtime, name)."""
+"""A tenant's namespace, Runtime and name."""
 
 
 class _Share(NamedTuple):
@@ -263,6 +263,7 @@ def tenant_text(tenant: str | None) -> str:
 
 
 def _limited(bucket: Bucket) -> list[_Limited]:
+    """Return one entry for the bucket's Runs if `admit` rejects them, and otherwise an empty list."""
     waiting = bucket.key.blocked_by
     oldest = bucket.heap[0]
     if not isinstance(waiting, EquivalenceClass) or waiting.message.limit is None:
@@ -277,6 +278,7 @@ def _pod_key(hold: Hold) -> tuple[str, str]:
 
 
 def _hold_document(hold: Hold, passable: bool, now: datetime) -> HoldDocument:
+    """Return the document of a hold. It promises no start if other Runs may pass the hold."""
     start = format_time(hold.start) if hold.start is not None and not passable else None
     if hold.pod.fits(hold.run.request):
         when = "fits there now"

@@ -95,7 +95,7 @@ def count_missing_pods(
             "complete": True,
             "text": "no Pod has a fresh heartbeat, so more Pods are not expected to help",
         }
-    # Nothing tells what the first Pod of a Runtime offers: assume that each Run fits on it.
+    # The capacity of a Runtime's first Pod is unknown, so assume that each Run fits on it.
     largest: dict[str, int] = {}
     if not like:
         for line in backlog.lines:

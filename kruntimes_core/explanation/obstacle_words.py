@@ -17,7 +17,7 @@ _MOST_NAMES = 3
 
 
 def during_drains(obstacles: Obstacles) -> str:
-    """Return words such as ` while kruntimes scale drains py-1`, or none if no command drains a Pod."""
+    """Return words such as ` while kruntimes scale drains py-1`, or "" if no command drains a Pod."""
     drains = [f"`kruntimes {command}` drains {_names(pods)}" for command, pods in obstacles.drains.items()]
     return f" while {' and '.join(drains)}" if drains else ""
 
@@ -96,12 +96,16 @@ def obstacle_sentences(answer: AnswerDocument, obstacles: Obstacles) -> Iterator
 
 
 def _more_such(runs: Sized) -> str:
-    """Return the words that count the Runs after the first, or none if there is only one."""
+    """Return the words that count the Runs after the first, or "" if there is only one."""
     others = len(runs) - 1
     return f", and behind {counted(others, 'more such Run')}" if others else ""
 
 
 def _no_hold(answer: AnswerDocument, missing: MissingHold, staying: bool) -> str:
+    """Return the sentence that says why no Pod is held for the Run.
+
+    staying: whether Runs that stay on their Pods are in its way.
+    """
     start = f"{missing.plugin} holds no Pod for it"
     if missing.until:
         return f"{start} yet, and considers it again in {time_until(answer, format_time(missing.until))}"

@@ -60,7 +60,11 @@ class MissingHold:
 
 @dataclass(slots=True)
 class Obstacles:
-    """What stands in the way of a waiting Run."""
+    """What stands in the way of a waiting Run.
+
+    A staying Run is an active Run that is not expected to end soon. If the waiting Run cannot start while
+    they stay, these Runs are divided among `functions`, `unstarted`, `deleted` and `long_runs`.
+    """
 
     drains: dict[str, list[str]] = field(default_factory=dict)
     """The Pods that `scale` or `drain` has drained, by the name of the command."""
@@ -77,15 +81,15 @@ class Obstacles:
     conflicts: list[Allocation] = field(default_factory=list)
     """The Runs that its anti-affinity excludes, on Pods that are large enough."""
     functions: list[str] = field(default_factory=list)
-    """If it cannot start beside the Runs that stay: those of them that are functions without a timeout."""
+    """The staying Runs that are functions without a timeout."""
     unstarted: list[tuple[str, str, float]] = field(default_factory=list)
-    """Those that should have started: each with its Pod and the seconds since its bind, the oldest first."""
+    """The staying Runs that should have started, as (name, Pod, seconds since the bind), the oldest first."""
     deleted: list[tuple[str, float]] = field(default_factory=list)
-    """Those that only a finalizer keeps: each with the seconds since its deletion, the oldest first."""
+    """The staying Runs that a finalizer keeps, as (name, seconds since the deletion), the oldest first."""
     long_runs: list[str] = field(default_factory=list)
-    """The others of those Runs."""
+    """All other staying Runs."""
     passing: int = 0
-    """If later, smaller Runs keep passing it: how many of them are running or would start before it."""
+    """The number of later, smaller Runs that run or would start before it; 0 unless they keep passing it."""
     passed_because_of: str | None = None
     """The plugin that orders the queue, if it keeps putting later Runs of any size before this one."""
     queue_plugin: str | None = None
@@ -171,6 +175,7 @@ class ObstacleSearch:
         return self._found
 
     def _note_drain(self, pod: RuntimePod) -> None:
+        """Record whether a Pod is retired, which command drained it, and whether that can be undone."""
         if pod.unavailable is not Unavailability.TERMINATING:
             if is_retired(pod.labels):
                 self._found.retired.append(pod.name)
@@ -213,6 +218,7 @@ class ObstacleSearch:
         return all(no.reason == INSUFFICIENT_CAPACITY for no in found if isinstance(no, Reject))
 
     def _excludes(self, other: Allocation | Run) -> bool:
+        """Return whether the waiting Run's required anti-affinity excludes the other Run."""
         return any(other.labels.satisfies(term.selector) for term in self._run.affinity.required_anti)
 
     def _by_place(self, names: set[str]) -> Pausing[tuple[list[Run], list[Run]]]:
@@ -245,8 +251,8 @@ class ObstacleSearch:
             yield
             _, head = line[0]
             if tenant_of(head.run) != tenant_of(own.run):
-                continue  # the order between tenants comes from their shares, and not from this plugin
-            # Without a replay, the Runs compete with it that wait for the same plugin and fit the same Pods.
+                continue  # The order between tenants comes from their shares, and not from this plugin.
+            # Without a replay, assume that Runs compete if they wait for one plugin and fit the same Pods.
             fits_same_pods = any(fits(capacity, {}, head.run.request) for capacity in capacities)
             line_competes = head.blocked_by == own.blocked_by and fits_same_pods
             for place, other in line:
@@ -279,11 +285,12 @@ class ObstacleSearch:
         found.unstarted.sort(key=lambda one: (-one[2], one[0]))
 
     def _stays(self, allocation: Allocation) -> bool:
+        """Return whether an active Run is not expected to end soon."""
         if (stay := allocation.stay) is None:
             return False
-        if allocation.run_name in self._question.deleted:  # runtimed ignores it, so no timeout ends it
+        if allocation.run_name in self._question.deleted:  # No timeout ends it, because runtimed ignores it.
             return self._question.deleted[allocation.run_name] >= DELETION_DUE_SECONDS
-        if allocation.run_name in self._question.unstarted:  # even its timeout counts only from its start
+        if allocation.run_name in self._question.unstarted:  # Its timeout counts only from its start.
             return True
         age = self._now - stay.started
         if stay.longest_stay is not None and stay.longest_stay - age <= _SOON:
@@ -354,6 +361,7 @@ class ObstacleSearch:
         return found if self._surveyor.admission(after, state).rejection else {}
 
     def _counting_against_limit(self) -> list[Allocation]:
+        """Return the active Runs that count against the limit, if a limit blocks the waiting Run."""
         admission = self._survey.admission
         if admission.rejection is None or not admission.reads:
             return []
@@ -377,7 +385,7 @@ class ObstacleSearch:
         if self._found.holds_enabled and not at_limit:
             self._found.missing_hold = missing = yield from self._missing_hold()
             if missing is None or missing.until or missing.holders or missing.behind:
-                return  # its turn for a hold will come
+                return  # The Run will get a hold in its turn.
         # What has passed an equal Run ahead of this one will pass this one too.
         oldest = age_order(run, self._backlog.own[1].arrival if self._backlog.own else 0)
         for line in self._backlog.lines:
@@ -398,7 +406,11 @@ class ObstacleSearch:
         return [one for pod in self._pods for one in self._runs_on.get(pod.name, ())]
 
     def _missing_hold(self) -> Pausing[MissingHold | None]:
-        """Ask `postfilter` as if the Run were first in the queue: without the other holds, then with them."""
+        """Return why the Run has no hold, or None if no reason is found.
+
+        This calls `postfilter` as if the Run were first in the queue: once without the other Runs' holds, and
+        then with them.
+        """
         plugin = self._surveyor.profile.implementing("postfilter")[0].name
         if plugin in self._situation.without or (alone := self._plan({})) is None:
             return None
@@ -412,6 +424,7 @@ class ObstacleSearch:
         return MissingHold(plugin, holders=tuple((pod, held[pod].hold.run.name) for pod in sorted(held)))
 
     def _plan(self, held: Mapping[str, Held]) -> Unschedulable | None:
+        """Plan the Run with these holds. Return the result if it is unschedulable, and otherwise None."""
         view = HoldsView(run=self._run, group=None, order=(), version=0, held=held, may_hold=None)
         snapshot = replace(self._situation.snapshot, pods=self._situation.snapshot.pods.detached())
         result = self._surveyor.runner(self._situation.without).plan(self._run, snapshot, holds=view)
@@ -432,4 +445,5 @@ class ObstacleSearch:
         return rounds * duration > _SOON.total_seconds() / 2
 
     def _how_many_fit(self, pod: RuntimePod) -> int:
+        """Return how many Runs with the waiting Run's request would fit on the Pod if it were idle."""
         return min(pod.capacity[name] // amount for name, amount in self._run.request.items())

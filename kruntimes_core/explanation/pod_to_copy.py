@@ -89,13 +89,14 @@ def _shown(alike: Sequence[RuntimePod]) -> RuntimePod:
 def _longest_lines(
     surveyor: Surveyor, snapshot: Snapshot, without: frozenset[str], backlog: Backlog
 ) -> Pausing[list[_Asked]]:
+    """Call `prefilter` for the first Run of each of the longest lines, and return those that pass."""
     asked = []
     for line in heapq.nlargest(_MOST_LINES, backlog.lines, key=len):
         situation = Situation(line[0][1].run, snapshot, without)
         try:
             if isinstance(state := surveyor.prefilter(situation), PreFilterState):
                 asked.append(_Asked(situation, state, len(line)))
-        except PluginError as error:  # such a Run gets no Pod, whichever is copied
+        except PluginError as error:  # Such a Run gets no Pod, whichever Pod is copied.
             in_time(error)
         yield
     return asked

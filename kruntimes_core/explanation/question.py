@@ -95,7 +95,7 @@ class Question:
     age_orders: Mapping[str, tuple[datetime, int]] = field(default_factory=dict)
     """The `age_order` of the Runtime's active Runs, by name; empty if this Run does not wait."""
     unstarted: Mapping[str, float] = field(default_factory=dict)
-    """The seconds since the bind for those of them that should have started, but are still Scheduled."""
+    """The seconds since the bind, for each of these Runs that should have started but is still Scheduled."""
     deleted: Mapping[str, float] = field(default_factory=dict)
     """The seconds since the deletion, for each deleted Run that is still active and may be in its way."""
     deleted_uids: Mapping[str, str] = field(default_factory=dict)
@@ -112,7 +112,7 @@ class Question:
     stale_heartbeats: Mapping[str, datetime] = field(default_factory=dict)
     """The date of the last heartbeat of each Pod of the Runtime that only lacks a fresh one."""
     pod_problem: str | None = None
-    """For a Run in the phase Scheduled: `POD_GONE`, or the `Unavailability` of its Pod."""
+    """`POD_GONE` or the Pod's `Unavailability`, if the Run is Scheduled on a Pod that has such a problem."""
     write_failure: str = ""
     """Why the last write failed, if the Run has not changed since."""
     rejections: Mapping[tuple[str, str], int] = field(default_factory=dict)
@@ -261,6 +261,7 @@ class Questions:
         return since.time if since.exact or (now - since.time).total_seconds() >= START_DUE_SECONDS else None
 
     def _without_other_runs(self, entry: RunEntry, now: Now, source: BasisSource) -> Question:
+        """Return the part of the question that is copied at once. `about_in_steps` adds the rest."""
         namespace = entry.run.namespace
         seen = entry.observation
         failure = entry.write_failure
@@ -298,6 +299,7 @@ class Questions:
         )
 
     def _stale_heartbeats(self, run: Run, now: Now) -> dict[str, datetime]:
+        """Return the time of the last heartbeat for each Pod of the Runtime whose heartbeat is stale."""
         pods = self._cache.pods_of(run.namespace, run.runtime).values()
         if not (stale := [pod.name for pod in pods if pod.unavailable is Unavailability.HEARTBEAT_STALE]):
             return {}
@@ -305,6 +307,7 @@ class Questions:
         return {name: date for name in stale if (date := find(run.namespace, name).observation.probed_at)}
 
     def _pod_problem(self, seen: RunObservation) -> str | None:
+        """Return why the Pod of a Scheduled Run is of no use, or None if it is available."""
         if seen.phase is not Phase.SCHEDULED or seen.assigned_pod is None:
             return None
         key = seen.run.namespace, seen.assigned_pod
@@ -364,6 +367,7 @@ class Questions:
         return Decision(run=run, outcome=Outcome.WAITING, reason=QUEUED)
 
     def _situation(self, entry: RunEntry, decision: Decision, now: Now) -> Situation:
+        """Return the situation of the recorded placement, or else the present one without the Run itself."""
         run = entry.run
         if decision.outcome is Outcome.SCHEDULED and decision.snapshot is not None:
             return Situation(decision.run, decision.snapshot)

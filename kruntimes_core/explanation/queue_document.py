@@ -28,7 +28,7 @@ AnyGroup = TypeVar("AnyGroup", PendingGroup, GroupDocument)
 TIER_LABELS: Mapping[str, str] = {Tier.ERROR: "error", Tier.NEVER: "never fits", Tier.NOW: "not now"}
 """The tiers as tables and pages show them. A bare `now` would read as "is placed now"."""
 _BETWEEN_PARTS = "; "
-# In bytes. A selector may have a megabyte, which no row can show.
+# This size is in bytes. A selector may have a megabyte, which no row can show.
 _LONGEST_SELECTOR = 512
 _TIER_WORDS = {Tier.ERROR: "blocked by an error", Tier.NEVER: "too large for any Pod", Tier.NOW: "waiting"}
 
@@ -41,7 +41,7 @@ class RowDocument(GroupDocument):
 
 
 class _Traits(NamedTuple):
-    """What decides the row of a group, and the place of that row."""
+    """The values that decide to which row a group belongs, and how that row sorts."""
 
     namespace: str
     runtime: str
@@ -60,7 +60,10 @@ def queue_document(
     missing_pods: Sequence[MissingPodsDocument] = (),
     standings: Standings | None = None,
 ) -> QueueDocument:
-    """Return the queue document. source: `host` for a scheduler, or `live` for a plan on live objects."""
+    """Return the queue document for these groups of Pending Runs.
+
+    source: `host` for a scheduler, or `live` for a plan on live objects.
+    """
     return {
         "apiVersion": QUEUE_API_VERSION,
         "now": format_time(now),
@@ -167,6 +170,7 @@ def _traits(one: PendingGroup | GroupDocument) -> _Traits:
 
 
 def _rank(row: Sequence[_Traits]) -> tuple[bool, int, int, datetime]:
+    """Return the sort key of a row, whose oldest group must come first."""
     oldest = row[0]
     return not oldest.outage, URGENCY[oldest.tier], -sum(one.runs for one in row), oldest.since
 
@@ -190,6 +194,7 @@ def row_document(
 
 
 def _counts_text(groups: Sequence[PendingGroup]) -> str:
+    """Return the number of Pending Runs in words, divided by tier or state."""
     counts: Counter[str] = Counter()
     for group in groups:
         state = "in a retry delay" if group.state is PendingState.BACKOFF else group.state.value

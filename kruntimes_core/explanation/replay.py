@@ -184,6 +184,7 @@ class Replay:
         self._carry(self.placed[-1], 1)
 
     def _carry(self, allocation: Allocation, sign: int) -> None:
+        """Update the snapshot and the queue for a Run that starts (`sign` 1) or ends (-1)."""
         before = self.snapshot
         self._changed(carried(before, allocation, sign), allocation.pod_name)
         self._queue.allocated(allocation, sign, before, self.snapshot)
@@ -200,7 +201,11 @@ class Replay:
         return (offers_capacity(pod) or is_retired(pod.labels)) and pod.fits(self._least)
 
     def _spend(self) -> None:
-        """Charge the budget for one plan and the visits since the last. Raise if it is used up."""
+        """Charge the budget for one plan, and for the visits since the last charge.
+
+        Raises `QueueTooLongError` if the budget is used up or the driver is short of time, but not during the
+        first `_FREE_PLANS` steps.
+        """
         plans, self._queue.looks = divmod(self._queue.looks + _LOOKS_A_PLAN, _LOOKS_A_PLAN)
         self._plans += plans
         self._shared.plans_left -= plans
@@ -211,6 +216,7 @@ class Replay:
 
 
 def _competes(waiter: Waiter, snapshot: Snapshot, without: frozenset[str]) -> bool:
+    """Return whether a Run takes part in a replay, because no error or backoff keeps it out."""
     if waiter.failing:
         return waiter.blocked_by in without
     return waiter.due is None or waiter.due <= snapshot.now

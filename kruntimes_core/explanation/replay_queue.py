@@ -33,7 +33,7 @@ _CAUSE = WakeupSource.CAPACITY_RELEASED
 
 
 class Turn(NamedTuple):
-    """The Run to plan next. waiting: the equivalence class from which it was taken, if any."""
+    """The Run to plan next. `waiting` is the equivalence class from which it was taken, if any."""
 
     entry: RunEntry
     waiting: EquivalenceClass | None
@@ -204,9 +204,10 @@ class ReplayQueue:
         waiting.usage_changed(namespace, allocation.labels, after.usage, _CAUSE)
         waiting.targets_changed(namespace, allocation.labels, before.targets, after.targets, _CAUSE)
 
-    # Inside
+    # Helpers
 
     def _restore_shares(self, standing: Standing, pods: Pods, started: Iterable[Allocation]) -> Pausing[None]:
+        """Give the queue the Runtime's capacity, and the usage and the charges of each group."""
         groups = self._queue.groups
         for name, group in standing.shares.groups.items():
             if group.used:
@@ -229,11 +230,12 @@ class ReplayQueue:
         self.looks += len(pods) + len(standing.shares.groups)
 
     def _enter(self, line: Line, position: int) -> None:
+        """Queue the Run at this position of a line, unless the line ends before it."""
         if position < len(line):
             self._queue.requeue(self._join(line, position))
 
     def _join(self, line: Line, position: int) -> RunEntry:
-        """Copy a Run, and count it as waiting in its group."""
+        """Make an entry for a Run of a line, and count it as waiting in its group. It is not queued yet."""
         place, waiter = line[position]
         entry = RunEntry(
             RunObservation(run=waiter.run, uses=waiter.run.request),

@@ -358,7 +358,7 @@ class HelpSearch:
         needless = any(isinstance(one, EndRuns) and not (one.ending or one.later) for one in made)
         if replay.own_pod is None or needless:
             return None
-        made.sort(key=lambda one: isinstance(one, EndRuns))  # as in the replay, Runs end after the rest
+        made.sort(key=lambda one: isinstance(one, EndRuns))  # As in the replay, Runs end last.
         return Suggestion(tuple(made), replay.own_pod, tuple(one.run_name for one in replay.placed))
 
     def _deleted(self, replays: Replays) -> Pausing[tuple[Situation, Backlog, list[Allocation]]]:
@@ -388,7 +388,7 @@ class HelpSearch:
             yield
         seen: Counter[object] = Counter()
         ranks = {}
-        # Among Pods that lack as much, the larger goes first whatever the names are: fewer copies of it help.
+        # Among Pods that lack as much, the larger goes first, because fewer copies of it are needed.
         sizes = {one: sorted(one.items()) for one in {pod.capacity for pod in self._pods.values()}}
         by_size = sorted(lacks, key=lambda name: sizes[self._pods[name].capacity], reverse=True)
         for name in sorted(by_size, key=lambda name: sum(lacks[name].values())):
@@ -411,6 +411,10 @@ class HelpSearch:
         }
 
     def _pod_moves(self, met_by_waiting: Container[LabelSelector]) -> Iterator[_Move]:
+        """Yield the move that adds a Pod, and each other move that affects a nearest or a new Pod.
+
+        met_by_waiting: see `_start_targets`.
+        """
         yield _Move(AddPod, self._add)
         # For a Run at its limit it does not matter on which Pod Runs end. It does if the Run is admitted at
         # a later time, and then needs capacity.
@@ -437,6 +441,7 @@ class HelpSearch:
         return name in self._pods and is_retired(self._pods[name].labels)
 
     def _other_changes(self) -> Iterator[Change]:
+        """Yield the changes that do not depend on a Pod: edits of the Run, and disabling a plugin."""
         run = self._run
         for resource, amount in sorted(run.request.items()):
             if amount > least_amount(resource):
@@ -453,6 +458,10 @@ class HelpSearch:
                 yield WithoutPlugin(plugin.name)
 
     def _add(self, like: str) -> Change | None:
+        """Return the change that adds a Pod large enough for the Run, or None if that is not worth trying.
+
+        like: the name of the Pod to copy, or "" if the Runtime has no Pods.
+        """
         # A hook that cannot be called may reject the copy of a Pod as well.
         if like and (like not in self._typical or like in self._situation.refused):
             return None
@@ -460,9 +469,9 @@ class HelpSearch:
         more = {name: asked for name, asked in sorted(self._run.request.items()) if asked > has.get(name, 0)}
         if not all(map(can_be_advertised, more)):
             return None
-        if self._all_stale and not more:  # a Run that is too large needs a larger Pod in any case
+        if self._all_stale and not more:  # A Run that is too large needs a larger Pod in any case.
             return None
-        if not like and self._backlog.lines:  # the number of Pods depends on their slots, so state these
+        if not like and self._backlog.lines:  # The number of Pods depends on their slots, so state these.
             more["runs"] = max(self._run.request.get("runs", 1), DEFAULT_RUNS)
         return (ReplacePod if like in self._ended else AddPod)(like or None, more)
 
@@ -526,6 +535,10 @@ class HelpSearch:
         return lambda name: StartTargets(name, labels, texts) if name and missing else None
 
     def _is_unmet(self, selector: LabelSelector) -> bool:
+        """Return whether no Pod of the Runtime meets a required affinity term.
+
+        A term without any target is met on every Pod if the Run's own labels match it.
+        """
         if not self._situation.snapshot.targets.any(selector):
             return not self._run.labels.satisfies(selector)
         return not any(pod.targets.any(selector) for pod in self._pods.values())
@@ -534,6 +547,7 @@ class HelpSearch:
         return UndrainPod(name) if name in self._pods and self._pods[name].drained else None
 
     def _repair(self, name: str) -> Change | None:
+        """Return the change that makes a Pod available, or None if it is available, ended or terminating."""
         why = self._pods[name].unavailable if name in self._pods and name not in self._ended else None
         return RepairPod(name, why.value) if why and why is not Unavailability.TERMINATING else None
 
@@ -550,6 +564,7 @@ class HelpSearch:
         return None if bound else BindWorkspace(self._run.workspace, name)
 
     def _wait(self, name: str) -> Change | None:
+        """Return the change that waits for the latest `retry_at` of a Pod's rejections, if any has one."""
         results = self._survey.results.get(name, {}).values()
         times = [no.retry_at for no in results if isinstance(no, Reject) and no.retry_at]
         return WaitUntil(max(times)) if times else None

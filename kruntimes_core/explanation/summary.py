@@ -1,4 +1,4 @@
-"""Turns an answer document into sentences for people: why the Run waits, and its place in the queue.
+"""Turns an answer document into sentences for people: why the Run waits, and its position in the queue.
 
 The sentences become part of the document, so the command, the page and a script all show the same ones. They
 are based on the scheduler's own reasons and on the suggestions. For a plugin's reason they quote its message.
@@ -115,12 +115,14 @@ def help_notes(answer: AnswerDocument) -> Iterator[str]:
 
 
 def _opening(answer: AnswerDocument, obstacles: Obstacles) -> str:
+    """Return the first sentence, which gives the Run's state and the changes that a what-if assumes."""
     assumed = " and ".join(change["text"] for change in answer["whatIf"])
     state = f"{answer['namespace']}/{answer['run']} {_state(answer, obstacles)}"
     return f"If {assumed}, {state}" if assumed else state
 
 
 def _state(answer: AnswerDocument, obstacles: Obstacles) -> str:
+    """Return the Run's state in words that follow its name, as in `has been Pending for 5s: ...`."""
     reason = answer["reason"]
     message = answer["message"]
     during = during_drains(obstacles)
@@ -142,6 +144,7 @@ def _state(answer: AnswerDocument, obstacles: Obstacles) -> str:
 
 
 def _placed(answer: AnswerDocument) -> str:
+    """Return the state of a Run that has or would get a Pod, in words that follow its name."""
     pod = answer["pod"]
     pending = answer["phase"] == Phase.PENDING
     if answer["whatIf"]:
@@ -184,6 +187,7 @@ def _heartbeat(answer: AnswerDocument, dates: Mapping[str, datetime]) -> str | N
 
 
 def _cause(answer: AnswerDocument, obstacles: Obstacles) -> str:
+    """Return the clause that says why the Run waits."""
     message = answer["message"]
     if answer["tier"] == Tier.ERROR:
         return f"an error blocks it: {answer['error'] or message}"
@@ -237,7 +241,7 @@ def _pods_are(answer: AnswerDocument, state: str) -> str:
 
 
 def _outlook(answer: AnswerDocument, obstacles: Obstacles) -> Iterator[str]:
-    """Yield sentences about the obstacles, a hold, the tenant's share, the place and the estimate."""
+    """Yield sentences about the obstacles, a hold, the tenant's share, the Runs ahead and the estimate."""
     if answer["tier"] == Tier.NEVER:
         yield "Waiting alone does not help" if awaited(obstacles.elsewhere) else "Waiting does not help"
     if answer["outcome"] != "Waiting" or not waiting_helps(answer):
@@ -254,6 +258,7 @@ def _outlook(answer: AnswerDocument, obstacles: Obstacles) -> Iterator[str]:
 
 
 def _place(answer: AnswerDocument, obstacles: Obstacles) -> str | None:
+    """Return the sentence about how many Runs are ahead of this one, or None if that is unknown."""
     ahead = answer["ahead"]
     wait = waiting_suggestion(answer)
     # Nobody knows the order between tenants, and other tenants do not count against a limit.

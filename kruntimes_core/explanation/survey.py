@@ -131,7 +131,7 @@ class Surveyor:
     """Asks the plugins of one profile about situations. It never calls `reserve` or `queue_key`."""
 
     def __init__(self, profile: Profile) -> None:
-        """profile: the profile with the plugin instances of the thread that runs the surveys."""
+        """Prepare surveys. `profile` must have the plugin instances of the thread that runs them."""
         self.profile = profile
         self._prefilters: dict[frozenset[str], PreFilters] = {}
         self._admissions: dict[frozenset[str], Admission] = {}
@@ -199,8 +199,9 @@ class Surveyor:
         return self._runners[without]
 
     def prefilter(self, situation: Situation) -> PreFilterState | InvalidRunResult:
-        """Call `prefilter`, and return the plugins' states or why the Run is invalid. May raise
-        `PluginError`.
+        """Call `prefilter`, and return the plugins' states or why the Run is invalid.
+
+        Raises `PluginError` if a plugin fails.
         """
         if situation.without not in self._prefilters:
             self._prefilters[situation.without] = PreFilters(
@@ -233,6 +234,7 @@ class Surveyor:
     def _hold_results(
         self, situation: Situation, pod: RuntimePod, kept: PodRejection | None = None
     ) -> Iterator[tuple[str, FilterResult]]:
+        """Yield each plugin that makes holds, with a rejection if a hold keeps the Run off the Pod."""
         for plugin in self._holding:
             if kept is not None and (kept.plugin, kept.reject.reason) == (plugin.name, ROOM_HELD):
                 yield plugin.name, kept.reject
@@ -248,6 +250,10 @@ class Surveyor:
         kept: PodRejection | None = None,
         reads: WatchReads | None = None,
     ) -> Iterator[tuple[str, FilterResult]]:
+        """Call each filter for one Pod, and yield its name with its rejection, its error or None.
+
+        A filter that must not be called appears only if the Pod's recorded rejection came from it.
+        """
         for place, plugin, call in self._filters:
             if plugin.name in situation.without:
                 if kept is not None and kept.plugin == plugin.name:
@@ -315,6 +321,7 @@ def in_time(error: PluginError) -> PluginError:
 
 
 def _first_no(results: Iterable[tuple[str, FilterResult]]) -> tuple[str, FilterResult]:
+    """Return the first plugin that rejected or failed, with its result, or `("", None)` if all passed."""
     for plugin, no in results:
         if no is not None:
             return plugin, no

@@ -25,7 +25,10 @@ class TargetsElsewhere(NamedTuple):
 def targets_elsewhere(
     situation: Situation, allocations: Sequence[Allocation]
 ) -> Pausing[list[TargetsElsewhere]]:
-    """Return each such term of the situation's Run. allocations: those of all other Runs."""
+    """Return the Run's required affinity terms whose targets are all on other Runtimes.
+
+    allocations: the allocations of all other Runs.
+    """
     run = situation.run
     snapshot = situation.snapshot
     found = []

@@ -27,12 +27,12 @@ def some_names(names: Iterable[str]) -> str:
 
 
 def about(seconds: float) -> str:
-    """Return an estimated wait, as in `about 50s`, without digits that it cannot support."""
+    """Return an estimated wait, as in `about 50s`. A longer wait is rounded more coarsely."""
     step = 1 if seconds < 20 else 5 if seconds < 90 else 60 if seconds < 7200 else 3600
     return f"about {format_duration(max(round(seconds / step), 1) * step)}"
 
 
 def counted_ago(at: str, now: datetime) -> str:
-    """Return the words to append to a count that was made at the time `at`; none if it is new."""
+    """Return the words that say how old a count from the time `at` is, or "" if it is new."""
     age = (now - datetime.fromisoformat(at)).total_seconds()
     return f" (counted {format_duration(age)} ago)" if age >= _OLD_SECONDS else ""

@@ -33,7 +33,7 @@ class WhatIf:
 
     @classmethod
     def parse(cls, ifs: Iterable[str] = (), without: Iterable[str] = (), pods: Iterable[str] = ()) -> WhatIf:
-        """Read the values of the three options. Raises `InputError`."""
+        """Parse the values of `--if`, `--without` and `--add-pod`. Raise `InputError` for a bad one."""
         return cls(tuple(map(_run_change, ifs)), tuple(without), tuple(map(_added_pod, pods)))
 
     @property
