@@ -12,6 +12,7 @@ reasons = {"OutsideBusinessHours": "business hours to begin"}
 
 @hookimpl
 def admit(now: datetime) -> Reject | None:
+    """Reject all Runs outside business hours, and ask for a retry when these next begin."""
     day = now.astimezone(ZONE).date()
     while day.weekday() >= 5 or now >= datetime.combine(day, CLOSES, ZONE):
         day += timedelta(days=1)

@@ -5,6 +5,7 @@ from kruntimes_core import RuntimePod, Snapshot, Watch, hookimpl
 
 
 def outcome(run: Any) -> Any:
+    """Return where, when and how a Run ended, or None unless it succeeded or failed on a Pod."""
     status = run.get("status", {})
     pod_uid, phase = status.get("assignedPodUID"), status.get("phase")
     if not pod_uid or phase not in ("Succeeded", "Failed"):
@@ -20,12 +21,14 @@ class AvoidFailing:
 
     @hookimpl
     def prefilter(self, snapshot: Snapshot) -> str:
+        """Return the time from which the outcomes of Runs count."""
         # Older failures do not count, or a Pod that has recovered would never get the Run that shows it.
         # The time has no seconds, so that the Runs of one minute share their scores.
         return f"{snapshot.now - timedelta(minutes=5):%Y-%m-%dT%H:%M}"
 
     @hookimpl
     def score(self, pod: RuntimePod, state: str, watched: Any) -> int:
+        """Take 33 points off for each failure among the Pod's last three recent Runs."""
         recent = [run for run in watched["runs"].get(pod.uid, ()) if run["ended"] >= state]
         latest = sorted(recent, key=lambda run: run["ended"])[-3:]
         return 100 - 33 * len([run for run in latest if run["failed"]])

@@ -6,11 +6,13 @@ UNITS = {"n": 1e-9, "u": 1e-6, "m": 1e-3}
 
 
 def cores(quantity: str) -> float:
+    """Convert a cpu quantity, such as `250m`, to a number of cores."""
     return float(quantity.rstrip("num")) * UNITS.get(quantity[-1], 1)
 
 
 def used_cores(metrics: Any) -> float:
-    # Rounded, so that a small change of the measurement causes no new plan.
+    """Add up the cores that the containers of a Pod use."""
+    # The sum is rounded, so that a small change of the measurement causes no new plan.
     return round(sum(cores(one["usage"]["cpu"]) for one in metrics["containers"]), 1)
 
 
@@ -21,5 +23,6 @@ class MeasuredCpu:
 
     @hookimpl
     def score(self, pod: RuntimePod, watched: Any) -> int:
+        """Give an idle Pod 100 points, and a Pod that uses more cores fewer."""
         used: float = watched["cpu"].get(f"{pod.namespace}/{pod.name}", 0)
         return round(100 / (1 + used))

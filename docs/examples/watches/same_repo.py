@@ -4,6 +4,7 @@ from kruntimes_core import LabelSet, RuntimePod, Watch, hookimpl
 
 
 def last_use(run: Any) -> Any:
+    """Return which repository a Run used, when and on which Pod, or None if it has no Pod yet."""
     metadata, status = run["metadata"], run.get("status", {})
     repo = f"{metadata['namespace']}/{run['spec']['runtime']}/{metadata['labels']['repo']}"
     time = status.get("startTime") or metadata.get("creationTimestamp", "")
@@ -18,9 +19,11 @@ class SameRepo:
 
     @hookimpl
     def prefilter(self, namespace: str, runtime: str, labels: LabelSet, watched: Any) -> str | None:
+        """Return the name of the Pod that last used the Run's repository, or None if there is none."""
         uses = watched["runs"].get(f"{namespace}/{runtime}/{labels['repo']}") if "repo" in labels else None
         return sorted(uses, key=lambda use: use["time"])[-1]["pod"] if uses else None
 
     @hookimpl
     def score(self, pod: RuntimePod, state: str | None) -> int:
+        """Prefer the Pod that last used the repository."""
         return 100 if pod.name == state else 0

@@ -32,7 +32,10 @@ class RunBackoff:
         return self._clock.now.ticks + pause
 
     def after_failure(self, entry: RunEntry, at_least: float | None = None) -> int:
-        """Count a failure of a Run, and return when to try it again, in ticks. at_least: see `until`."""
+        """Count a failure of a Run, and return when to try it again, in ticks.
+
+        at_least: see `until`.
+        """
         return self.until(entry.fail(), at_least)
 
     def retry_due(self, entry: RunEntry) -> int:

@@ -149,6 +149,7 @@ class CapacityOffer:
         return (one for one in classes if one.is_untried(changes) and one.first() not in self._barred)
 
     def _end(self) -> list[Candidate]:
+        """End the offer, and return an empty list of candidates."""
         self._pods = {}
         self._last = []
         self._barred.clear()
@@ -163,6 +164,7 @@ def _is_pending(candidate: Candidate) -> bool:
 
 
 def _may_use_any(pods: list[RuntimePod], holds: Mapping[str, Held], now: datetime) -> NeedPredicate:
+    """Return a function that tests whether a need passes `_may_use` on at least one of these Pods."""
     each = [_may_use(pod, holds[pod.name].hold if pod.name in holds else None, now) for pod in pods]
     return each[0] if len(each) == 1 else lambda need: any(may_use(need) for may_use in each)
 

@@ -24,7 +24,7 @@ class UsageIndex:
 
     def __init__(self) -> None:
         self._classes: dict[str, dict[str, dict[str, dict[EquivalenceClass, None]]]] = {}
-        """By namespace, label and value."""
+        """The classes by namespace, label and value."""
 
     def add(self, waiting: EquivalenceClass) -> None:
         """Index a class by its `usage_reads`."""
@@ -103,7 +103,7 @@ class DependencyIndex:
         self._by_any: dict[str, _SelectorReaders] = {}
         """The Runs whose prefilters asked whether a selector has any target, by namespace."""
         self._by_count: dict[str, _SelectorReaders] = {}
-        """Those whose prefilters counted the targets of a selector."""
+        """The Runs whose prefilters counted the targets of a selector, by namespace."""
         self._by_all_targets: dict[str, _Entries] = {}
         self._by_workspace: dict[tuple[str, str], _Entries] = {}
         self._by_watched: dict[ReadKey, _Entries] = {}

@@ -79,7 +79,10 @@ class ClassKey(NamedTuple):
 
 
 def class_key(entry: RunEntry, profile: str, states: Hashable, dependencies: ProfileDependencies) -> ClassKey:
-    """Return the key of the class in which a Run belongs. states: see `ClassKey.states`."""
+    """Return the key of the class in which a Run belongs.
+
+    states: see `ClassKey.states`.
+    """
     run = entry.run
     group = dependencies.group_of(run)
     holder = run.uid if entry.holder else None

@@ -30,7 +30,7 @@ class Flows:
         self.set_waiting(entry, True)
 
     def set_waiting(self, entry: RunEntry, waiting: bool) -> None:
-        """Count a Run as waiting at its place in its flow, or stop counting it."""
+        """Count a Run as waiting at its position in its flow, or stop counting it."""
         key = key_of(entry.order) if waiting else None
         former = self._keys.get(entry)
         if key is former:

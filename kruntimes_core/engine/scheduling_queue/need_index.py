@@ -107,6 +107,7 @@ class NeedIndex(Generic[T]):
                 )
 
     def _split(self, number: int) -> None:
+        """Move the second half of the block with this number into a new block after it."""
         block = self._blocks[number]
         half = _LARGEST_BLOCK // 2
         later = _Block(block.keys[half:], block.items[half:], block.needs[half:])

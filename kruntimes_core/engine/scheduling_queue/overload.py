@@ -38,7 +38,7 @@ from kruntimes_core.framework.runtime import WaitingMessage
 _SHORTEST_MEASUREMENT = SECOND // 4
 _MOST_IN_VAIN = 1 / 3
 _REPORT_INTERVAL = 5 * SECOND
-"""A shorter overload is no news: one new Pod causes it, if the queue is long enough."""
+"""A shorter overload is not reported, because one new Pod causes it if the queue is long enough."""
 _LARGEST_DEBT = SECOND // 4
 """The scan never owes the head more than this. If it is owed this much, it goes first even after a change."""
 _PRICE_OF_USEFUL_WORK = 1 / 8
@@ -68,7 +68,7 @@ class _Scan:
     began: int
     queue: ActiveQueue
     earlier_runs: ActiveQueue
-    """The same, without the Runs that have arrived since the scan began."""
+    """A copy of `queue` without the Runs that have arrived since the scan began."""
     closed_at: float = inf
     """When `earlier_runs` became empty. Later arrivals stay out, or they could keep the scan from ending."""
     skipped: set[int] = field(default_factory=set)

@@ -54,7 +54,7 @@ class Paces:
         self._clock = clock
         self._waiting: dict[Hashable, Pace] = {}
         self._empty: BoundedCache[int, Pace] = BoundedCache(4 * MIB, _PACE_BYTES)
-        """By the hash of the key, because a key can contain large values of Runs that were deleted."""
+        """The paces of empty queues by the hash of the key, which may have large values of deleted Runs."""
 
     def class_created(self, key: Hashable) -> Pace:
         """Return the pace for a new class, and start its stopwatch.

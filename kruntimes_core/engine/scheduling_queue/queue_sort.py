@@ -30,7 +30,10 @@ class QueueKey:
     __slots__ = ("_clashes", "_name", "_namespace", "_reported", "flow", "number", "value", "without_last")
 
     def __init__(self, value: Any, run: Run, clashes: Clashes, without_last: bool = False) -> None:
-        """without_last: whether the plugin gave the key only after it had failed on the greatest keys."""
+        """Wrap the value that `queue_key` returned for a Run.
+
+        without_last: whether the plugin gave the key only after it had failed on the greatest keys.
+        """
         self.value = value
         self.without_last = without_last
         self.flow: Flow = ()
@@ -85,7 +88,10 @@ class GreatestKey(NamedTuple):
 
 
 def greatest_after(known: GreatestKey | None, placed: QueueKey) -> GreatestKey:
-    """Return the greatest key after the placement of one more Run. known: None before the first placement."""
+    """Return the greatest key after the placement of one more Run.
+
+    known: the greatest key so far, or None before the first placement.
+    """
     if known is None:
         return GreatestKey(placed)
     for key in (None if placed.without_last else known.key, known.rival):

@@ -71,10 +71,11 @@ class WaitingClasses:
     ) -> Iterator[EquivalenceClass | RunEntry]:
         """Yield, in queue order, the first Run of each untried class whose need passes `accepts`.
 
-        If that Run is the first of its class, the class is yielded in its place. A class without such a Run
-        is skipped.
+        If that Run is the first of its class, the class is yielded instead. A class without such a Run is
+        skipped.
 
-        changes: the current value of `WaitingRuntime.changes`. barred: the Runs to skip.
+        changes: the current value of `WaitingRuntime.changes`.
+        barred: the Runs to skip.
         """
         for group in self._matching_groups(accepts):
             later: list[tuple[Order, int, RunEntry]] = []
@@ -99,6 +100,7 @@ class WaitingClasses:
         return self._by_group[group].matching(accepts) if group in self._by_group else iter(())
 
     def _matching_groups(self, accepts: NeedPredicate) -> Iterator[Group | None]:
+        """Iterate by rank over the groups whose need passes `accepts`. Without groups, yield only None."""
         return iter([None]) if None in self._by_group else self._group_order.matching(accepts)
 
     def _move(self, waiting: EquivalenceClass, place: _Place | None) -> None:

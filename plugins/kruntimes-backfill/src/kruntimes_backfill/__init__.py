@@ -108,7 +108,7 @@ class Backfill:
         return Nomination(hold.pod.name, _next_review(hold, now), expected, takes_over=none_left)
 
     def _expected_duration(self, holder: Run, now: datetime, durations: Sequence[float]) -> timedelta:
-        """How long a Run without a timeout is expected to take at most."""
+        """Return the longest time that a Run without a timeout is expected to take."""
         long_run = sorted(durations)[-_LONG_RUNS] if len(durations) >= _LONG_RUNS else 0
         # The estimate grows while the holder waits, so that in the end it covers any Run that ends at all.
         waited = (now - holder.created).total_seconds() if holder.created is not None else 0
@@ -127,7 +127,7 @@ def _choose(own: Hold | None, possible: Sequence[Hold], now: datetime, usual: fl
 
 
 def _likely_wait(hold: Hold, now: datetime, usual: float) -> float:
-    """In how many seconds the holder will probably fit."""
+    """Estimate in how many seconds enough Runs will have ended for the holder to fit on the Pod."""
     pod, wait = hold.pod, 0.0
     needed = Counter({name: pod.usage.get(name, 0) + amount for name, amount in hold.run.request.items()})
     for run in sorted(pod.runs, key=lambda run: _likely_rest(run, now, usual)):
@@ -148,7 +148,7 @@ def _likely_rest(run: ActiveRun, now: datetime, usual: float) -> float:
 
 
 def _next_review(hold: Hold, moment: datetime) -> datetime:
-    """The first review after a moment."""
+    """Return the time of the hold's first review after `moment`."""
     seconds = _FIRST_REVIEW_SECONDS
     while seconds <= (moment - hold.since).total_seconds():
         seconds = 2 * seconds + _FIRST_REVIEW_SECONDS
@@ -156,4 +156,5 @@ def _next_review(hold: Hold, moment: datetime) -> datetime:
 
 
 def _after(moment: datetime, seconds: float) -> datetime:
+    """Add seconds to a time, but stop at the latest time that a datetime can represent."""
     return moment + min(timedelta(seconds=seconds), datetime.max.replace(tzinfo=UTC) - moment)

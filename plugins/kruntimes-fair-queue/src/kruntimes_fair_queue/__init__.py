@@ -44,7 +44,7 @@ class Flow:
 
 @dataclass(slots=True)
 class VirtualTime:
-    """How far the queue of one Runtime of one namespace, or of one group there, has come."""
+    """The progress of the queue of one Runtime in one namespace, or of one group in that queue."""
 
     reached: int = 0
     records: deque[tuple[datetime, int]] = field(default_factory=deque)
@@ -60,7 +60,7 @@ class VirtualTime:
             self.records.popleft()
 
     def note(self, now: datetime, key: int) -> None:
-        """Let a new key begin to age."""
+        """Record when a key was given, for `age`. A key is left out if an earlier one is as great."""
         if not self.records or key > self.records[-1][1]:
             self.records.append((now, key))
 
@@ -152,6 +152,7 @@ class FairQueue:
         return flow.finish
 
     def _priority(self, run: Run) -> int:
+        """Read the Run's priority from its label, up to `maxPriority`. An invalid value counts as 0."""
         text = run.labels.get(self._arguments.priority_label, "0")
         if re.fullmatch("[0-9]{1,63}", text):
             return min(int(text), self._arguments.max_priority)
@@ -164,7 +165,7 @@ class FairQueue:
 
         It reports the Run and not the label's value, because not everybody who reads the log may read Runs.
         """
-        # Real time, because a simulation passes a year in seconds.
+        # The limit uses real time, because a simulation passes a year in seconds.
         if (now := perf_counter()) >= self._minute_ends:
             self._warnings, self._minute_ends = 0, now + 60
         self._warnings += 1
@@ -177,7 +178,10 @@ class FairQueue:
 
 
 def _runs_concerned(arguments: FairQueue.Arguments) -> dict[str, LabelSelector]:
-    """The Runs that each argument is about. Defaults are left out: few workloads have both labels."""
+    """Return a selector for the Runs to which each argument applies.
+
+    Arguments that have their default value are left out, because few workloads use both labels.
+    """
     changed, label = arguments.model_dump(by_alias=True, exclude_defaults=True), arguments.tenant_label
     runs = {}
     if "tenantLabel" in changed:

@@ -112,19 +112,19 @@ class FairShare:
 
     @hookimpl
     def group_cost(self, group: str, used: Mapping[str, int], capacity: Capacity) -> float:
-        """The tenant's dominant share of the resources that count, divided by its weight."""
+        """Return the tenant's dominant share of the resources that count, divided by its weight."""
         weight = self._weights.get(group, 1)
         counted = [name for name in self._resources or capacity if name in capacity]
         return max([used.get(name, 0) / (capacity[name] * weight) for name in counted], default=0)
 
     @_NoHook
     def group_key(self, group: str, used: Mapping[str, int], capacity: Capacity) -> float:
-        """The same number, for subclasses written for version 0.1, in which this was the hook."""
+        """Call `group_cost`. Subclasses written for version 0.1 expect this method, which was the hook."""
         return self.group_cost(group, used, capacity)
 
     @hookimpl
     def prefilter(self, labels: LabelSet, request: Request) -> tuple[Claim, ...]:
-        """The parts of the request that count against a limit."""
+        """Return a claim for each requested resource for which the Run's tenant has a limit."""
         tenant = labels.get(self.group_label, "")
         limits = self._limits.get(tenant, {})
         return tuple(
@@ -175,7 +175,7 @@ def _warn_of_impossible_names(arguments: FairShare.Arguments) -> None:
 
 
 def _subjects(arguments: FairShare.Arguments) -> dict[str, dict[str, object]]:
-    """The Runs and the resource that each argument is about."""
+    """Build the value of `applies_to`, which has the Runs and the resource that each argument is about."""
     label = arguments.tenant_label
 
     def runs_of(tenant: str) -> LabelSelector:

@@ -56,7 +56,7 @@ class Pool(NamedTuple):
 
 
 class PodSelectors(NamedTuple):
-    """What a Pod must match, and must not. Runs to which the same rules apply share it."""
+    """The pools that a Pod must be in, and those that it must not be in. Equal Runs share this state."""
 
     required: tuple[Pool, ...]
     reserved: tuple[Pool, ...]
@@ -105,12 +105,13 @@ class LabelFilter:
         }
 
     def _node_labels(self, node: Mapping[str, Any]) -> dict[str, str]:
+        """Keep only the labels of a Node that some rule reads, so that other changes wake no Run."""
         labels = node["metadata"].get("labels") or {}
         return {key: value for key, value in labels.items() if key in self._node_keys}
 
     @hookimpl
     def prefilter(self, labels: LabelSet) -> PodSelectors:
-        """What the rules ask of a Pod for a Run with these labels."""
+        """Return the pools that a Run with these labels must use, and those reserved for other Runs."""
         required = [pool for runs, pool, _ in self._rules if labels.satisfies(runs)]
         owned = [pool for runs, pool, exclusive in self._rules if exclusive and labels.satisfies(runs)]
         reserved = [pool for _, pool, exclusive in self._rules if exclusive and pool not in owned]
@@ -143,7 +144,7 @@ class LabelFilter:
 
 
 def _on_node(pod: RuntimePod, nodes: LabelSelector, watched: Mapping[str, Mapping[str, Any]]) -> bool | None:
-    """Whether the Pod's Node matches; None if it is unknown."""
+    """Return whether the Pod's Node matches the selector, or None if the Node is unknown."""
     labels = watched["nodes"].get(pod.node or "")
     return None if labels is None else nodes.matches(labels)
 

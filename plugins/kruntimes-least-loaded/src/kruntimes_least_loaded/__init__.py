@@ -15,24 +15,24 @@ from kruntimes_core import Capacity, FrozenMap, Ratio, Request, RuntimePod, hook
 
 
 class Spare(NamedTuple):
-    """A raw score: both parts are negative loads, so that more is better. Compares as a tuple."""
+    """A raw score, which compares as a tuple. Both parts are negated loads, so that more is better."""
 
     highest: Ratio
     total: Ratio
 
     def __str__(self) -> str:
-        """For the decision record; rounded, and never compared."""
+        """Format the loads for the decision record. This rounded text is never compared."""
         return f"highest load {-float(self.highest):.4f}, sum {-float(self.total):.4f}"
 
 
 def spare(pod: RuntimePod, request: Request) -> Spare:
-    """The raw score of `pod` with `request` added to its usage."""
+    """Return the raw score that the Pod has once the request is added to its usage."""
     return _spare(pod.capacity, pod.usage, request)
 
 
 @lru_cache(maxsize=4096)
 def _spare(capacity: Capacity, usage: FrozenMap[str, int], request: Request) -> Spare:
-    """Remembered, because Pods of a Runtime are alike."""
+    """Compute the raw score. It is cached, because the Pods of a Runtime are alike."""
     whole, units = _units(capacity)
     loads = [(usage.get(name, 0) + request.get(name, 0)) * unit for name, unit in units.items()]
     return Spare(Ratio.of(-max(loads, default=0), whole), Ratio.of(-sum(loads), whole))
@@ -40,7 +40,7 @@ def _spare(capacity: Capacity, usage: FrozenMap[str, int], request: Request) -> 
 
 @lru_cache(maxsize=4096)
 def _units(capacity: Capacity) -> tuple[int, dict[str, int]]:
-    """A common denominator for the loads of all resources, so that loads are integers.
+    """Find a common denominator for the loads of all resources, so that they can be added as integers.
 
     Returns: the denominator, and what one unit of each resource adds to the numerator.
     """
@@ -67,17 +67,17 @@ class LeastLoaded:
     """Scores Pods so that the least loaded one is the best."""
 
     host_api: ClassVar[str] = ">=1,<2"
-    # Every place but the first has s >= 1, and (n-1-s) * 100 // (n-1) is then 99 at most.
+    # Every rank but the first has s >= 1, and (n-1-s) * 100 // (n-1) is then 99 at most.
     normalize_keeps_best: ClassVar[bool] = True
 
     @hookimpl
     def prefilter(self, request: Request) -> Request:
-        """The request itself is the state: Runs with equal requests share all scores."""
+        """Use the request as the state, so that Runs with equal requests share all scores."""
         return request
 
     @hookimpl
     def score(self, pod: RuntimePod, state: Request) -> Spare:
-        """The raw score, exactly ordered; more is better."""
+        """Return the Pod's exact raw score, which is higher if the Pod will be less loaded."""
         return spare(pod, state)
 
     @hookimpl

@@ -18,7 +18,7 @@ class Load(NamedTuple):
     mean: Ratio
 
     def __str__(self) -> str:
-        """For the decision record; rounded, and never compared."""
+        """Format the load for the decision record. This rounded text is never compared."""
         return f"load {float(self.mean):.4f}"
 
 
@@ -34,7 +34,7 @@ class MostLoaded:
 
     host_api: ClassVar[str] = ">=1,<2"
     on_by_default: ClassVar[bool] = False
-    # Rounded down, every load below the highest gets 99 at most.
+    # `normalize` rounds down, so every load below the highest gets 99 at most.
     normalize_keeps_best: ClassVar[bool] = True
 
     def __init__(self, arguments: Arguments) -> None:
@@ -43,12 +43,12 @@ class MostLoaded:
 
     @hookimpl
     def prefilter(self, request: Request) -> Request:
-        """The request itself is the state: Runs with equal requests share all scores."""
+        """Use the request as the state, so that Runs with equal requests share all scores."""
         return request
 
     @hookimpl
     def score(self, pod: RuntimePod, state: Request) -> Load:
-        """The load over all advertised resources; an overcommitted resource counts as full."""
+        """Compute the weighted mean load of the Pod's resources. An overcommitted one counts as full."""
         load, weights = Fraction(), 0
         for resource, limit in pod.capacity.items():
             weight = self._weights.get(resource, 1)
@@ -58,6 +58,6 @@ class MostLoaded:
 
     @hookimpl
     def normalize(self, scores: Sequence[Load]) -> list[int]:
-        """Each load in percent of the highest one."""
+        """Convert each load to a percentage of the highest one, rounded down."""
         highest = max(scores).mean.exact if scores else 0
         return [100 * score.mean.exact // highest if highest else 0 for score in scores]

@@ -20,14 +20,14 @@ class Preferences:
 
 
 def weigh(targets: Targets, preferences: Preferences) -> int:
-    """The sum of the weights of the terms that a Pod with these targets meets."""
+    """Add up the weights of the terms that a Pod with these targets meets."""
     near = [one.weight for one in preferences.near if targets.any(one.term.selector)]
     away = [one.weight for one in preferences.away if not targets.any(one.term.selector)]
     return sum(near) + sum(away)
 
 
 def share_of_highest(scores: Sequence[int]) -> list[int]:
-    """Each score as a percentage of the highest, rounded down; all 0 when the highest is 0."""
+    """Convert each score to a percentage of the highest, rounded down. If the highest is 0, all get 0."""
     highest = max(scores, default=0)
     return [score * 100 // highest if highest else 0 for score in scores]
 
@@ -41,17 +41,17 @@ class PreferredRunAffinity:
 
     @hookimpl
     def prefilter(self, affinity: Affinity) -> Preferences | None:
-        """The preferred terms; None for a Run without any."""
+        """Return the Run's preferred terms, or None if it has none."""
         if not affinity.preferred and not affinity.preferred_anti:
             return None
         return Preferences(affinity.preferred, affinity.preferred_anti)
 
     @hookimpl
     def score(self, pod: RuntimePod, state: Preferences | None) -> int:
-        """The raw sum of weights, 0 and up; more is better."""
+        """Add up the weights of the preferred terms that the Pod meets. A higher sum is better."""
         return 0 if state is None else weigh(pod.targets, state)
 
     @hookimpl
     def normalize(self, scores: Sequence[int]) -> list[int]:
-        """Percentages of the highest raw score among the feasible Pods."""
+        """Convert each raw score to a percentage of the highest one among the feasible Pods."""
         return share_of_highest(scores)

@@ -25,7 +25,7 @@ class Required:
     present: frozenset[LabelSelector] = frozenset()
     absent: frozenset[LabelSelector] = frozenset()
     unmet: bool = False
-    """Some term has no target in the namespace and does not match the Run itself: no Pod will do."""
+    """Whether every Pod fails, because a term matches neither a target in the namespace nor the Run."""
 
 
 _UNMET = Required(unmet=True)
@@ -49,10 +49,10 @@ class RunAffinity:
 
     @hookimpl
     def prefilter(self, affinity: Affinity, labels: LabelSet, targets: Targets) -> Required | None:
-        """What the required terms ask of a Pod, given the namespace's targets; None when nothing.
+        """Return what the required terms ask of a Pod, or None if they ask nothing.
 
-        The bootstrap rule: an affinity term without any target is met on every Pod if the Run's own labels
-        match it. The rule applies to each term separately.
+        By the bootstrap rule, an affinity term without any target in the namespace is met on every Pod if
+        the Run's own labels match it. The rule applies to each term separately.
         """
         present = set()
         for selector in (term.selector for term in affinity.required):
@@ -70,7 +70,7 @@ class RunAffinity:
             return None
         if state.unmet:
             return _NOT_SATISFIED
-        # Loops, because this runs for each Pod that changed and each cohort: a generator costs twice as much.
+        # This runs for each changed Pod and each state, so it uses loops: a generator costs twice as much.
         for selector in state.present:
             if not pod.targets.any(selector):
                 return _NOT_SATISFIED

@@ -26,7 +26,7 @@ from kruntimes_core import (
     hookimpl,
 )
 
-# The base message, which is all that a Run shows when Pods are merely full.
+# This message is all that a Run shows when Pods are merely full. Other reasons add to it.
 _TEXT = 'available runtime pods for runtime "{runtime}"'
 INSUFFICIENT_CAPACITY = "InsufficientCapacity"
 POD_TOO_SMALL = "PodTooSmall"
@@ -79,7 +79,7 @@ def fit(pod: RuntimePod, request: Request) -> Reject | None:
     return full
 
 
-# Rejections are remembered: a Runtime's Pods are alike, and formatting a message takes time.
+# Rejections are cached, because the Pods of a Runtime are alike and formatting a message takes time.
 @lru_cache(maxsize=1024)
 def _full(resource: str, used: int, asked: int, limit: int | Fraction) -> Reject:
     return Reject(INSUFFICIENT_CAPACITY, f"{resource}: {used} in use + {asked} requested > {_decimal(limit)}")
@@ -93,7 +93,7 @@ def _too_small(resource: str, asked: int, limit: int | Fraction | None) -> Rejec
 
 
 def _decimal(amount: int | Fraction) -> str:
-    """Return an amount as in `4.096`, where a fraction would be written as `512/125`."""
+    """Format an amount as a decimal number, such as `4.096` instead of `512/125`."""
     return f"{Decimal(amount.numerator) / amount.denominator:f}"
 
 

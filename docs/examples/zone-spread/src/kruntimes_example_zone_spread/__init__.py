@@ -26,7 +26,7 @@ Watched = Mapping[str, Mapping[str, Any]]
 
 
 def zone_of_node(node: Mapping[str, Any]) -> Any:
-    """Return the little that the plugin keeps of a Node: its zone, or None."""
+    """Return the zone of a Node, or None. The watch keeps nothing else of the Node."""
     return node["metadata"].get("labels", {}).get(ZONE)
 
 
@@ -76,7 +76,7 @@ class ZoneSpread:
 
     @hookimpl
     def prefilter(self, labels: LabelSet, snapshot: Snapshot, watched: Watched) -> FrozenMap[str, int] | None:
-        """The Runs of the same application in each zone; None for a Run without the label."""
+        """Count the Runs of the same application in each zone. Return None if the Run lacks the label."""
         application = labels.get(self.label)
         if application is None:
             return None
@@ -85,11 +85,11 @@ class ZoneSpread:
 
     @hookimpl
     def score(self, pod: RuntimePod, state: FrozenMap[str, int] | None, watched: Watched) -> int:
-        """Fewer is better, and more must be better: hence the minus."""
+        """Return the negated count of the Pod's zone, because the highest score wins."""
         return -state.get(zone_of(pod, watched), 0) if state else 0
 
     @hookimpl
     def normalize(self, scores: Sequence[int]) -> list[int]:
-        """100 for the emptiest of the zones, 0 for the fullest; 0 for all when they are alike."""
+        """Scale the scores from 0 for the fullest zone to 100 for the emptiest, or give 0 if all tie."""
         fullest, spread = min(scores), max(scores) - min(scores)
         return [(score - fullest) * 100 // spread if spread else 0 for score in scores]
