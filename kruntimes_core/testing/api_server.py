@@ -46,7 +46,7 @@ class ServedApi:
     """The path of a kubeconfig for kubectl, a client library or `kruntimes scheduler`."""
 
     def create(self, obj: ObjectDict) -> ObjectDict:
-        """Create an object, and then write its status if it has one. Returns it with the server's UID."""
+        """Create an object, write its status if it has one, and return it with the server's UID."""
         metadata = {key: value for key, value in obj["metadata"].items() if key != "resourceVersion"}
         path = _path(obj["kind"], metadata.get("namespace", NAMESPACE))
         made = self._request("POST", path, obj | {"metadata": metadata})
@@ -60,6 +60,7 @@ class ServedApi:
         return self._request("GET", f"{_path(kind, namespace)}/{name}")
 
     def _request(self, method: str, path: str, body: ObjectDict | None = None) -> ObjectDict:
+        """Send a request and return the decoded response. Raise `ValueError` if the server refuses it."""
         media_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
         with closing(HTTPConnection(self.url.removeprefix("http://"), timeout=_SECONDS)) as connection:
             connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": media_type})
@@ -72,13 +73,17 @@ class ServedApi:
 
 
 def _path(kind: str, namespace: str) -> str:
+    """Return the URL path of the collection that has the objects of this kind."""
     namespaces = f"/{_GROUPS.get(kind, f'apis/{API_VERSION}')}/namespaces"
     return namespaces if kind == "Namespace" else f"{namespaces}/{namespace}/{kind.lower()}s"
 
 
 @contextmanager
 def serve_api(folder: Path) -> Iterator[ServedApi]:
-    """A server with the CRDs and the namespace `team-a`, until the block ends. folder: for its kubeconfig."""
+    """Run an API server with the CRDs and the namespace `team-a` until the block ends.
+
+    Its kubeconfig is written into `folder`.
+    """
 
     @asynccontextmanager
     async def served() -> AsyncIterator[ServedApi]:

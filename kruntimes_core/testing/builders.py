@@ -37,11 +37,11 @@ NAMESPACE = "team-a"
 RUNTIME = "py"
 NOW = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 _LONGEST_SECONDS = 2**63 // 10**9
-"""Of a duration in the API."""
+"""The longest duration that the API can store."""
 
 
 def matching(labels: Mapping[str, str] | None = None, /, **more: str) -> LabelSelector:
-    """A selector for Runs that have all the given labels, as in `matching(app="db")`.
+    """Build a selector that requires all these labels, as in `matching(app="db")`.
 
     Pass a mapping for keys that are not Python names, such as `app.kubernetes.io/name`.
     """
@@ -55,7 +55,7 @@ def make_affinity(
     preferred: Iterable[tuple[int, LabelSelector]] = (),
     preferred_anti: Iterable[tuple[int, LabelSelector]] = (),
 ) -> Affinity:
-    """`spec.affinity` from selectors; preferred terms are pairs of a weight (1..100) and a selector."""
+    """Build an `Affinity` from selectors. A preferred term pairs a weight (1..100) with a selector."""
     return Affinity(
         required=tuple(
             AffinityTerm(selector) for selector in members_of("required", required, LabelSelector)
@@ -87,7 +87,7 @@ def make_run(
     max_attempts: int = 1,
     function: bool = False,
 ) -> Run:
-    """A `Run`. By default, its UID is `uid-<name>` and it requests one slot. `timeout` is in seconds."""
+    """Build a `Run`, by default with the UID `uid-<name>` and one slot. `timeout` is in seconds."""
     return Run(
         namespace=namespace,
         name=name,
@@ -107,7 +107,7 @@ def make_run(
 
 
 def checked_timeout(seconds: float) -> float:
-    """Refuse what the scheduler would read as no timeout."""
+    """Return the timeout, or raise an error if the scheduler would read it as no timeout."""
     if isinstance(seconds, bool) or not isinstance(seconds, int | float):
         refuse("the timeout", seconds, "a number of seconds")
     if not 1e-6 <= seconds <= _LONGEST_SECONDS:
@@ -116,7 +116,7 @@ def checked_timeout(seconds: float) -> float:
 
 
 def make_usage(*runs: Run) -> Usage:
-    """The argument `usage` of `admit` while these Runs are active."""
+    """Build the `usage` that `admit` gets while these Runs are active."""
     usage = NO_USAGE
     for run in members_of("the Runs", runs, Run):
         usage = usage.changed_by(run.labels, run.request, 1)
@@ -124,7 +124,7 @@ def make_usage(*runs: Run) -> Usage:
 
 
 def make_targets(label_sets: Iterable[Mapping[str, str]] = ()) -> Targets:
-    """One target for each mapping of labels; targets with equal labels are counted together."""
+    """Build one target for each mapping of labels. Equal targets are counted together."""
     if isinstance(label_sets, str | Mapping):
         refuse("the targets", label_sets, "a list of mappings of labels, one for each Run")
     return Targets(Counter(LabelSet(labels) for labels in label_sets))
@@ -146,7 +146,7 @@ def make_pod(
     latest_ends: Iterable[tuple[datetime, Mapping[str, int]]] = (),
     runs: Iterable[ActiveRun] = (),
 ) -> RuntimePod:
-    """A `RuntimePod`, which by default is available and has two slots.
+    """Build a `RuntimePod`, by default an available one with two slots.
 
     `targets` has the labels of each Run on the Pod, and does not change `usage`. `latest_ends` has a time and
     a request for each Run with a timeout. Such a Run started at the kit's initial time, or a minute before
@@ -176,6 +176,7 @@ def make_pod(
 
 
 def _ending_at(end: datetime, request: Mapping[str, int]) -> ActiveRun:
+    """Build an active Run whose latest end is `end`. For `END_OF_TIME`, the Run has no timeout."""
     if end in (END_OF_TIME, END_OF_TIME.replace(tzinfo=None)):
         return ActiveRun(request=Request(request), started=NOW)
     started = NOW if end > NOW else end - timedelta(minutes=1)
@@ -192,7 +193,7 @@ def make_workspace(
     bound_pod: str | None = "py-0",
     binding_implemented: bool = True,
 ) -> Workspace:
-    """A PersistentWorkspace, by default bound to the Pod `py-0`."""
+    """Build a `Workspace`, by default bound to the Pod `py-0`."""
     return Workspace(
         namespace=namespace,
         name=name,
@@ -212,7 +213,7 @@ def make_snapshot(
     workspaces: Iterable[Workspace] = (),
     now: datetime = NOW,
 ) -> Snapshot:
-    """A `Snapshot` of these Pods of one Runtime, with their targets.
+    """Build a `Snapshot` of one Runtime's Pods and their targets.
 
     `elsewhere` has the labels of further targets, on Pods of other Runtimes. Raises `ValueError` for a Pod of
     another Runtime or namespace, and for two Pods or workspaces with the same name.

@@ -43,7 +43,7 @@ from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_
 
 
 class RunFields(TypedDict, total=False):
-    """What a test may say about a new Run; except for `source`, the fields are those of `make_run`."""
+    """The fields that a test may set for a new Run. Except for `source`, they are as in `make_run`."""
 
     labels: Mapping[str, str]
     annotations: Mapping[str, str]
@@ -51,7 +51,7 @@ class RunFields(TypedDict, total=False):
     affinity: Affinity
     workspace: str | None
     timeout: float | None
-    """Seconds. It ends no Run: only `Cluster.end` does."""
+    """The timeout in seconds. It does not end the Run: only `Cluster.end` does."""
     max_attempts: int
     attempt: int
     function: bool
@@ -139,7 +139,7 @@ class Cluster:
     """
 
     def __init__(self, *, reuse: bool = True) -> None:
-        """With `reuse=False`, the scheduler calls the hooks for each decision and reuses no result."""
+        """Create an empty cluster. With `reuse=False`, the scheduler reuses no result of a hook."""
         self._plugins = {plugin.name: plugin for plugin in supplied_plugins()}
         self._scheduler = _FeedingScheduler(profiles_of(*self._plugins.values()), reuse=reuse)
         self._scheduler.engine.journal.listeners.append(self._decided)
@@ -383,7 +383,7 @@ class Cluster:
         return self._scheduler.now.wall
 
     def run(self, name: str) -> Placement:
-        """The current `Placement` of a Run."""
+        """Return a Run's current `Placement`."""
         self.settle()
         namespace = self._namespace(RUNS, name)
         status = self._scheduler.status(name, namespace)
@@ -398,13 +398,13 @@ class Cluster:
         return Placement(name, phase, pod, reason, message, decision)
 
     def pod(self, name: str) -> RuntimePod:
-        """A Pod as hooks see it now, with its usage and targets."""
+        """Return a Pod as hooks see it now, with usage and targets."""
         namespace = self._namespace(PODS, name)
         runtime = self._scheduler.server.get(PODS, namespace, name)["metadata"]["labels"]["runtime"]
         return self.snapshot(runtime, namespace).pods[name]
 
     def snapshot(self, runtime: str = RUNTIME, namespace: str = NAMESPACE) -> Snapshot:
-        """All Pods of a Runtime, and the targets and workspaces, as hooks see them now."""
+        """Return a Runtime's Pods, the targets and the workspaces as hooks see them now."""
         self.settle()
         return self._scheduler.engine.cache.snapshot(namespace, runtime, self.now)
 
@@ -429,9 +429,10 @@ class Cluster:
         self.settle()
         return {hold.run.name: hold.pod.name for hold in self._scheduler.engine.holds.all()}
 
-    # Inside
+    # Helpers
 
     def _reload(self) -> None:
+        """Give the engine the current plugins, and list the existing objects for any new watch."""
         self._scheduler.engine.reload(profiles_of(*self._plugins.values()), self._scheduler.now)
         if self._scheduler.engine.watches.unlisted:
             own = [obj for kind in (RUNS, PODS, WORKSPACES) for obj in self._scheduler.server.all(kind)]
@@ -439,6 +440,7 @@ class Cluster:
         self.settle()
 
     def _replace(self, identity: tuple[str, str, str], obj: ObjectDict | None) -> None:
+        """Store an applied object, or delete it if `obj` is None, and pass the change to the watches."""
         former = self._objects.pop(identity, None)
         if obj is not None:
             self._objects[identity] = obj
@@ -451,6 +453,7 @@ class Cluster:
             self._errors.append(decision.error)
 
     def _add_run(self, name: str, on: RuntimePod | None = None, /, **fields: Unpack[RunFields]) -> None:
+        """Check the fields and create a Run. It is Pending, unless `on` is a Pod on which it runs."""
         for unknown in fields.keys() - RunFields.__annotations__.keys():
             raise TypeError(f"a Run has no {unknown!r}{did_you_mean(unknown, RunFields.__annotations__)}")
         timeout = fields.get("timeout")
@@ -486,6 +489,7 @@ class Cluster:
         self._scheduler.server.create(after_steps(run, self.now, *steps))
 
     def _new_uid(self, kind: str, name: object, namespace: str) -> str:
+        """Register the name of a new Run or Pod, and return a UID for it. The name must be free."""
         if not isinstance(name, str):
             raise TypeError(f"{name!r} is not the name of a {kind}: give each name as a separate string")
         if name in self._namespaces[kind]:
@@ -501,7 +505,7 @@ class Cluster:
 
 
 def _texts(name: str, given: Mapping[str, str] | None) -> ObjectDict:
-    """The field of an object; an API server leaves an empty one out."""
+    """Check a field such as `labels`, and return `{name: given}`. Omit an empty one, as the API does."""
     check_texts(name, mapping(name, given))
     return {name: dict(given)} if given else {}
 
@@ -510,7 +514,7 @@ def _stored_source(source: Mapping[str, str], spec: ObjectDict) -> ObjectDict:
     """Return `source` as an API server stores it in a Run with this `spec`, or raise `ValueError`."""
     run = run_object(spec=spec | {"source": json.loads(json.dumps(dict(mapping("source", source))))})
     del run["metadata"]["resourceVersion"]
-    # The cluster's own server stores what a test creates without judging it.
+    # The cluster's own server does not validate what a test creates, so use a separate one.
     api = ObjectTracker().api
     try:
         stored: ObjectDict = api.create(api.resources.named("runs"), NAMESPACE, run).object["spec"]["source"]
@@ -526,7 +530,7 @@ def _is_bind(write: Write) -> bool:
 
 
 def _refuse_bind(scheduler: VirtualScheduler, write: Write) -> WriteResponse:
-    """A fault that lets waiting messages through until the bind comes."""
+    """Refuse the write if it is a bind. Otherwise apply it, and set this fault again for the next write."""
     if _is_bind(write):
         return Refused(HTTPStatus.FORBIDDEN)
     scheduler.disturb(write.name, _refuse_bind)

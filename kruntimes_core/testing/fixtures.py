@@ -18,13 +18,13 @@ if TYPE_CHECKING:
 
 @pytest.fixture
 def cluster() -> Cluster:
-    """An empty cluster in virtual time, with the real engine and the supplied plugins."""
+    """An empty cluster in virtual time, with the real engine and the supplied plugins."""  # noqa: D401
     return Cluster()
 
 
 @pytest.fixture
 def api_server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ServedApi]:
-    """The embedded API server over HTTP, with the CRDs and a kubeconfig. No scheduler runs on it."""
+    """The embedded API server over HTTP, with the CRDs and a kubeconfig. No scheduler runs on it."""  # noqa: D401
     # Imported here, because aiohttp takes longer to import than most tests of a plugin take to run.
     from kruntimes_core.testing.api_server import serve_api
 

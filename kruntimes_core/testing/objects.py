@@ -31,7 +31,7 @@ _CONDITION_STATUSES = ("True", "False", "Unknown")
 
 
 def time_text(time: datetime) -> str:
-    """A time as the API writes it: UTC, whole seconds, `Z`. Raises `ValueError` for a time without a zone."""
+    """Format a time as the API does, in UTC and whole seconds. Raise `ValueError` if it has no zone."""
     return format_time(time)
 
 
@@ -54,7 +54,7 @@ def _metadata(
 def condition_object(
     kind: str, status: bool | str = True, *, reason: str = "Test", message: str = "", since: datetime = NOW
 ) -> ObjectDict:
-    """A condition of type `kind` as JSON. `status` is a bool or `Unknown`."""
+    """Build a `kind` condition as JSON. `status` is a bool or `Unknown`."""
     if type(status) is not bool and status not in _CONDITION_STATUSES:
         refuse("the status of a condition", status, "True, False or 'Unknown'")
     return condition(kind, str(status), reason, message, since)
@@ -63,7 +63,7 @@ def condition_object(
 def term_object(
     labels: Mapping[str, str] | None = None, *, expressions: Iterable[ObjectDict] = ()
 ) -> ObjectDict:
-    """An affinity term as JSON. Each of the `expressions` has `key`, `operator` and `values`."""
+    """Build an affinity term as JSON. Each expression has `key`, `operator` and `values`."""
     if labels:
         check_texts("matchLabels", mapping("matchLabels", labels))
     return build_term(labels or {}, members_of("the expressions", expressions, dict))
@@ -76,7 +76,7 @@ def affinity_object(
     preferred: Iterable[tuple[int, ObjectDict]] = (),
     preferred_anti: Iterable[tuple[int, ObjectDict]] = (),
 ) -> ObjectDict:
-    """`spec.affinity` as JSON, from the results of `term_object`. A preferred term is `(weight, term)`."""
+    """Build `spec.affinity` as JSON from `term_object` results. A preferred term is `(weight, term)`."""
     return omit_empty(
         runAffinity=_terms(required, preferred), runAntiAffinity=_terms(required_anti, preferred_anti)
     )
@@ -111,7 +111,7 @@ def run_object(
     status: Mapping[str, Any] | None = None,
     metadata: Mapping[str, Any] | None = None,
 ) -> ObjectDict:
-    """A Run with an inline task, as JSON. It is Pending, or Running if you give a `pod`.
+    """Build a Run with an inline task as JSON. It is Pending, or Running if given a `pod`.
 
     `phase` overrides that, and `pod_uid` is `uid-<pod>` by default. In `requests`, integer types become `int`
     and other values are not checked, so that a test can give bad ones. `metadata`, `spec` and `status` add or
@@ -151,7 +151,7 @@ def pod_object(
     node: str = "node-1",
     metadata: Mapping[str, Any] | None = None,
 ) -> ObjectDict:
-    """A Runtime Pod as JSON, whose last heartbeat was at `probed_at`.
+    """Build a Runtime Pod as JSON, with its last heartbeat at `probed_at`.
 
     For a live scheduler, give the present time. `capacity` maps resources to quantities or whole numbers,
     which the Pod advertises as annotations. By default it advertises none.
@@ -185,7 +185,7 @@ def workspace_object(
     bound_pod: str | None = "py-0",
     metadata: Mapping[str, Any] | None = None,
 ) -> ObjectDict:
-    """A PersistentWorkspace as JSON, by default bound to the Pod `py-0`."""
+    """Build a PersistentWorkspace as JSON, by default bound to `py-0`."""
     status: ObjectDict = {"phase": phase}
     if bound_pod is not None:
         status["boundPod"] = bound_pod

@@ -1,4 +1,9 @@
-"""Decides when the Runs of a `Cluster` take the steps of `run_life`, in virtual time."""
+"""Plays the part of the platform for the Runs of a `Cluster`, in virtual time.
+
+`run_life` computes the status of a Run after each step, and this module decides when the step happens. A
+bound Run starts when time passes, and its attempt ends when the test says so. Timers begin the retries, and
+notice that the Pod of a Run was deleted.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +38,7 @@ class PlatformSteps:
         self._server.api.observers.append(self._observe)
 
     def start_runs(self) -> bool:
-        """Start the Scheduled Runs whose Pods exist. Returns whether there were any."""
+        """Start the Scheduled Runs whose Pods exist, and return whether there were any."""
         runs = [self._get(key) for key in self._scheduled]
         self._scheduled.clear()
         starting = [run for run in runs if run["status"]["phase"] == "Scheduled" and self._has_pod(run)]
@@ -64,11 +69,13 @@ class PlatformSteps:
             self._end_attempt(run, phase)
 
     def _end_attempt(self, run: ObjectDict, phase: str) -> None:
+        """End the running attempt in this phase, and set a timer if the Run is to be retried."""
         run = self._take(run, _ENDS[phase])
         if run_life.awaits_retry(run):
             self._scheduler.later(run_life.backoff_seconds(run), partial(self._retry, run, phase))
 
     def _retry(self, failed: ObjectDict, phase: str) -> None:
+        """Begin the next attempt, unless the Run or its Pod is gone, or its status has changed since."""
         if not self._server.exists(RUNS, *_key(failed)):
             return
         run = self._get(_key(failed))
@@ -79,6 +86,7 @@ class PlatformSteps:
                 self._end_attempt(run, phase)
 
     def _observe(self, write: AcceptedWrite) -> None:
+        """Track the Runs that are bound, and set a timer for the Runs of a Pod that is deleted."""
         if write.plural == "runs" and write.after and write.after["status"]["phase"] == "Scheduled":
             self._scheduled[_key(write.after)] = None
         elif write.plural == "runs" and write.before and write.after is None:
@@ -87,6 +95,7 @@ class PlatformSteps:
             self._scheduler.later(_REAPER_SECONDS, partial(self._reap, write.before["metadata"]["uid"]))
 
     def _reap(self, pod_uid: str) -> None:
+        """Mark each Running Run of a deleted Pod as having lost its Pod."""
         for run in list(self._server.all(RUNS)):
             if (run["status"]["phase"], run["status"].get("assignedPodUID")) == ("Running", pod_uid):
                 self._take(run, run_life.lose_pod)
@@ -100,6 +109,7 @@ class PlatformSteps:
         return self._server.get(RUNS, *key)
 
     def _take(self, run: ObjectDict, *steps: Step) -> ObjectDict:
+        """Replace the Run's status with the status after these steps, and return the stored Run."""
         status = after_steps(run, self._scheduler.now.wall, *steps)["status"]
         return self._server.change(RUNS, *_key(run), {"status": dict.fromkeys(run["status"]) | status})
 

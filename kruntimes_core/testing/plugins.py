@@ -30,12 +30,15 @@ _ENTRY = ("plugins", "enabled", 0)
 
 
 def installed_plugins() -> tuple[str, ...]:
-    """The names that `kruntimes plugins list` shows: of all installed plugins, active or not."""
+    """Return the names of all installed plugins, as `kruntimes plugins list` shows them."""
     return PluginRegistry().names
 
 
 def find_plugin(plugin: object) -> tuple[PluginRegistry, str]:
-    """The registry of a plugin, and its name there. plugin: a name, or what an entry point could name."""
+    """Return a registry for the plugin, and the plugin's name in it.
+
+    `plugin` is the name of an installed plugin, or a class, module or object with hooks.
+    """
     if isinstance(plugin, str):
         return _installed(*sys.path), plugin
     registry = PluginRegistry(())
@@ -46,7 +49,10 @@ def find_plugin(plugin: object) -> tuple[PluginRegistry, str]:
 
 @lru_cache(maxsize=1)
 def _installed(*path: str) -> PluginRegistry:
-    """Remembered for a `sys.path`, because reading all metadata takes longer than a test."""
+    """Return the registry of the installed plugins.
+
+    It is cached until `sys.path` changes, because reading all metadata takes longer than a test.
+    """
     return PluginRegistry()
 
 
@@ -77,7 +83,7 @@ def active_plugin(
 
 
 def supplied_plugins() -> list[ActivePlugin]:
-    """New instances of the supplied plugins that are installed, in their order.
+    """Build new instances of the supplied plugins that are installed, in their order.
 
     The tests of a plugin need only `kruntimes-core`: a missing RuntimePodAvailability gets a stand-in.
     """
@@ -94,11 +100,16 @@ _Needs = tuple[Request, str | None, tuple[LabelSelector, ...]]
 
 
 def _needs(request: Request, affinity: Affinity, workspace: Workspace | None) -> _Needs:
+    """Collect what the stand-in for RuntimePodAvailability needs to know about a Run."""
     bound_pod = workspace.bound_pod if workspace and workspace.phase is WorkspacePhase.BOUND else None
     return request, bound_pod, tuple(term.selector for term in affinity.required)
 
 
 def _fit(pod: RuntimePod, state: _Needs) -> Reject | None:
+    """Reject a Pod that is unavailable, drained or full, as RuntimePodAvailability does.
+
+    A retired Pod that is still in use accepts the Runs that a workspace or required affinity ties to it.
+    """
     request, bound_pod, selectors = state
     closed = pod.drained
     if is_retired(pod.labels):
@@ -120,7 +131,7 @@ def fake_plugin(
     watches: Mapping[str, Watch] | None = None,
     **hooks: Callable[..., Any],
 ) -> ActivePlugin:
-    """A plugin whose hooks are the given functions, each with the arguments that it takes.
+    """Build a plugin whose hooks are the given functions. Each gets the arguments that it takes.
 
     reasons: CamelCase names; the message of each is "waiting for <name>".
     """
@@ -142,5 +153,5 @@ def fake_plugin(
 
 
 def profiles_of(*plugins: ActivePlugin) -> Profiles:
-    """One profile for all Runs, with these plugins in this order."""
+    """Build a single profile for all Runs, with these plugins in this order."""
     return Profiles((Profile(plugins=plugins),))

@@ -59,14 +59,14 @@ _TIMEOUTS = (1, 60, _YEAR_SECONDS)
 
 
 def label_sets(keys: Sequence[str] = _KEYS, values: Sequence[str] = _VALUES) -> st.SearchStrategy[LabelSet]:
-    """Labels with some of these keys, each with one of these values."""
+    """Draw labels with some of these keys and any of these values."""
     return st.fixed_dictionaries({}, optional=dict.fromkeys(keys, st.sampled_from(values))).map(LabelSet)
 
 
 def selectors(
     keys: Sequence[str] = _KEYS, values: Sequence[str] = _VALUES
 ) -> st.SearchStrategy[LabelSelector]:
-    """Selectors of one or two requirements on such labels, with all four operators."""
+    """Draw a selector of one or two requirements on such labels, with any operator."""
     key = st.sampled_from(keys)
     some = st.frozensets(st.sampled_from(values), min_size=1)
     by_value = st.builds(Requirement, key, st.sampled_from([Operator.IN, Operator.NOT_IN]), some)
@@ -75,7 +75,7 @@ def selectors(
 
 
 def affinities(keys: Sequence[str] = _KEYS, values: Sequence[str] = _VALUES) -> st.SearchStrategy[Affinity]:
-    """An `Affinity` with up to two terms of each of the four kinds."""
+    """Draw an `Affinity` with up to two terms of each kind."""
     terms = st.lists(selectors(keys, values), max_size=2)
     weighted = st.lists(st.tuples(st.integers(1, 100), selectors(keys, values)), max_size=2)
     return st.builds(
@@ -84,16 +84,17 @@ def affinities(keys: Sequence[str] = _KEYS, values: Sequence[str] = _VALUES) -> 
 
 
 def requests(resources: Iterable[str] = _RESOURCES) -> st.SearchStrategy[Request]:
-    """A `Request` for `runs` and some of these resources. Amounts are small, or sometimes 2^63-1."""
+    """Draw a `Request` for `runs` and some of these resources. Amounts are small or 2^63-1."""
     return _amounts(resources, 1, 1, 1, 2, 3, _LARGEST).map(Request)
 
 
 def capacities(resources: Iterable[str] = _RESOURCES) -> st.SearchStrategy[Capacity]:
-    """A `Capacity` of `runs` and some of these resources. Amounts are small, fractional or 2^63-1."""
+    """Draw a `Capacity` of `runs` and some of these resources. Amounts are small, fractional or 2^63-1."""
     return _amounts(resources, 2, 1, 3, 4, 8, Fraction(5, 2), _LARGEST).map(Capacity)
 
 
 def _amounts(resources: Iterable[str], *amounts: int | Fraction) -> st.SearchStrategy[Any]:
+    """Draw one of the amounts for `runs` and for some resources. A repeated amount is more likely."""
     amount = st.sampled_from(amounts)
     return st.fixed_dictionaries(
         {"runs": amount}, optional={name: amount for name in resources if name != "runs"}
@@ -101,7 +102,7 @@ def _amounts(resources: Iterable[str], *amounts: int | Fraction) -> st.SearchStr
 
 
 def runs(**fields: st.SearchStrategy[Any]) -> st.SearchStrategy[Run]:
-    """A `Run`. `fields` are strategies for arguments of `make_run`, as in `labels=label_sets(["team"])`."""
+    """Draw a `Run`. `fields` are strategies for `make_run`, as in `labels=label_sets(["team"])`."""
     defaults: dict[str, st.SearchStrategy[Any]] = {
         "name": st.integers(0, 999).map("run-{}".format),
         "labels": label_sets(),
@@ -119,7 +120,7 @@ def runs(**fields: st.SearchStrategy[Any]) -> st.SearchStrategy[Run]:
 
 @st.composite
 def pods(draw: st.DrawFn, /, **fields: st.SearchStrategy[Any]) -> RuntimePod:
-    """A `RuntimePod`, which may be unavailable or overcommitted.
+    """Draw a `RuntimePod`, which may be unavailable or overcommitted.
 
     `fields` are strategies for arguments of `make_pod`. Unless you give `usage`, the Pod has one entry in
     `runs` for each target, and its usage is the sum of their requests.
@@ -152,7 +153,7 @@ def _active_runs(resources: Iterable[str]) -> st.SearchStrategy[ActiveRun]:
 
 
 def workspaces() -> st.SearchStrategy[Workspace]:
-    """The workspace `ws` in each phase that the API has, of this Runtime or another."""
+    """Draw the workspace `ws` in any phase of the API, of this Runtime or another."""
     phases = [WorkspacePhase.BOUND, WorkspacePhase.PENDING, WorkspacePhase.LOST, WorkspacePhase.RELEASED]
     return st.builds(
         make_workspace,
@@ -165,7 +166,7 @@ def workspaces() -> st.SearchStrategy[Workspace]:
 
 @st.composite
 def snapshots(draw: st.DrawFn, /, *, max_pods: int = 5, **fields: st.SearchStrategy[Any]) -> Snapshot:
-    """A `Snapshot` of up to `max_pods` Pods, named `py-0` and so on. `fields` are as for `pods`."""
+    """Draw a `Snapshot` of up to `max_pods` Pods, named `py-0` and so on. `fields` are as for `pods`."""
     names = [f"py-{number}" for number in range(draw(st.integers(0, max_pods)))]
     return make_snapshot(
         *(draw(pods(name=st.just(name), **fields)) for name in names),
@@ -207,7 +208,7 @@ def histories(
     resources: Sequence[str] = (),
     max_steps: int = 30,
 ) -> list[Step]:
-    """A list of steps for an empty cluster.
+    """Draw a list of steps for an empty cluster.
 
     Pods and Runs come and go, readiness changes, binds are refused, and time passes. `labels` is the strategy
     for the labels of Pods and Runs. By default, Runs have no `affinity`, and there are no `resources` other
@@ -235,7 +236,7 @@ def histories(
     ]
     history = _History()
     history.add_pod(draw(new_pod))
-    # By a count, because hypothesis keeps lists so short that a Pod is seldom full.
+    # Draw the number of steps, because hypothesis keeps lists so short that a Pod is seldom full.
     for _ in range(draw(st.integers(0, max_steps - 1))):
         method = draw(st.sampled_from(methods))
         if method == "pods":
@@ -257,7 +258,7 @@ class _History:
         self._submitted = 0
 
     def add_pod(self, fields: Mapping[str, Any]) -> None:
-        # The first free name, so that a deleted Pod comes back under its name.
+        # Take the first free name, so that a deleted Pod comes back under its name.
         name = next(name for number in count() if (name := f"py-{number}") not in self._pods)
         self._pods.append(name)
         self.steps.append(Step("pods", (name,), fields))
@@ -268,6 +269,7 @@ class _History:
         self.steps.append(Step(method, (self._runs[-1],), fields))
 
     def change(self, method: str, draw: st.DrawFn) -> None:
+        """Add a step that creates nothing. Skip it if it needs a Pod or a Run and there is none."""
         names = self._runs if method == "end" else self._pods
         if method == "advance":
             self.steps.append(Step(method, (draw(st.sampled_from([1, 5, 61])),)))

@@ -1,4 +1,4 @@
-"""Conformance: whether a plugin keeps the contract of the hooks, found out by calling and watching it."""
+"""Checks whether a plugin keeps the contract of the hooks, by calling the hooks and observing them."""
 
 from kruntimes_core.testing.conformance.contract import PluginContract
 from kruntimes_core.testing.conformance.report import Check, CheckStatus, ConformanceReport, Finding

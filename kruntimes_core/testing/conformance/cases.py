@@ -54,7 +54,7 @@ _STAYS = ((None, False), (timedelta(hours=1), False), (None, True))
 """The timeout of a Run on a Pod, and whether it is a function."""
 
 _Variant = tuple[str, dict[str, Any]]
-"""What is special about an object in words, and the arguments of its builder."""
+"""A description of what is special about an object, and the arguments for its builder."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,18 +66,23 @@ class Vocabulary:
     resources: tuple[str, ...] = ()
     words: tuple[str, ...] = ()
     names: tuple[str, ...] = ()
-    """Of namespaces, Runtimes and nodes."""
+    """The names to try for namespaces, Runtimes and nodes."""
     fields: tuple[str, ...] = ()
     """The keys for the labels, annotations and data of watched objects."""
 
     @property
     def values(self) -> list[str]:
-        """What each key is tried with."""
+        """The values with which each key is tried."""
         return list(dict.fromkeys([*_ODD_VALUES, *self.words]))
 
     @classmethod
     def of(cls, keys: Collection[tuple[type, str]], texts: Sequence[str], attributes: set[str]) -> Vocabulary:
-        """keys: each with the type of the mapping in which it was looked up. attributes: those it reads."""
+        """Build the vocabulary from what was observed in the calls of a plugin.
+
+        keys: the keys that it looked up, each with the type of the mapping.
+        texts: the strings in its code and its arguments.
+        attributes: the names of the attributes that its code reads.
+        """
         # A hook that scans keys for a prefix, such as `acme.io/`, makes no lookup that we could observe.
         searched = [f"{text}x" for text in texts if "/" in text and text[-1] in "/.-"]
         keys = [*keys, *((kind, key) for key in searched for kind in (LabelSet, FrozenMap))]
@@ -100,7 +105,7 @@ class Vocabulary:
 
 
 def _names(texts: Iterable[str]) -> tuple[str, ...]:
-    """The texts that are valid as an object's name. A prefix such as `spot-`, or a suffix, is completed."""
+    """Select the texts that are valid names. A prefix such as `spot-`, or a suffix, is completed first."""
     completed = (re.sub("^(?=-)|(?<=-)$", "x", text) for text in texts)
     return _first(_MOST_WORDS, filter(is_dns_1035_label, completed))
 
@@ -112,7 +117,10 @@ def _first(number: int, texts: Iterable[str]) -> tuple[str, ...]:
 
 @dataclass(frozen=True, slots=True)
 class Case:
-    """One Run with the Pods that it may choose from. about, about_pods: what is special about them."""
+    """One Run with the Pods that it may choose from.
+
+    For the example in a finding, `about` describes the Run, and `about_pods` describes each Pod by its name.
+    """
 
     number: int
     run: Run
@@ -121,7 +129,7 @@ class Case:
     about: str
     about_pods: Mapping[str, str]
     about_objects: str = ""
-    """What the values of the plugin's watches were kept of; empty if there are none."""
+    """A description of the objects that the plugin's watches have kept values of, if there are any."""
 
     @property
     def arguments(self) -> dict[str, Any]:
@@ -146,13 +154,13 @@ class Case:
         return replace(self, snapshot=replace(self.snapshot, now=self.snapshot.now + delay))
 
     def example(self, pod: RuntimePod | None = None) -> str:
-        """The Run, and one of the Pods, in words."""
+        """Describe the Run, the given Pod and the watched objects, as the example of a finding."""
         parts = (f"a Run {self.about}", pod and f"a Pod {self.about_pods[pod.name]}", self.about_objects)
         return "; ".join(part for part in parts if part)
 
 
 def make_cases(vocabulary: Vocabulary) -> list[Case]:
-    """The cases for a plugin, the plainest first. Equal vocabularies give equal cases."""
+    """Build the cases for a plugin, the plainest first. Equal vocabularies give equal cases."""
     chance = Random(0)  # noqa: S311 - test data
     marked = list(_marked(vocabulary, chance))
     runs = list(_runs(vocabulary))
@@ -176,6 +184,7 @@ def make_cases(vocabulary: Vocabulary) -> list[Case]:
 
 
 def _built(*variants: _Variant) -> list[tuple[str, RuntimePod]]:
+    """Build the Pod of each variant, and pair it with its description."""
     return [
         (about, make_pod(**{"node": "node-1", "runs": active_runs(fields.get("usage", {})), **fields}))
         for about, fields in variants
@@ -194,6 +203,7 @@ def active_runs(usage: Mapping[str, int]) -> list[ActiveRun]:
 
 
 def _case(number: int, run: _Variant, variants: Sequence[tuple[str, RuntimePod]]) -> Case:
+    """Build a case from a Run and its Pods. The time moves on by five hours with each `number`."""
     # Names and UIDs repeat from case to case, as those of Pods that change do.
     pods = [
         replace(pod, name=pod.name.replace("py-0", f"py-{place}"), uid=f"uid-py-{place}")
@@ -216,7 +226,11 @@ def _case(number: int, run: _Variant, variants: Sequence[tuple[str, RuntimePod]]
 
 
 def _marked(vocabulary: Vocabulary, chance: Random) -> Iterator[_Variant]:
-    """Labels and annotations for both Runs and Pods: all keys with one value, each key alone, mixtures."""
+    """Yield variants with the plugin's labels and annotations, for both Runs and Pods.
+
+    First all keys have the same value, then each key stands alone, and then the values are mixed. Last come
+    annotations with values that no label can have.
+    """
     keys = [("labels", key) for key in vocabulary.labels] + [
         ("annotations", key) for key in vocabulary.annotations
     ]
@@ -231,6 +245,7 @@ def _marked(vocabulary: Vocabulary, chance: Random) -> Iterator[_Variant]:
 
 
 def _with(values: Mapping[tuple[str, str], str]) -> _Variant:
+    """Build a variant from values whose keys are `("labels", key)` or `("annotations", key)`."""
     fields: dict[str, Any] = {}
     for (kind, key), value in sorted(values.items()):
         fields.setdefault(kind, {})[key] = value

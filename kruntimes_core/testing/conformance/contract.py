@@ -34,7 +34,7 @@ class PluginContract:
     """The version that the tests are for, such as `"1.0"`. An older or incompatible kit fails a test."""
 
     def test_host_api(self) -> None:
-        """The installed kit has the contract of `host_api`, or a compatible later one."""
+        """Check that the installed kit has the contract of `host_api`, or a compatible later one."""
         if not SpecifierSet(f"~={self.host_api}").contains(HOST_API):
             raise AssertionError(
                 f"these tests are for host API {self.host_api}, but the installed kruntimes-core has"
@@ -42,62 +42,63 @@ class PluginContract:
             )
 
     def test_load(self) -> None:
-        """The scheduler loads and builds the plugin."""
+        """Check that the scheduler can load and build the plugin."""
         self._expect(Check.LOAD)
 
     def test_import(self) -> None:
-        """Its import is quick."""
+        """Check that the plugin's import is quick."""
         self._expect(Check.IMPORT)
 
     def test_objects(self) -> None:
-        """No hook raises for odd but legal objects."""
+        """Check that no hook raises for odd but legal objects."""
         self._expect(Check.OBJECTS)
 
     def test_answers(self) -> None:
-        """Results have the right types, ranges and lengths, and only declared reasons."""
+        """Check that results have the right types, ranges and lengths, and only declared reasons."""
         self._expect(Check.ANSWERS)
 
     def test_scores(self) -> None:
-        """Scores have an order, and `normalize_keeps_best` is true."""
+        """Check that scores can be ordered, and that a declared `normalize_keeps_best` is true."""
         self._expect(Check.SCORES)
 
     def test_purity(self) -> None:
-        """No hook uses a clock, randomness, a file or the network."""
+        """Check that no hook uses a clock, randomness, a file or the network."""
         self._expect(Check.PURITY)
 
     def test_globals(self) -> None:
-        """No hook changes a global or a class attribute."""
+        """Check that no hook changes a global or a class attribute."""
         self._expect(Check.GLOBALS)
 
     def test_mutation(self) -> None:
-        """No hook changes its arguments."""
+        """Check that no hook changes its arguments."""
         self._expect(Check.MUTATION)
 
     def test_determinism(self) -> None:
-        """Equal arguments give equal results."""
+        """Check that equal arguments give equal results."""
         self._expect(Check.DETERMINISM)
 
     def test_unreserve(self) -> None:
-        """`unreserve` gives back what `reserve` took, and is idempotent."""
+        """Check that `unreserve` gives back what `reserve` took, and is idempotent."""
         self._expect(Check.UNRESERVE)
 
     def test_threads(self) -> None:
-        """Two instances work side by side."""
+        """Check that two instances work side by side."""
         self._expect(Check.THREADS)
 
     def test_speed(self) -> None:
-        """A decision on 1,000 Pods is quick."""
+        """Check that a decision on 1,000 Pods is quick."""
         self._expect(Check.SPEED)
 
     def test_reuse(self) -> None:
-        """The plugin does not needlessly keep the scheduler from reusing results."""
+        """Check that the plugin does not needlessly keep the scheduler from reusing results."""
         self._expect(Check.REUSE)
 
     def test_template(self) -> None:
-        """Nothing is left of the template."""
+        """Check that nothing is left of the template."""
         self._expect(Check.TEMPLATE)
 
     def _expect(self, check: Check) -> None:
+        """Raise `AssertionError` with the findings if the plugin does not pass this check."""
         __tracebackhide__ = True
         report = self._report()
         if isinstance(report, InputError):
@@ -110,7 +111,10 @@ class PluginContract:
     @classmethod
     @cache
     def _report(cls) -> ConformanceReport | InputError:
-        """An error is remembered too: a hook that hangs takes its time limit only once."""
+        """Run all checks once for this class, and return the report or the error.
+
+        The error is cached too, so that only the first test waits for a hook that hangs.
+        """
         try:
             registry, name = find_plugin(cls.plugin)
             with closing(AttendedCalls(registry.current)) as calls:

@@ -1,4 +1,8 @@
-"""What a plugin costs on 1,000 Pods: its time in a first decision, and the calls that a second one saves."""
+"""Measures what a plugin costs on 1,000 Pods.
+
+The first decision starts with an empty result cache, and shows the speed of the hooks. Then one Pod changes,
+and the decision for an equal Run shows how many calls the cache cannot save.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,7 @@ from kruntimes_core.testing.plugins import profiles_of
 _PODS = 1_000
 _SLOTS = 8
 _SLOW_SECONDS = 0.2
-"""Processor time of one decision: five decisions a second. Hooks that log for each Pod need less."""
+"""A decision that takes more processor time gets a warning. Even hooks that log for each Pod need less."""
 _TOO_SLOW_SECONDS = 2.5
 """Half of the time after which the scheduler abandons a decision."""
 _CACHED = ("prefilter", "filter", "score")
@@ -40,7 +44,7 @@ REUSED_HOOKS = (*_CACHED, *GROUP_HOOKS, "admit", "postfilter")
 
 
 def check_cost(trial: Trial, played: Sequence[CaseResults]) -> None:
-    """Decide for one Run, and for an equal one after one Pod has changed, through the result cache."""
+    """Run the checks `speed` and `reuse`, with a Run and Pods like those of a typical case."""
     report = trial.report
     if trial.plugin.hooks.keys().isdisjoint(REUSED_HOOKS):
         report.skip(Check.SPEED, "no hook is called for each Pod")
@@ -84,6 +88,7 @@ def _gets_a_hold(results: CaseResults) -> bool:
 
 
 def _pod(like: RuntimePod, run: Run, runs: int) -> RuntimePod:
+    """Build a Pod that resembles `like`, and has `runs` active Runs with the labels of `run`."""
     return make_pod(
         namespace=like.namespace,
         runtime=like.runtime,
@@ -100,11 +105,14 @@ class _Meter:
     """Counts the calls of one decision, and their processor time, which a busy machine does not lengthen."""
 
     def __init__(self, trial: Trial, holder: Case) -> None:
-        """holder: the case for which `postfilter` is called, as most Runs take its early exit."""
+        """Wrap the plugin's hooks so that their calls are counted and timed.
+
+        holder: the case for which `postfilter` is called, because most Runs take its early exit.
+        """
         self._trial = trial
         self._holder = holder
         self.candidates = 0
-        """How many `postfilter` read in the last decision."""
+        """How many candidates `postfilter` read in the last decision."""
         self._runner = Runner(wrap_hooks(profiles_of(trial.plugin), self._timed).all[0])
         self._nanoseconds: Counter[str] = Counter()
         self.calls = 0
@@ -118,7 +126,7 @@ class _Meter:
         return self._nanoseconds.total() / 1e9
 
     def decide(self, run: Run, snapshot: Snapshot) -> bool:
-        """Plan, and report what is slow or fails. Returns whether the plan came to its end."""
+        """Plan a Run, report what is slow or fails, and return whether the plan was completed."""
         trial = self._trial
         self._nanoseconds.clear()
         self.calls = 0
@@ -167,6 +175,7 @@ class _Meter:
             raise plugin_error(plugin, name, error) from None
 
     def _slow(self, add: Callable[[Check, str, str, str], None], bound: str = "") -> None:
+        """Report a slow decision through `add`, at the hook that took the most time."""
         ((hook, _),) = self._nanoseconds.most_common(1)
         problem = (
             f"a decision on {counted(_PODS, 'Pod')} takes {bound}{self.milliseconds}, most of it in {hook}"
@@ -179,6 +188,8 @@ class _Meter:
         )
 
     def _timed(self, plugin: ActivePlugin, name: str, hook: Hook) -> Callable[..., Any]:
+        """Wrap a hook to count and time its calls. It raises once the decision has taken too long."""
+
         def timed(*arguments: Any) -> Any:
             if self._seconds > _TOO_SLOW_SECONDS:
                 raise TimeoutError
@@ -192,6 +203,7 @@ class _Meter:
 
 
 def _costly_arguments(plugin: ActivePlugin) -> list[tuple[str, str]]:
+    """Return each `(hook, argument)` that keeps the scheduler from reusing results for other Runs."""
     hooks = [hook for hook in _CACHED if hook in plugin.hooks]
     return [
         (hook, name) for hook in hooks for name in ("run", "snapshot") if name in plugin.hooks[hook].names
@@ -204,6 +216,7 @@ def _why_not_reused(plugin: ActivePlugin) -> str:
 
 
 def _check_unused_arguments(trial: Trial) -> None:
+    """Warn of each cached hook that takes `run` or `snapshot` but never uses it."""
     for hook, name in _costly_arguments(trial.plugin):
         code = code_of(trial.plugin.hooks[hook].function)
         if code is None or name in code.co_cellvars:
@@ -220,6 +233,7 @@ def _check_unused_arguments(trial: Trial) -> None:
 
 
 def _check_states(trial: Trial, played: Sequence[CaseResults]) -> None:
+    """Warn if `prefilter` returns a state that equal Runs cannot share."""
     for state in (results.state for results in played if not trial.plugin.stateful):
         if state is not NO_RESULT and share_key(state) != share_key(state):
             problem = (

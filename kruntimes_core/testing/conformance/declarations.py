@@ -1,4 +1,4 @@
-"""Attributes that the scheduler ignores, although their author probably meant them as declarations."""
+"""Finds attributes that the scheduler ignores, although they were probably meant as declarations."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _ABSENT = object()
 
 
 def check_attributes(trial: Trial, declared_by: object) -> None:
-    """Warn of misspelt and misplaced declarations. declared_by: the class, module or object."""
+    """Warn of misspelt and misplaced declarations. `declared_by` is the plugin's class, module or object."""
     owner = getattr(next(iter(trial.plugin.hooks.values())).function, "__self__", declared_by)
     suspects = list(_suspects(owner))
     read, assigned = _names(trial.own) if suspects else (set(), {})
@@ -41,7 +41,10 @@ def check_attributes(trial: Trial, declared_by: object) -> None:
 
 
 def _suspects(owner: object) -> Iterator[tuple[str, str, str]]:
-    """The attributes that resemble a missing declaration in name and type, each with problem and advice."""
+    """Yield the name, problem and advice for each attribute that resembles a missing declaration.
+
+    It has the right type, but its name is only similar or it is outside the plugin's class.
+    """
     missing = {
         _plain(name): name
         for name in _DECLARATIONS
@@ -72,7 +75,7 @@ def _plain(name: str) -> str:
 
 
 def _names(own: OwnCode) -> tuple[set[str], dict[str, str]]:
-    """The variables and attributes that the plugin's source reads, and a place where it assigns each."""
+    """Return the names that the plugin's source reads, and a location for each name that it assigns."""
     read: set[str] = set()
     assigned: dict[str, str] = {}
     for file, tree in own.trees():

@@ -1,4 +1,8 @@
-"""Equal arguments give equal results: in another order, from another instance, and beside another thread."""
+"""Checks that equal arguments give equal results.
+
+The cases are played again on new instances: first in reverse order, and then on two threads at once. The
+results are compared with those of the first instance.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +36,7 @@ _ADVICE = {
 
 
 def _copy(value: Any) -> Any:
-    """An equal value that shares no object with this one. `copy.deepcopy` would keep texts and numbers."""
+    """Copy a value so that no object is shared. `copy.deepcopy` would keep the strings and numbers."""
     return pickle.loads(pickle.dumps(value))  # noqa: S301 - written in this line
 
 
@@ -74,6 +78,7 @@ def check_threads(new_trial: Callable[[CurrentCall], Trial], expected: Sequence[
 
 
 def _play_beside_another(trial: Trial, expected: Sequence[CaseResults]) -> None:
+    """Play the cases while another thread does so too, and report a result that differs."""
     check_queue_keys(trial, [results.case for results in expected])
     again = trial.play(results.case for results in expected)
     if not trial.plugin.stateful and trial.report.passes(Check.THREADS):
@@ -108,6 +113,7 @@ def _compare(
 
 
 def _pairs(first: CaseResults, second: CaseResults) -> Iterator[tuple[str, object, object, str]]:
+    """Yield the hook, its two results and the example for each call to compare in two plays of a case."""
     case = first.case
     if (first.state is NO_RESULT) != (second.state is NO_RESULT):
         yield "prefilter", first.state, second.state, case.example()

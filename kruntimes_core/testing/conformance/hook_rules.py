@@ -1,4 +1,4 @@
-"""The rules of single hooks that take several calls to check: order, admission, holds, reservations."""
+"""Checks the rules of hooks that a single call cannot show: on order, admission, holds and reservations."""
 
 from __future__ import annotations
 
@@ -36,14 +36,14 @@ _RESERVATIONS = 16
 
 
 def check_queue_keys(trial: Trial, cases: Sequence[Case]) -> None:
-    """Each key can be compared with all others, before the first Run is placed and after it."""
+    """Check that all queue keys can be compared, both before and after the first Run is placed."""
     if "queue_key" not in trial.plugin.hooks:
         return
     keys: list[Any] = []
     last = None
     surroundings = cycle(product(DURATIONS.items(), (None, "", "red")))
     for case in cases:
-        # Two Runs that differ only in name: their keys tie in the first parts, so later parts are compared.
+        # The keys of two Runs that differ only in name begin alike, so their later parts are compared.
         for one in (case, _another_run(case, "twin")):
             (about, durations), group = next(surroundings)
             key = trial.call(
@@ -93,7 +93,7 @@ def _resembles_a_verdict(state: object) -> bool:
 
 
 def check_capacity(trial: Trial, results: CaseResults) -> None:
-    """A filter that provides capacity rejects each Pod that is full."""
+    """Report a plugin that provides capacity if its filter accepts a full Pod."""
     case = results.case
     if CAPACITY not in trial.plugin.provides or not results.verdicts:
         return
@@ -105,7 +105,7 @@ def check_capacity(trial: Trial, results: CaseResults) -> None:
 
 
 def check_retry_at(trial: Trial, results: CaseResults) -> None:
-    """A rejection that expires with time must set `retry_at`."""
+    """Warn if a rejection by `filter` ends with time but has no `retry_at`."""
     case = results.case
     plugin = trial.plugin
     if plugin.stateful or not any("snapshot" in hook.names for hook in plugin.hooks.values()):
@@ -122,7 +122,7 @@ def check_retry_at(trial: Trial, results: CaseResults) -> None:
 
 
 def check_groups(trial: Trial, results: CaseResults) -> None:
-    """A group does not move ahead by using more."""
+    """Warn if a group moves ahead in the queue by using more."""
     for hook in GROUP_HOOKS:
         for (_, less), (about, more) in pairwise(_valid(results, hook).items()):
             if more < less:
@@ -133,7 +133,7 @@ def check_groups(trial: Trial, results: CaseResults) -> None:
 
 
 def check_admissions(trial: Trial, results: CaseResults) -> None:
-    """A rejection is `permanent` exactly if waiting does not help."""
+    """Check that `admit` calls a rejection `permanent` if and only if waiting does not help."""
     said = _valid(results, "admit")
     plugin = trial.plugin
     verdicts = [one for about, one in said.items() if about not in LATER_TIMES]
@@ -157,7 +157,7 @@ def check_admissions(trial: Trial, results: CaseResults) -> None:
 
 
 def check_nominations(trial: Trial, results: CaseResults) -> None:
-    """A hold that comes with time sets `retry_at`, and a new hold is not given up at once."""
+    """Warn if `postfilter` delays a hold without `retry_at`, or gives up a new hold at once."""
     said = _valid(results, "postfilter")
     if AT_ONCE not in said or trial.plugin.stateful:
         return
@@ -173,7 +173,7 @@ def check_nominations(trial: Trial, results: CaseResults) -> None:
 
 
 def _valid(results: CaseResults, hook: str) -> dict[str, Any]:
-    """The results of a hook by situation; none if a call failed, which the report says already."""
+    """Return a hook's results by situation. They are empty if a call failed, which is reported already."""
     said = results.in_situations.get(hook, {})
     return {} if NO_RESULT in said.values() else said
 
@@ -182,7 +182,7 @@ def _valid(results: CaseResults, hook: str) -> dict[str, Any]:
 
 
 def check_scores(trial: Trial, results: CaseResults) -> None:
-    """Raw scores have an order, `normalize` keeps it, and `normalize_keeps_best` is true."""
+    """Check that raw scores have an order, and that `normalize` keeps it as the plugin declares."""
     if "normalize" not in trial.plugin.hooks or not results.scores:
         return
     try:
@@ -200,7 +200,10 @@ def check_scores(trial: Trial, results: CaseResults) -> None:
 
 
 def _ranked(scores: list[Any]) -> list[tuple[int, Any]]:
-    """The scores from the worst to the best, each with its rank; equal scores have one rank."""
+    """Sort the scores from worst to best, and pair each with its rank. Equal scores share a rank.
+
+    Raises `ValueError` if two scores are neither ordered nor equal.
+    """
     ordered = sorted(scores)
     ranked = [(0, ordered[0])]
     for worse, better in pairwise(ordered):
@@ -211,7 +214,10 @@ def _ranked(scores: list[Any]) -> list[tuple[int, Any]]:
 
 
 def _selections(ranked: list[tuple[int, Any]]) -> Iterator[list[tuple[int, Any]]]:
-    """What other filters may leave: one Pod, two close ones, these with a distant one, and all."""
+    """Yield the selections of scores that `normalize` may get after other plugins have filtered.
+
+    These are a single score, two close ones, those with the worst one, two equal ones, and all.
+    """
     yield ranked[:1]
     distinct = list(dict(ranked).items())
     for worse, better in pairwise(distinct):
@@ -222,6 +228,7 @@ def _selections(ranked: list[tuple[int, Any]]) -> Iterator[list[tuple[int, Any]]
 
 
 def _check_order(trial: Trial, ranks: Sequence[int], scores: Sequence[Any], normalized: list[int]) -> None:
+    """Report normalized scores that break `normalize_keeps_best` or the order of the raw scores."""
     pairs = sorted(zip(ranks, normalized, strict=True))
     best_rank = max(ranks)
     best = max(normalized)
@@ -271,7 +278,10 @@ class Reservations:
         self._case, self._pod = results.case, results.feasible[0]
 
     def check(self) -> None:
-        """Check release first: otherwise the other check would use up whatever the plugin leaks."""
+        """Check that `unreserve` releases a reservation, is idempotent, and changes no reused result.
+
+        The release comes first, because the other check would use up whatever the plugin leaks.
+        """
         before = self._reusable_results()
         for step in (self._check_release, self._check_idempotence):
             step()
@@ -293,7 +303,7 @@ class Reservations:
             self._trial.report.warn(Check.DETERMINISM, place, problem, advice, self._case.example(self._pod))
 
     def _check_idempotence(self) -> None:
-        """`unreserve` changes nothing for a Run that has no reservation."""
+        """Check that `unreserve` changes nothing for a Run that has no reservation."""
         self._expect_no_change("unknown", "that was never reserved")
         for bound in (False, True):
             self._reserve("first")
@@ -304,7 +314,7 @@ class Reservations:
             self._unreserve("first", bound)
 
     def _check_release(self) -> None:
-        """After reservations that ended without a bind, as many are possible as before."""
+        """Check that as many reservations are possible after some have ended without a bind as before."""
         before = self._fill("early")
         if self._trial.takes_now("reserve"):  # a start may go on counting for a while after `unreserve`
             self._more["now"] = self._case.snapshot.now + FORGOTTEN_AFTER
@@ -314,7 +324,7 @@ class Reservations:
             self._fail(problem, "give back in unreserve what reserve took, even if `bound` is False")
 
     def _fill(self, prefix: str) -> int:
-        """Reserve until the plugin rejects, then unreserve all. Returns how many it accepted."""
+        """Reserve until a rejection or the limit, unreserve all, and return how many were accepted."""
         before = self._reusable_results()
         accepted = 0
         while self._reserve(f"{prefix}-{accepted}") and accepted < _RESERVATIONS:
@@ -329,6 +339,7 @@ class Reservations:
         return accepted
 
     def _reusable_results(self) -> object:
+        """Call `filter` and `score` and return their results, or None if the scheduler reuses none."""
         trial = self._trial
         if trial.plugin.stateful or any("snapshot" in hook.names for hook in trial.plugin.hooks.values()):
             return None
@@ -336,6 +347,7 @@ class Reservations:
         return results.verdicts, trial.own.contents(results.scores)
 
     def _expect_no_change(self, name: str, which: str, bound: bool = False) -> None:
+        """Unreserve a Run, and report if that changes the plugin. `which` describes the Run."""
         before = self._reserved()
         self._unreserve(name, bound, which)
         if self._reserved() != before:
@@ -343,6 +355,7 @@ class Reservations:
             self._fail(f"unreserve changes the plugin's state for a Run {which}", advice)
 
     def _reserved(self) -> Hashable:
+        """Return a comparable copy of the plugin's instance, or of its globals if it has no instance."""
         own = self._trial.own
         instance = getattr(self._trial.plugin.hooks["reserve"].function, "__self__", None)
         return own.contents(instance) if instance is not None else tuple(own.shared().items())

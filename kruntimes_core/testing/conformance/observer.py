@@ -50,7 +50,10 @@ class Effect(Enum):
 
 @dataclass(frozen=True, slots=True)
 class SideEffect:
-    """One observation. by: the function or audit event. place: the innermost line of the plugin."""
+    """A side effect that was observed in a call.
+
+    `by` is the function or audit event that showed it, and `place` is the innermost line of the plugin.
+    """
 
     effect: Effect
     by: str
@@ -58,7 +61,7 @@ class SideEffect:
 
 
 _FUNCTIONS = {
-    # Not `perf_counter` and `process_time`: they tell no time, and plugins log durations with them.
+    # `perf_counter` and `process_time` are allowed: they tell no time, and plugins log durations with them.
     **{
         f"time.{name}{unit}": Effect.CLOCK
         for name in ("time", "monotonic", "clock_gettime")
@@ -108,14 +111,14 @@ class CallObserver:
         self.effects: list[SideEffect] = []
         """The side effects of the last call."""
         self.returned_at: tuple[str, int] | None = None
-        """File and line at which the last call left the plugin's code."""
+        """The file and line at which the last call left the plugin's code."""
         self.keys: dict[tuple[type, str], None] = {}
         """What all calls looked up in labels, annotations and resources, with the type of the mapping."""
         self.executed: dict[CodeType, None] = {}
         """The plugin's functions that all calls ran."""
 
     def call(self, function: Callable[..., Any], arguments: Sequence[object]) -> Any:
-        """Return what `function` returns, and raise what it raises."""
+        """Call `function`, record what it does, and return its result. Its exceptions pass through."""
         self.effects = []
         self.returned_at = None
         self._seeded.clear()
@@ -151,6 +154,7 @@ class CallObserver:
         self.effects.append(SideEffect(effect, by, self._own.place(*own) if own else ""))
 
     def _python_call(self, frame: FrameType) -> None:
+        """Record a call of the plugin's own code, a lookup of a key, or the seeding of a generator."""
         code = frame.f_code
         if self._own.has(code):
             self.executed[code] = None
@@ -160,6 +164,7 @@ class CallObserver:
             self._seeded.add(id(frame.f_locals["self"]))
 
     def _c_call(self, frame: FrameType, function: Any) -> None:
+        """Record the side effect of calling a function that is written in C, if it has one."""
         owner = getattr(function, "__self__", None)
         name = function.__name__
         module = getattr(function, "__module__", None)
@@ -184,12 +189,12 @@ class CallObserver:
 
 
 def _is_database_file(owner: Any) -> bool:
-    """Whether this is a connection or cursor of SQLite on a file, which other programs can change."""
+    """Return whether this is an SQLite connection or cursor on a file, which other programs can change."""
     sqlite = sys.modules.get("sqlite3")  # not every Python has it
     if sqlite is None or not isinstance(owner, sqlite.Connection | sqlite.Cursor):
         return False
     try:
-        # Not `connection.cursor()`, whose rows have the form that the plugin chose.
+        # Avoid `connection.cursor()`, because its rows have the form that the plugin chose.
         cursor = sqlite.Cursor(owner.connection if isinstance(owner, sqlite.Cursor) else owner)
         return any(file for _, _, file in cursor.execute("PRAGMA database_list").fetchall())
     except sqlite.Error:  # closed, or of another thread: the plugin's own call raises that too
@@ -205,11 +210,12 @@ def _of_function(name: str, caller: FrameType) -> Effect | None:
 
 @cache
 def _install_audit_hook() -> None:
-    """Once in a process, because an audit hook cannot be removed."""
+    """Install the audit hook. This is done once in a process, because the hook cannot be removed."""
     sys.addaudithook(_audit)
 
 
 def _audit(event: str, arguments: tuple[Any, ...]) -> None:
+    """Pass an audit event that shows a side effect to the observer of this thread, if there is one."""
     if event in _AUDITED and isinstance(observer := sys.getprofile(), CallObserver):
         if event == "open" and isinstance(arguments[0], int):
             return  # a pipe or a socket, whose creation has its own event

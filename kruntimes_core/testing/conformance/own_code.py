@@ -1,4 +1,8 @@
-"""The code that belongs to a plugin: its files and lines, its globals, and what its objects contain."""
+"""Inspects the code that belongs to a plugin.
+
+The checks use this to point to the plugin's own line in a finding, to collect its strings as test values, and
+to compare its globals and objects before and after a call.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +46,7 @@ class OwnCode:
         folder = loaded.file and str(loaded.file.path.parent)
         self._modules: dict[str, ModuleType] = {}
         for name, module in list(sys.modules.items()):
-            # Not `getattr`, which would import a lazy module.
+            # `getattr` would import a lazy module.
             file = vars(module).get("__file__") if type(module) is ModuleType else None
             if isinstance(file, str) and (
                 _package(name) in self._packages or os.path.dirname(file) == folder
@@ -53,21 +57,21 @@ class OwnCode:
     # Files and lines
 
     def has(self, code: CodeType) -> bool:
-        """Whether the code of a function stands in one of the plugin's files."""
+        """Return whether the code of a function is in one of the plugin's files."""
         return code.co_filename in self._modules
 
     def lines(self) -> Iterator[tuple[str, int, str]]:
-        """File, number and text of each line."""
+        """Yield the file, number and text of each line of the plugin."""
         for file in self._modules:
             linecache.checkcache(file)
             yield from ((file, number, text) for number, text in enumerate(linecache.getlines(file), 1))
 
     def trees(self) -> Iterator[tuple[str, ast.Module]]:
-        """Each file that is Python source, with its syntax tree."""
+        """Parse the plugin's Python files, and yield each file with its syntax tree."""
         return _trees(self._modules)
 
     def used_trees(self) -> Iterator[tuple[ModuleType, str, ast.Module]]:
-        """Module, file and syntax tree of each file that defines the plugin, or whose code these import.
+        """Yield the module, file and syntax tree of the files that define the plugin or that they import.
 
         The other files are left out, because a plugin may be a small part of a large package.
         """
@@ -82,12 +86,12 @@ class OwnCode:
         return ((used[file], file, tree) for file, tree in _trees(used))
 
     def place(self, file: str, line: int | None) -> str:
-        """`FILE:LINE`, relative to the working directory for files below it that are not installed copies."""
+        """Format a location as `FILE:LINE`, relative to site-packages or the working directory if inside."""
         path = Path(file.rpartition("/site-packages/")[2])
         return f"{path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path}:{line}"
 
     def place_of(self, function: Callable[..., Any]) -> str:
-        """Where a function is defined; empty for one that is not written in Python."""
+        """Return the location of a function's `def`, or an empty string if it is not written in Python."""
         code = code_of(function)
         if code is None:
             return ""
@@ -99,7 +103,7 @@ class OwnCode:
         return self.place(code.co_filename, line)
 
     def place_of_use(self, name: str, codes: Iterable[CodeType]) -> str:
-        """The first line of these functions that uses a global or an attribute; empty if none does."""
+        """Return the first location in `codes` that uses this global or attribute, or an empty string."""
         for code in codes:
             for step in dis.get_instructions(code):
                 if step.opcode in dis.hasname and step.argval == name and step.positions is not None:
@@ -107,7 +111,7 @@ class OwnCode:
         return ""
 
     def place_of_thread(self, thread: Thread) -> str:
-        """The outermost function of the plugin that a thread is in now; empty if it is in none."""
+        """Return the location of the plugin's outermost function on a thread's stack, or an empty string."""
         top = current_frames().get(thread.ident or 0)
         own = (
             [frame.f_code for frame, _ in traceback.walk_stack(top) if self.has(frame.f_code)] if top else []
@@ -115,7 +119,7 @@ class OwnCode:
         return self.place(own[-1].co_filename, own[-1].co_firstlineno) if own else ""
 
     def texts(self, codes: Iterable[CodeType]) -> Iterator[str]:
-        """The texts in these functions, and in the globals and class attributes that they use."""
+        """Yield the strings in these functions, and in the globals and class attributes that they use."""
         shared = self.shared()
         for code in codes:
             yield from texts_in(code.co_consts)
@@ -124,7 +128,10 @@ class OwnCode:
     # State
 
     def shared(self) -> dict[tuple[str, ...], Hashable]:
-        """The contents of what all instances share, by (module, global) and (module, class, attribute)."""
+        """Return the `contents` of the globals and class attributes, which all instances share.
+
+        The keys are `(module, global)` and `(module, class, attribute)`.
+        """
         found: dict[tuple[str, ...], Hashable] = {}
         for module in self._modules.values():
             for name, value in _attributes(module):
@@ -136,9 +143,10 @@ class OwnCode:
         return found
 
     def contents(self, value: object, above: tuple[int, ...] = ()) -> Hashable:
-        """An immutable picture of a value, to compare it with the same value later.
+        """Make an immutable copy of a value, to find out later whether the value has changed.
 
-        Objects of libraries count by their type alone: loggers, locks and `functools.cache` change in use.
+        Objects of libraries count by their type alone, because loggers, locks and `functools.cache` change in
+        use. `above` has the IDs of the enclosing values, so that the recursion ends at a cycle.
         """
         if value is None or isinstance(value, str | bytes | int):
             return value
@@ -150,6 +158,7 @@ class OwnCode:
         return frozenset(parts) if isinstance(value, dict | set | frozenset) else (type(value), *parts)
 
     def _parts(self, value: object) -> list[object]:
+        """Return the members of a collection, or the attributes of one of the plugin's own objects."""
         if isinstance(value, dict):
             # Reading a missing key of such a table adds an empty entry, which means the same as none.
             sparse = isinstance(value, defaultdict | Counter)
@@ -162,12 +171,12 @@ class OwnCode:
 
 
 def code_of(function: Callable[..., Any]) -> CodeType | None:
-    """The code of a function below its decorators."""
+    """Return the code of a function without its decorators, or None if it has no Python code."""
     return getattr(inspect.unwrap(function), "__code__", None)
 
 
 def texts_in(value: object) -> Iterator[str]:
-    """All texts in nested collections, in the same order in each process."""
+    """Yield all strings in nested collections, in an order that is the same in each process."""
     if isinstance(value, str):
         yield str.__str__(value)
     elif isinstance(value, frozenset):
@@ -186,10 +195,10 @@ def _trees(files: Iterable[str]) -> Iterator[tuple[str, ast.Module]]:
 
 
 def _module_name(value: object) -> str:
-    """The name of a module, or of the module that defines a function, a class or the class of an object."""
+    """Return the name of a module, or of the module that defines a function, class or object's class."""
     if type(value) is ModuleType:
         return value.__name__
-    # Not `isinstance`, which would ask a lazy object for its class.
+    # `isinstance` would ask a lazy object for its class.
     defines = issubclass(type(value), type | FunctionType | MethodType)
     return str((value if defines else type(value)).__module__)
 
@@ -203,7 +212,7 @@ def _is_empty(value: object) -> bool:
 
 
 def _attributes(owner: object) -> Iterator[tuple[str, object]]:
-    """The attributes and slots of an object, without those that Python keeps (`__x__`, `_x_`) or caches."""
+    """Yield an object's attributes and slots, except Python's own (`__x__`, `_x_`) and cached properties."""
     declared = {name: part for kind in reversed(type(owner).__mro__) for name, part in vars(kind).items()}
     slots = [name for name, part in declared.items() if isinstance(part, MemberDescriptorType)]
     stored = {**getattr(owner, "__dict__", {}), **{name: getattr(owner, name, None) for name in slots}}

@@ -1,4 +1,4 @@
-"""The rules for threads that a plugin starts: they delay no exit, and do not pile up with reloads."""
+"""Checks that the threads which a plugin starts delay no exit, and do not pile up with reloads."""
 
 from __future__ import annotations
 
@@ -50,6 +50,7 @@ def check_thread_ends(trial: Trial, declared_by: object, build: Callable[[], obj
 
 
 def _still_running(threads: set[threading.Thread]) -> set[threading.Thread]:
+    """Give the threads a short time to end, and return those that have not."""
     if threads:
         gc.collect()  # an instance in a cycle of references is freed only by a collection
     deadline = time.monotonic() + _GRACE_SECONDS

@@ -23,6 +23,7 @@ _REPOSITORY = {"repoURL": "https://example.invalid/app.git"}
 
 
 def _end_unplaced(phase: Phase, reason: str, run: Mapping[str, Any], now: datetime) -> ObjectDict:
+    """Return the status with which the scheduler ends a Run that never got a Pod."""
     status: ObjectDict = terminal_patch(Decoder().run(run), phase, reason, "it was not placed", now)["status"]
     return status
 

@@ -98,7 +98,11 @@ class CheckStatus(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """One mistake. place: `FILE:LINE`, or empty. example: the objects that showed it, or empty."""
+    """One mistake of a plugin.
+
+    `place` is its location as `FILE:LINE`, and `example` describes the objects that showed it. Both may be
+    empty.
+    """
 
     check: Check
     status: CheckStatus
@@ -109,7 +113,7 @@ class Finding:
 
     @property
     def lines(self) -> list[str]:
-        """For people; the first line has the form in which editors recognise a place."""
+        """The finding as text. The first line has the form in which editors recognise a location."""
         heading = ": ".join(filter(None, (self.place, f"{self.status} ({self.check})", self.problem)))
         below = (("with", self.example), ("help", self.advice))
         return [heading, *(f"  {word}: {text}" for word, text in below if text)]
@@ -117,7 +121,7 @@ class Finding:
 
 @dataclass(slots=True)
 class ConformanceReport:
-    """What the checks found in one plugin. origin: its distribution and version, or its file."""
+    """What the checks found in one plugin. `origin` is its distribution and version, or its file."""
 
     plugin: str
     origin: str
@@ -135,13 +139,13 @@ class ConformanceReport:
         self.add(Finding(check, CheckStatus.WARNING, place, problem, advice, example))
 
     def add(self, finding: Finding) -> None:
-        """Add a finding, unless its check has one at that place: the first example is the simplest."""
-        # What `load` finds in the metadata has no place, and each of those findings is another mistake.
+        """Add a finding, unless its check has one at that location. The first example is the simplest."""
+        # What `load` finds in the metadata has no location, and each of those findings is another mistake.
         where = finding.place or (finding.problem if finding.check is Check.LOAD else "")
         self._findings.setdefault((finding.check, finding.status, where), finding)
 
     def done(self, check: Check, detail: str) -> None:
-        """Note that a check ran to its end. detail: what to report if it found nothing."""
+        """Note that a check ran to its end. The report shows `detail` if the check found nothing."""
         self._outcomes[check] = (CheckStatus.OK, detail)
 
     def skip(self, check: Check, why: str) -> None:
@@ -149,23 +153,23 @@ class ConformanceReport:
         self._outcomes[check] = (CheckStatus.SKIPPED, why)
 
     def findings(self, *checks: Check) -> list[Finding]:
-        """What these checks found; without any, what all found."""
+        """Return the findings of these checks, or of all checks if none is given."""
         found = list(self._findings.values())  # in the check of threads, another thread may add one meanwhile
         return [one for check in checks or Check for one in found if one.check is check]
 
     def outcome(self, check: Check) -> tuple[CheckStatus, str]:
-        """The status of a check, with a few words."""
+        """Return the status of a check and a short text to show beside it."""
         if found := self.findings(check):
             status = CheckStatus.WARNING if self.passes(check) else CheckStatus.FAILED
             return status, counted(len(found), "finding")
         return self._outcomes.get(check, (CheckStatus.SKIPPED, "correct the other findings first"))
 
     def passes(self, *checks: Check, strict: bool = False) -> bool:
-        """Whether none of these checks (default: all) failed. strict: a warning fails too."""
+        """Return whether these checks pass, by default all. With `strict`, a warning counts as a failure."""
         return not any(strict or one.status is CheckStatus.FAILED for one in self.findings(*checks))
 
     def document(self, *, strict: bool = False) -> dict[str, Any]:
-        """The report for other programs."""
+        """Convert the report to a JSON document for other programs."""
         outcomes = {check: self.outcome(check) for check in Check}
         return {
             "name": self.plugin,

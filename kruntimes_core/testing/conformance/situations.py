@@ -1,4 +1,8 @@
-"""What other Runs use and hold while the Run of a case waits: for the hooks by which Runs compete."""
+"""Builds the situations in which `admit`, `postfilter`, `group_key` and `group_cost` are checked.
+
+These hooks decide between competing Runs, but a case has only one Run. A *situation* adds the arguments that
+say what other Runs use and hold while that Run waits.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ from kruntimes_core.model.usage import NO_USAGE, added
 from kruntimes_core.testing.conformance.cases import Case
 
 Situations = dict[str, dict[str, Any]]
-"""The arguments that a case does not have, by what is special about them in words."""
+"""The arguments that each situation adds to a case, by the description of the situation."""
 
 AT_ONCE = "Pods that lack capacity"
 LATER = "Pods that lack capacity, a year later"
@@ -65,7 +69,7 @@ class Candidates:
 
 
 def usages(case: Case) -> Situations:
-    """For `admit`: more and more Runs like that of the case are active."""
+    """Build the situations for `admit`, in which more and more Runs like that of the case are active."""
     labels = case.run.labels
     request = case.run.request
     return {
@@ -75,7 +79,7 @@ def usages(case: Case) -> Situations:
 
 
 def usages_and_times(case: Case) -> Situations:
-    """For an `admit` that takes `now`: those of `usages`, and `LATER_TIMES` while no Run is active."""
+    """Build the situations for an `admit` that takes `now`: `usages`, and `LATER_TIMES` without usage."""
     return usages(case) | {
         about: {"usage": ReadUsage(NO_USAGE), "now": case.snapshot.now + delay}
         for about, delay in LATER_TIMES.items()
@@ -83,7 +87,10 @@ def usages_and_times(case: Case) -> Situations:
 
 
 def shares(hook: str, group_label: str, case: Case) -> Situations:
-    """For `group_key` and `group_cost`: the Run's group uses more and more, also what no Pod advertises."""
+    """Build the situations for `group_key` or `group_cost`.
+
+    The Run's group uses more and more, also of resources that no Pod advertises.
+    """
     total: dict[str, Any] = {}
     for pod in case.pods:
         total = added(total, pod.capacity) if offers_capacity(pod) else total
@@ -96,7 +103,7 @@ def shares(hook: str, group_label: str, case: Case) -> Situations:
 
 
 def holds(case: Case) -> Situations:
-    """For `postfilter`: the Pods of the case are full, and the Run or another one may have a hold."""
+    """Build the situations for `postfilter`: the Pods are full, and this or another Run may have a hold."""
     run = case.run
     now = case.snapshot.now
     later = case.snapshot.now + YEAR
@@ -136,7 +143,7 @@ def holds(case: Case) -> Situations:
 
 
 def holding(run: Run, pods: Sequence[RuntimePod], now: datetime, own: Hold | None = None) -> dict[str, Any]:
-    """The arguments of `postfilter` where these Pods could be held, and no other Run holds any."""
+    """Build the arguments of `postfilter` with these Pods as candidates, while no other Run has a hold."""
     return {
         "run": run,
         "hold": own,
@@ -151,7 +158,7 @@ def holding(run: Run, pods: Sequence[RuntimePod], now: datetime, own: Hold | Non
 def filled(
     pod: RuntimePod, started: datetime, timeout: timedelta | None = None, function: bool = False
 ) -> RuntimePod:
-    """The Pod with two Runs that use all its capacity. One is small, so a larger Run needs a hold."""
+    """Return a copy of the Pod that two Runs fill. One of them is small, so a larger Run needs a hold."""
     usage = {resource: int(amount) for resource, amount in pod.capacity.items() if amount >= 1}
     small = {resource: 1 for resource, amount in usage.items() if amount > 1}
     large = {resource: amount - small.get(resource, 0) for resource, amount in usage.items()}

@@ -1,4 +1,9 @@
-"""Runs all checks on one plugin: what `kruntimes plugins check` and `PluginContract` have in common."""
+"""Runs all checks on one plugin, for both `kruntimes plugins check` and `PluginContract`.
+
+The suite builds the plugin and checks its source. Then it *plays* the cases: it calls the hooks for made-up
+Runs and Pods while an observer records what they do. The keys that the hooks look up go into the cases of the
+next round. If these calls pass, the last round is the basis for the checks of determinism, threads and cost.
+"""
 
 from __future__ import annotations
 
@@ -56,9 +61,10 @@ _ROUNDS = 4
 def check_conformance(
     registry: PluginRegistry, name: str, arguments: Mapping[str, Any] | None = None
 ) -> ConformanceReport:
-    """Check a plugin of the registry. It is really built and called; `registry.current` notes each call.
+    """Build a plugin of the registry, call its hooks, and return the report of all checks.
 
-    arguments: as in a configuration. Raises `ConfigurationError` for an unknown name or refused arguments.
+    `arguments` are as in a configuration, and `registry.current` notes each call. Raises `ConfigurationError`
+    for an unknown name or refused arguments.
     """
     claims = registry.discovered(name)
     report = ConformanceReport(name, " and ".join(f"{one.distribution} {one.version}" for one in claims))
@@ -80,12 +86,14 @@ def check_conformance(
 
 
 def _check_omissions(registry: PluginRegistry, name: str, report: ConformanceReport) -> None:
+    """Add the registry's warnings about an incomplete plugin to the report."""
     for problem, advice, function in registry.omissions(name):
         place = "" if function is None else OwnCode(registry.load(name)).place_of(function)
         report.warn(Check.LOAD, place, problem, advice)
 
 
 def _check_import(registry: PluginRegistry, name: str, report: ConformanceReport) -> None:
+    """Load the plugin, and report how long its import takes."""
     # Processor time does not grow on a busy machine. A full collection in a large process would add to it.
     with no_garbage_collection():
         before, began = set(sys.modules), time.thread_time()
@@ -123,7 +131,7 @@ class _Suite:
         self._unwatched = Trial(plugin, self._own, report, current)
 
     def run(self, started: Collection[threading.Thread]) -> None:
-        """started: the threads that the import and the constructor left running."""
+        """Run the checks. `started` has the threads that the import and the constructor left running."""
         self._check_source()
         before = self._own.shared()
         played = self._explore()
@@ -147,6 +155,7 @@ class _Suite:
                 )
 
     def _check_source(self) -> None:
+        """Run the checks that call no hook, and only read the plugin's declarations and source."""
         report = self._report
         hooks = ", ".join(hook for hook in hook_names() if hook in self._plugin.hooks)
         sources = ", ".join(source_of(watch).title for watch in self._plugin.watches.values())
@@ -174,6 +183,7 @@ class _Suite:
         report.done(Check.TEMPLATE, "nothing is left of the template")
 
     def _check_host_api(self) -> None:
+        """Warn if a packaged plugin has no `host_api`, or if `host_api` includes too old a version."""
         hooks = self._plugin.hooks
         plugin = self._loaded.value
         used = used_names(hooks, self._plugin.watches.values())
@@ -190,10 +200,10 @@ class _Suite:
             problem = f"host_api includes {too_old[0]}, but {newest} needs {needed}"
             self._report.warn(Check.LOAD, "", problem, advice)
 
-    # Watched calls
+    # Observed calls
 
     def _explore(self) -> list[CaseResults]:
-        """Play cases until they have all keys that the hooks look up. Return the results of the last."""
+        """Play rounds of cases until the hooks look up no new key, and return the last round's results."""
         vocabulary = Vocabulary()
         label = self._plugin.group_label
         if label is not None:
@@ -212,6 +222,7 @@ class _Suite:
         return played
 
     def _check_watch_names(self) -> None:
+        """Warn of each lookup in `watched` whose key is not the name of a watch."""
         watches = self._plugin.watches
         # If the constructor chooses the watches, a hook may ask for one by name to learn whether it exists.
         fixed = watches and self._loaded.declaration.watches.keys() == watches.keys()
@@ -225,7 +236,10 @@ class _Suite:
                 self._report.warn(Check.OBJECTS, self._own.place(*place), problem, advice)
 
     def _texts(self) -> list[str]:
-        """The texts of the arguments and of the code that ran. A finding may show them, so no secrets."""
+        """Collect the strings of the plugin's arguments and of the code that ran.
+
+        Secrets are left out, because a finding may show these strings.
+        """
         model = self._loaded.declaration.arguments
         defaults = {name: one.default for name, one in model.model_fields.items()} if model else {}
         given = masked(model, defaults | dict(self._arguments or {}))
@@ -237,6 +251,7 @@ class _Suite:
         ]
 
     def _play(self, cases: Sequence[Case]) -> list[CaseResults]:
+        """Call the hooks for each case, check the rules of each hook, and return the results."""
         trial = self._watched
         originals = [repr(case) for case in cases]
         hook_rules.check_queue_keys(trial, cases)
@@ -257,6 +272,7 @@ class _Suite:
         return played
 
     def _report_forced_change(self, case: Case) -> None:
+        """Report that a hook has changed an immutable Run or Pod, at the line that probably did it."""
         places = (self._own.place_of_use(way, self._observer.executed) for way in ("__setattr__", "_items"))
         advice = "the scheduler and all plugins share these objects: use dataclasses.replace, or dict(...)"
         self._report.fail(
@@ -270,6 +286,10 @@ class _Suite:
     def _check_globals(
         self, before: Mapping[tuple[str, ...], Hashable], played: Sequence[CaseResults]
     ) -> None:
+        """Report each global or class attribute that the hooks have changed since `before`.
+
+        One case is played again, to tell a value that is set once from one that keeps changing.
+        """
         if self._loaded.keeps_state and inspect.ismodule(self._loaded.value):
             self._report.skip(Check.GLOBALS, "a module keeps its state in globals")
             return
@@ -288,13 +308,14 @@ class _Suite:
         self._report.done(Check.GLOBALS, "globals and class attributes are unchanged")
 
     def _check_reached(self, played: Sequence[CaseResults]) -> None:
+        """Warn if `prefilter` finds every Run invalid, so that the later hooks were never called."""
         if all(results.state is NO_RESULT for results in played):
             problem = "prefilter raises InvalidRun for every made-up Run, so what follows is not checked"
             advice = 'put a valid value in its own string, as in f"write it as {EXAMPLE}": the check tries it'
             self._report.warn(Check.OBJECTS, self._watched.place("prefilter"), problem, advice)
 
     def _check_background(self, started: Iterable[threading.Thread]) -> None:
-        """A thread that refreshes data changes the results, though no hook does anything impure."""
+        """Warn of a thread that runs the plugin's code. It can change results even if all hooks are pure."""
         for place in sorted(map(self._own.place_of_thread, started)):
             if place and self._results_are_reused:
                 problem = (
@@ -308,6 +329,7 @@ class _Suite:
         return not (self._plugin.stateful or self._plugin.hooks.keys().isdisjoint(REUSED_HOOKS))
 
     def _sum_up(self, played: Sequence[CaseResults]) -> None:
+        """Mark the checks that the played cases cover as done or skipped."""
         report = self._report
         report.done(Check.OBJECTS, "no exception for odd but legal Runs and Pods")
         report.done(Check.ANSWERS, "types, ranges and reasons are valid")
@@ -333,6 +355,7 @@ class _Suite:
     # Other instances
 
     def _check_other_instances(self, played: Sequence[CaseResults]) -> None:
+        """Check determinism and threads on new instances, and report if one cannot be built."""
         try:
             self._check_determinism(played)
             if not self._loaded.serves_several_profiles:

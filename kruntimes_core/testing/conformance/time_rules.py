@@ -1,4 +1,4 @@
-"""The rules for an `admit` or a `reserve` that takes `now`.
+"""Checks the rules for an `admit` or a `reserve` that takes `now`.
 
 The passing of time wakes no Run. So a rejection that ends with time must say when, in `retry_at`.
 """

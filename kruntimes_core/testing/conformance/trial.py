@@ -1,4 +1,9 @@
-"""One instance of a plugin under test: calls its hooks as the scheduler would, and reports each bad call."""
+"""Calls the hooks of one plugin instance as the scheduler would, and reports each bad call.
+
+Each result goes through the scheduler's own validation. If a hook raises or its result is invalid, the report
+gets a finding and the caller gets `NO_RESULT`, so the other cases go on. With an observer, side effects are
+reported too. Hooks that block or take too long abort the trial.
+"""
 
 from __future__ import annotations
 
@@ -55,12 +60,12 @@ _KEEP_TIMES = "keep the times that the object has, and compare them with snapsho
 
 
 class TrialAbortedError(Exception):
-    """Thousands of further calls would take too long, or load a service. The report says why."""
+    """Ends the checks if further calls would take too long or load a service. The report says why."""
 
 
 @dataclass(slots=True)
 class CaseResults:
-    """What a plugin returned in one case. verdicts, scores (raw): by the name of the Pod."""
+    """What a plugin returned in one case. The keys of `verdicts` and of the raw `scores` are Pod names."""
 
     case: Case
     state: Any
@@ -83,7 +88,10 @@ class HookCall(NamedTuple):
 
 @dataclass(slots=True)
 class Trial:
-    """One instance under test. current: records calls, for a time limit. observer: watches each call."""
+    """One instance of a plugin under test.
+
+    `current` records each call, so that a watchdog can limit its time. `observer` records its side effects.
+    """
 
     plugin: ActivePlugin
     own: OwnCode
@@ -104,7 +112,7 @@ class Trial:
     _processor_seconds: float = 0.0
 
     def place(self, hook: str) -> str:
-        """Where a hook is defined."""
+        """Return the location at which a hook is defined."""
         return self.own.place_of(self.plugin.hooks[hook].function)
 
     def takes_now(self, hook: str) -> bool:
@@ -116,7 +124,10 @@ class Trial:
         return [self.decide(case, self.call("prefilter", case), case.pods) for case in cases]
 
     def decide(self, case: Case, state: Any, pods: Iterable[RuntimePod]) -> CaseResults:
-        """Filter and score these Pods. As in a cycle, only available Pods that fit get a score."""
+        """Call the hooks that follow `prefilter` for a case and these Pods, and return their results.
+
+        As in a cycle, only available Pods that fit get a score.
+        """
         results = CaseResults(case, state)
         for hook in GROUP_HOOKS:
             self._ask(results, hook, partial(situations.shares, hook, self.plugin.group_label or ""))
@@ -142,6 +153,7 @@ class Trial:
     def _ask(
         self, results: CaseResults, hook: str, make: Callable[[Case], situations.Situations]
     ) -> dict[str, Any]:
+        """Call a hook in each situation that `make` builds. Add its results to `results` and return them."""
         if hook not in self.plugin.hooks:
             return {}
         results.in_situations[hook] = {
@@ -176,7 +188,7 @@ class Trial:
         return result
 
     def call_with(self, hook: str, arguments: Sequence[object], more: dict[str, Any], example: str) -> Any:
-        """As `call`, with all arguments given. example: they, in words."""
+        """Call a hook as `call` does, with all arguments given. `example` describes them for a finding."""
         attempt = partial(self._attempt, hook, arguments, more, example)
         result = (
             self._watch(self.observer, hook, attempt, more.get("state"), example)
@@ -192,6 +204,7 @@ class Trial:
         return result
 
     def _attempt(self, hook: str, arguments: Sequence[object], more: dict[str, Any], example: str) -> Any:
+        """Make one timed call and return its valid result, or report the failure and return `NO_RESULT`."""
         began = time.monotonic()
         processor_began = time.thread_time()
         self._calls += 1
@@ -228,6 +241,7 @@ class Trial:
         return self._elapsed_seconds if waited else self._processor_seconds
 
     def _result(self, hook: str, arguments: Sequence[object]) -> Any:
+        """Call the hook's function. Return `NO_RESULT` if `prefilter` says that the Run is invalid."""
         function = self.plugin.hooks[hook].function
         try:
             return self.observer.call(function, arguments) if self.observer else function(*arguments)
@@ -238,7 +252,7 @@ class Trial:
             return NO_RESULT
 
     def _valid(self, hook: str, result: Any, more: dict[str, Any]) -> Any:
-        """The result after the scheduler's own validation. Raises `PluginError`."""
+        """Validate a result as the scheduler does, and return it. Raise `PluginError` if it is invalid."""
         if hook in ("admit", "filter", "reserve"):
             return plugin_calls.check_rejection(self.plugin, result, hook)
         if hook == "group_key":
@@ -275,6 +289,7 @@ class Trial:
         return nomination
 
     def _report_raised(self, hook: str, error: BaseException, example: str) -> None:
+        """Report a hook's exception at the plugin's innermost line, with advice for its likely cause."""
         frames = list(traceback.walk_tb(error.__traceback__))
         own = [(frame.f_code.co_filename, line) for frame, line in frames if self.own.has(frame.f_code)]
         place = self.own.place(*own[-1]) if own else self.place(hook)
@@ -302,6 +317,7 @@ class Trial:
     def _watch(
         self, observer: CallObserver, hook: str, attempt: Callable[[], Any], state: Any, example: str
     ) -> Any:
+        """Make a call and return its result. Report its side effects, and any change to `state`."""
         before = self.own.contents(state)
         result = attempt()
         if hook not in _RESERVING and {one.effect for one in observer.effects} == {Effect.FILE}:
@@ -312,6 +328,10 @@ class Trial:
         return result
 
     def _report_effects(self, hook: str, effects: Sequence[SideEffect], example: str) -> None:
+        """Report the side effects that this hook may not have.
+
+        Raises `TrialAbortedError` if a hook whose results are reused does something that blocks.
+        """
         # The scheduler never reuses these results.
         fresh = hook in _RESERVING or (
             self.plugin.stateful and hook not in ("queue_key", *GROUP_HOOKS, "keep")
@@ -328,7 +348,7 @@ class Trial:
 
 
 def brief(value: object) -> str:
-    """A value of a plugin, short enough for a finding."""
+    """Format a plugin's value so that it is short enough for a finding."""
     text = "nothing" if value is NO_RESULT else plugin_calls.safe_repr(value)
     text = re.sub(r"reason=|, (detail=None|retry_at=None|pinned_elsewhere=False)", "", text)
     return text if len(text) <= _LONGEST_VALUE else text[: _LONGEST_VALUE - 1] + "…"

@@ -53,6 +53,7 @@ def _may_define_any_name(node: ast.AST) -> bool:
 
 
 def _with_nested(code: CodeType) -> Iterator[CodeType]:
+    """Yield this code, and that of all functions and classes inside it."""
     yield code
     for constant in code.co_consts:
         # Since Python 3.14, annotations can have a function of their own.

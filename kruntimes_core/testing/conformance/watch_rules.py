@@ -1,4 +1,8 @@
-"""The rules of watches: what `keep` may do, and cases in which the hooks find what it kept."""
+"""Checks the watches of a plugin.
+
+Each `keep` is called with sample objects. The values that it returns are then stored under the keys that the
+hooks were seen to look up, so that the hooks are also checked with lookups that find something.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +47,7 @@ _LITTLE = "return only the fields that the hooks need: each change of the value 
 
 
 def check_declaration(trial: Trial, declared_by: object) -> None:
-    """The scheduler ignores `watches` unless a hook takes `watched`.
+    """Warn if the plugin declares `watches` that are ignored, because no hook takes `watched`.
 
     declared_by: the class, module or object.
     """
@@ -59,7 +63,7 @@ def check_declaration(trial: Trial, declared_by: object) -> None:
 
 
 def check_versions(trial: Trial) -> None:
-    """A watch asks for nothing that the platform's CRDs lack. It would stop all Runs of its profile."""
+    """Warn of a watch of a version or resource that the platform lacks. It would stop the whole profile."""
     for name, watch in trial.plugin.watches.items():
         if (problem := wrong_version(watch)) is not None:
             advice = f"leave version out of the watch {name}"
@@ -70,7 +74,7 @@ def check_versions(trial: Trial) -> None:
 
 
 def check_keys(trial: Trial) -> None:
-    """Objects with a namespace are looked up with it, and other objects without one."""
+    """Warn if the keys that hooks look up lack a namespace, or have one although the objects have none."""
     for name, watch in trial.plugin.watches.items():
         keys = _keys_read(trial, name)
         if not keys or watch.index is not None:
@@ -87,12 +91,13 @@ def check_keys(trial: Trial) -> None:
 
 
 def with_objects(trial: Trial, cases: Sequence[Case], vocabulary: Vocabulary) -> Iterator[Case]:
-    """Check each `keep`. Yields the cases again, with a value for each key that the hooks have looked up."""
+    """Check each `keep`, and yield the cases again with a value for each key that the hooks looked up."""
     kept = {name: _check_keep(trial, watch, vocabulary) for name, watch in trial.plugin.watches.items()}
     kept = {name: values for name, values in kept.items() if values}
     if not kept:
         return
-    # Each value for the plain Run; then each Run with the value that equals its label, as filters compare.
+    # The plain Run gets each value in turn. Then each Run gets the value that equals its label, because
+    # filters often compare the two.
     turns = min(max(map(len, kept.values())), _MOST_TURNS)
     plain = [(cases[1], turn, None) for turn in range(turns)]
     others = [(case, case.number, next(iter(case.run.labels.values()), None)) for case in cases]
@@ -114,6 +119,7 @@ def _choose(values: _Kept, turn: int, text: str | None, watch: Watch) -> _Kept:
 
 
 def _watched(trial: Trial, chosen: Mapping[str, _Kept]) -> Watched:
+    """Build the kept values so that each key which the hooks have looked up finds the chosen ones."""
     values = {}
     for name, found in chosen.items():
         index, (sample, value) = trial.plugin.watches[name].index, found[0]
@@ -138,6 +144,7 @@ def _keys_read(trial: Trial, watch: str) -> list[str]:
 
 
 def _check_keep(trial: Trial, watch: Watch, vocabulary: Vocabulary) -> _Kept:
+    """Check `keep` with each sample, and return the samples that it keeps, each with its value."""
     plugin = replace(trial.plugin, hooks={"keep": Hook(watch.keep, ("obj",))})
     keeping = replace(trial, plugin=plugin, lenient=not has_known_fields(watch))
     kept = []
@@ -158,7 +165,7 @@ def _check_keep(trial: Trial, watch: Watch, vocabulary: Vocabulary) -> _Kept:
 
 
 def _check_stability(keeping: Trial, sample: Sample, value: Any, report: ConformanceReport) -> None:
-    """The value stays the same for an equal object, and after a heartbeat."""
+    """Check that `keep` returns only a part of the object, and the same for a copy or after a heartbeat."""
     again, later = (
         keeping.call_with("keep", [sample.decoded(later=later)], {}, sample.about) for later in (False, True)
     )

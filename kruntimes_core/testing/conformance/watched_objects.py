@@ -1,4 +1,4 @@
-"""The objects with which the `keep` of a watch is checked: as a cluster has them, and as bare as they get."""
+"""Builds the objects with which the `keep` of a watch is checked, with and without optional fields."""
 
 from __future__ import annotations
 
@@ -30,6 +30,8 @@ _TAINTS = [
 
 
 class _Kind(NamedTuple):
+    """A kind of object, with the fields that a bare one has and the fields and labels of a usual one."""
+
     name: str
     bare: ObjectDict
     usual: ObjectDict
@@ -56,7 +58,7 @@ _PARTLY_KNOWN = {
         "PodMetrics", _MEASURED | {"containers": []}, _MEASURED | {"containers": _CONTAINERS}
     ),
 }
-"""All have namespaces. A `keep` that misses a field of these gets only a warning."""
+"""These resources all have namespaces. A `keep` that misses one of their fields gets only a warning."""
 _OTHER_POD = {
     "kind": "Pod",
     "spec": {"containers": [{"name": "main", "image": "example.invalid/other", "resources": {}}]},
@@ -68,7 +70,7 @@ class Texts(dict[str, str]):
     """Labels, annotations or data. Its methods are written in Python, so the observer sees each lookup."""
 
     def get(self, key: str, default: Any = None) -> Any:
-        """As that of a dict."""
+        """Look up a key as `dict.get` does."""
         return super().get(key, default)
 
     def __getitem__(self, key: str) -> str:
@@ -79,14 +81,14 @@ class Texts(dict[str, str]):
 
 
 class Sample(NamedTuple):
-    """An object as JSON, and what is special about it. text: the value of all keys that are looked up."""
+    """An object as JSON, with its description. `text` is its value for all keys that the plugin looks up."""
 
     about: str
     encoded: str
     text: str | None = None
 
     def decoded(self, *, later: bool = False) -> ObjectDict:
-        """A new copy. later: after a heartbeat, which changes nothing else."""
+        """Decode a new copy of the object. With `later`, it has had a heartbeat and no other change."""
         obj: ObjectDict = json.loads(self.encoded)
         metadata = obj["metadata"]
         for owner, name in ((metadata, "labels"), (metadata, "annotations"), (obj, "data")):
@@ -102,17 +104,20 @@ class Sample(NamedTuple):
 
 
 def has_known_fields(watch: Watch) -> bool:
-    """Whether the samples have all fields that the objects of this resource must have."""
+    """Return whether the samples have all fields that the objects of this resource must have."""
     return watch.resource in {*_KINDS, _RUNS}
 
 
 def is_namespaced(watch: Watch) -> bool:
-    """Whether its objects are known to have a namespace."""
+    """Return whether the objects of the watch are known to have a namespace."""
     return watch.namespace is not None or watch.resource in {*CORE_WITH_NAMESPACE, *_PARTLY_KNOWN, _RUNS}
 
 
 def samples(watch: Watch, keys: Sequence[str], values: Sequence[str]) -> Iterator[Sample]:
-    """Objects that the watch selects, the usual one first. keys: of labels, annotations and data."""
+    """Yield objects that the watch selects, the usual one first.
+
+    For each of the `values`, further objects have it under all `keys` in their labels, annotations and data.
+    """
     selector = LabelSelector.parse(watch.selector)
     plain, usual = _objects(watch, selector)
     for about, obj in plain.items():
@@ -127,7 +132,7 @@ def samples(watch: Watch, keys: Sequence[str], values: Sequence[str]) -> Iterato
 
 
 def _marked(obj: ObjectDict, texts: dict[str, str]) -> ObjectDict:
-    """The object with these further labels and annotations."""
+    """Return a copy of the object with `texts` added to both its labels and its annotations."""
     metadata = obj.get("metadata", {})
     if obj["kind"] == "Pod":
         # The guard writes its marks together with the owner, and a `keep` may rely on that.
@@ -138,7 +143,7 @@ def _marked(obj: ObjectDict, texts: dict[str, str]) -> ObjectDict:
 
 
 def _objects(watch: Watch, selector: LabelSelector) -> tuple[dict[str, ObjectDict], dict[str, ObjectDict]]:
-    """The objects to try as they are, and those to try with the keys that are looked up, by description."""
+    """Return the objects to try as they are, and those to try with the plugin's keys, by description."""
     if watch.resource == _RUNS:
         runs = run_samples()
         # The observer sees a lookup only in labels and annotations that exist.
@@ -169,6 +174,7 @@ def _objects(watch: Watch, selector: LabelSelector) -> tuple[dict[str, ObjectDic
 
 
 def _sample(watch: Watch, selector: LabelSelector, about: str, obj: ObjectDict) -> Sample:
+    """Complete the object's metadata so that the watch selects it, and encode it as a sample."""
     name = "node-1" if obj["kind"] == "Node" else "x"
     metadata = {"name": name, "uid": "uid-x", "resourceVersion": "1", "creationTimestamp": _TIME}
     metadata |= obj.get("metadata", {})
@@ -180,7 +186,7 @@ def _sample(watch: Watch, selector: LabelSelector, about: str, obj: ObjectDict) 
 
 
 def _selected(labels: Mapping[str, str], selector: LabelSelector) -> dict[str, str]:
-    """The labels, changed as little as the selector demands: `keep` may rely on it."""
+    """Change the labels as little as needed to satisfy the selector, because `keep` may rely on it."""
     changed = dict(labels)
     for requirement in sorted(selector.requirements, key=repr):
         alone = LabelSelector([requirement])

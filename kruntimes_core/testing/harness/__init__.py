@@ -1,7 +1,7 @@
-"""A whole scheduler in virtual time: the engine, and an API server that says what a test wants.
+"""A whole scheduler in virtual time: the engine, and an API server whose responses a test controls.
 
-One thread, no sleep, no randomness. The embedded API server judges what the scheduler writes; a write that
-breaks an invariant raises `BrokenInvariantError`.
+Everything runs on one thread, without sleep or randomness. The embedded API server validates what the
+scheduler writes, and a write that breaks an invariant raises `BrokenInvariantError`.
 """
 
 from kruntimes_core.testing.harness.cluster import SimulatedCluster

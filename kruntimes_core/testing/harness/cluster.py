@@ -23,23 +23,23 @@ class SimulatedCluster:
     def pod(
         self, name: str = "py-0", *, runs: int | str = 1, beating: bool = True, **fields: Any
     ) -> ObjectDict:
-        """Create a Runtime Pod with capacity for `runs` Runs, alive now. fields: of `pod_object`."""
+        """Create a Runtime Pod with `runs` slots and a fresh heartbeat. `fields` go to `pod_object`."""
         capacity = {"runs": str(runs), **fields.pop("capacity", {})}
         fields.setdefault("probed_at", self._wall())
         return self.create_pod(pod_object(name, capacity=capacity, **fields), beating=beating)
 
     def create_pod(self, pod: ObjectDict, *, beating: bool = True) -> ObjectDict:
-        """Create this Pod. beating: whether it sends heartbeats."""
+        """Create this Pod. It sends heartbeats unless `beating` is False."""
         if beating:
             self._beating.add((pod["metadata"]["namespace"], pod["metadata"]["name"]))
         return self.server.create(pod)
 
     def run(self, name: str, **fields: Any) -> ObjectDict:
-        """Create a Run; on a Pod when `pod` is given. fields: of `run_object`."""
+        """Create a Run. `fields` go to `run_object`, so `pod` puts the Run on a Pod."""
         return self.server.create(run_object(name, **fields))
 
     def workspace(self, name: str = "ws", **fields: Any) -> ObjectDict:
-        """Create a PersistentWorkspace, or change the one of that name. fields: of `workspace_object`."""
+        """Create a PersistentWorkspace, or update its status. `fields` go to `workspace_object`."""
         fields.setdefault("uid", f"uid-{name}")
         if self.server.exists(WORKSPACES, fields.get("namespace", NAMESPACE), name):
             made = workspace_object(name, **fields)
@@ -53,14 +53,14 @@ class SimulatedCluster:
         self._beating.discard((namespace, name))
 
     def beat(self, name: str, namespace: str = NAMESPACE, probed_at: datetime | None = None) -> None:
-        """A heartbeat of a Pod: probed now unless given."""
+        """Send a heartbeat of a Pod. Its time is `probed_at`, or the present by default."""
         conditions = self.server.get(PODS, namespace, name)["status"]["conditions"]
         text = time_text(probed_at or self._wall())
         beaten = [c | {"lastProbeTime": text} if c["type"].startswith("kruntimes") else c for c in conditions]
         self.server.change(PODS, namespace, name, {"status": {"conditions": beaten}})
 
     def ready(self, name: str, ready: bool, namespace: str = NAMESPACE) -> None:
-        """Make a Pod Ready, or not."""
+        """Set whether a Pod and its containers are ready."""
         status = self.server.get(PODS, namespace, name)["status"]
         changed = {"status": str(ready), "lastTransitionTime": time_text(self._wall())}
         conditions = [
@@ -78,26 +78,26 @@ class SimulatedCluster:
         self.server.change(RUNS, namespace, name, patch)
 
     def end(self, name: str, namespace: str = NAMESPACE, phase: str = "Succeeded") -> None:
-        """Let a Run end."""
+        """End a Run in this phase."""
         self.change(name, namespace, status={"phase": phase, "completionTime": time_text(self._wall())})
 
     def delete(self, name: str, namespace: str = NAMESPACE, kind: str = RUNS) -> None:
-        """Delete an object; a Run unless said otherwise."""
+        """Delete an object, by default a Run."""
         self.server.delete(kind, namespace, name)
         if kind == PODS:
             self.silence(name, namespace)
 
     def status(self, name: str, namespace: str = NAMESPACE) -> Mapping[str, Any]:
-        """The status of a Run as the server has it."""
+        """Return the status of a Run as the server has it."""
         status: Mapping[str, Any] = self.server.get(RUNS, namespace, name)["status"]
         return status
 
     def pod_of(self, name: str, namespace: str = NAMESPACE) -> str | None:
-        """The Pod that a Run is assigned to at the server."""
+        """Return the name of the Pod to which the server's copy of a Run is assigned, or None."""
         pod: str | None = self.status(name, namespace).get("assignedPod")
         return pod
 
     def beat_all(self) -> None:
-        """A heartbeat of every Pod that is not silent."""
+        """Send a heartbeat of every Pod that has not been silenced."""
         for namespace, name in sorted(self._beating):
             self.beat(name, namespace)

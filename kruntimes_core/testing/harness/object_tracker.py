@@ -60,8 +60,9 @@ class ObjectTracker:
         spell: Callable[[int], str] = str,
         pods_may_go: bool = False,
     ) -> None:
-        """spell: how versions are written; integers as they are unless a test wants otherwise.
+        """Create an API server with the CRDs and the namespace `team-a`.
 
+        spell: formats a resourceVersion, so that a test can have versions that are not plain integers.
         pods_may_go: see `InvariantChecker`.
         """
         numbers = count(1)
@@ -102,7 +103,7 @@ class ObjectTracker:
         self.api.remove(self._resources[kind], self._stored(kind, namespace, name))
 
     def patch_status(self, write: Write) -> Applied | Refused:
-        """A guarded merge patch of a Run's status, as the scheduler sends it.
+        """Apply a guarded merge patch of a Run's status, as the scheduler sends it.
 
         Raises `BrokenInvariantError` after applying a patch that breaks an invariant.
         """
@@ -123,39 +124,39 @@ class ObjectTracker:
         self.api.create(self.api.resources.named("namespaces"), None, body)
 
     def read(self, namespace: str, name: str) -> ReadResponse:
-        """A consistent read of a Run."""
+        """Read the latest version of a Run, as a consistent read does."""
         if not self.exists(RUNS, namespace, name):
             return NotFound()
         obj = self.get(RUNS, namespace, name)
         return Found(self.decoder.run(obj), status_conditions(obj))
 
     def list(self, kind: str) -> Listing:
-        """All objects of a kind."""
+        """List all objects of a kind, together with the server's current version."""
         return Listing(self._spell(self.api.store.version), tuple(self.all(kind)))
 
     # What a test may look at
 
     def get(self, kind: str, namespace: str, name: str) -> ObjectDict:
-        """One object. Raises `KeyError` when there is none."""
+        """Return an object, or raise `KeyError` if it does not exist."""
         return self._spelled(self._stored(kind, namespace, name))
 
     def exists(self, kind: str, namespace: str, name: str) -> bool:
-        """Whether there is such an object."""
+        """Return whether the server has this object."""
         return self._table(kind).get((namespace, name)) is not None
 
     def all(self, kind: str) -> Iterator[ObjectDict]:
-        """All objects of a kind, in order of their names."""
+        """Iterate over all objects of a kind, in the order of their names."""
         return (self._spelled(stored.object) for stored in self._table(kind).now())
 
     def changes(self, kind: str, since: int = 0) -> Sequence[StorageEvent]:
-        """The changes of a kind that are later than a version, in order."""
+        """Return the changes to objects of a kind after the version `since`, in order."""
         return self._table(kind).history.after(since)
 
     def told(self, change: StorageEvent) -> ObjectDict:
-        """The object in the watch event for a change: its new state, or its last state if deleted."""
+        """Return the object of a change's watch event: its new state, or its last state if deleted."""
         return self._spelled(change.told.object)
 
-    # Inside
+    # Helpers
 
     def _table(self, kind: str) -> Table:
         return self.api.table(self._resources[kind])
@@ -167,11 +168,15 @@ class ObjectTracker:
         return found.object
 
     def _spelled(self, obj: ObjectDict) -> ObjectDict:
+        """Return the object with its resourceVersion in the format that the test chose."""
         version = self._spell(int(obj["metadata"]["resourceVersion"]))
         return with_metadata(obj, resourceVersion=version) if self._spell is not str else obj
 
     def _with_true_version(self, body: Mapping[str, Any], before: ObjectDict) -> Mapping[str, Any]:
-        """The body with the version as the server writes it. Raises `ApiError` for another guard."""
+        """Convert the resourceVersion in a patch from the test's format back to the server's.
+
+        Raises `ApiError` if it is not the version of the stored object `before`.
+        """
         metadata = dict(body.get("metadata", {}))
         guard = metadata.get("resourceVersion")
         if guard is not None:
@@ -181,6 +186,7 @@ class ObjectTracker:
         return {**body, "metadata": metadata}
 
     def _check(self, write: AcceptedWrite) -> None:
+        """Pass a write to the invariant checker, and raise `BrokenInvariantError` for a violation."""
         reader = READERS.get(write.plural)
         obj = write.after or write.before
         if reader is not None and obj is not None:

@@ -48,14 +48,14 @@ class _Cursor:
     fetched: deque[StorageEvent] = field(default_factory=deque)
     paused: bool = False
     upto: int = 0
-    """While the watch is paused: the version up to which changes are still delivered."""
+    """The version up to which changes are still delivered while the watch is paused."""
 
 
 class WatchStreams:
     """Delivers the changes of each kind in order. A test can pause a kind and resume it later."""
 
     def __init__(self, server: ObjectTracker, handle: Callable[[Event], None]) -> None:
-        """handle: called with each event."""
+        """Set up one watch for each kind. They call `handle` with each event."""
         self._server = server
         handlers = resource_event_handlers(server.decoder, None, handle)
         by_plural = {handler.resource.plural: handler for handler in handlers}
@@ -90,7 +90,7 @@ class WatchStreams:
         cursor.version = cursor.upto = self._server.api.store.version
 
     def step(self) -> bool:
-        """Deliver the next change of a kind that is not paused; False if there is none."""
+        """Deliver the next change of a kind that is not paused, and return whether there was one."""
         return any(self._next(kind, cursor) for kind, cursor in self._cursors.items())
 
     def _next(self, kind: str, cursor: _Cursor) -> bool:
@@ -123,8 +123,10 @@ class VirtualScheduler(SimulatedCluster, VirtualTimeDriver):
         server: ObjectTracker | None = None,
         leading: bool = True,
     ) -> None:
-        """reuse: see `Runner`. server: may be shared with another scheduler; None for a new one.
+        """Create an engine and connect it to a server.
 
+        reuse: see `Runner`.
+        server: a server, which another scheduler may share. By default, a new one is created.
         leading: whether to list all kinds and lead from the beginning.
         """
         SimulatedCluster.__init__(self, server or ObjectTracker(), lambda: self.now.wall)
@@ -143,7 +145,7 @@ class VirtualScheduler(SimulatedCluster, VirtualTimeDriver):
     # Steps
 
     def relist(self, *kinds: str, listing: Listing | None = None) -> None:
-        """List these kinds, and watch from there. listing: the response, if it is not to be the true one."""
+        """List these kinds, and watch from there. A given `listing` replaces the server's response."""
         for kind in kinds:
             self.watches.relist(kind, listing or self.server.list(kind))
 
@@ -161,7 +163,7 @@ class VirtualScheduler(SimulatedCluster, VirtualTimeDriver):
         return self.watches.step()
 
     def serve_write(self, write: Write) -> WriteResponse | None:
-        """What the next fault, or else the transport, makes of a write."""
+        """Pass a write to its Run's next fault, or else to the transport, and return the response."""
         faults = self._write_faults[write.name]
         return (faults.popleft() if faults else self.transport)(self, write)
 
@@ -169,19 +171,19 @@ class VirtualScheduler(SimulatedCluster, VirtualTimeDriver):
         """Return the server's response to a read."""
         return self.server.read(read.namespace, read.name)
 
-    # Trouble
+    # Faults
 
     def disturb(self, name: str, *faults: WriteFault) -> None:
         """Set faults for the next writes for Runs of this name, one fault for each write."""
         self._write_faults[name].extend(faults)
 
     def take_unreserve_errors(self) -> list[PluginError]:
-        """The failures of `unreserve` since the last call. No decision shows them."""
+        """Return and forget the failures of `unreserve` since the last call. No decision shows them."""
         errors = self._unreserve_errors
         self._unreserve_errors = []
         return errors
 
-    # Inside
+    # Helpers
 
     def _beat(self) -> None:
         self.beat_all()
@@ -189,5 +191,5 @@ class VirtualScheduler(SimulatedCluster, VirtualTimeDriver):
 
 
 def apply(scheduler: VirtualScheduler, write: Write) -> WriteResponse:
-    """No fault: the server applies the write, or refuses it for a reason of its own."""
+    """Send a write without a fault. The server applies it, or refuses it for a reason of its own."""
     return scheduler.server.patch_status(write)
