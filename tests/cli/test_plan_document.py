@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib.metadata
 import json
 from pathlib import Path
 from random import Random
@@ -55,7 +56,7 @@ class TestShape:
         assert document["plugins"][-1] == {
             "name": "LeastLoaded",
             "distribution": "kruntimes-least-loaded",
-            "version": "0.1.0",
+            "version": importlib.metadata.version("kruntimes-least-loaded"),
             "weight": 1,
         }
 

@@ -4,7 +4,8 @@ from zoneinfo import ZoneInfo
 from kruntimes_core import Reject, hookimpl
 
 ZONE = ZoneInfo("Europe/Berlin")
-OPENS, CLOSES = time(9), time(17)
+OPENS = time(9)
+CLOSES = time(17)
 
 host_api = ">=1.3,<2"
 reasons = {"OutsideBusinessHours": "business hours to begin"}

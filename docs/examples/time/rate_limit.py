@@ -2,7 +2,8 @@ from datetime import datetime, timedelta
 
 from kruntimes_core import LabelSet, Reject, hookimpl
 
-LIMIT, PERIOD = 10, timedelta(minutes=1)
+LIMIT = 10
+PERIOD = timedelta(minutes=1)
 
 
 class RateLimit:

@@ -7,7 +7,8 @@ from kruntimes_core import RuntimePod, Snapshot, Watch, hookimpl
 def outcome(run: Any) -> Any:
     """Return where, when and how a Run ended, or None unless it succeeded or failed on a Pod."""
     status = run.get("status", {})
-    pod_uid, phase = status.get("assignedPodUID"), status.get("phase")
+    pod_uid = status.get("assignedPodUID")
+    phase = status.get("phase")
     if not pod_uid or phase not in ("Succeeded", "Failed"):
         return None
     return {"pod": pod_uid, "ended": status.get("completionTime", ""), "failed": phase == "Failed"}

@@ -13,7 +13,7 @@ def cores(quantity: str) -> float:
 def used_cores(metrics: Any) -> float:
     """Add up the cores that the containers of a Pod use."""
     # The sum is rounded, so that a small change of the measurement causes no new plan.
-    return round(sum(cores(one["usage"]["cpu"]) for one in metrics["containers"]), 1)
+    return round(sum(cores(container["usage"]["cpu"]) for container in metrics["containers"]), 1)
 
 
 class MeasuredCpu:

@@ -20,7 +20,7 @@ class Recycle:
 
     @hookimpl
     def filter(self, pod: RuntimePod, watched: Any) -> Reject | None:
-        seen = {one["run"] for one in watched["runs"].get(pod.uid, ())}
+        seen = {record["run"] for record in watched["runs"].get(pod.uid, ())}
         return Reject("PodUsedUp") if len(seen.union(self.placed.get(pod.uid, ()))) >= 3 else None
 
     @hookimpl

@@ -5,7 +5,8 @@ from kruntimes_core import LabelSet, RuntimePod, Watch, hookimpl
 
 def last_use(run: Any) -> Any:
     """Return which repository a Run used, when and on which Pod, or None if it has no Pod yet."""
-    metadata, status = run["metadata"], run.get("status", {})
+    metadata = run["metadata"]
+    status = run.get("status", {})
     repo = f"{metadata['namespace']}/{run['spec']['runtime']}/{metadata['labels']['repo']}"
     time = status.get("startTime") or metadata.get("creationTimestamp", "")
     return {"repo": repo, "time": time, "pod": status["assignedPod"]} if status.get("assignedPod") else None
@@ -20,7 +21,9 @@ class SameRepo:
     @hookimpl
     def prefilter(self, namespace: str, runtime: str, labels: LabelSet, watched: Any) -> str | None:
         """Return the name of the Pod that last used the Run's repository, or None if there is none."""
-        uses = watched["runs"].get(f"{namespace}/{runtime}/{labels['repo']}") if "repo" in labels else None
+        if "repo" not in labels:
+            return None
+        uses = watched["runs"].get(f"{namespace}/{runtime}/{labels['repo']}")
         return sorted(uses, key=lambda use: use["time"])[-1]["pod"] if uses else None
 
     @hookimpl

@@ -26,7 +26,8 @@ class RunBackoff:
 
         at_least: the seconds that the API server asked to wait. This is also capped at the longest backoff.
         """
-        pause = min(self._initial << min(max(failures, 1) - 1, 30), self._longest)
+        doublings = min(max(failures, 1) - 1, 30)
+        pause = min(self._initial << doublings, self._longest)
         if at_least is not None and at_least > 0:
             pause = max(pause, min(ticks(at_least), self._longest))
         return self._clock.now.ticks + pause
@@ -50,10 +51,10 @@ class RunBackoff:
         now = self._clock.now
         if seen.run.attempt <= 1 or seen.stopped_at is None:
             return 0
-        of = (seen.run.attempt, seen.stopped_at)
-        if entry.retry_delay_of != of:
+        attempt_key = (seen.run.attempt, seen.stopped_at)
+        if entry.retry_delay_of != attempt_key:
             doublings = min(seen.run.attempt - 2, _MAX_DOUBLINGS)
             delay = min(seen.backoff_seconds * 2**doublings, _MAX_RETRY_DELAY_SECONDS)
             left = (seen.stopped_at - now.wall).total_seconds() + delay
-            entry.set_retry_delay(of, now.ticks + ticks(max(0.0, min(left, delay))))
+            entry.set_retry_delay(attempt_key, now.ticks + ticks(max(0.0, min(left, delay))))
         return entry.retry_delay_until

@@ -44,7 +44,7 @@ class CapacityOffer:
         self._pods: dict[str, None] = {}
         self._barred: set[RunEntry] = set()
         """The Runs that were planned since the last change of a Pod, and that only holds kept waiting."""
-        self._last: list[Candidate] = []
+        self._last_woken: list[Candidate] = []
         """The last candidate that each search woke. The offer continues when one of them has been tried."""
         self._step = 1
         """The number of candidates that each search wakes next."""
@@ -61,7 +61,7 @@ class CapacityOffer:
         if not self._pods:
             self.cause = cause
         self._pods.update(dict.fromkeys(pods))
-        self._last = []
+        self._last_woken = []
         self._step = 1
 
     def changed(self, pod: str, cause: WakeupSource) -> None:
@@ -79,7 +79,7 @@ class CapacityOffer:
 
     def continues_after(self, waiting: EquivalenceClass) -> bool:
         """Return whether the offer waits for this class to be tried before it wakes more classes."""
-        return waiting in self._last
+        return waiting in self._last_woken
 
     @property
     def awaits_a_run(self) -> bool:
@@ -87,7 +87,7 @@ class CapacityOffer:
 
         The caller must then keep checking the offer, because no class reports when that Run is gone.
         """
-        return any(isinstance(candidate, RunEntry) for candidate in self._last)
+        return any(isinstance(candidate, RunEntry) for candidate in self._last_woken)
 
     def next_candidates(
         self, pods: Pods, holds: Mapping[str, Held], groups: Mapping[str, Group], changes: int, now: datetime
@@ -100,42 +100,48 @@ class CapacityOffer:
 
         changes: the current value of `WaitingRuntime.changes`.
         """
-        offered = [pod for name in self._pods if (pod := pods.get(name)) and pod.free("runs") >= 1]
+        offered = [pod for pod in map(pods.get, self._pods) if pod and pod.free("runs") >= 1]
         if not offered:
             return self._end()
         self._classes.refresh()
         if self._order_version != self._classes.version:
             self._order_version = self._classes.version
-            self._last = []
+            self._last_woken = []
             self._step = 1
-        if self._last and all(map(_is_pending, self._last)):
+        if self._last_woken and all(map(_is_pending, self._last_woken)):
             return []
         self._pods = {pod.name: None for pod in offered}
         if sum([pod.name not in holds for pod in offered]) > _MOST_PODS:
             self._pods = {pod.name: None for pod in offered if pod.name in holds}
-            return [one for one in self._classes.matching(lambda need: True) if one.is_untried(changes)]
+            all_classes = self._classes.matching(lambda need: True)
+            return [waiting for waiting in all_classes if waiting.is_untried(changes)]
         searches = [self._classes.candidates(_may_use_any(offered, holds, now), changes, self._barred)]
         for pod in offered:
             if (held := holds.get(pod.name)) is not None:
                 has_capacity = _may_use(pod, None, now)
-                searches.append(self._untried(self._ahead(held, groups, has_capacity), changes))
-                searches.append(self._untried(self._tied(pod, pods, holds, has_capacity), changes))
-        found = [list(islice(search, self._step)) for search in searches]
-        self._last, self._step = [each[-1] for each in found if each], 2 * self._step
-        return [candidate for each in found for candidate in each] or self._end()
+                searches.append(self._untried(self._ahead_of_holder(held, groups, has_capacity), changes))
+                searches.append(self._untried(self._tied_to_pod(pod, pods, holds, has_capacity), changes))
+        batches = [list(islice(search, self._step)) for search in searches]
+        self._last_woken = [batch[-1] for batch in batches if batch]
+        self._step *= 2
+        candidates = [candidate for batch in batches for candidate in batch]
+        if not candidates:
+            return self._end()
+        return candidates
 
-    def _ahead(
+    def _ahead_of_holder(
         self, held: Held, groups: Mapping[str, Group], has_capacity: NeedPredicate
     ) -> Iterator[EquivalenceClass]:
         """Yield the classes ahead of a holder that have capacity, and that its hold does not bind."""
         group = groups.get(held.group) if held.group is not None else None
         for waiting in self._classes.of_group(group, has_capacity):
-            if (first := waiting.first()) is None or not held.follows(first.order):
+            first = waiting.first()
+            if first is None or not held.follows(first.order):
                 return
             if not held.binds(waiting.group, first.order):
                 yield waiting
 
-    def _tied(
+    def _tied_to_pod(
         self, pod: RuntimePod, pods: Pods, holds: Mapping[str, Held], has_capacity: NeedPredicate
     ) -> Iterator[EquivalenceClass]:
         """Yield the classes that have capacity on a held Pod and are tied to it, in queue order."""
@@ -146,12 +152,16 @@ class CapacityOffer:
                 yield waiting
 
     def _untried(self, classes: Iterator[EquivalenceClass], changes: int) -> Iterator[EquivalenceClass]:
-        return (one for one in classes if one.is_untried(changes) and one.first() not in self._barred)
+        return (
+            waiting
+            for waiting in classes
+            if waiting.is_untried(changes) and waiting.first() not in self._barred
+        )
 
     def _end(self) -> list[Candidate]:
         """End the offer, and return an empty list of candidates."""
         self._pods = {}
-        self._last = []
+        self._last_woken = []
         self._barred.clear()
         return []
 
@@ -165,8 +175,10 @@ def _is_pending(candidate: Candidate) -> bool:
 
 def _may_use_any(pods: list[RuntimePod], holds: Mapping[str, Held], now: datetime) -> NeedPredicate:
     """Return a function that tests whether a need passes `_may_use` on at least one of these Pods."""
-    each = [_may_use(pod, holds[pod.name].hold if pod.name in holds else None, now) for pod in pods]
-    return each[0] if len(each) == 1 else lambda need: any(may_use(need) for may_use in each)
+    predicates = [_may_use(pod, holds[pod.name].hold if pod.name in holds else None, now) for pod in pods]
+    if len(predicates) == 1:
+        return predicates[0]
+    return lambda need: any(may_use(need) for may_use in predicates)
 
 
 def _may_use(pod: RuntimePod, hold: Hold | None, now: datetime) -> NeedPredicate:
@@ -174,7 +186,8 @@ def _may_use(pod: RuntimePod, hold: Hold | None, now: datetime) -> NeedPredicate
 
     It only compares amounts and times, and calls no plugin.
     """
-    capacity, usage = dict(pod.capacity.items()), dict(pod.usage.items())
+    capacity = dict(pod.capacity.items())
+    usage = dict(pod.usage.items())
     if hold is None:
         return lambda need: fits(capacity, usage, need.request)
     return lambda need: fits(capacity, usage, need.request) and cannot_delay(hold, need, now)

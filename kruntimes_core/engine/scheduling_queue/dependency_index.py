@@ -44,7 +44,9 @@ class UsageIndex:
     def reading(self, namespace: str, labels: LabelSet) -> list[EquivalenceClass]:
         """Return the classes for which `admit` read a usage sum that includes Runs with these labels."""
         read = self._classes.get(namespace, {})
-        return [one for label, values in read.items() for one in values.get(labels.get(label, ""), ())]
+        return [
+            waiting for label, values in read.items() for waiting in values.get(labels.get(label, ""), ())
+        ]
 
 
 class _SelectorReaders:
@@ -65,7 +67,8 @@ class _SelectorReaders:
             self.rows[selector] = {row: None, entry: None}
         else:
             self.rows[selector] = entry
-            if (shape := shape_of(selector)) is None:
+            shape = shape_of(selector)
+            if shape is None:
                 self._shapeless[selector] = None
             else:
                 self._shapes[shape] += 1
@@ -77,7 +80,8 @@ class _SelectorReaders:
         if row is not entry and row != {}:
             return
         del self.rows[selector]
-        if (shape := shape_of(selector)) is None:
+        shape = shape_of(selector)
+        if shape is None:
             del self._shapeless[selector]
         elif self._shapes[shape] > 1:
             self._shapes[shape] -= 1
@@ -88,7 +92,8 @@ class _SelectorReaders:
         """Yield the selectors that these labels satisfy."""
         yield from filter(labels.satisfies, self._shapeless)
         for shape in self._shapes:
-            if (selector := satisfied_selector(shape, labels)) is not None and selector in self.rows:
+            selector = satisfied_selector(shape, labels)
+            if selector is not None and selector in self.rows:
                 yield selector
 
     def entries(self, selector: LabelSelector) -> _Entries:

@@ -86,7 +86,8 @@ def class_key(entry: RunEntry, profile: str, states: Hashable, dependencies: Pro
     run = entry.run
     group = dependencies.group_of(run)
     holder = run.uid if entry.holder else None
-    flow = key.flow if dependencies.holds and (key := key_of(entry.order)) is not None else ()
+    queue_key = key_of(entry.order) if dependencies.holds else None
+    flow = queue_key.flow if queue_key is not None else ()
     return ClassKey(run.namespace, run.runtime, profile, states, group, run.request, flow, holder)
 
 
@@ -162,7 +163,7 @@ class EquivalenceClass:
     _members: list[_Member] = field(default_factory=list)
     _needs: NeedIndex[RunEntry] | None = None
     """The Runs indexed by their timeouts, in which they can differ for a hold. None without holds."""
-    _left: int = 0
+    _stale_count: int = 0
     """The number of Runs that have left since stale entries were last dropped from `_members`."""
 
     @property
@@ -182,7 +183,8 @@ class EquivalenceClass:
         self.retry_alone = False
         heapq.heappush(self._members, (entry.order, entry.arrival, entry.token, entry))
         if self.dependencies.holds:
-            self._needs, need = self._needs or NeedIndex(), self.need.of(entry.run)
+            self._needs = self._needs or NeedIndex()
+            need = self.need.of(entry.run)
             self._needs.put(entry, entry.order, need)
             if need != self.need:
                 self._set_need(least([self.need, need]))
@@ -191,10 +193,10 @@ class EquivalenceClass:
         """Remove a Run from the class, and set its stage to IDLE."""
         entry.stop_waiting()
         self.size -= 1
-        self._left += 1
+        self._stale_count += 1
         if self._needs is not None:
             self._needs.discard(entry)
-        if self._left > _CLEANED_EVERY + self.size:
+        if self._stale_count > _CLEANED_EVERY + self.size:
             self._drop_stale()
 
     def members(self) -> list[RunEntry]:
@@ -244,7 +246,7 @@ class EquivalenceClass:
         """Drop the heap entries of Runs that have left, which would keep deleted Runs in memory."""
         self._members = [(entry.order, entry.arrival, entry.token, entry) for entry in self.members()]
         heapq.heapify(self._members)
-        self._left = 0
+        self._stale_count = 0
 
     # State changes
 
@@ -263,8 +265,10 @@ class EquivalenceClass:
 
         The previous message becomes `former_message`.
         """
-        self.former_message, self.message = self.message.text, outcome.waiting_message
-        self.rejections, self.rejected_until = outcome.rejections, outcome.retry_at
+        self.former_message = self.message.text
+        self.message = outcome.waiting_message
+        self.rejections = outcome.rejections
+        self.rejected_until = outcome.retry_at
         self.usage_reads = outcome.usage_reads
         self.wakes_at = wakes_at
 
@@ -279,7 +283,8 @@ class EquivalenceClass:
         # When the sweep plans a Run out of turn, `postfilter` gets no candidates and so reads fewer keys.
         # The keys from the last real turn must still wake the class, so they are kept.
         if turn is not None or self.hold_turn is None or not self.swept:
-            self.hold_turn, self.watch_reads = turn, outcome.watch_reads
+            self.hold_turn = turn
+            self.watch_reads = outcome.watch_reads
 
     def tried(self, changes: int) -> None:
         """Record that no Run of the class finds a Pod at this value of `WaitingRuntime.changes`.

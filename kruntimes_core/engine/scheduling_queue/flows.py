@@ -26,7 +26,8 @@ class Flows:
 
     def join(self, entry: RunEntry, key: QueueKey, flow: Flow) -> None:
         """Put a Run that has just got this key at the end of a flow."""
-        key.flow, key.number = flow, next(self._numbers)
+        key.flow = flow
+        key.number = next(self._numbers)
         self.set_waiting(entry, True)
 
     def set_waiting(self, entry: RunEntry, waiting: bool) -> None:
@@ -37,7 +38,8 @@ class Flows:
             return
         if former is not None:
             keys = self._waiting[former.flow]
-            del keys[self._earlier(former)], self._keys[entry]
+            del keys[self._count_earlier(former)]
+            del self._keys[entry]
             if not keys:
                 del self._waiting[former.flow]
         if key is not None and key.flow:
@@ -46,13 +48,13 @@ class Flows:
 
     def is_in_order(self, key: QueueKey) -> bool:
         """Return whether the Run with this key is in a flow, and no earlier Run of that flow waits."""
-        return bool(key.flow) and not self._earlier(key)
+        return bool(key.flow) and not self._count_earlier(key)
 
     def overtaken_by(self, key: QueueKey) -> list[QueueKey]:
         """Return the first keys of the waiting Runs that the placed Run with this key has overtaken."""
-        return self._waiting.get(key.flow, [])[: min(self._earlier(key), MOST_OVERTAKEN)]
+        return self._waiting.get(key.flow, [])[: min(self._count_earlier(key), MOST_OVERTAKEN)]
 
-    def _earlier(self, key: QueueKey) -> int:
+    def _count_earlier(self, key: QueueKey) -> int:
         """Return how many waiting Runs of a key's flow got their keys before it."""
         return bisect_left(self._waiting.get(key.flow, ()), key.number, key=_number)
 

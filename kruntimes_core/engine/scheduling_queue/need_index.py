@@ -74,11 +74,12 @@ class NeedIndex(Generic[T]):
         if not self._blocks:
             self._blocks.append(_Block([], [], []))
         number = bisect_right(self._blocks, key, lo=1, key=lambda block: block.keys[0]) - 1
-        block = self._block_of[item] = self._blocks[number]
-        place = bisect_right(block.keys, key)
-        block.keys.insert(place, key)
-        block.items.insert(place, item)
-        block.needs.insert(place, need)
+        block = self._blocks[number]
+        self._block_of[item] = block
+        index = bisect_right(block.keys, key)
+        block.keys.insert(index, key)
+        block.items.insert(index, item)
+        block.needs.insert(index, need)
         block.known_least = None
         if len(block.items) > _LARGEST_BLOCK:
             self._split(number)
@@ -89,8 +90,8 @@ class NeedIndex(Generic[T]):
         if block is None:
             return
         # Search for the item and not for its key, because a plugin's keys may compare inconsistently.
-        place = block.items.index(item)
-        del block.keys[place], block.items[place], block.needs[place]
+        index = block.items.index(item)
+        del block.keys[index], block.items[index], block.needs[index]
         block.known_least = None
         if not block.items:
             self._blocks.remove(block)

@@ -230,7 +230,7 @@ class Overload:
                 continue
             load.end_turn(self._clock.now.ticks)
             if load.scan is None and load.measurement.ticks >= _SHORTEST_MEASUREMENT:
-                self._judge(profile, load)
+                self._end_measurement(profile, load)
             overloaded |= load.overloaded
         if overloaded:
             return self._pop_by_rotation(without)
@@ -245,7 +245,7 @@ class Overload:
         for listener in self.listeners:
             listener(scan.cause)
 
-    def _judge(self, profile: str, load: _Load) -> None:
+    def _end_measurement(self, profile: str, load: _Load) -> None:
         """End the measurement of a profile, and begin a scan if it shows an overload."""
         measured = load.measurement
         load.measurement = _Measurement()

@@ -66,7 +66,8 @@ class Passing:
     def _add(self, records: _Records, entry: RunEntry, group: str | None, pace_hash: int | None) -> None:
         key = (entry.run.namespace, entry.run.runtime, group)
         new = _Record(entry.arrival, entry.order, entry.pending_since, self._clock.now.ticks, pace_hash)
-        kept = (*(records.get(key) or ())[1 - KEPT_PLACEMENTS :], new)
+        earlier = records.get(key) or ()
+        kept = (*earlier[1 - KEPT_PLACEMENTS :], new)
         records.keep(key, kept, len(kept) * _RECORD_BYTES)
 
     def is_passed(self, entry: RunEntry, group: str | None, pace: Pace, now: int) -> bool:
@@ -80,15 +81,15 @@ class Passing:
         key = (entry.run.namespace, entry.run.runtime, group)
         stands_still = pace.since_last_placement(now) > 2 * max(pace.gaps, default=0)
         placed = [
-            one
-            for one in self._placements.get(key) or ()
-            if one.at >= entry.pending_since and (stands_still or one.pace_hash == pace.key_hash)
+            record
+            for record in self._placements.get(key) or ()
+            if record.at >= entry.pending_since and (stands_still or record.pace_hash == pace.key_hash)
         ]
-        passed = [one for one in placed if one.passes(entry)]
+        passed = [record for record in placed if record.passes(entry)]
         if len(passed) < _FEWEST_PASSING or len(passed) <= _MOST_PASSING * len(placed):
             return False
-        coming = [one for one in self._arrivals.get(key) or () if one.passes(entry)]
-        return _keep_arriving(sorted(one.pending_since for one in (*passed, *coming)), now)
+        coming = [record for record in self._arrivals.get(key) or () if record.passes(entry)]
+        return _keep_arriving(sorted(record.pending_since for record in (*passed, *coming)), now)
 
 
 def _keep_arriving(times: list[int], now: int) -> bool:

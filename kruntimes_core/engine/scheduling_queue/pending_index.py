@@ -144,10 +144,11 @@ class PendingIndex:
         key = BucketKey(run.namespace, run.runtime, state, needs, blocked_by)
         waits = not isinstance(blocked_by, Cause) or blocked_by.tier is not None
         waits_as = self._counters.tenants.of(run.labels) if waits else None
-        if former is not None and (former.until, former.waits_as, former.bucket.key) == (
-            until,
-            waits_as,
-            key,
+        if (
+            former is not None
+            and former.until == until
+            and former.waits_as == waits_as
+            and former.bucket.key == key
         ):
             return
         self.remove(entry)
@@ -198,6 +199,6 @@ class PendingIndex:
         if not bucket.size:
             del self._buckets[bucket.key]
         if len(heap) > 2 * bucket.size:  # Runs that are gone must not stay in memory
-            heap[:] = sorted([one for one in heap if self._members.get(one.entry) is one])
+            heap[:] = sorted([other for other in heap if self._members.get(other.entry) is other])
         while heap and self._members.get(heap[0].entry) is not heap[0]:
             heapq.heappop(heap)

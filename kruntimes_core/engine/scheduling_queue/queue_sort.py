@@ -40,7 +40,8 @@ class QueueKey:
         """The flow of the Run. It is empty unless the plugin asks about flows."""
         self.number = 0
         """Within a flow, a key that was given later has a greater number."""
-        self._namespace, self._name = run.namespace, run.name
+        self._namespace = run.namespace
+        self._name = run.name
         self._clashes = clashes
         self._reported = False
 
@@ -94,8 +95,12 @@ def greatest_after(known: GreatestKey | None, placed: QueueKey) -> GreatestKey:
     """
     if known is None:
         return GreatestKey(placed)
-    for key in (None if placed.without_last else known.key, known.rival):
-        if key is not None and (less := key.less_than(placed)) is not None:
+    comparable = None if placed.without_last else known.key
+    for key in (comparable, known.rival):
+        if key is None:
+            continue
+        less = key.less_than(placed)
+        if less is not None:
             return GreatestKey(placed if less else key)
     return GreatestKey(known.key, rival=placed)
 
@@ -173,8 +178,8 @@ def _less_by_type(value: Any, other: Any) -> bool:
     """
     if _type_rank(value) != _type_rank(other):
         return _type_rank(value) < _type_rank(other)
-    for part, others in zip(_parts(value), _parts(other), strict=False):
-        for first, second, result in ((part, others, True), (others, part, False)):
+    for part, other_part in zip(_parts(value), _parts(other), strict=False):
+        for first, second, result in ((part, other_part, True), (other_part, part, False)):
             less = _less(first, second)
             if less or (less is None and _less_by_type(first, second)):
                 return result

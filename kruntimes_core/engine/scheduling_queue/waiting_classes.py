@@ -16,7 +16,7 @@ from kruntimes_core.engine.scheduling_queue.shares import Group
 from kruntimes_core.model.need import Need
 
 
-class _Place(NamedTuple):
+class _Position(NamedTuple):
     group: Group | None
     order: Order
     need: Need
@@ -36,7 +36,7 @@ class WaitingClasses:
         """Increases whenever the order changes. A search that is under way must then begin again."""
         self._by_group: dict[Group | None, NeedIndex[EquivalenceClass]] = {}
         self._group_order = GroupOrder()
-        self._places: dict[EquivalenceClass, _Place] = {}
+        self._positions: dict[EquivalenceClass, _Position] = {}
         self._moved: dict[EquivalenceClass, None] = {}
 
     def moved(self, waiting: EquivalenceClass) -> None:
@@ -59,7 +59,8 @@ class WaitingClasses:
         self._moved = {}
         for waiting in moved:
             first = waiting.first() if waiting.wakes_at is not WakesAt.POD_ITSELF else None
-            self._move(waiting, _Place(self._groups.of(first), first.order, waiting.need) if first else None)
+            position = _Position(self._groups.of(first), first.order, waiting.need) if first else None
+            self._move(waiting, position)
 
     def matching(self, accepts: NeedPredicate) -> Iterator[EquivalenceClass]:
         """Yield the classes whose need passes `accepts`, in queue order."""
@@ -80,7 +81,7 @@ class WaitingClasses:
         for group in self._matching_groups(accepts):
             later: list[tuple[Order, int, RunEntry]] = []
             for waiting in self._by_group[group].matching(accepts):
-                while later and later[0][0] < self._places[waiting].order:
+                while later and later[0][0] < self._positions[waiting].order:
                     yield heapq.heappop(later)[-1]
                 if not waiting.is_untried(changes):
                     continue
@@ -103,24 +104,25 @@ class WaitingClasses:
         """Iterate by rank over the groups whose need passes `accepts`. Without groups, yield only None."""
         return iter([None]) if None in self._by_group else self._group_order.matching(accepts)
 
-    def _move(self, waiting: EquivalenceClass, place: _Place | None) -> None:
-        """Store the new position of a class, or remove the class if `place` is None."""
-        former = self._places.get(waiting)
-        if place is former or (place and former and all(map(is_, place, former))):
+    def _move(self, waiting: EquivalenceClass, position: _Position | None) -> None:
+        """Store the new position of a class, or remove the class if `position` is None."""
+        former = self._positions.get(waiting)
+        if position is former or (position and former and all(map(is_, position, former))):
             return
         self.version += 1
-        if former is not None and (place is None or place.group is not former.group):
-            del self._places[waiting]
+        if former is not None and (position is None or position.group is not former.group):
+            del self._positions[waiting]
             self._by_group[former.group].discard(waiting)
-            self._update(former.group)
-        if place is not None:
-            self._places[waiting] = place
-            classes = self._by_group.get(place.group) or self._by_group.setdefault(place.group, NeedIndex())
-            classes.put(waiting, place.order, place.need)
-            if former is None or former.group is not place.group or former.need is not place.need:
-                self._update(place.group)
+            self._update_group(former.group)
+        if position is not None:
+            self._positions[waiting] = position
+            if position.group not in self._by_group:
+                self._by_group[position.group] = NeedIndex()
+            self._by_group[position.group].put(waiting, position.order, position.need)
+            if former is None or former.group is not position.group or former.need is not position.need:
+                self._update_group(position.group)
 
-    def _update(self, group: Group | None) -> None:
+    def _update_group(self, group: Group | None) -> None:
         """Recompute the least need of a group's classes, or remove the group if it has no classes left."""
         classes = self._by_group[group]
         if not classes:

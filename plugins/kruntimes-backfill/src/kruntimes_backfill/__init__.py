@@ -30,12 +30,12 @@ _MOVE_BELOW = 0.5
 
 def _newer_arguments_are_optional(hook: Callable[..., Nomination]) -> Callable[..., Nomination]:
     """Let a subclass of an earlier version omit the newer arguments. A hook itself may not have defaults."""
-    places = {name: hook.__code__.co_varnames.index(name) for name in ("durations", "replaceable")}
+    positions = {name: hook.__code__.co_varnames.index(name) for name in ("durations", "replaceable")}
 
     @wraps(hook)
     def call(*arguments: Any, **named: Any) -> Nomination:
-        for name, place in places.items():
-            if len(arguments) <= place:
+        for name, position in positions.items():
+            if len(arguments) <= position:
                 named.setdefault(name, ())
         return hook(*arguments, **named)
 
@@ -81,31 +81,29 @@ class Backfill:
         expect to start, or if the Runtime has `maxHolds` holds already and the Run may take over none.
         """
         expected = self._expected_duration(run, now, durations)
-        none_left = hold is None and len(holds) >= self._arguments.max_holds
+        at_max_holds = hold is None and len(holds) >= self._arguments.max_holds
         if hold is None:
-            if none_left and not replaceable:
+            if at_max_holds and not replaceable:
                 return Nomination(expected_duration=expected)
             after_seconds = self._arguments.after_seconds
-            if (
-                after_seconds
-                and run.created is not None
-                and now < (due := _after(run.created, after_seconds))
-            ):
-                return Nomination(retry_at=due, expected_duration=expected)
+            if after_seconds and run.created is not None:
+                due = _after(run.created, after_seconds)
+                if now < due:
+                    return Nomination(retry_at=due, expected_duration=expected)
         elif not hold.can_start(expected, now):
             hold = None
         if hold is None or _next_review(hold, hold.renewed or hold.since) <= now:
             # A hold may also move to a Pod where none is needed, as that frees the Pod that it has blocked.
             choices = needed_holds(candidates) if hold is None else candidates
-            possible = [one for one in choices if one.can_start(expected, now)]
+            possible = [choice for choice in choices if choice.can_start(expected, now)]
             if hold is not None:
                 # A long Run that has just begun looks nearly finished, and the hold would follow each one.
                 latest = hold.expected_start(expected, now)
-                possible = [one for one in possible if one.expected_start(expected, now) <= latest]
+                possible = [choice for choice in possible if choice.expected_start(expected, now) <= latest]
             hold = _choose(hold, possible, now, median(durations) if durations else 0)
         if hold is None:
             return Nomination(expected_duration=expected)
-        return Nomination(hold.pod.name, _next_review(hold, now), expected, takes_over=none_left)
+        return Nomination(hold.pod.name, _next_review(hold, now), expected, takes_over=at_max_holds)
 
     def _expected_duration(self, holder: Run, now: datetime, durations: Sequence[float]) -> timedelta:
         """Return the longest time that a Run without a timeout is expected to take."""
@@ -120,31 +118,35 @@ def _choose(own: Hold | None, possible: Sequence[Hold], now: datetime, usual: fl
 
     usual: the median of the recent durations.
     """
-    best = min(possible, key=lambda one: _likely_wait(one, now, usual), default=None)
+    best = min(possible, key=lambda hold: _likely_wait(hold, now, usual), default=None)
     if own is None or best is None:
         return own or best
-    return best if _likely_wait(best, now, usual) < _MOVE_BELOW * _likely_wait(own, now, usual) else own
+    is_much_shorter = _likely_wait(best, now, usual) < _MOVE_BELOW * _likely_wait(own, now, usual)
+    return best if is_much_shorter else own
 
 
 def _likely_wait(hold: Hold, now: datetime, usual: float) -> float:
     """Estimate in how many seconds enough Runs will have ended for the holder to fit on the Pod."""
-    pod, wait = hold.pod, 0.0
+    pod = hold.pod
+    wait = 0.0
     needed = Counter({name: pod.usage.get(name, 0) + amount for name, amount in hold.run.request.items()})
-    for run in sorted(pod.runs, key=lambda run: _likely_rest(run, now, usual)):
+    for run in sorted(pod.runs, key=lambda run: _likely_seconds_left(run, now, usual)):
         if all(amount <= pod.capacity.get(name, 0) for name, amount in needed.items()):
             break
-        wait = _likely_rest(run, now, usual)
+        wait = _likely_seconds_left(run, now, usual)
         needed.subtract({name: amount for name, amount in run.request.items() if name in needed})
     return wait
 
 
-def _likely_rest(run: ActiveRun, now: datetime, usual: float) -> float:
+def _likely_seconds_left(run: ActiveRun, now: datetime, usual: float) -> float:
     """Return how many more seconds a Run will probably take.
 
     A young Run probably ends at the usual age. The further a Run is past that age, the longer it goes on.
     """
     age = (now - run.started).total_seconds()
-    return max(min(max(abs(age - usual), 1), (run.latest_end - now).total_seconds()), 0)
+    estimate = max(abs(age - usual), 1)
+    until_latest_end = (run.latest_end - now).total_seconds()
+    return max(min(estimate, until_latest_end), 0)
 
 
 def _next_review(hold: Hold, moment: datetime) -> datetime:

@@ -28,9 +28,10 @@ from pydantic.alias_generators import to_camel
 from kruntimes_core import LabelSelector, Operator, Requirement, Run, hookimpl
 
 # Users write labels, so memory needs a bound. A flow that was forgotten begins again as a newcomer.
-_FLOWS, _RUNTIMES = 65_536, 8_192
+_MAX_FLOWS = 65_536
+_MAX_RUNTIMES = 8_192
 _LABEL = r"^([a-z0-9.-]+/)?[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$"
-_WARNINGS_A_MINUTE = 10
+_WARNINGS_PER_MINUTE = 10
 
 _log = logging.getLogger(__name__)
 
@@ -116,9 +117,11 @@ class FairQueue:
     def __init__(self, arguments: Arguments) -> None:
         self._arguments = arguments
         self._round: int = lcm(*arguments.shares.values()) * arguments.priority_factor**arguments.max_priority
-        self._flow = lru_cache(_FLOWS)(lambda *_: Flow())
-        self._time = lru_cache(_RUNTIMES)(lambda *_: VirtualTime())
-        self._warnings, self._minute_ends = 0, float("-inf")
+        # Each of these caches creates an object for a new key, and returns the same object from then on.
+        self._flow = lru_cache(_MAX_FLOWS)(lambda *_: Flow())
+        self._time = lru_cache(_MAX_RUNTIMES)(lambda *_: VirtualTime())
+        self._warnings = 0
+        self._minute_ends = float("-inf")
         priority = {arguments.priority_label: "0"} if arguments.max_priority else {}
         self.flow_labels = {**priority, arguments.tenant_label: ""}
         self.applies_to = {name: {"runs": runs} for name, runs in _runs_concerned(arguments).items()}
@@ -135,17 +138,20 @@ class FairQueue:
         overtaken: Sequence[int],
     ) -> int:
         """Return the Run's virtual finish time, and advance its flow to that time."""
-        arguments, time = self._arguments, self._time(run.namespace, run.runtime, group)
-        time.reached = max(time.reached, (last_in_order if overtaken else last_of_group) or 0)
+        arguments = self._arguments
+        time = self._time(run.namespace, run.runtime, group)
+        last_placed = last_in_order if overtaken else last_of_group
+        time.reached = max(time.reached, last_placed or 0)
         if arguments.aging_seconds is not None:
             time.age(now, arguments.aging_seconds)
-        tenant, priority = run.labels.get(arguments.tenant_label, ""), self._priority(run)
+        tenant = run.labels.get(arguments.tenant_label, "")
+        priority = self._priority(run)
         weight = arguments.shares.get(tenant, 1) * arguments.priority_factor**priority
         flow = self._flow(run.namespace, run.runtime, group, tenant, priority)
         start = max(flow.finish, time.reached)
         # No step is longer than a round, so the turn of the next overtaken Run cannot begin any earlier.
-        place = bisect_right(overtaken, start)
-        next_turn = overtaken[place] - self._round if place < len(overtaken) else last_of_group or 0
+        index = bisect_right(overtaken, start)
+        next_turn = overtaken[index] - self._round if index < len(overtaken) else (last_of_group or 0)
         flow.finish = max(start, next_turn) + self._round // weight
         if arguments.aging_seconds is not None:
             time.note(now, flow.finish)
@@ -166,14 +172,16 @@ class FairQueue:
         It reports the Run and not the label's value, because not everybody who reads the log may read Runs.
         """
         # The limit uses real time, because a simulation passes a year in seconds.
-        if (now := perf_counter()) >= self._minute_ends:
-            self._warnings, self._minute_ends = 0, now + 60
+        now = perf_counter()
+        if now >= self._minute_ends:
+            self._warnings = 0
+            self._minute_ends = now + 60
         self._warnings += 1
         label = self._arguments.priority_label
-        if self._warnings <= _WARNINGS_A_MINUTE:
+        if self._warnings <= _WARNINGS_PER_MINUTE:
             problem = "the label %s of the Run %s/%s is no whole number, and counts as priority 0"
             _log.warning(problem, label, run.namespace, run.name)
-        elif self._warnings == _WARNINGS_A_MINUTE + 1:
+        elif self._warnings == _WARNINGS_PER_MINUTE + 1:
             _log.warning("more Runs have a label %s that is no whole number: not named for a minute", label)
 
 
@@ -182,7 +190,8 @@ def _runs_concerned(arguments: FairQueue.Arguments) -> dict[str, LabelSelector]:
 
     Arguments that have their default value are left out, because few workloads use both labels.
     """
-    changed, label = arguments.model_dump(by_alias=True, exclude_defaults=True), arguments.tenant_label
+    changed = arguments.model_dump(by_alias=True, exclude_defaults=True)
+    label = arguments.tenant_label
     runs = {}
     if "tenantLabel" in changed:
         runs["tenantLabel"] = LabelSelector([Requirement(label, Operator.EXISTS)])

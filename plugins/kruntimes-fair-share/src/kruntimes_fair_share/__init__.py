@@ -74,7 +74,7 @@ class FairShare:
 
         @field_validator("weights", "limits")
         @classmethod
-        def _name_tenants(cls, given: dict[str, object]) -> dict[str, object]:
+        def _check_tenants(cls, given: dict[str, object]) -> dict[str, object]:
             # A limit for "*" would silently apply to nobody.
             for tenant in given:
                 if tenant and not re.fullmatch(_NAME, tenant):
@@ -83,13 +83,13 @@ class FairShare:
 
         @field_validator("limits")
         @classmethod
-        def _name_resources(cls, given: dict[str, dict[str, int]]) -> dict[str, dict[str, int]]:
+        def _check_limited_resources(cls, given: dict[str, dict[str, int]]) -> dict[str, dict[str, int]]:
             _refuse_quota_names(name for limits in given.values() for name in limits)
             return given
 
         @field_validator("resources")
         @classmethod
-        def _name_counted_resources(cls, given: list[str] | None) -> list[str] | None:
+        def _check_counted_resources(cls, given: list[str] | None) -> list[str] | None:
             _refuse_quota_names(given or ())
             return given
 
@@ -128,7 +128,7 @@ class FairShare:
         tenant = labels.get(self.group_label, "")
         limits = self._limits.get(tenant, {})
         return tuple(
-            Claim(tenant, name, request[name], most) for name, most in limits.items() if name in request
+            Claim(tenant, name, request[name], limit) for name, limit in limits.items() if name in request
         )
 
     @hookimpl
@@ -153,12 +153,12 @@ def _refuse_quota_names(resources: Iterable[str]) -> None:
     for resource in resources:
         if found := re.fullmatch(r"(?:requests|limits)\.(.+)", resource):
             vendor, _, name = found[1].rpartition("/")
-            slash = (
-                ", and without the vendor, because no Pod can advertise a name with a slash" if vendor else ""
-            )
+            vendor_advice = ""
+            if vendor:
+                vendor_advice = ", and without the vendor, because no Pod can advertise a name with a slash"
             raise ValueError(
                 f"no Run requests a resource called {resource!r}: write {name!r},"
-                f" without the prefix that a ResourceQuota uses{slash}"
+                f" without the prefix that a ResourceQuota uses{vendor_advice}"
             )
 
 

@@ -13,13 +13,14 @@ from pydantic import AfterValidator, BaseModel, Field, model_validator
 from kruntimes_core import LabelSelector, LabelSet, Reject, RuntimePod, Watch, hookimpl
 
 
-def _selector(text: str) -> str:
+def _check_selector(text: str) -> str:
     LabelSelector.parse(text)
     return text
 
 
-def _key(text: str) -> str:
-    if [one.key for one in LabelSelector.parse(text).requirements] != [text]:
+def _check_label_key(text: str) -> str:
+    keys = [requirement.key for requirement in LabelSelector.parse(text).requirements]
+    if keys != [text]:
         raise ValueError("must be a label key, without an operator or a value")
     return text
 
@@ -30,13 +31,13 @@ class LabelRule(BaseModel):
     All three are selectors as for `kubectl -l`.
     """
 
-    runs: Annotated[str, AfterValidator(_selector)] = Field(default="", description="Empty: all Runs.")
-    pods: Annotated[str, AfterValidator(_selector)] | None = None
-    nodes: Annotated[str, AfterValidator(_selector)] | None = None
+    runs: Annotated[str, AfterValidator(_check_selector)] = Field(default="", description="Empty: all Runs.")
+    pods: Annotated[str, AfterValidator(_check_selector)] | None = None
+    nodes: Annotated[str, AfterValidator(_check_selector)] | None = None
     exclusive: bool = Field(default=False, description="Keep all other Runs off these Pods.")
 
     @model_validator(mode="after")
-    def _selects(self) -> Self:
+    def _require_pods_or_nodes(self) -> Self:
         if self.pods is None and self.nodes is None:
             raise ValueError("needs pods, nodes or both")
         return self
@@ -51,8 +52,9 @@ class Pool(NamedTuple):
     @classmethod
     def of(cls, rule: LabelRule) -> Self:
         """Return the pool of a rule, with its selectors parsed."""
-        parse = LabelSelector.parse
-        return cls(parse(rule.pods or ""), None if rule.nodes is None else parse(rule.nodes))
+        pods = LabelSelector.parse(rule.pods or "")
+        nodes = None if rule.nodes is None else LabelSelector.parse(rule.nodes)
+        return cls(pods, nodes)
 
 
 class PodSelectors(NamedTuple):
@@ -69,7 +71,7 @@ class LabelFilter:
         """Without rules and keys, every Pod passes."""
 
         rules: list[LabelRule] = Field(default=[], description="A Pod must pass all of them.")
-        match_label_keys: list[Annotated[str, AfterValidator(_key)]] = Field(
+        match_label_keys: list[Annotated[str, AfterValidator(_check_label_key)]] = Field(
             default=[],
             alias="matchLabelKeys",
             description="A Run that has one of these labels goes only to a Pod with the same value.",
@@ -92,17 +94,16 @@ class LabelFilter:
         ]
         self._keys = arguments.match_label_keys
         nodes = [pool.nodes for _, pool, _ in self._rules if pool.nodes is not None]
-        self._node_keys = {one.key for selector in nodes for one in selector.requirements}
+        self._node_keys = {requirement.key for selector in nodes for requirement in selector.requirements}
         self.watches = {"nodes": Watch("nodes", keep=self._node_labels)} if nodes else {}
         # An exclusive rule keeps Runs off its Pods even if no Run matches it.
         self.applies_to = {
-            f"rules[{place}]": {"runs": runs}
-            for place, (runs, _, exclusive) in enumerate(self._rules)
+            f"rules[{index}]": {"runs": runs}
+            for index, (runs, _, exclusive) in enumerate(self._rules)
             if not exclusive
-        } | {
-            f"matchLabelKeys[{place}]": {"runs": LabelSelector.parse(key)}
-            for place, key in enumerate(self._keys)
         }
+        for index, key in enumerate(self._keys):
+            self.applies_to[f"matchLabelKeys[{index}]"] = {"runs": LabelSelector.parse(key)}
 
     def _node_labels(self, node: Mapping[str, Any]) -> dict[str, str]:
         """Keep only the labels of a Node that some rule reads, so that other changes wake no Run."""
@@ -126,24 +127,28 @@ class LabelFilter:
         for pods, nodes in state.required:
             if not pod.labels.satisfies(pods):
                 return Reject("PodLabelsMismatch", f"needs {pods!s}")
-            if nodes is not None and not (found := _on_node(pod, nodes, watched)):
-                return (
-                    _unknown_node(pod)
-                    if found is None
-                    else Reject("NodeLabelsMismatch", f"needs a Node with {nodes!s}")
-                )
+            matches = nodes is None or _node_matches(pod, nodes, watched)
+            if matches is None:
+                return _unknown_node(pod)
+            if not matches:
+                return Reject("NodeLabelsMismatch", f"needs a Node with {nodes!s}")
         for pods, nodes in state.reserved:
             if not pod.labels.satisfies(pods):
                 continue
             if nodes is None:
                 return Reject("PodReserved", f"has {pods!s}")
-            # An unknown Node may be a reserved one.
-            if (found := _on_node(pod, nodes, watched)) is not False:
-                return Reject("PodReserved", f"is on a Node with {nodes!s}") if found else _unknown_node(pod)
+            matches = _node_matches(pod, nodes, watched)
+            if matches is None:
+                # An unknown Node may be a reserved one.
+                return _unknown_node(pod)
+            if matches:
+                return Reject("PodReserved", f"is on a Node with {nodes!s}")
         return None
 
 
-def _on_node(pod: RuntimePod, nodes: LabelSelector, watched: Mapping[str, Mapping[str, Any]]) -> bool | None:
+def _node_matches(
+    pod: RuntimePod, nodes: LabelSelector, watched: Mapping[str, Mapping[str, Any]]
+) -> bool | None:
     """Return whether the Pod's Node matches the selector, or None if the Node is unknown."""
     labels = watched["nodes"].get(pod.node or "")
     return None if labels is None else nodes.matches(labels)

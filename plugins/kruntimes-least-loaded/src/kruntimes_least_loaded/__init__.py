@@ -33,9 +33,9 @@ def spare(pod: RuntimePod, request: Request) -> Spare:
 @lru_cache(maxsize=4096)
 def _spare(capacity: Capacity, usage: FrozenMap[str, int], request: Request) -> Spare:
     """Compute the raw score. It is cached, because the Pods of a Runtime are alike."""
-    whole, units = _units(capacity)
+    denominator, units = _units(capacity)
     loads = [(usage.get(name, 0) + request.get(name, 0)) * unit for name, unit in units.items()]
-    return Spare(Ratio.of(-max(loads, default=0), whole), Ratio.of(-sum(loads), whole))
+    return Spare(Ratio.of(-max(loads, default=0), denominator), Ratio.of(-sum(loads), denominator))
 
 
 @lru_cache(maxsize=4096)
@@ -44,8 +44,8 @@ def _units(capacity: Capacity) -> tuple[int, dict[str, int]]:
 
     Returns: the denominator, and what one unit of each resource adds to the numerator.
     """
-    whole = lcm(*[Fraction(limit).numerator for limit in capacity.values()])
-    return whole, {name: int(whole / Fraction(limit)) for name, limit in capacity.items()}
+    denominator = lcm(*[Fraction(limit).numerator for limit in capacity.values()])
+    return denominator, {name: int(denominator / Fraction(limit)) for name, limit in capacity.items()}
 
 
 def by_place(scores: Sequence[Spare]) -> list[int]:
@@ -55,11 +55,14 @@ def by_place(scores: Sequence[Spare]) -> list[int]:
         return [100] * len(scores)
     order = sorted(range(len(scores)), key=scores.__getitem__, reverse=True)
     normalized = [0] * len(scores)
-    start, leader = 0, scores[order[0]]
-    for place, index in enumerate(order):
-        if scores[index] != leader:
-            start, leader = place, scores[index]
-        normalized[index] = (last - start) * 100 // last
+    better_pods = 0
+    previous = scores[order[0]]
+    for position, index in enumerate(order):
+        # Pods with equal scores share the rank of the first of them.
+        if scores[index] != previous:
+            better_pods = position
+            previous = scores[index]
+        normalized[index] = (last - better_pods) * 100 // last
     return normalized
 
 

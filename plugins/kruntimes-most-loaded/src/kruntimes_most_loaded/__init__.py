@@ -49,12 +49,14 @@ class MostLoaded:
     @hookimpl
     def score(self, pod: RuntimePod, state: Request) -> Load:
         """Compute the weighted mean load of the Pod's resources. An overcommitted one counts as full."""
-        load, weights = Fraction(), 0
+        load = Fraction()
+        total_weight = 0
         for resource, limit in pod.capacity.items():
             weight = self._weights.get(resource, 1)
-            load += Fraction(weight * min(pod.usage.get(resource, 0) + state.get(resource, 0), limit), limit)
-            weights += weight
-        return Load(Ratio.of(load.numerator, load.denominator * (weights or 1)))
+            used = pod.usage.get(resource, 0) + state.get(resource, 0)
+            load += Fraction(weight * min(used, limit), limit)
+            total_weight += weight
+        return Load(Ratio.of(load.numerator, load.denominator * (total_weight or 1)))
 
     @hookimpl
     def normalize(self, scores: Sequence[Load]) -> list[int]:

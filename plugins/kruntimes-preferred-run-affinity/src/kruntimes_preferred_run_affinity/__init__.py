@@ -21,8 +21,8 @@ class Preferences:
 
 def weigh(targets: Targets, preferences: Preferences) -> int:
     """Add up the weights of the terms that a Pod with these targets meets."""
-    near = [one.weight for one in preferences.near if targets.any(one.term.selector)]
-    away = [one.weight for one in preferences.away if not targets.any(one.term.selector)]
+    near = [weighted.weight for weighted in preferences.near if targets.any(weighted.term.selector)]
+    away = [weighted.weight for weighted in preferences.away if not targets.any(weighted.term.selector)]
     return sum(near) + sum(away)
 
 

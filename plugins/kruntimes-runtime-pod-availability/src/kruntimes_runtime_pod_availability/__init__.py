@@ -27,7 +27,7 @@ from kruntimes_core import (
 )
 
 # This message is all that a Run shows when Pods are merely full. Other reasons add to it.
-_TEXT = 'available runtime pods for runtime "{runtime}"'
+_MESSAGE = 'available runtime pods for runtime "{runtime}"'
 INSUFFICIENT_CAPACITY = "InsufficientCapacity"
 POD_TOO_SMALL = "PodTooSmall"
 POD_DRAINED = "PodDrained"
@@ -36,7 +36,7 @@ _UNSCHEDULABLE = "kruntimes.io/unschedulable"
 _DRAINED = Reject(POD_DRAINED, f"it has the annotation {_UNSCHEDULABLE}")
 _RETIRED_LABEL = "kruntimes.io/retired"
 _RETIRED = Reject(POD_DRAINED, "the guard has retired it, and will delete it when its Runs have ended")
-_UNAVAILABLE = MappingProxyType({why: Reject(why.value) for why in Unavailability})
+_UNAVAILABLE = MappingProxyType({reason: Reject(reason.value) for reason in Unavailability})
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,12 +49,12 @@ class Tied:
 
     def is_tied_to(self, pod: RuntimePod) -> bool:
         """Return whether the workspace is bound to the Pod, or each required term has a target on it."""
-        return pod.name == self.bound_pod or (
-            bool(self.selectors) and all(map(pod.targets.any, self.selectors))
-        )
+        if pod.name == self.bound_pod:
+            return True
+        return bool(self.selectors) and all(map(pod.targets.any, self.selectors))
 
 
-def _closed(pod: RuntimePod, state: Request | Tied) -> Reject | None:
+def _drain_rejection(pod: RuntimePod, state: Request | Tied) -> Reject | None:
     """Return the rejection of a Pod that is drained or retired, or None if it is open to this Run."""
     if pod.labels.get(_RETIRED_LABEL) == "true":
         # The guard deletes the Pod once it is empty, so from then on it must get no Run at all.
@@ -69,27 +69,33 @@ def fit(pod: RuntimePod, request: Request) -> Reject | None:
     The rejection reports the first resource that an idle Pod would lack too, or else the first that the Pod
     lacks now.
     """
-    usage, capacity, full = pod.usage, pod.capacity, None
-    for resource, asked in request.items():
-        used, limit = usage.get(resource, 0), capacity.get(resource)
-        if limit is None or used + asked > limit:
-            if limit is None or asked > limit:
-                return _too_small(resource, asked, limit)
-            full = full or _full(resource, used, asked, limit)
-    return full
+    usage = pod.usage
+    capacity = pod.capacity
+    shortage = None
+    for resource, requested in request.items():
+        used = usage.get(resource, 0)
+        limit = capacity.get(resource)
+        if limit is not None and used + requested <= limit:
+            continue
+        if limit is None or requested > limit:
+            return _too_small(resource, requested, limit)
+        shortage = shortage or _full(resource, used, requested, limit)
+    return shortage
 
 
 # Rejections are cached, because the Pods of a Runtime are alike and formatting a message takes time.
 @lru_cache(maxsize=1024)
-def _full(resource: str, used: int, asked: int, limit: int | Fraction) -> Reject:
-    return Reject(INSUFFICIENT_CAPACITY, f"{resource}: {used} in use + {asked} requested > {_decimal(limit)}")
+def _full(resource: str, used: int, requested: int, limit: int | Fraction) -> Reject:
+    return Reject(
+        INSUFFICIENT_CAPACITY, f"{resource}: {used} in use + {requested} requested > {_decimal(limit)}"
+    )
 
 
 @lru_cache(maxsize=1024)
-def _too_small(resource: str, asked: int, limit: int | Fraction | None) -> Reject:
+def _too_small(resource: str, requested: int, limit: int | Fraction | None) -> Reject:
     if limit is None:
         return Reject(POD_TOO_SMALL, f"{resource} is not advertised")
-    return Reject(POD_TOO_SMALL, f"{resource}: {asked} requested > {_decimal(limit)}")
+    return Reject(POD_TOO_SMALL, f"{resource}: {requested} requested > {_decimal(limit)}")
 
 
 def _decimal(amount: int | Fraction) -> str:
@@ -106,14 +112,14 @@ class RuntimePodAvailability:
     # first: a Pod that is merely full explains more than one that is being deleted.
     reasons: ClassVar[Mapping[str, str]] = MappingProxyType(
         {
-            INSUFFICIENT_CAPACITY: _TEXT,
-            Unavailability.HEARTBEAT_STALE.value: f"{_TEXT}: no fresh heartbeat",
-            POD_DRAINED: f"{_TEXT}: the ready ones are drained",
-            Unavailability.RUNTIMED_NOT_READY.value: f"{_TEXT}: none is ready",
-            Unavailability.NOT_READY.value: f"{_TEXT}: none is ready",
-            Unavailability.NOT_RUNNING.value: f"{_TEXT}: none is ready",
-            Unavailability.TERMINATING.value: f"{_TEXT}: none is ready",
-            POD_TOO_SMALL: f"{_TEXT}: larger than any of them",
+            INSUFFICIENT_CAPACITY: _MESSAGE,
+            Unavailability.HEARTBEAT_STALE.value: f"{_MESSAGE}: no fresh heartbeat",
+            POD_DRAINED: f"{_MESSAGE}: the ready ones are drained",
+            Unavailability.RUNTIMED_NOT_READY.value: f"{_MESSAGE}: none is ready",
+            Unavailability.NOT_READY.value: f"{_MESSAGE}: none is ready",
+            Unavailability.NOT_RUNNING.value: f"{_MESSAGE}: none is ready",
+            Unavailability.TERMINATING.value: f"{_MESSAGE}: none is ready",
+            POD_TOO_SMALL: f"{_MESSAGE}: larger than any of them",
         }
     )
 
@@ -135,11 +141,13 @@ class RuntimePodAvailability:
 
         If several of these apply, the first one is the reason.
         """
-        shortage = fit(pod, state.request if isinstance(state, Tied) else state)
+        request = state.request if isinstance(state, Tied) else state
+        shortage = fit(pod, request)
         # Size comes first: a Pod that is too small does not help the Run by becoming available.
         if shortage is not None and shortage.reason == POD_TOO_SMALL:
             return shortage
-        why = pod.unavailable
-        if (closed := _closed(pod, state)) is not None and why in (None, Unavailability.HEARTBEAT_STALE):
-            return closed
-        return shortage if why is None else _UNAVAILABLE[why]
+        unavailable = pod.unavailable
+        drained = _drain_rejection(pod, state)
+        if drained is not None and unavailable in (None, Unavailability.HEARTBEAT_STALE):
+            return drained
+        return shortage if unavailable is None else _UNAVAILABLE[unavailable]

@@ -91,5 +91,6 @@ class ZoneSpread:
     @hookimpl
     def normalize(self, scores: Sequence[int]) -> list[int]:
         """Scale the scores from 0 for the fullest zone to 100 for the emptiest, or give 0 if all tie."""
-        fullest, spread = min(scores), max(scores) - min(scores)
+        fullest = min(scores)
+        spread = max(scores) - fullest
         return [(score - fullest) * 100 // spread if spread else 0 for score in scores]
