@@ -1,4 +1,4 @@
-"""Figures out of many measurements: percentiles, windows, and the spread over repeats."""
+"""Summarises measurements as percentiles, time windows, and the spread over repeats."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Spread:
 
 
 def rounded(value: Any, digits: int) -> Any:
-    """The document with all numbers rounded to `digits` decimal places."""
+    """Return a copy of a document in which every float is rounded to `digits` decimals."""
     if isinstance(value, dict):
         return {key: rounded(one, digits) for key, one in value.items()}
     if isinstance(value, list | tuple):
@@ -39,7 +39,7 @@ def rounded(value: Any, digits: int) -> Any:
 
 
 def spread(values: Iterable[float | None]) -> Spread | None:
-    """The spread of the values that are not None; None if there are none."""
+    """Return the median and range of the values that are not None, or None if there are no such values."""
     known = [value for value in values if value is not None]
     return Spread(median(known), min(known), max(known)) if known else None
 
@@ -61,12 +61,12 @@ Figures = Mapping[Quantity, Spread]
 
 
 def ratio(part: float, whole: float) -> float:
-    """One measurement divided by another; 0 if the clock was too coarse for the second."""
+    """Divide one measurement by another. Return 0 if the clock was too coarse to measure the second."""
     return part / whole if whole else 0.0
 
 
 def figures_of(samples: Iterable[Sample]) -> dict[Quantity, Spread]:
-    """The spread of each quantity, in the order in which the quantities first came."""
+    """Compute the spread of each quantity, in the order in which the quantities first appear."""
     values: dict[Quantity, list[float]] = {}
     for sample in samples:
         for quantity, value in sample.items():
@@ -89,28 +89,28 @@ class Latency:
 
 @dataclass(frozen=True, slots=True)
 class Window:
-    """A piece of a round. Times in seconds from its beginning; the last window may be shorter."""
+    """An interval of a round, in seconds from the round's start. The last window may be shorter."""
 
     start: float
     end: float
     created: int
     placed: int
     latency: Latency | None
-    """Of the Runs that were placed in it; None without any."""
+    """The latency of the Runs that were placed in the window, or None if none was."""
 
     @property
     def rate(self) -> float | None:
-        """Placements a second; None if it is too short."""
+        """The placements per second, or None if the window is too short to tell."""
         return rate(self.placed, self.end - self.start)
 
 
 def rate(number: int, seconds: float) -> float | None:
-    """How many a second; None for a time that is too short to tell."""
+    """Return the rate per second, or None if the time is too short to tell."""
     return number / seconds if seconds > _SHORTEST_SECONDS - _INEXACT else None
 
 
 def latency(seconds: Iterable[float]) -> Latency | None:
-    """Percentiles by nearest rank; None without any value."""
+    """Compute the percentiles of waiting times by nearest rank. Return None if there are no times."""
     ordered = sorted(seconds)
     if not ordered:
         return None
@@ -123,9 +123,12 @@ def windows(
 ) -> list[Window]:
     """Cut a round into windows of `length` seconds.
 
-    created: moments. placed: moments, each with how long that Run had waited. end: of the round. All in
-    seconds from its beginning; earlier moments, such as the creation of Runs that already waited, are left
-    out.
+    All times count in seconds from the start of the round. Earlier times, such as the creation of Runs that
+    were already waiting, are left out.
+
+    created: when each Run was created.
+    placed: when each Run was placed, and how long it had waited.
+    end: when the round ended.
     """
     # Floating-point error must not add a window to a round that divides evenly.
     number = max(ceil(end / length - _INEXACT), 1)

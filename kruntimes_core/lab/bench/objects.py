@@ -1,4 +1,4 @@
-"""The objects of a load, as their owners and Pods would write them."""
+"""Builds the objects and status patches of a load, as users and Runtime Pods would write them."""
 
 from __future__ import annotations
 
@@ -19,24 +19,24 @@ from kruntimes_core.model.status_patches import condition
 from kruntimes_core.model.times import format_time
 
 BENCH_LABEL = "kruntimes.io/bench"
-"""On everything that a bench makes in a cluster; its value identifies the bench."""
+"""The label on every object that a bench creates in a cluster. Its value identifies the bench."""
 ROLE_LABEL = "kruntimes.io/bench-role"
-"""On Runs: what they are there for."""
+"""The label that says which purpose a Run has in the bench."""
 COHORT_LABEL = "kruntimes.io/bench-cohort"
-"""On Runs that must be beside those with the same value."""
+"""The label of Runs that must share a Pod with the Runs that have the same value."""
 
 _OTHER_SCHEDULER = "kruntimes-bench"
 
 
 def namespace_object(labels: Mapping[str, str]) -> ObjectDict:
-    """A namespace that the server names."""
+    """Build a namespace whose name the API server generates."""
     return build_namespace({"generateName": "kruntimes-bench-", "labels": dict(labels)})
 
 
 def pod_object(
     name: str, runtime: str, capacity: Mapping[str, int], labels: Mapping[str, str] | None = None
 ) -> ObjectDict:
-    """A Runtime Pod. Its `schedulerName` is the name of no scheduler, so no node runs it."""
+    """Build a Runtime Pod. No scheduler has its `schedulerName`, so no Node ever runs it."""
     return build_pod(
         {"name": name, "labels": labels or {}}, runtime, capacity, schedulerName=_OTHER_SCHEDULER
     )
@@ -49,46 +49,50 @@ def run_object(
     requests: Mapping[str, int] | None = None,
     affinity: ObjectDict | None = None,
 ) -> ObjectDict:
-    """A task of one line. requests: amounts by resource. affinity: see `near` and `rather_near`."""
+    """Build a Run with a one-line task.
+
+    requests: the amount of each resource.
+    affinity: a result of `near` or `rather_near`.
+    """
     quantities = {resource: str(amount) for resource, amount in requests.items()} if requests else None
     spec = build_task_spec(runtime, quantities, affinity)
     return build_custom_resource("Run", {"name": name, "labels": dict(labels)}, spec)
 
 
 def near(label: str, value: str) -> ObjectDict:
-    """Required affinity: only beside a Run with that label, or as the first of them."""
+    """Build an affinity that requires the Pod of a Run with this label, except for the first such Run."""
     return {"runAffinity": build_terms(required=[build_term({label: value})])}
 
 
 def rather_near(label: str, value: str) -> ObjectDict:
-    """Preferred affinity: beside a Run with that label where possible."""
+    """Build an affinity that prefers the Pod of a Run with this label."""
     return {"runAffinity": build_terms(preferred=[(50, build_term({label: value}))])}
 
 
 def alive(probed_at: datetime) -> ObjectDict:
-    """The status of a Pod that is ready and sent a heartbeat at that time."""
+    """Build the status patch of a ready Pod that sent a heartbeat at `probed_at`."""
     ready = condition("Ready", "True", "Bench", "", datetime.now(UTC))
     conditions = [ready, {**ready, "type": RUNTIMED_READY, "lastProbeTime": format_time(probed_at)}]
     return {"status": {"phase": "Running", "conditions": conditions}}
 
 
 def running() -> ObjectDict:
-    """What runtimed writes when it begins with a Run."""
+    """Build the status patch that runtimed writes when it starts a Run."""
     return {"status": {"phase": "Running", "startTime": format_time(datetime.now(UTC))}}
 
 
 def ended() -> ObjectDict:
-    """What runtimed writes when a Run is done."""
+    """Build the status patch that runtimed writes when a Run has succeeded."""
     return {"status": {"phase": "Succeeded", "completionTime": format_time(datetime.now(UTC))}}
 
 
 def occupying(pod_name: str, pod_uid: str) -> ObjectDict:
-    """The status of a Run that runs on a Pod without any scheduler's help."""
+    """Build a status patch that makes a Run run on a Pod without the help of a scheduler."""
     return {"status": {**running()["status"], "assignedPod": pod_name, "assignedPodUID": pod_uid}}
 
 
 def bare_bind(version: str, pod_name: str, number: int) -> ObjectDict:
-    """A patch of the shape of a bind, for a Run that has ended: it changes a condition, and moves no Run."""
+    """Build a patch that is shaped like a bind, for an ended Run. It changes a condition, not the phase."""
     status = "True" if number % 2 else "False"
     message = f"assigned to runtime pod {pod_name}"
     return {

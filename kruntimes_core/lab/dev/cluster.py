@@ -37,14 +37,14 @@ _LOOK_SECONDS = 0.5
 
 
 class _NoCredentials:
-    """For a server that asks for none."""
+    """The credentials for a server that asks for none."""
 
     async def authorization(self) -> str | None:
-        """None."""
+        """Return None, so that no Authorization header is sent."""
         return None
 
     async def renew(self) -> None:
-        """There is nothing to renew."""
+        """Do nothing, because there is nothing to renew."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,12 +53,12 @@ class DevSettings:
 
     runtimes: tuple[str, ...]
     pods: int
-    """Pods of each Runtime."""
+    """The number of Pods of each Runtime."""
     capacity: Mapping[str, str]
     """What each Pod advertises: resource to quantity."""
     behaviour: Behaviour
     port: int
-    """0 for any free port."""
+    """The port of the API server, or 0 for any free port."""
     stall_seconds: float = 10.0
     """With `--exit-when-done`, give up once all Runs have waited this long."""
 
@@ -111,9 +111,10 @@ class DevCluster:
         *more: Callable[[], Coroutine[None, None, None]],
         exit_when_done: bool,
     ) -> None:
-        """Work until `stop`, or (exit_when_done) until every Run has ended, or all wait for too long.
+        """Run the cluster until `stop` is called, or until any of its parts raises an exception.
 
-        more: what else runs meanwhile. A defect in any part ends it.
+        more: functions to run in the background meanwhile.
+        exit_when_done: whether to stop also when every Run has ended, or all have waited for too long.
         """
         try:
             async with asyncio.TaskGroup() as group:
@@ -150,7 +151,7 @@ class DevCluster:
 async def dev_cluster(
     settings: DevSettings, placing: DevScheduling, clock: Clock, log: Log
 ) -> AsyncIterator[DevCluster]:
-    """Serve a cluster with its Runtimes. Raises `InputError` for a port that cannot be used."""
+    """Serve a cluster with its Runtimes during the block. Raise `InputError` if the port cannot be used."""
     server = EmbeddedServer(port=settings.port, log=log)
     counts = PhaseCounts(clock)
     server.api.observers.append(counts.note)
@@ -164,7 +165,7 @@ async def dev_cluster(
             raise InputError(f"cannot listen on {where}: {why}: choose another --port") from error
         transports = [await stack.enter_async_context(_transport(server)) for _ in range(3)]
         for_scheduler, for_events, for_pods = transports
-        # Each watch of a plugin keeps a connection, so 0: any number.
+        # Each watch of a plugin keeps a connection open, so 0 lifts the limit.
         for_plugins = await stack.enter_async_context(_transport(server, connections=0))
         scheduler = Scheduler(
             profiles=placing.profiles,

@@ -1,4 +1,4 @@
-"""The file that leads kubectl, and any other client, to a development cluster."""
+"""Writes the kubeconfig that leads kubectl, and any other client, to a development cluster."""
 
 from __future__ import annotations
 
@@ -39,8 +39,9 @@ contexts:
 
 
 def default_path(port: int, environment: Mapping[str, str]) -> Path:
-    """Where the file goes by default: into a private folder, because a kubeconfig can make a client run
-    programs. Raises `InputError` for a user without a home.
+    """Return the default path of the kubeconfig. Raise `InputError` if the user has no home folder.
+
+    The path is in a private folder, because a kubeconfig can make a client run programs.
     """
     # https://specifications.freedesktop.org/basedir: a relative path does not count.
     named = (environment.get(name, "") for name in ("XDG_RUNTIME_DIR", "XDG_CACHE_HOME"))
@@ -55,10 +56,11 @@ def default_path(port: int, environment: Mapping[str, str]) -> Path:
 def kubeconfig(path: Path, url: str, debug_address: str = "") -> Iterator[None]:
     """Write the file, and remove it on exit. A lock on it tells other processes that its cluster runs.
 
-    url: of the API. debug_address: `HOST:PORT` of the debug pages, for commands such as `kruntimes why`.
+    Raise `InputError` if the file cannot be written, or belongs to another `kruntimes dev` that still runs.
+    Do so too for a file from elsewhere that is not empty, because it may contain credentials.
 
-    Raises `InputError` where it cannot be written, where the cluster of another `kruntimes dev` still runs,
-    and for any other file that is not empty: a kubeconfig may contain credentials.
+    url: the URL of the API server.
+    debug_address: `HOST:PORT` of the debug pages, for commands such as `kruntimes why`.
     """
     text = _MARK + _TEXT.format(name=_NAME, url=url, extension=DEBUG_EXTENSION, debug_address=debug_address)
     try:
@@ -76,10 +78,10 @@ def kubeconfig(path: Path, url: str, debug_address: str = "") -> Iterator[None]:
 
 
 def _write(path: Path, text: str) -> IO[str]:
-    """Returns the file, which stays locked while it is open."""
+    """Write and lock the file, and return it. It stays locked while it is open."""
     _create_folder(path.parent)
     with _replaceable(path):
-        # Whole or not at all: a script waits for the file, and reads it as soon as it exists.
+        # The file must appear whole, because a script may read it as soon as it exists.
         handle, beside = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
         file = open(handle, "w", encoding="utf-8")  # noqa: SIM115 - open while the cluster runs
         try:
@@ -105,7 +107,7 @@ def _create_folder(folder: Path) -> None:
 
 @contextmanager
 def _replaceable(path: Path) -> Iterator[None]:
-    """While it is entered, no other `kruntimes dev` replaces the file.
+    """Keep any other `kruntimes dev` from replacing an existing file during the block.
 
     Raises: `InputError` unless the file is empty, or was left by a `kruntimes dev` that has exited.
     """

@@ -8,7 +8,7 @@ from kruntimes_core.model.fields import ObjectDict
 
 _ZONE = "topology.kubernetes.io/zone"
 _CAPACITY = {"cpu": "32", "memory": "128Gi", "pods": "110"}
-"""Only for `kubectl describe node`, which divides by it."""
+"""It is needed only for `kubectl describe node`, which divides by it."""
 _LABELS = (
     {_ZONE: "a", "nvidia.com/gpu.product": "A100"},
     {_ZONE: "a"},
@@ -17,7 +17,7 @@ _LABELS = (
 
 
 def create_nodes(api: ApiServer) -> None:
-    """Create them, ready."""
+    """Create the Nodes, ready and without taints."""
     resource = api.resources.named("nodes")
     for name, labels in zip(NODES, _LABELS, strict=True):
         node: ObjectDict = {

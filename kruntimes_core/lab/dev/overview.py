@@ -58,7 +58,7 @@ class PhaseCounts:
         return self.ended[Phase.SUCCEEDED] == self.created
 
     def seconds(self) -> float:
-        """Since the beginning."""
+        """Return the seconds since counting began."""
         return (self._clock.now().ticks - self.began) / SECOND
 
     def note_progress(self) -> None:
@@ -66,13 +66,13 @@ class PhaseCounts:
         self._moved = self._clock.now().ticks
 
     def stalled_seconds(self) -> float:
-        """How long all unfinished Runs have waited without any change; 0 while one is on a Pod."""
+        """Return how long all unfinished Runs have waited without any change, or 0 if one is on a Pod."""
         if self.alive[Phase.PENDING] != self.unfinished:
             return 0.0
         return (self._clock.now().ticks - self._moved) / SECOND
 
     def rate(self) -> float:
-        """Placements a second, over the last ten seconds."""
+        """Return the placements per second over the last ten seconds."""
         now = self._clock.now().ticks
         while self._recent and self._recent[0] < now - _RATE_TICKS:
             self._recent.popleft()
@@ -139,9 +139,9 @@ class Overview:
     phases: tuple[tuple[str, int], ...]
     """Runs by phase, all that have ended included; a phase without Runs is left out."""
     pods: tuple[RuntimePod, ...]
-    """As the scheduler's cache has them, assumed Runs included."""
+    """The Pods as the scheduler's cache has them, assumed Runs included."""
     decisions: tuple[PastDecision, ...]
-    """The latest, oldest first."""
+    """The latest decisions, the oldest first."""
     placements: int
     rate: float
     """Placements a second."""
@@ -162,7 +162,7 @@ class ClusterObserver:
         self._clock = clock
 
     def overview(self) -> Overview:
-        """The cluster as it is now."""
+        """Build an overview of the cluster as it is now."""
         return Overview(
             phases=tuple(self._phases()),
             pods=tuple(self._pods()),
@@ -184,7 +184,7 @@ class ClusterObserver:
             yield from (pods[name] for name in sorted(pods, key=_by_number))
 
     def _decisions(self) -> Iterator[PastDecision]:
-        """From the journal, which corrects a decision whose write was refused."""
+        """Yield the latest decisions from the journal, which corrects those whose write was refused."""
         for decision, at in self._engine.journal.with_times()[-_KEPT_DECISIONS:]:
             pod = decision.pod.name if decision.pod and decision.outcome is Outcome.SCHEDULED else None
             text = "" if pod is not None else decision.message or decision.reason
@@ -197,11 +197,11 @@ class ClusterObserver:
 
 
 def short_name(namespace: str, name: str) -> str:
-    """The name, with its namespace unless that is the one in which the cluster started."""
+    """Return the name for a display, which includes the namespace unless that is the default one."""
     return name if namespace == NAMESPACE else f"{namespace}/{name}"
 
 
 def _by_number(name: str) -> tuple[str, int, str]:
-    """`py-2` before `py-10`."""
+    """Return a sort key that puts `py-2` before `py-10`."""
     stem, _, number = name.rpartition("-")
     return stem, int(number) if number.isascii() and number.isdigit() else -1, name

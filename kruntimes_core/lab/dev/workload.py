@@ -19,7 +19,7 @@ NAMESPACE = "default"
 DEMO_RUNTIMES = ("py", "node", "sql")
 TOO_LARGE = "needs-gpu"
 """The name of the Run that never fits."""
-# Never pulled: its Pods are simulated. The CRD asks for one.
+# The CRD requires an image. It is never pulled, because the Pods are simulated.
 _CONTAINER = {"name": "runtime", "image": "simulated"}
 _PLURALS = {"Run": "runs", "PersistentWorkspace": "persistentworkspaces"}
 _CONFLICT = 409
@@ -39,19 +39,19 @@ _FUNCTION: ObjectDict = {
 
 
 def runtime(name: str, replicas: int, capacity: Mapping[str, str]) -> ObjectDict:
-    """A Runtime whose Pods advertise a capacity: resource to quantity."""
+    """Build a Runtime whose Pods advertise `capacity`, which has a quantity for each resource."""
     template = {"spec": {"containers": [_CONTAINER]}}
     spec = {"replicas": replicas, "capacity": {"resources": dict(capacity)}, "template": template}
     return _object("Runtime", name, {}, spec)
 
 
 def workspace(name: str, of_runtime: str) -> ObjectDict:
-    """A PersistentWorkspace."""
+    """Build a PersistentWorkspace of a Runtime."""
     return _object("PersistentWorkspace", name, {}, {"runtime": of_runtime})
 
 
 def run(name: str, of_runtime: str, labels: Mapping[str, str] | None = None, **spec: Any) -> ObjectDict:
-    """A Run: a task, unless `spec` has another `mode`."""
+    """Build a Run. It is a task unless `spec` has another `mode`."""
     mode = {"task": {"entrypoint": "main.py"}}
     return _object("Run", name, labels or {}, {"runtime": of_runtime, "mode": mode, **spec})
 
@@ -75,13 +75,13 @@ class Submission:
 
 
 def plain_runs(runtimes: Sequence[str]) -> Iterator[Submission]:
-    """Runs without constraints, all at once, for each Runtime in turn. Endless."""
+    """Yield Runs without constraints endlessly and without delay, for each Runtime in turn."""
     for number in count():
         yield Submission(0.0, (run(f"run-{number + 1:04}", runtimes[number % len(runtimes)]),))
 
 
 def first_runs(arrivals: Iterable[Submission], number: int) -> Iterator[Submission]:
-    """The arrivals, cut off after `number` Runs."""
+    """Yield the arrivals, and cut them off after `number` Runs."""
     left = number
     for arrival in arrivals:
         objects = []
@@ -115,9 +115,10 @@ async def feed(
 
 
 def demo(seed: int, runtimes: Sequence[str], pods: int, capacity: Mapping[str, int]) -> Iterator[Submission]:
-    """Scenes without end, at a gentle rate; the same for the same arguments.
+    """Yield the demo's scenes endlessly, at a gentle rate. Equal arguments give equal scenes.
 
-    pods: of each Runtime. capacity: of each Pod, in whole units.
+    pods: the number of Pods of each Runtime.
+    capacity: the capacity of each Pod, in whole units.
     """
     random = Random(f"demo/{seed}")  # noqa: S311 - a demonstration
     for number in count(1):
@@ -149,7 +150,7 @@ class _Stage:
     def run(
         self, name: str, labels: Mapping[str, str] | None = None, share: int = 0, **spec: Any
     ) -> ObjectDict:
-        """A Run of this scene. share: the part (2: half) of a Pod's processors that it requests, if any."""
+        """Build a Run of this scene. Unless `share` is 0, it requests 1/`share` of a Pod's processors."""
         cpu = self.capacity.get("cpu", 0) // share if share else 0
         if cpu:
             spec["resources"] = {"requests": {"cpu": str(cpu)}}
@@ -158,33 +159,33 @@ class _Stage:
 
 
 def _batch(stage: _Stage) -> list[ObjectDict]:
-    """Runs without constraints go to the least loaded Pods."""
+    """Build Runs without constraints, which go to the least loaded Pods."""
     return [stage.run(f"batch-{letter}", share=8) for letter in "abcd"[: stage.random.randint(2, 4)]]
 
 
 def _replicas(stage: _Stage) -> list[ObjectDict]:
-    """Replicas of one service keep apart: each runs on a Pod of its own."""
+    """Build replicas of one service, each of which must run on a different Pod."""
     app = {"app": f"web-{stage.number}"}
     affinity = {"runAntiAffinity": build_terms(required=[build_term(app)])}
     return [stage.run(f"web-{letter}", app, affinity=affinity) for letter in "abc"[: stage.pods]]
 
 
 def _cohort(stage: _Stage) -> list[ObjectDict]:
-    """A cohort stays together: the first goes anywhere, the others join it."""
+    """Build a cohort that stays together: the first Run goes anywhere, and the others join it."""
     team = {"team": f"etl-{stage.number}"}
     affinity = {"runAffinity": build_terms(required=[build_term(team)])}
     return [stage.run(f"etl-{letter}", team, affinity=affinity) for letter in "abc"]
 
 
 def _notebook(stage: _Stage) -> list[ObjectDict]:
-    """Runs of one workspace go to the Pod that has its files."""
+    """Build a workspace and its Runs, which go to the Pod that has its files."""
     name = f"notebook-{stage.runtime}"
     cells = [stage.run(f"cell-{letter}", share=8, workspace={"name": name}) for letter in "ab"]
     return [workspace(name, stage.runtime), *cells]
 
 
 def _function(stage: _Stage) -> list[ObjectDict]:
-    """The caller of a function prefers the same Pod."""
+    """Build a function, and a caller that prefers the function's Pod."""
     app = {"app": f"api-{stage.number}"}
     affinity = {"runAffinity": build_terms(preferred=[(100, build_term(app))])}
     # Both request the same, so a hold on the Pod that lets the function pass does not keep its caller away.
@@ -192,8 +193,8 @@ def _function(stage: _Stage) -> list[ObjectDict]:
 
 
 def _large(stage: _Stage) -> list[ObjectDict]:
-    """A model is served on each Pod, and then a Run needs a whole Pod: capacity is held for it."""
-    # All of one tenant, or the large Run could have its turn first, and take a Pod that is still idle.
+    """Build models on up to three Pods, and then a Run that needs a whole Pod, so that it gets a hold."""
+    # All have one tenant, or the large Run could have its turn first and take a Pod that is still idle.
     tenant = {"tenant": _TENANTS[stage.number % 2]}
     app = {"app": f"model-{stage.number}"}
     # With retries or without a timeout, a function is expected to stay, and its Pod would not be held.
@@ -207,7 +208,7 @@ def _large(stage: _Stage) -> list[ObjectDict]:
 
 
 def _rush(stage: _Stage) -> list[ObjectDict]:
-    """Two tenants submit more Runs than the Pods can take, so the last ones wait until others end."""
+    """Build more Runs of two tenants than the Pods can take, so that the last ones wait."""
     return [
         stage.run(f"train-{number + 1}", {"tenant": _TENANTS[number > stage.pods]}, share=2)
         for number in range(2 * stage.pods + 2)
@@ -221,7 +222,7 @@ class Scene:
     runs: str
     """How the names of its Runs begin."""
     shows: str
-    """Short enough for a terminal of 80 columns."""
+    """The caption, which must fit a terminal of 80 columns."""
     objects: Callable[[_Stage], list[ObjectDict]]
     stops_a_drain: bool = False
     """Whether it has a workspace, or a function without a timeout."""

@@ -1,4 +1,4 @@
-"""An object of a file as an API server would store it, as far as the scheduler reads it.
+"""Checks and completes an object of a file as an API server would, as far as the scheduler reads it.
 
 The decoder trusts the server and takes a field of a wrong type as missing. No server has checked a file.
 """
@@ -48,7 +48,7 @@ _WITHOUT_NAMESPACE = re.compile(
     "|APIService|CustomResourceDefinition|CertificateSigningRequest|IPAddress|ServiceCIDR|FlowSchema"
     "|NodeMetrics|StorageVersion|DeviceTaintRule|Cluster.+|.+Class|.+Configuration|.+AdmissionPolicy(Binding)?"
 )
-"""Of the kinds that Kubernetes itself has."""
+"""Matches those built-in kinds of Kubernetes that have no namespace."""
 _BUILT_IN_GROUP = re.compile(
     r"[a-z]*|(admissionregistration|apiextensions|apiregistration|certificates|coordination|discovery|events"
     r"|(flowcontrol|internal)\.apiserver|metrics|networking|node|rbac\.authorization|resource|scheduling"
@@ -66,7 +66,10 @@ _Misfit = tuple[tuple[Step, ...], object, type]
 
 
 def store(manifest: Manifest) -> tuple[Place, str] | None:
-    """Treat nulls as a server does, in place. Returns the first field that it would refuse, and why."""
+    """Change the nulls in a manifest as an API server does, and check the types of its fields.
+
+    Return the location of the first field that a server would refuse and the reason, or None.
+    """
     content = manifest.content
     metadata = manifest.content["metadata"]
     labels = metadata.get("labels")
@@ -85,7 +88,7 @@ def store(manifest: Manifest) -> tuple[Place, str] | None:
 
 
 def has_namespaces(obj: Object, definitions: Iterable[Object]) -> bool | None:
-    """Whether the kind of an object has namespaces; None for a custom resource without its definition."""
+    """Return whether an object's kind is namespaced, or None for a custom resource without a definition."""
     group = obj["apiVersion"].rpartition("/")[0]
     if group == GROUP:
         return True
@@ -98,9 +101,10 @@ def has_namespaces(obj: Object, definitions: Iterable[Object]) -> bool | None:
 
 
 def store_watched(manifest: Manifest, namespace: str, namespaced: bool) -> None:
-    """Complete an object of any kind in place. Raises `InputError` for one that a server would refuse.
+    """Complete the manifest of an object of any kind. Raise `InputError` if a server would refuse it.
 
-    namespace: for an object that specifies none. namespaced: whether its kind has namespaces.
+    namespace: the namespace for an object that specifies none.
+    namespaced: whether its kind has namespaces.
     """
     content = manifest.content
     group = manifest.content["apiVersion"].rpartition("/")[0]
@@ -123,13 +127,14 @@ def store_watched(manifest: Manifest, namespace: str, namespaced: bool) -> None:
 
 
 def _nulls_as_text(fields: dict[str, Any], *names: str) -> None:
-    """Go reads a null in a map of strings as empty text."""
+    """Replace nulls with empty strings in these maps, because Go reads a map of strings that way."""
     for name in names:
         if None in members(fields.get(name)).values():
             fields[name] = {key: "" if value is None else value for key, value in fields[name].items()}
 
 
 def _refused(manifest: Manifest, shapes: dict[str, Any], name: str) -> tuple[Place, str] | None:
+    """Return the location of the first field of a wrong type and a message, or None if there is none."""
     content = manifest.content
     for key, shape in shapes.items():
         if manifest.kind == RUN and not isinstance(content.get(key), dict):
@@ -142,9 +147,9 @@ def _refused(manifest: Manifest, shapes: dict[str, Any], name: str) -> tuple[Pla
 
 
 def _pruned(value: Any, depth: int = 12) -> Any:
-    """Without nulls, and with 2 for 2.0. A copy, because a YAML alias may share the value.
+    """Return a copy without null fields, and with 2 for 2.0. A YAML alias may share the original.
 
-    depth: more levels than the schema has.
+    depth: how many levels to descend. The default is more than the schema has.
     """
     if isinstance(value, float) and value.is_integer():
         return int(value)
@@ -154,6 +159,7 @@ def _pruned(value: Any, depth: int = 12) -> Any:
 
 
 def _misfits(value: Any, shape: Any, path: tuple[Step, ...]) -> Iterator[_Misfit]:
+    """Yield the path, the value and the expected type of each field that does not match the shape."""
     wanted: Any = shape if isinstance(shape, type) else type(shape)
     if value is None or (wanted is datetime and parse_time(value)):
         return

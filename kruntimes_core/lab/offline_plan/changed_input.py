@@ -1,4 +1,4 @@
-"""A what-if for a whole plan: its objects and profiles change before any Run is decided."""
+"""Applies a what-if to a whole plan, by changing its objects and profiles before any Run is decided."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from kruntimes_core.model.run import Phase, Run, RunObservation
 def changed_objects(
     world: PlanInput, what_if: WhatIf, runs: Collection[Run], now: datetime | None
 ) -> PlanInput:
-    """The objects after the changes. A Pod is added in each namespace that has its model.
+    """Return the input with the changes applied. A Pod is added in each namespace that has its model.
 
     runs: the Runs to change; none for all Pending Runs. now: the time of the plan, for new Pods' heartbeats.
     """
@@ -41,7 +41,7 @@ def changed_objects(
 
 
 def changed_profiles(profiles: Profiles, what_if: WhatIf) -> Profiles:
-    """The profiles without the plugins that are disabled."""
+    """Return the profiles without the plugins that the what-if disables."""
 
     def changed(profile: Profile) -> Profile:
         left = tuple(plugin for plugin in profile.plugins if plugin.name not in what_if.without)

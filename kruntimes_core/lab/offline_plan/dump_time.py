@@ -73,7 +73,10 @@ class DumpTime:
     """The moment itself, where it is known."""
 
     def outlived_by(self, limit: int) -> NewestObject | None:
-        """The newest object, if all heartbeats were stale by then. limit: the staleness limit, in ticks."""
+        """Return the newest object if all heartbeats were more than `limit` ticks old by its time.
+
+        Return None otherwise, and also if the time of the dump is known.
+        """
         newest = self.newest
         heartbeat = self.heartbeat
         if newest is None or heartbeat is None or self.taken is not None:
@@ -81,7 +84,10 @@ class DumpTime:
         return newest if ticks((newest.at - heartbeat).total_seconds()) > limit else None
 
     def at(self, limit: int) -> datetime | None:
-        """The time to judge heartbeats and delays at; None when no object tells one. limit: in ticks."""
+        """Return the time at which to judge heartbeats and delays, or None if the input has no time.
+
+        limit: the age at which a heartbeat becomes stale, in ticks.
+        """
         if self.taken is not None:
             return self.taken
         if self.heartbeat is not None and self.outlived_by(limit) is None:
@@ -119,7 +125,7 @@ class PodStates:
 
 
 def pod_states(pods: Sequence[PodObservation], now: Now, limit: int) -> PodStates:
-    """Judge each Pod and its heartbeat as the engine does. limit: in ticks."""
+    """Count the Pods by state, judged as in the engine. A heartbeat is fresh for `limit` ticks."""
     states = [(_state(seen, now, limit), seen.pod.drained) for seen in pods]
     counts = Counter(state for state, _ in states)
     drained = states.count((None, True))

@@ -1,7 +1,7 @@
-"""The lines of fields, found only when something has to be said about them.
+"""Finds the line numbers of fields, but only when a message needs them.
 
-Keeping a line for every field of a dump would cost more than reading it. So a place is remembered as a path,
-and one more pass over the text finds the lines of all places that errors name, whatever their number.
+Keeping a line for every field of a dump would cost more than reading it. So a location is remembered as a
+path, and one more pass over the text finds the lines of all locations that errors report.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from kruntimes_core.model.yaml_files import decode
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """A field of a source: the number of its document, the line where that starts, and the path in it."""
+    """The location of a field: the number of its document, the line where that starts, and a path."""
 
     source: InputSource
     document: int
@@ -26,12 +26,12 @@ class Place:
     path: tuple[Step, ...] = ()
 
     def at(self, *steps: Step) -> Place:
-        """The place of a field below this one."""
+        """Return the location of a field below this one."""
         return Place(self.source, self.document, self.line, (*self.path, *steps))
 
 
 def name_places(places: Iterable[Place]) -> dict[Place, str]:
-    """`FILE:LINE` of each place; of the nearest field around it where it is missing from the text."""
+    """Return `FILE:LINE` for each location. A missing field gets the line of the nearest enclosing one."""
     by_source: dict[InputSource, list[Place]] = defaultdict(list)
     for place in places:
         by_source[place.source].append(place)
@@ -42,7 +42,7 @@ def name_places(places: Iterable[Place]) -> dict[Place, str]:
 
 
 def name_place(place: Place) -> str:
-    """`FILE:LINE` of one place."""
+    """Return `FILE:LINE` for one location."""
     return name_places([place])[place]
 
 
@@ -56,7 +56,7 @@ def _lines(source: InputSource, places: list[Place]) -> Iterable[tuple[Place, in
 
 
 def steps(content: object, path: str) -> Iterator[Step]:
-    """The steps along `path`, as far as `content` has them.
+    """Yield the keys and indexes along `path`, as far as `content` has them.
 
     A path looks like `spec.terms[0].labelSelector`.
     """
@@ -71,7 +71,7 @@ def steps(content: object, path: str) -> Iterator[Step]:
 
 
 def _written(content: object, rest: str) -> Iterator[tuple[str, Step, object]]:
-    """Each possible first step of the path `rest` into `content`: its text, the step, and the value."""
+    """Yield each possible first step of the path `rest` into `content`: its text, the step, and the value."""
     if isinstance(content, dict):
         for key, value in content.items():
             for text in (str(key), f"[{quoted(key)}]"):

@@ -66,6 +66,7 @@ def with_idle_namespace(
 
 
 def _overruled(planned: AnswerDocument, reported: ReportedRun, options: AnswerOptions) -> AnswerDocument:
+    """Return an answer that explains the scheduler's last word instead of the plan's result."""
     word = reported.word
     answer = _with_word(planned, word, options)
     answer["explanation"] = {
@@ -139,7 +140,7 @@ def _error_notes(words: Iterable[LastWord]) -> Iterator[str]:
 
 
 def reported_groups(runs: Iterable[ReportedRun]) -> list[tuple[PendingGroup, list[str]]]:
-    """Return the groups of a queue document for these Runs, each with its Runs' names. runs: oldest first."""
+    """Group Runs, given oldest first, for a queue document. Return each group with the names of its Runs."""
     alike: dict[tuple[object, ...], list[ReportedRun]] = {}
     for one in runs:
         key = (one.run.namespace, one.run.runtime, needs_text(one.run), one.word.message, one.word.tier)

@@ -111,6 +111,7 @@ def _needs_pod(seen: RunObservation) -> bool:
 
 
 def _since(seen: RunObservation, now: datetime) -> datetime:
+    """Return when the Run's current attempt began, but no later time than `now`."""
     return min((seen.run.created if seen.run.attempt == 1 else seen.stopped_at) or now, now)
 
 
@@ -170,6 +171,7 @@ def _kind(run: Run, message: str) -> tuple[object, ...]:
 
 
 def _undeclared(message: str) -> LastWord:
+    """Interpret a message that no plugin declares. It may report that watched objects are missing."""
     if missing := missing_objects_in(message):
         return LastWord(message=message, reason=missing.reason, plugin=missing.plugin, tier=Tier.ERROR)
     return LastWord(message=message)

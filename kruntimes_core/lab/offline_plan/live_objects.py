@@ -1,4 +1,4 @@
-"""From the live objects of a cluster to the input of a plan, by the lists that the scheduler itself reads."""
+"""Reads the input of a plan from a live cluster, with the same lists that the scheduler uses."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ async def read_live(transport: Transport, namespace: str | None, clock: Clock) -
 
 
 def needed_sources(world: PlanInput, profiles: Profiles) -> list[Source]:
-    """What the plugins watch in the profiles that have Runs."""
+    """Return the sources that plugins watch in the profiles that have Runs."""
     needed = {profiles.of(runtime).name for runtime in {seen.run.runtime for seen in world.runs}}
     return list(
         dict.fromkeys(source_of(one.watch) for one in declared_watches(profiles) if one.profile in needed)
@@ -94,14 +94,17 @@ async def read_watched(transport: Transport, sources: Iterable[Source], clock: C
 async def list_runs(
     transport: Transport, namespace: str | None, clock: Clock, decode: Callable[[Object], T]
 ) -> list[T]:
-    """What `decode` makes of each Run of a namespace (None: of all). Raises `ApiFailure`."""
+    """List the Runs of a namespace (None: of all), converted by `decode`. Raises `ApiFailure`."""
     handlers = resource_event_handlers(Decoder(), [namespace] if namespace else None, lambda _: None)
     handler = replace(next(one for one in handlers if one.resource == RUNS), decode=decode)
     return list((await ListerWatcher(transport, handler, clock).list()).observations)
 
 
 async def _server_time(transport: Transport) -> datetime | None:
-    """The API server's time, if it sends one. A wrong local clock could make every heartbeat stale."""
+    """Ask for the API server's time, because a wrong local clock could make every heartbeat stale.
+
+    Return None if the server sends no time.
+    """
     try:
         response = await transport.request(Call(method="GET", path="/version", timeout_seconds=_CALL_SECONDS))
         return parsedate_to_datetime(response.headers.get("date", "")).astimezone(UTC)

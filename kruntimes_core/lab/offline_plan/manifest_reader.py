@@ -1,4 +1,8 @@
-"""From the manifests that `-f` names to the objects that a plan starts from."""
+"""Reads the manifests that `-f` names into the objects that a plan starts from.
+
+Each object is completed and checked as an API server would do it, and then decoded as in the scheduler. An
+object may be given twice if both copies agree. Objects that the scheduler does not read are counted.
+"""
 
 from __future__ import annotations
 
@@ -47,14 +51,14 @@ Observation = RunObservation | PodObservation | WorkspaceObservation
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """One object: its identity, what the scheduler sees of it, and its place in the input."""
+    """One object: its identity, what the scheduler sees of it, and its location in the input."""
 
     identity: Identity
     observation: Observation
     place: Place
 
     def is_same_as(self, other: Known) -> bool:
-        """Whether both are one version of one object, or say the same to the scheduler."""
+        """Return whether both are the same version of an object, or look the same to the scheduler."""
         return self._version == other._version or self.observation == other.observation
 
     @property
@@ -78,7 +82,7 @@ class KnownObjects:
         return iter(self._by_name.values())
 
     def add(self, new: Known) -> bool:
-        """Whether `new` was not known. Raises: `InputError` when it contradicts what is known."""
+        """Add an object, and return whether it is new. Raise `InputError` if it contradicts a known one."""
         who = new.identity
         known = self._by_name.setdefault((who.kind, who.namespace, who.name), new)
         if known is not new:
@@ -136,7 +140,7 @@ class Reader:
     """Reads sources one after the other. Nothing of the raw objects is kept."""
 
     def __init__(self, decoder: Decoder, namespace: str = "default") -> None:
-        """namespace: of the objects that specify none."""
+        """Create a reader that gives `namespace` to the objects that specify none."""
         self._decoder = decoder
         self._namespace = namespace
         self._known = KnownObjects()
@@ -155,7 +159,7 @@ class Reader:
         self._pods_created: dict[str, datetime] = {}
 
     def read(self, source: InputSource) -> Iterator[int]:
-        """Read the objects of `source`; yields how many count so far, after each of them.
+        """Read the objects of `source`. After each, yield how many objects the plan has so far.
 
         Raises: `InputError` with file and line, for what cannot be read and for contradictions.
         """
@@ -209,7 +213,7 @@ class Reader:
         )
 
     def _note_dump(self, dump: DumpDocument, place: Place) -> None:
-        """Take what a scheduler's dump says beside its objects. Raises `InputError` for a partial one."""
+        """Record what a dump has besides its objects. Raise `InputError` if it is partial or invalid."""
         if "synced" in dump and dump["synced"] is False:
             problem = "the scheduler had not listed all objects yet: take another dump when it is ready"
             raise InputError(f"{name_place(place)}: {problem}")
@@ -234,6 +238,7 @@ class Reader:
         return tuple(known.observation for known in self._known if isinstance(known.observation, kind))
 
     def _add(self, manifest: Manifest) -> None:
+        """Check and decode a Run, Pod or workspace, and record it with any problems that it has."""
         identity = identify(manifest, self._namespace)
         if refused := store(manifest):
             self._refused.append(refused)
@@ -262,7 +267,7 @@ class Reader:
             self._namespaces.add(namespace)
 
     def _decoded(self, manifest: Manifest) -> Observation | None:
-        """What the scheduler sees of an object; None for a Pod that is not a Runtime Pod."""
+        """Decode an object as the scheduler does. Return None for a Pod that is not a Runtime Pod."""
         if manifest.kind == RUN:
             return _as_dumped(self._decoder.run(manifest.content), manifest.content)
         if manifest.kind == POD:

@@ -1,4 +1,4 @@
-"""From documents to single objects: lists are taken apart, and what the scheduler never reads is counted.
+"""Splits documents and lists into single objects, and marks those that the scheduler never reads.
 
 Hand-written files leave out namespaces and UIDs: both are filled in here.
 """
@@ -50,7 +50,7 @@ def as_dump(content: object) -> DumpDocument | None:
 
 
 def manifests_in(content: object, place: Place) -> Iterator[Manifest]:
-    """The objects of one document, in their order.
+    """Yield the objects of one document in their order.
 
     Raises: `InputError` with file and line for anything but a Kubernetes object, and for another version of
     our API.
@@ -66,7 +66,10 @@ def manifests_in(content: object, place: Place) -> Iterator[Manifest]:
 def _objects(
     content: object, place: Place, version: str = "", kind: str = ""
 ) -> Iterator[tuple[str, dict[str, Any], Place]]:
-    """The object itself, or the items of a list; `version` and `kind` are what a list says of its items."""
+    """Yield an object, or each item of a list, with its kind and location.
+
+    version, kind: the defaults that the enclosing list gives to its items.
+    """
     if not isinstance(content, dict):
         found = _WORDS.get(type(content), "a number")
         advice = _WHAT_TO_WRITE.get(type(content), _WHAT_TO_GIVE)
@@ -92,9 +95,9 @@ def _objects(
 
 
 def _check_response(content: dict[str, Any], place: Place) -> None:
-    """Raises: `InputError` for a response of an API server that is not an object or a list.
+    """Raise `InputError` for a response of an API server that is neither an object nor a list.
 
-    Without it, an error in the place of a list would count as an input without Runs.
+    Otherwise, an error that was saved instead of a list would count as an input without Runs.
     """
     version = content.get("apiVersion")
     kind = content.get("kind")
@@ -111,7 +114,7 @@ def _check_response(content: dict[str, Any], place: Place) -> None:
 
 
 def _check_complete(content: dict[str, Any], kind: str, place: Place) -> None:
-    """Raises: `InputError` for one page of a list: without the other pages the plan would be wrong."""
+    """Raise `InputError` if a list is only one page, because without the others the plan would be wrong."""
     metadata = content.get("metadata")
     if isinstance(metadata, dict) and metadata.get("continue"):
         where = name_place(place.at("metadata", "continue"))
@@ -127,7 +130,10 @@ def _header_text(content: dict[str, Any], key: str, implied: str, place: Place) 
 
 
 def _other(kind: str, api_version: str, place: Place) -> str | None:
-    """The name under which a skipped object is counted; None if the object is used."""
+    """Return the name under which a skipped object is counted, or None if the plan uses the object.
+
+    Raise `InputError` for a known kind in the wrong case, and for another version of our API.
+    """
     group, _, version = api_version.rpartition("/")
     if (group, version, kind) == ("", "v1", POD):
         return None

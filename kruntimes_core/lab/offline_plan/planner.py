@@ -69,7 +69,7 @@ class PlanInput:
     pods: tuple[PodObservation, ...] = ()
     workspaces: tuple[WorkspaceObservation, ...] = ()
     workspaces_forbidden_in: tuple[str | None, ...] = ()
-    """Of a scheduler's dump: the namespaces whose workspaces it could not read; None stands for all."""
+    """The namespaces whose workspaces the scheduler of a dump could not read. None stands for all."""
     time: DumpTime = field(default_factory=DumpTime)
     invented_uids: frozenset[str] = frozenset()
     """UIDs that replace a missing `metadata.uid`, as in files written by hand. They must never be shown."""
@@ -77,7 +77,7 @@ class PlanInput:
     history: DumpedHistory = field(default_factory=DumpedHistory, compare=False)
 
     def find(self, namespace: str | None, name: str) -> Run:
-        """The Run of this name. namespace: None for any. Raises `InputError` unless there is exactly one."""
+        """Find a Run by name in a namespace (None: in any). Raise `InputError` unless exactly one matches."""
         inside = [seen.run for seen in self.runs if namespace in (None, seen.run.namespace)]
         found = [run for run in inside if run.name == name]
         if len(found) > 1:
@@ -116,8 +116,9 @@ class Planner:
         *,
         live: bool = False,
     ) -> None:
-        """current: where calls of plugins are noted, for another thread that limits their time.
+        """Set up the plan. Nothing is decided until `decisions` runs.
 
+        current: records the running plugin call, for another thread that limits its time.
         live: whether the objects were just read from a cluster.
         """
         self._world = world
@@ -168,8 +169,9 @@ class Planner:
         return pod_states(self._pods(), self._now, self._settings.heartbeat_staleness)
 
     def queue(self, runs: int, others: Sequence[tuple[PendingGroup, Sequence[str]]] = ()) -> QueueDocument:
-        """The queue document, after `decisions` at a known time. runs: how many Runs to list.
+        """Build the queue document. `decisions` must have run, with a known time.
 
+        runs: how many Runs to list.
         others: groups of Runs that the input lacks, each with the names of its Runs. These are listed last.
         """
         if self._driver is None or self._now is None:
@@ -256,6 +258,7 @@ class Planner:
         return self._current.call(plugins, lambda: candidates_document(decision, runners.explainer))
 
     def _lists(self) -> tuple[events.Event, ...]:
+        """Return the events that give the engine all objects of the plan."""
         world = self._world
         inside = self._inside
         return (
@@ -291,7 +294,7 @@ class Planner:
             self.plugin_errors.append(error)
 
     def _plugins(self) -> list[PluginDocument]:
-        """The active plugins. With several profiles: those of each profile, with the name of the profile."""
+        """Describe the active plugins. If there are several profiles, add the profile's name to each."""
         if len(self._profiles.all) == 1:
             return [plugin_document(plugin) for plugin in self._profiles.all[0].plugins]
         return [
@@ -301,13 +304,14 @@ class Planner:
         ]
 
     def _uid(self, uid: str) -> str | None:
+        """Return a UID for the output, or None if it was invented for an object that had none."""
         return None if uid in self._world.invented_uids else uid
 
 
 def _by_urgency(
     groups: Sequence[PendingGroup], runs: Sequence[ListedRun]
 ) -> tuple[list[PendingGroup], list[ListedRun]]:
-    """Return the groups in the order of a queue document, and the Runs with the new indexes of theirs."""
+    """Sort the groups for a queue document. Return them, and the Runs with updated group indexes."""
 
     def urgency(index: int) -> tuple[bool, int, int]:
         return not groups[index].outage, URGENCY[groups[index].tier], -groups[index].count
@@ -328,7 +332,7 @@ class _Moment(VirtualTimeDriver):
         super().__init__(profiles, settings, wall, current=current)
         self._feed = WatchFeed(self)
         self._watched_runs: dict[str, PackedObject] = {}
-        """By key; packed, because a `keep` may change the objects that it gets."""
+        """The Runs that plugins watch, by key. They are packed, because a `keep` may change its argument."""
 
     def tell(self, event: events.Event) -> None:
         if isinstance(event, events.ObjectsListed) and event.source.resource == RUNS:

@@ -30,11 +30,11 @@ class InputSource:
 def read_sources(
     filenames: Iterable[str], standard_input: BinaryIO, *, recursive: bool = False
 ) -> Iterator[InputSource]:
-    """Read what `-f` names, in the given order.
+    """Read what `-f` names, in the given order. Raise `InputError` if it is missing, unreadable or too big.
 
-    In: file names, folder names (their `*.yaml`, `*.yml` and `*.json`, by name) and `-`, which is
-    read once however often it is given. recursive: also the folders below, as with kubectl's `-R`.
-    Raises: `InputError` for what is missing, unreadable or too large.
+    filenames: files, folders and `-`. A folder stands for its `*.yaml`, `*.yml` and `*.json` files, sorted by
+    name. Standard input is read once, however often `-` is given.
+    recursive: whether to read subfolders too, as with kubectl's `-R`.
     """
     unread = True
     for filename in filenames:

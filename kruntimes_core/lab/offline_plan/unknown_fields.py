@@ -26,7 +26,7 @@ class UnknownFields:
 
     def __init__(self) -> None:
         self._first: dict[_Path, tuple[Place, Identity, Collection[str]]] = {}
-        """By the path without positions in lists: its first place, its Run, and the known fields there."""
+        """For each path without list indexes: its first location, its Run, and the known fields there."""
         self._runs: Counter[_Path] = Counter()
 
     def note(self, manifest: Manifest, run: Identity) -> None:
@@ -45,7 +45,7 @@ class UnknownFields:
             self._runs.update(found)
 
     def problems(self) -> Iterator[tuple[Place, str]]:
-        """Yield the first place of each unknown field, and the warning about it."""
+        """Yield the first location of each unknown field, and the warning about it."""
         for field, (place, run, known) in self._first.items():
             *parents, name = map(str, field)
             others = self._runs[field] - 1
@@ -63,7 +63,7 @@ def _spec_schema() -> Any:
 
 
 def _unknown(value: object, schema: Any, path: _Path) -> Iterator[tuple[_Path, Collection[str]]]:
-    """Yield the path of each unknown field in a value, and the fields that are known in its place."""
+    """Yield the path of each unknown field in a value, and the fields that the schema allows there."""
     if isinstance(value, list) and "items" in schema:
         for position, item in enumerate(value):
             yield from _unknown(item, schema["items"], (*path, position))

@@ -45,7 +45,7 @@ class DeclaredWatch(NamedTuple):
 
 
 def declared_watches(profiles: Profiles) -> list[DeclaredWatch]:
-    """The watches of all active plugins."""
+    """List the watches of all active plugins."""
     return [
         DeclaredWatch(profile.name, plugin.name, name, watch)
         for profile in profiles.all
@@ -63,12 +63,15 @@ class _Dumped(NamedTuple):
     missing: str
     values: Mapping[str, Any]
     configuration: Mapping[str, Any]
-    """Of the dump's scheduler."""
+    """The configuration of the scheduler that wrote the dump."""
 
 
 @dataclass(frozen=True, eq=False)
 class WatchedInput:
-    """Each method raises `InputError` with file and line, but only about what some watch needs."""
+    """The objects and dumped values that the input has for the watches of plugins.
+
+    Each method may raise `InputError` with file and line, but only about what some watch needs.
+    """
 
     sources: tuple[InputSource, ...] = ()
     namespace: str = "default"
@@ -84,7 +87,7 @@ class WatchedInput:
     _selected: dict[object, list[Manifest]] = field(default_factory=dict, init=False, repr=False)
 
     def events(self, profiles: Profiles) -> list[events.WatchEvent]:
-        """What tells an engine with these profiles all of it. An object replaces the value of a dump."""
+        """Return the events that fill the watches of these profiles. An object replaces a dumped value."""
         lacking: list[events.WatchEvent] = []
         given: list[events.WatchEvent] = []
         changed: dict[object, events.WatchEvent] = {}
@@ -103,7 +106,7 @@ class WatchedInput:
         return [*lacking, *given, *changed.values(), *self.listed]
 
     def lacking(self, profiles: Profiles) -> list[DeclaredWatch]:
-        """The watches for which the files have nothing."""
+        """Return the watches for which the files have nothing."""
         return [
             one
             for one in declared_watches(profiles)
@@ -112,7 +115,10 @@ class WatchedInput:
         ]
 
     def absent(self, profiles: Profiles, supplied: Callable[[Watch], bool] = lambda _: False) -> list[str]:
-        """A line for each of these. supplied: whether the command itself has objects for a watch."""
+        """Return a note for each watch for which the files have nothing.
+
+        supplied: tells whether the command itself has objects for a watch, which then needs no note.
+        """
         lines = []
         for one in self.lacking(profiles):
             if not supplied(watch := one.watch):
@@ -124,7 +130,7 @@ class WatchedInput:
         return list(dict.fromkeys(lines))
 
     def guessed_keys(self, profiles: Profiles) -> list[str]:
-        """A line for each custom resource whose objects get no namespace, although they may need one."""
+        """Return a note for each custom resource whose objects get no namespace, but may need one."""
         lines = [
             f"no {found[0].kind} of the input names a namespace, so plugins find each by its name alone:"
             f" add a namespace, or the CustomResourceDefinition {one.watch.resource}"
@@ -136,10 +142,12 @@ class WatchedInput:
         return list(dict.fromkeys(lines))
 
     def doubtful(self, profiles: Profiles, configuration: Callable[[], Mapping[str, Any]]) -> list[str]:
-        """A line for each plugin that gets a dump's values, and has other arguments than it had there.
+        """Return warnings about watches that may get wrong or incomplete values.
 
-        Also a line for each watch whose version seems wrong.
-        configuration: makes the effective one of `profiles`, as a document.
+        A watch gets one if its version seems wrong, or if it uses values that the dump's plugin kept with
+        other arguments.
+
+        configuration: returns the effective configuration of `profiles` as a document.
         """
         lines = []
         for one in declared_watches(profiles):
@@ -157,9 +165,9 @@ class WatchedInput:
         return list(dict.fromkeys(lines))
 
     def used(self, profiles: Profiles) -> Counter[str]:
-        """By kind, how many objects only watches read."""
+        """Count, by kind, the objects that only watches read."""
         found = {
-            id(manifest.place): manifest.other  # a file that is given twice has equal places
+            id(manifest.place): manifest.other  # a file that is given twice has equal locations
             for one in declared_watches(profiles)
             for manifest in self._objects(one.watch)
         }
@@ -172,7 +180,7 @@ class WatchedInput:
         return any(one.kind == "Node" for one in manifests) or any("nodes" in one.identity for one in dumped)
 
     def _wrong_version(self, watch: Watch) -> str | None:
-        """What speaks against the version that a watch gives: a CRD, or else the objects of the input."""
+        """Describe how a CRD or the input's objects contradict a watch's version, or return None."""
         version = source_of(watch).version
         read = [one.content for one in self._read[0]]
         if not version:
@@ -185,7 +193,11 @@ class WatchedInput:
         return None
 
     def _dumped(self, one: DeclaredWatch) -> _Dumped | None:
-        """That of the same profile; with another configuration than the scheduler's, that of any."""
+        """Find the dump's entry for a watch, or return None.
+
+        The entry of the same profile is preferred. Any other will do, because the plan may have other
+        profiles than the scheduler.
+        """
         identity = (one.plugin, one.name, *declaration_of(one.watch).values())
         same = [kept for kept in self._read[1] if kept.identity == identity]
         return min(same, key=lambda kept: kept.profile != one.profile, default=None)
@@ -196,6 +208,7 @@ class WatchedInput:
         return self._selected[asked]
 
     def _select(self, watch: Watch) -> list[Manifest]:
+        """Return copies of the objects that a watch selects, as an API server would store them."""
         any_of_kind = replace(watch, namespace=None, selector="")
         of_kind = [one for one in self._read[0] if selects(any_of_kind, one.content)]
         # Without its definition, only these signs tell that a custom resource has namespaces.
@@ -216,6 +229,7 @@ class WatchedInput:
 
     @cached_property
     def _read(self) -> tuple[list[Manifest], list[_Dumped]]:
+        """The objects that a watch may select, and the watches of all dumps."""
         manifests: list[Manifest] = []
         dumped: list[_Dumped] = []
         for source in self.sources:
@@ -250,6 +264,7 @@ def _named(entries: object, name: str) -> Mapping[str, Any]:
 
 
 def _check_repeats(manifests: list[Manifest]) -> None:
+    """Raise `InputError` if an object is given twice with different content."""
     first: dict[str, Manifest] = {}
     for new in manifests:
         known = first.setdefault(key := object_key(new.content), new)
@@ -276,5 +291,8 @@ def _dumped_watches(dump: DumpDocument, place: Place) -> Iterator[_Dumped]:
 
 
 def _copy(obj: Object) -> Any:
-    """As JSON has it, with text for keys. A `keep` may change its argument, and aliases share values."""
+    """Copy an object through JSON, which turns all keys into strings.
+
+    A copy is needed because a `keep` may change its argument, and YAML aliases share values.
+    """
     return json.loads(json.dumps(obj, default=str))

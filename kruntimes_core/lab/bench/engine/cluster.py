@@ -1,4 +1,4 @@
-"""The measured cluster: the Pods and Runs in it as an API server would send them."""
+"""Generates the Pods and Runs of the measured cluster, as an API server would send them."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ START = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 _BUSY_SLOTS = 4
 """How many background Runs each Pod carries besides the measured ones."""
 _PLENTY = 1_000_000_000
-"""More than all Runs ask for: only `runs` is ever full, so that every workload knows which Pods fit."""
+"""More than all Runs request. Only `runs` is ever used up, so every workload knows which Pods fit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,25 +50,25 @@ class BenchRun:
         self._next_version = next_version
 
     def observation(self) -> RunObservation:
-        """The Run as it is."""
+        """Decode the current version of the Run."""
         return self._decoder.run(self._object)
 
     def seen(self) -> RunObserved:
-        """The event that shows the Run as it is."""
+        """Return the watch event for the current version of the Run."""
         return RunObserved(self.observation())
 
     def patched(self, write: Write, version: str) -> None:
-        """A patch of its status was applied."""
+        """Apply a status patch of the scheduler, and give the Run the new version."""
         self._become({**self._object["status"], **write.body["status"]}, version)
         self.pod = self._object["status"].get("assignedPod")
 
     def ended(self) -> RunObserved:
-        """The event of its success; it had been bound."""
+        """Mark a bound Run as Succeeded, and return the watch event for that."""
         self._become(on_pod(self.pod or "", "Succeeded"), self._next_version())
         return self.seen()
 
     def gone(self) -> RunGone:
-        """The event of its deletion."""
+        """Return the watch event for the deletion of the Run."""
         return RunGone(
             namespace=self.pool.namespace,
             name=self.name,
@@ -104,11 +104,11 @@ class MeasuredCluster:
         self._capacity = {"runs": slots, "cpu": _PLENTY, "memory": _PLENTY}
 
     def next_version(self) -> str:
-        """A newer resourceVersion than all before."""
+        """Return a resourceVersion that is newer than all earlier ones."""
         return str(next(self._versions))
 
     def pods(self, probed_at: datetime = START) -> Iterator[PodObservation]:
-        """Every Pod, with a heartbeat of that time."""
+        """Yield a new version of every Pod, with a heartbeat at `probed_at`."""
         capacity = self._capacity
         status = alive(probed_at)["status"]
         for place in range(self.pods_in_all):
@@ -118,7 +118,7 @@ class MeasuredCluster:
                 yield observed
 
     def running(self) -> Iterator[BenchRun]:
-        """The Runs on Pods, evenly loaded; which cohort is where follows the seed."""
+        """Yield the active Runs, spread evenly over the Pods. The seed decides where each cohort is."""
         slots = _BUSY_SLOTS * self.pods_in_all
         number = slots if self.full else min(slots, self.shape.known)
         cohorts = [place % self.shape.cohorts for place in range(number)]
@@ -128,13 +128,13 @@ class MeasuredCluster:
             yield self.new_run(pool, cohort, {"cpu": 1}, status=on_pod(pod, "Running"))
 
     def others(self, running: int) -> Iterator[BenchRun]:
-        """The other known Runs, which no workload touches. They have ended."""
+        """Yield as many ended Runs as are needed to reach `shape.known`. No workload touches them."""
         for place in range(max(self.shape.known - running, 0)):
             pool, pod = self._pod(place % self.pods_in_all)
             yield self.new_run(pool, place, {"cpu": 1}, status=on_pod(pod, "Succeeded"))
 
     def waiting(self) -> Iterator[BenchRun]:
-        """The Runs that wait: for capacity, or for a resource that no Pod has."""
+        """Yield the waiting Runs. They wait for a slot in a full cluster, and otherwise for a GPU."""
         resource = "cpu" if self.full else "gpu"
         for place in range(self.shape.waiting):
             yield self.arrival(place, {resource: 1 + self._kind(place) % self.shape.requests})
@@ -142,12 +142,12 @@ class MeasuredCluster:
     def arrival(
         self, place: int, request: dict[str, int] | None = None, affinity: ObjectDict | None = None
     ) -> BenchRun:
-        """The Run at position `place` in the order of arrival. Arrivals go to each pool in turn."""
+        """Create the Run with a given index in the order of arrival. Arrivals go to each pool in turn."""
         asked = request or {"cpu": 1 + self._kind(place) % self.shape.requests}
         return self.new_run(self.pools[place % len(self.pools)], self._kind(place), asked, affinity=affinity)
 
     def cohort(self, place: int) -> str:
-        """The cohort of the Run at that place."""
+        """Return the cohort of the Run with a given index in the order of arrival."""
         return f"c{self._kind(place) % self.shape.cohorts}"
 
     def new_run(
@@ -159,7 +159,7 @@ class MeasuredCluster:
         affinity: ObjectDict | None = None,
         status: Mapping[str, Any] | None = None,
     ) -> BenchRun:
-        """A Run that was not there before; Pending unless `status` says otherwise."""
+        """Create a Run with a new name. It is Pending unless `status` says otherwise."""
         name = f"run-{next(self._names):07}"
         labels = {COHORT_LABEL: f"c{cohort % self.shape.cohorts}"}
         obj = run_object(name, pool.runtime, labels, {"runs": 1, **request}, affinity)
@@ -167,11 +167,11 @@ class MeasuredCluster:
         return BenchRun(pool, stored, self._decoder, self.next_version)
 
     def fresh_amount(self) -> int:
-        """An amount that no Run has asked for yet."""
+        """Return an amount that no Run has requested yet."""
         return next(self._names)
 
     def _stored(self, pool: Pool, obj: ObjectDict, status: Mapping[str, Any]) -> ObjectDict:
-        """An object with what an API server adds to it."""
+        """Return a copy of an object with a status and the metadata that an API server adds."""
         metadata = {
             **obj["metadata"],
             "namespace": pool.namespace,
@@ -182,28 +182,30 @@ class MeasuredCluster:
         return {**obj, "metadata": metadata, "status": dict(status)}
 
     def _pod(self, place: int) -> tuple[Pool, str]:
+        """Return the pool and the name of the Pod with this index."""
         number = place % len(self.pools)
         return self.pools[number], f"pod-{number}-{place // len(self.pools):05}"
 
     def _kind(self, place: int) -> int:
-        """Each pool sees every kind of Run in turn."""
+        """Return the kind of the Run with this index, so that each pool gets every kind in turn."""
         return place // len(self.pools)
 
 
 def on_pod(pod: str, phase: str) -> ObjectDict:
-    """The status of a Run that is, or was, on a Pod."""
+    """Build the status of a Run that is or was on a Pod."""
     return {"phase": phase, "assignedPod": pod, "assignedPodUID": _uid(pod)}
 
 
 def _uid(name: str) -> str:
-    """The UID of the object of a name; its namespace tells equal names apart."""
+    """Derive a UID from a name. Objects with equal names are told apart by their namespaces."""
     return f"uid-{name}"
 
 
 def _pools(shape: Shape, profiles: Profiles) -> Iterator[Pool]:
-    """Pairs of a namespace and a Runtime. The Runtimes that the configuration names come first.
+    """Yield the pairs of a namespace and a Runtime that have Pods.
 
-    The first of all is one that no profile names, so that the default profile is measured.
+    The first Runtime is one that no profile lists, so that the default profile is measured. The Runtimes of
+    the configuration come next, and generated ones last.
     """
     named = sorted(runtime for profile in profiles.all for runtime in profile.runtimes or ())
     runtimes = ["bench", *named, *(f"bench-{number}" for number in range(1, shape.runtimes))]

@@ -1,4 +1,4 @@
-"""A crowd: a long queue before a few full Pods, in which the Runs differ in one respect."""
+"""Builds crowds: long queues of Runs that wait for a few full Pods, and differ in one respect."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _DAY_SECONDS = 86_400
 
 
 class Distinction(Enum):
-    """In what the kinds of Runs differ."""
+    """The respect in which the kinds of Runs differ."""
 
     TENANT = auto()
     REQUEST = auto()
@@ -44,7 +44,10 @@ class Crowd:
     """The Pods have free slots, but no memory for another Run."""
 
     def prepared(self, runs: int, kinds: int, setup: EngineSetup) -> tuple[EngineDriver, CrowdedCluster]:
-        """An engine with so many waiting Runs and kinds. Raises: `InputError` where a plugin fails."""
+        """Return a leading engine and its cluster, in which `runs` Runs of `kinds` kinds wait.
+
+        Raise `InputError` if a plugin fails.
+        """
         configuration = Configuration.model_validate({"plugins": {"enabled": list(self.plugins)}})
         profiles = build_profiles(configuration, PluginRegistry())
         cluster = CrowdedCluster(self, runs, kinds, profiles)
@@ -53,7 +56,7 @@ class Crowd:
 
 
 def many_kinds(shape: Shape) -> int:
-    """The number of kinds in a varied queue: 2,000 by default."""
+    """Return the number of kinds in a varied queue, which is 2,000 for the default shape."""
     return max(2 * shape.waiting, 1)
 
 
@@ -76,7 +79,7 @@ class CrowdedCluster(MeasuredCluster):
         self._has_hold = crowd.difference is Distinction.TIMEOUT
 
     def running(self) -> Iterator[BenchRun]:
-        """The active Runs that a workload may end."""
+        """Yield the active Runs that a workload may end."""
         if self._has_hold:
             yield from (self._of_kind(0, self._started(0)) for _ in range(_RUNS_A_POD - 1))
             return
@@ -84,21 +87,21 @@ class CrowdedCluster(MeasuredCluster):
             yield self._of_kind(place % self._kinds, self._started(place % _PODS))
 
     def others(self, running: int) -> Iterator[BenchRun]:
-        """The active Runs that stay, if there is a hold."""
+        """Yield the active Runs that never end. They exist only if there is a hold."""
         if self._has_hold:
             yield self._run({"cpu": 1}, self._started(0), timeout=f"{_DAY_SECONDS}s")
             for pod in list(range(1, _PODS)) * _RUNS_A_POD:
                 yield self._run({"cpu": 1}, self._started(pod), mode={"function": {}})
 
     def waiting(self) -> Iterator[BenchRun]:
-        """The waiting Runs, the kinds in turn."""
+        """Yield the waiting Runs, taking the kinds in turn."""
         if self._has_hold:
             yield self._run({"cpu": _RUNS_A_POD}, {"phase": "Pending"})
         for place in range(self.shape.waiting):
             yield self._of_kind(place % self._kinds, {"phase": "Pending"})
 
     def successor(self, placed: BenchRun) -> BenchRun:
-        """A new Run of the same kind as one that has left the queue."""
+        """Create a Pending Run of the same kind as one that has left the queue."""
         return self._of_kind(self._kind_by_name.pop(placed.name), {"phase": "Pending"})
 
     def _of_kind(self, kind: int, status: Mapping[str, Any]) -> BenchRun:

@@ -59,7 +59,7 @@ class Stopwatch:
         self._since = self._clock()
 
     def taken(self) -> dict[str, int]:
-        """The time spent since the last call."""
+        """Return the nanoseconds that each part has taken since the last call, and reset them."""
         spent = self.spent
         self.spent = {}
         return spent
@@ -72,17 +72,17 @@ class EngineSetup:
     profiles: Profiles
     settings: Settings
     clock: ReadNanoseconds = processor_clock
-    """For parts of a repeat."""
+    """The clock that times the parts of a repeat."""
     fine_clock: ReadNanoseconds = fine_clock
-    """For the calls of hooks."""
+    """The clock that times the calls of hooks."""
     config: str | None = None
-    """The file that the profiles came from, for a process of its own."""
+    """The configuration file, from which a separate process can build the same profiles."""
     under_way: CurrentCall = field(default_factory=CurrentCall)
     """The current plugin call, for the thread that enforces the time limit."""
 
 
 class EngineDriver(VirtualTimeDriver):
-    """One engine. Nothing happens but what a workload asks for; time stands still until it passes."""
+    """Drives one engine. Nothing happens, and no time passes, unless a workload asks for it."""
 
     def __init__(self, cluster: MeasuredCluster, setup: EngineSetup) -> None:
         self.cluster = cluster
@@ -108,26 +108,27 @@ class EngineDriver(VirtualTimeDriver):
         self.tell(ObjectsGiven(()))  # a measured cluster has nothing that plugins watch
 
     def list_pods(self) -> None:
-        """List the Pods, and workspaces, of which there are none."""
+        """Give the engine the list of Pods and an empty list of workspaces."""
         self.tell(PodsListed(observations=tuple(self.cluster.pods(self.now.wall))))
         self.tell(WorkspacesListed(observations=()))
 
     def list_runs(self, follow: bool = True) -> None:
-        """List the Runs. follow: keep the objects of those that may still be bound or end.
+        """Give the engine the list of Runs.
 
-        Without it only the engine keeps anything, as in the scheduler, which lets go of each object at once.
+        follow: whether to keep the objects of the Runs that may still be bound or end. Otherwise only the
+        engine keeps anything, as in the scheduler, which drops each object at once.
         """
         self.tell(RunsListed(observations=tuple(run.observation() for run in self._listed(follow))))
 
     def known(self, runs: list[BenchRun]) -> list[BenchRun]:
-        """Take note of Runs that may still be bound or end."""
+        """Keep track of Runs that may still be bound or end, and return them."""
         self.runs.update({run.name: run for run in runs})
         return runs
 
     # What the scheduler does
 
     def lead(self) -> None:
-        """Decide from now on."""
+        """Make the engine the leader, so that it starts to decide."""
         self.engine.lead(self.now)
 
     def work_for(self, names: Container[str], watch: Stopwatch) -> None:
@@ -162,7 +163,7 @@ class EngineDriver(VirtualTimeDriver):
     # What happens to Runs
 
     def bound(self, written: list[tuple[Write, str]]) -> Iterator[BenchRun]:
-        """Apply the writes to the Runs. Returns those that were bound."""
+        """Apply the writes to the Runs, and yield the Runs that were bound."""
         for write, version in written:
             run = self.runs.get(write.name)
             if run is not None:
@@ -172,7 +173,7 @@ class EngineDriver(VirtualTimeDriver):
                     yield run
 
     def free(self, ending: BenchRun, watch: Stopwatch) -> list[BenchRun]:
-        """End a Run and delete it. Returns the Runs that got its capacity."""
+        """End a Run and delete it, timing the engine's work. Return the Runs that got its capacity."""
         ended = ending.ended()
         watch.start()
         self.tell(ended)
@@ -193,13 +194,13 @@ class EngineDriver(VirtualTimeDriver):
         return taken
 
     def check(self) -> None:
-        """Raises: `InputError` if a plugin failed: what follows is backoff, which is not to be measured."""
+        """Raise `InputError` if a plugin has failed, because the bench would then measure backoff."""
         for decision in self.engine.journal.latest:
             if decision.error is not None:
                 raise InputError(f"{decision.error}: correct it, or disable it with --config")
 
     def _listed(self, follow: bool) -> Iterator[BenchRun]:
-        """The Runs that are there, one after another."""
+        """Yield every Run of the cluster for `list_runs`, which explains `follow`."""
         running = 0
         for run in self.cluster.running():
             running += 1
@@ -214,12 +215,12 @@ class EngineDriver(VirtualTimeDriver):
 
 
 def prepared(shape: Shape, setup: EngineSetup, full: bool = False) -> EngineDriver:
-    """An engine for which everything is listed and decided. Raises: `InputError` where a plugin fails."""
+    """Build a cluster of this shape, and start an engine on it with `leading`."""
     return leading(MeasuredCluster(shape, setup.profiles, full), setup)
 
 
 def leading(cluster: MeasuredCluster, setup: EngineSetup) -> EngineDriver:
-    """The same for a given cluster."""
+    """Start an engine, and let it list the cluster and decide. Raise `InputError` if a plugin fails."""
     driver = EngineDriver(cluster, setup)
     driver.list_pods()
     driver.list_runs()
@@ -231,7 +232,7 @@ def leading(cluster: MeasuredCluster, setup: EngineSetup) -> EngineDriver:
 
 @contextmanager
 def calmed() -> Iterator[None]:
-    """New objects are collected at the thresholds that the scheduler sets once everything is listed."""
+    """Use the garbage collector's thresholds of a scheduler that has listed everything, during the block."""
     before = gc.get_threshold()
     collect_young_objects()
     try:

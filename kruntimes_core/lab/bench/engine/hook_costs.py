@@ -1,4 +1,4 @@
-"""What each plugin's hooks cost: clocks around every call, in a pass of its own that times nothing else.
+"""Measures what each plugin's hooks cost, by timing every call in a pass that times nothing else.
 
 These are wall clocks, because reading the processor clock takes longer than most calls. Time lost to other
 processes is known only for the whole pass, and is reported with it.
@@ -39,7 +39,7 @@ NO_HOOKS: Mapping[str, Any] = {"units": None, "placed": None, "waited": None, "h
 
 
 class HookClocks:
-    """Clocks around hooks. Reading a clock costs something itself, which is taken off again."""
+    """Times the calls of hooks, and subtracts the cost of reading the clock."""
 
     def __init__(self, clock: ReadNanoseconds) -> None:
         self._clock = clock
@@ -47,7 +47,7 @@ class HookClocks:
         self._overhead = self._calibrated()
 
     def around(self, plugin: ActivePlugin, name: str, hook: Hook) -> Callable[..., Any]:
-        """The hook's function with clocks around it; see `wrap_hooks`."""
+        """Wrap the function of a hook so that its calls are timed. This is the wrapper for `wrap_hooks`."""
         total = self._totals.setdefault(HookName(plugin.name, name), _Total())
         return self._timed(hook.function, total)
 
@@ -57,7 +57,7 @@ class HookClocks:
             total.calls = total.nanoseconds = 0
 
     def costs(self, units: int) -> list[dict[str, Any]]:
-        """What each hook costs per unit, such as a placement or a heartbeat."""
+        """Return the cost of each hook per unit of work, such as a placement or a heartbeat."""
         return [self._cost(name, total, units) for name, total in self._totals.items()]
 
     def _cost(self, name: HookName, total: _Total, units: int) -> dict[str, Any]:
@@ -85,7 +85,7 @@ class HookClocks:
         return timed
 
     def _calibrated(self) -> float:
-        """The time that the clocks measure for an empty function, in nanoseconds."""
+        """Measure the nanoseconds that the clocks report for an empty function."""
         seen = []
         for _ in range(_CALIBRATIONS):
             total = _Total()
@@ -95,9 +95,10 @@ class HookClocks:
 
 
 def hook_pass(workload: Timed, shape: Shape, setup: EngineSetup) -> Mapping[str, Any]:
-    """Repeat a workload once more to see what its hooks cost, as the report has it.
+    """Repeat a workload once more with its hooks timed, and return that part of the report.
 
-    waited: the share of its time in which others had the processor; hooks look that much slower.
+    The key `waited` is the share of the time in which other processes had the processor. The hooks look that
+    much slower.
     """
     clocks = HookClocks(setup.fine_clock)
     observed = replace(setup, profiles=wrap_hooks(setup.profiles, clocks.around))

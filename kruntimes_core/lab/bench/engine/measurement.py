@@ -41,7 +41,11 @@ class EngineBench:
         repeat: int,
         growth: bool = False,
     ) -> None:
-        """repeat: how often each figure is measured. growth: also how the figures grow."""
+        """Set up the bench.
+
+        repeat: how often each figure is measured.
+        growth: whether to measure also how the figures grow with the cluster.
+        """
         self.shape = shape
         self._workloads = workloads
         self._setup = setup
@@ -51,7 +55,7 @@ class EngineBench:
         self.measured: list[Document] = []
         """The result of each workload, as in the report, but not rounded."""
         self.growth: list[Document] = []
-        """How each grows with each dimension, in the same way."""
+        """How each workload's cost grows with each dimension, also not rounded."""
 
     @property
     def steps(self) -> int:
@@ -60,7 +64,7 @@ class EngineBench:
         return (len(self._workloads) + sizes) * self._repeat + len(self._timed) + sizes
 
     def run(self) -> Iterator[int]:
-        """Measure; yields how many steps are done."""
+        """Measure all workloads. After each step, yield the number of steps that are done."""
         with calmed():
             for workload in self._workloads:
                 yield from self._measure(workload)
@@ -70,7 +74,7 @@ class EngineBench:
                         yield from self._grow(timed, dimension)
 
     def document(self) -> Document:
-        """The report (`kruntimes.io/bench-engine/v1`)."""
+        """Build the report (`kruntimes.io/bench-engine/v1`)."""
         document: Document = rounded(
             {
                 "apiVersion": API_VERSION,
@@ -95,7 +99,7 @@ class EngineBench:
         return [workload for workload in self._workloads if isinstance(workload, Timed)]
 
     def _measure(self, workload: Workload) -> Iterator[int]:
-        """The figures first, undisturbed, then what the hooks cost."""
+        """Measure a workload, and then its hooks separately, so that timing them does not disturb it."""
         samples: list[Sample] = []
         for sample in workload.samples(self.shape, self._setup, self._repeat):
             samples.append(sample)
@@ -110,12 +114,13 @@ class EngineBench:
         self.measured.append({"name": workload.name, "each": workload.each, "figures": figures, **hooks})
 
     def _grow(self, workload: Timed, dimension: str) -> Iterator[int]:
+        """Measure a workload at several sizes of one dimension, and add the result to `growth`."""
         sizes = sizes_up_to(getattr(self.shape, dimension))
         shapes = [self.shape.sized(dimension, size) for size in sizes]
         samples: list[list[Sample]] = [[] for _ in sizes]
         running = [workload.samples(shape, self._setup, self._repeat) for shape in shapes]
         for _ in range(self._repeat):
-            # At each size in turn, so that whatever slows the machine for a while slows all of them.
+            # The sizes take turns, so that whatever slows the machine for a while slows all of them.
             for taken, more in zip(samples, running, strict=True):
                 taken.append(next(more))
                 yield self._step()
@@ -137,16 +142,16 @@ class EngineBench:
 
 
 def sizes_up_to(largest: int) -> tuple[int, ...]:
-    """Four sizes, each twice the one before. They end at `largest`, or at 8 if that is more."""
+    """Return four sizes, each twice the one before. They end at `largest`, or at 8 if that is more."""
     largest = max(largest, _SMALLEST_LARGEST)
     return tuple(largest // part for part in (8, 4, 2, 1))
 
 
 def exponent(sizes: Sequence[float], values: Sequence[float]) -> float:
-    """The power of the size that a value grows with: the slope of log(1 + value) over log(size).
+    """Estimate with which power of the size a value grows: 0 if it is constant, and 1 if it is linear.
 
-    By least squares. 0: it does not grow; 1: it doubles with the size. The 1 lets values be 0, and
-    hardly matters beside nanoseconds or many calls. In: positive sizes, not all the same.
+    This is the least-squares slope of log(1 + value) over log(size). Adding 1 allows values of 0, and hardly
+    matters for nanoseconds or many calls. The sizes must be positive, and not all equal.
     """
     places = [log(size) for size in sizes]
     heights = [log1p(value) for value in values]
@@ -157,7 +162,10 @@ def exponent(sizes: Sequence[float], values: Sequence[float]) -> float:
 
 
 def grown_figures(sizes: Sequence[int], found: Sequence[Figures]) -> list[Document]:
-    """Each quantity over the sizes; found: the figures at each. A part with nothing to do took no time."""
+    """Describe how each quantity grows, given the figures that were `found` at each size.
+
+    A quantity that is missing at a size counts as 0, because that part had nothing to do.
+    """
     grown = []
     for quantity in dict.fromkeys(quantity for figures in found for quantity in figures):
         medians = [figures[quantity].median if quantity in figures else 0.0 for figures in found]
@@ -167,7 +175,7 @@ def grown_figures(sizes: Sequence[int], found: Sequence[Figures]) -> list[Docume
 
 
 def _grown_hook(sizes: Sequence[int], costs: Sequence[Document]) -> Document:
-    """costs: of one hook, at each size."""
+    """Describe how the calls and the time of one hook grow, given its cost at each size."""
     calls, spent = ([cost[key] for cost in costs] for key in ("calls", "microseconds"))
     return {
         "plugin": costs[0]["plugin"],

@@ -34,7 +34,7 @@ class Memory:
     each: str = "process"
 
     def samples(self, shape: Shape, setup: EngineSetup, repeat: int) -> Iterator[Sample]:
-        """Measure `repeat` times. Raises: `InputError` where that process fails."""
+        """Measure `repeat` times, each in a new process. Raise `InputError` if a process fails."""
         for _ in range(repeat):
             found = _measured_by_a_process(shape, setup.config)
             pods = found["pods"] - found["start"]
@@ -48,7 +48,7 @@ class Memory:
 
 
 def _each(taken: int, number: int) -> float:
-    """Bytes per object. With few objects, memory that the process freed meanwhile can hide their cost."""
+    """Return the bytes per object. Memory that was freed meanwhile can hide the cost of a few objects."""
     return max(taken / number, 0.0) if number else 0.0
 
 
@@ -64,11 +64,11 @@ def _measured_by_a_process(shape: Shape, config: str | None) -> dict[str, int]:
     return found
 
 
-# In that process
+# The child process
 
 
 def _measured(shape: Shape, setup: EngineSetup) -> Iterator[dict[str, int]]:
-    """Bytes resident at the start, with the Pods listed, and with the Runs too; and how many there are."""
+    """Yield one result: the resident bytes at the start and after each list, and the numbers of objects."""
     driver = EngineDriver(MeasuredCluster(shape, setup.profiles), setup)
     start = _resident()
     driver.list_pods()
@@ -90,12 +90,12 @@ def _resident() -> int:
     gc.collect()
     if _STATM.exists():
         return int(_STATM.read_text().split()[1]) * resource.getpagesize()
-    # Where that cannot be read, the peak: nothing is given back before the end anyway.
+    # Without /proc the peak will do, because no memory is given back before the end.
     return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
 
 
 def _main(shape: dict[str, int], config: str | None) -> None:
-    """Print what was measured. Raises: `InputError` for a bad configuration, or a plugin that hangs."""
+    """Measure, and print the result. Raise `InputError` for a bad configuration or a plugin that hangs."""
     configuration = configuration_from(config)
     registry = PluginRegistry()
     calls = AttendedCalls(registry.current)

@@ -1,4 +1,4 @@
-"""For how long a question about a long queue keeps the scheduler from placing Runs: its longest step.
+"""Measures the longest step of a question about a long queue. No Run is placed during a step.
 
 The target is at most 10 ms. A step includes any garbage collection that happens during it. The queue has
 twenty times `--waiting` Runs, and `why` is asked about the last of them.
@@ -32,7 +32,7 @@ class QuestionSteps:
     each: str = "longest step"
 
     def samples(self, shape: Shape, setup: EngineSetup, repeat: int) -> Iterator[Sample]:
-        """Measure `repeat` times. Raises: `InputError` where a plugin fails."""
+        """Measure `repeat` times. Raise `InputError` if a plugin fails."""
         kinds = many_kinds(shape)
         runs = _RUNS_A_KIND * kinds
         drivers = {_EQUAL.name: _EQUAL.prepared(runs, 1, setup)[0]}
@@ -48,7 +48,7 @@ class QuestionSteps:
 
 
 def _longest(steps: Iterator[None], clock: ReadNanoseconds) -> float:
-    """The longest step, in milliseconds. What follows the last pause is a step too."""
+    """Run all steps, and return the milliseconds of the longest. The work after the last pause is one too."""
     longest = 0
     began = clock()
     for _ in steps:
@@ -81,6 +81,7 @@ def _missing_pods(driver: EngineDriver) -> Iterator[None]:
 
 
 def _computed(document: Sliced[object], profile: Profile) -> Iterator[None]:
+    """Compute a document, pausing at every opportunity."""
     while document.advance(profile, lambda: True) is None:
         yield
 

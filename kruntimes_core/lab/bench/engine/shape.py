@@ -14,19 +14,19 @@ class Shape:
     runs: int = 100
     """Runs that one repeat places."""
     known: int = 10_000
-    """Runs known beside them: four on each Pod, the others ended."""
+    """The Runs that exist besides. Up to four run on each Pod, and the others have ended."""
     waiting: int = 1_000
     """Runs that wait meanwhile and cannot be placed."""
     requests: int = 20
     """The number of distinct requests among arriving and waiting Runs, and so of waiting classes."""
     cohorts: int = 50
-    """Different labels, and so different required affinities, in each namespace."""
+    """The number of distinct labels, and so of required affinities, in each namespace."""
     preferences: int = 20
-    """Different preferred affinities."""
+    """The number of distinct preferred affinities."""
     namespaces: int = 1
     runtimes: int = 1
     seed: int = 0
-    """Chooses what lies on which Pod."""
+    """The seed that decides which cohorts are on which Pod."""
 
     @property
     def pools(self) -> int:
@@ -34,7 +34,7 @@ class Shape:
         return max(self.namespaces, self.runtimes)
 
     def sized(self, dimension: str, size: int) -> Shape:
-        """The same cluster with another size of one dimension.
+        """Return a copy of the shape with another size for one dimension.
 
         More namespaces or Runtimes also mean more Pods, because each pool keeps its size.
         """

@@ -1,4 +1,4 @@
-"""What a simulated Run costs: in time beside a placement, with ten times the Runs, and in memory.
+"""Measures a simulated Run: its time compared with a placement, how that time grows, and its memory.
 
 The targets are these. A simulated Run takes at most 1.5 times as long as a whole placement, and `--waiting 0`
 makes that comparison strictest. Ten times the Runs take at most 12 times as long, also if nearly all of them
@@ -38,7 +38,7 @@ class SimulationWorkload:
     each: str = "simulated Run"
 
     def samples(self, shape: Shape, setup: EngineSetup, repeat: int) -> Iterator[Sample]:
-        """Measure `repeat` times. Raises: `InputError` where a plugin fails."""
+        """Measure `repeat` times. Raise `InputError` if a plugin fails."""
         memory = _bytes_each(shape.runs, setup)
         sizes = (shape.runs, _MORE * shape.runs)
         for placement in self.placement(shape, setup, repeat):
@@ -55,7 +55,7 @@ class SimulationWorkload:
 
 
 def _simulator(pods: int, runs: int, duration: float, setup: EngineSetup) -> Simulator:
-    """A simulator of these Runs, after one at the start that makes the plugins judge all Pods."""
+    """Build a simulator for `runs` Runs. An extra Run comes first, to make the plugins judge all Pods."""
     template = RunTemplate()
     workload = Workload(
         pods=equal_pods(template.pool, pods, {"runs": _SLOTS}),
@@ -65,7 +65,7 @@ def _simulator(pods: int, runs: int, duration: float, setup: EngineSetup) -> Sim
 
 
 def _microseconds(pods: int, runs: int, duration: float, setup: EngineSetup) -> float:
-    """The time for these Runs and for the document, from when the Pods are known and judged."""
+    """Time a simulation and its document, from the moment at which the Pods are known and judged."""
     simulator = _simulator(pods, runs, duration, setup)
     began = []
     simulator.later(0.5, lambda: began.append(setup.clock()))
@@ -76,7 +76,7 @@ def _microseconds(pods: int, runs: int, duration: float, setup: EngineSetup) -> 
 
 
 def _bytes_each(runs: int, setup: EngineSetup) -> float:
-    """What a Run takes in the workload and in the results."""
+    """Measure the bytes that one Run takes in the workload and in the results."""
     runs = max(runs, _FILLING)
     readings = []
 

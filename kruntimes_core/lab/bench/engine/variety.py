@@ -1,4 +1,4 @@
-"""Whether a freed slot costs more when the waiting Runs are of many kinds than when they are of few.
+"""Measures whether a freed slot costs more when the waiting Runs are of many kinds than of few.
 
 The target is that "many to few" is at most 3. In the cases called "requests" the Runs request different
 amounts of memory and the Pods lack slots, whereas with "scarce memory" the Pods have slots but lack memory.
@@ -39,13 +39,13 @@ _SECONDS_A_SLOT = 0.1
 
 @dataclass(frozen=True, slots=True)
 class Variety:
-    """Frees slots before two queues of the same length, in turn."""
+    """Frees slots for two equally long queues in turn, one with few kinds of Runs and one with many."""
 
     name: str = "variety"
     each: str = "freed slot"
 
     def samples(self, shape: Shape, setup: EngineSetup, repeat: int) -> Iterator[Sample]:
-        """Measure `repeat` times. Raises: `InputError` where a plugin fails."""
+        """Measure `repeat` times. Raise `InputError` if a plugin fails."""
         runs = many_kinds(shape)
         sizes = (max(runs // _MANY_TO_FEW, 1), runs)
         sides = {crowd.name: [crowd.prepared(runs, kinds, setup) for kinds in sizes] for crowd in CROWDS}
@@ -62,7 +62,10 @@ class Variety:
 
 
 def free_slots(driver: EngineDriver, cluster: CrowdedCluster, slots: int, watch: Stopwatch) -> float:
-    """End so many Runs, the oldest first, and keep the queue as it is. Returns the microseconds for each."""
+    """End `slots` Runs, the oldest first, and return the mean microseconds for a freed slot.
+
+    Each Run that leaves the queue is replaced by one of its kind, so the queue stays the same.
+    """
     for _ in range(slots):
         taken = driver.free(driver.running.popleft(), watch)
         driver.running.extend(taken)

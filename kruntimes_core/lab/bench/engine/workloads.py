@@ -1,4 +1,8 @@
-"""The workloads: what is done again and again while the clock runs."""
+"""The workloads of the engine bench.
+
+Most workloads prepare a cluster, and then repeat a piece of work that leaves the cluster as it was. They
+build each event before they start the stopwatch, so that decoding is not timed.
+"""
 
 from __future__ import annotations
 
@@ -30,14 +34,14 @@ from kruntimes_core.lab.bench.objects import COHORT_LABEL, near, rather_near
 WHOLE = "whole"
 """The sum of the parts of a workload."""
 _AT_A_TIME = 4
-"""How many of the measured Runs run at a time: those before have ended, so that load stays what it was."""
+"""How many measured Runs are active at a time. Earlier ones are ended, so that the load stays constant."""
 _BEAT_SECONDS = 5.0
 _ROUNDS = 20
 """`Pauses` keeps this many times the Runs of a repeat, because a collection scans what stays alive."""
 
 
 class Repeat(NamedTuple):
-    """One repeat."""
+    """The result of one repeat of a workload."""
 
     spent: dict[str, int]
     """Nanoseconds by part."""
@@ -53,9 +57,9 @@ class Timed:
 
     name: str
     each: str
-    """What its figures are for: one placement, one heartbeat."""
+    """The unit of work that the figures refer to, such as a placement or a heartbeat."""
     repeat: Callable[[EngineDriver, Stopwatch], int]
-    """One repeat: leaves the cluster as it was. Returns how many it did."""
+    """Does one repeat, which leaves the cluster as it was, and returns the number of units of work."""
     grows_with: tuple[str, ...] = ()
     """The dimensions of `Shape` that are tried by `--growth`."""
     prepare: Callable[[Shape, EngineSetup], EngineDriver] = prepared
@@ -64,7 +68,7 @@ class Timed:
     """Whether a Run is bound each time, if the plugins let it be."""
 
     def samples(self, shape: Shape, setup: EngineSetup, repeat: int) -> Iterator[Sample]:
-        """Measure `repeat` times. Raises: `InputError` where a plugin fails.
+        """Measure `repeat` times. Raise `InputError` if a plugin fails.
 
         The first repeat only warms the caches, and is not counted.
         """
@@ -77,7 +81,7 @@ class Timed:
     def repeats(
         self, shape: Shape, setup: EngineSetup, repeat: int, begin: Callable[[], None] = lambda: None
     ) -> Iterator[Repeat]:
-        """The result of each repeat, on one cluster. Raises: `InputError` where a plugin fails.
+        """Prepare one cluster, and yield the result of each repeat. Raise `InputError` if a plugin fails.
 
         begin: called when everything is prepared, before the first repeat that counts.
         """
@@ -102,28 +106,28 @@ Arrive = Callable[[EngineDriver, int], BenchRun]
 
 
 def plain(driver: EngineDriver, place: int) -> BenchRun:
-    """A Run without constraints, with one of the requests that were met before."""
+    """Create a Run without constraints, with a request that the engine has seen before."""
     return driver.cluster.arrival(place)
 
 
 def tied(driver: EngineDriver, place: int) -> BenchRun:
-    """A Run that must be beside its cohort."""
+    """Create a Run that must share a Pod with its cohort."""
     return driver.cluster.arrival(place, affinity=near(COHORT_LABEL, driver.cluster.cohort(place)))
 
 
 def choosy(driver: EngineDriver, place: int) -> BenchRun:
-    """A Run that would rather be beside a cohort, so that two scorers tell the Pods apart."""
+    """Create a Run that prefers the Pods of a cohort, so that two scorers tell the Pods apart."""
     kind = place % driver.cluster.shape.preferences
     return driver.cluster.arrival(place, {"cpu": 1}, rather_near(COHORT_LABEL, f"c{kind}"))
 
 
 def new(driver: EngineDriver, place: int) -> BenchRun:
-    """A Run with a request that no Run has made before."""
+    """Create a Run with a request that no Run has made before."""
     return driver.cluster.arrival(place, {"memory": driver.cluster.fresh_amount()})
 
 
 def with_cohorts(shape: Shape, setup: EngineSetup) -> EngineDriver:
-    """A cluster where each cohort has a Run to be near to."""
+    """Prepare a cluster in which each cohort already has a Run that others can join."""
     driver = prepared(shape, setup)
     first = [tied(driver, place) for place in range(shape.cohorts * shape.pools)]
     for run in driver.known(first):
@@ -133,7 +137,7 @@ def with_cohorts(shape: Shape, setup: EngineSetup) -> EngineDriver:
 
 
 def one_by_one(arrive: Arrive) -> Callable[[EngineDriver, Stopwatch], int]:
-    """A repeat in which Runs come, are bound, run and end, one after another."""
+    """Return a repeat function in which Runs arrive, are bound and end, one after another."""
 
     def repeat(driver: EngineDriver, watch: Stopwatch) -> int:
         running: deque[BenchRun] = deque()
@@ -150,7 +154,7 @@ def one_by_one(arrive: Arrive) -> Callable[[EngineDriver, Stopwatch], int]:
 
 
 def burst(driver: EngineDriver, watch: Stopwatch) -> int:
-    """A repeat in which all Runs come at once."""
+    """Let all Runs of a repeat arrive at once, place them and end them. Return their number."""
     runs = driver.known([plain(driver, place) for place in range(driver.cluster.shape.runs)])
     seen = [run.seen() for run in runs]
     watch.start()
@@ -171,6 +175,7 @@ def burst(driver: EngineDriver, watch: Stopwatch) -> int:
 
 
 def _place(driver: EngineDriver, watch: Stopwatch, run: BenchRun) -> BenchRun:
+    """Time the arrival of a Run, its decision, its bind and the bind's watch event. Return the Run."""
     driver.known([run])
     seen = run.seen()
     watch.start()
@@ -188,7 +193,7 @@ def _place(driver: EngineDriver, watch: Stopwatch, run: BenchRun) -> BenchRun:
 
 
 def _end(driver: EngineDriver, watch: Stopwatch, run: BenchRun) -> None:
-    """A Run that ran succeeds, and is deleted at once; others notice the capacity that it frees."""
+    """Delete a Run. If it was bound, first time its success and the offer of its capacity to other Runs."""
     if run.pod is not None:
         ended = run.ended()
         watch.start()
@@ -205,12 +210,12 @@ def _end(driver: EngineDriver, watch: Stopwatch, run: BenchRun) -> None:
 
 
 def full(shape: Shape, setup: EngineSetup) -> EngineDriver:
-    """A cluster without a free slot, where Runs wait for one."""
+    """Prepare a cluster in which every slot is taken and Runs wait for one."""
     return prepared(shape, setup, full=True)
 
 
 def freed_slot(driver: EngineDriver, watch: Stopwatch) -> int:
-    """A repeat in which one Run after another ends, and its slot goes to one that waits."""
+    """End one Run after another, so that each slot goes to a waiting Run. Return the number of slots."""
     cluster = driver.cluster
     for place in range(cluster.shape.runs):
         ending = driver.running.popleft()
@@ -237,7 +242,7 @@ def _intruder(driver: EngineDriver, former: BenchRun) -> BenchRun:
 
 
 def heartbeats(driver: EngineDriver, watch: Stopwatch) -> int:
-    """A repeat of one heartbeat of each Pod, which changes nothing."""
+    """Time one heartbeat of each Pod, which changes no decision. Return the number of heartbeats."""
     driver.pass_time(_BEAT_SECONDS)
     driver.settle()
     events = [PodObserved(observation) for observation in driver.cluster.pods(driver.now.wall)]
@@ -251,12 +256,12 @@ def heartbeats(driver: EngineDriver, watch: Stopwatch) -> int:
 
 
 def nothing_listed(shape: Shape, setup: EngineSetup) -> EngineDriver:
-    """An engine that knows nothing yet."""
+    """Prepare an engine that knows no objects yet."""
     return EngineDriver(MeasuredCluster(shape, setup.profiles), setup)
 
 
 def restart(driver: EngineDriver, watch: Stopwatch) -> int:
-    """A repeat of one scheduler start, with all waiting Runs and `runs` more that fit."""
+    """Time one start of the scheduler, with all waiting Runs and `shape.runs` more that fit."""
     pods, runs = _lists(driver)
     driver.restart()
     watch.start()
@@ -288,13 +293,13 @@ def _lists(driver: EngineDriver) -> tuple[PodsListed, RunsListed]:
 
 @dataclass(frozen=True, slots=True)
 class Pauses:
-    """The collector's pauses while Runs are placed; what is known is set aside as the scheduler does it."""
+    """Measures the garbage collector's pauses, with the known objects frozen as in the scheduler."""
 
     name: str = "pauses"
     each: str = "collection"
 
     def samples(self, shape: Shape, setup: EngineSetup, repeat: int) -> Iterator[Sample]:
-        """See `Timed`."""
+        """Measure the longest pause during placements, and two full collections, `repeat` times."""
         driver = prepared(shape, setup)
         for _ in range(repeat):
             with laid_aside():
@@ -317,7 +322,7 @@ class Pauses:
 
 
 def _stay(driver: EngineDriver, run: BenchRun) -> None:
-    """A Run is placed and ends, and is not deleted."""
+    """Place a Run and end it without deleting it, so that the engine keeps it."""
     driver.known([run])
     driver.tell(run.seen())
     driver.settle()
@@ -329,7 +334,7 @@ def _stay(driver: EngineDriver, run: BenchRun) -> None:
 
 @contextmanager
 def _noted(clock: ReadNanoseconds) -> Iterator[list[int]]:
-    """The pauses within this context, in nanoseconds."""
+    """Record the garbage collector's pauses during the block, in nanoseconds."""
     pauses: list[int] = []
     begun = 0
 

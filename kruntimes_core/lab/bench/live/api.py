@@ -1,4 +1,4 @@
-"""Requests of the bench: repeated until they succeed, bounded in number at a time, and counted."""
+"""The bench's API client, which limits the requests in flight and retries them while the server is busy."""
 
 from __future__ import annotations
 
@@ -43,17 +43,17 @@ class RefusedError(InputError):
 
 
 class Api:
-    """What the bench asks of the API server. Whatever is refused raises `RefusedError`."""
+    """Sends the bench's requests. Except in `get`, a refused request raises `RefusedError`."""
 
     def __init__(self, transport: Transport, in_flight: int) -> None:
-        """in_flight: requests at a time; more wait for their turn."""
+        """Create a client that sends at most `in_flight` requests at a time. Further ones wait."""
         self.transport = transport
         self.own_versions: set[str] = set()
         """The resourceVersions that writes of the bench made."""
         self._places = asyncio.Semaphore(in_flight)
 
     def lane(self, in_flight: int) -> Api:
-        """A second client, for requests that must not queue behind those of this one."""
+        """Create a second client, for requests that must not queue behind those of this one."""
         other = Api(self.transport, in_flight)
         other.own_versions = self.own_versions
         return other
@@ -65,7 +65,7 @@ class Api:
     async def list(
         self, resource: ApiResource, namespace: str | None = None, query: Query = ()
     ) -> Mapping[str, Any]:
-        """A list, of all namespaces without one."""
+        """List the objects of a namespace, or of all namespaces if none is given."""
         response = await self.get(resource.path(namespace), query)
         listed: dict[str, Any] = from_json(_accepted("list", resource, response).body)
         return listed
@@ -73,14 +73,14 @@ class Api:
     async def create(
         self, resource: ApiResource, body: ObjectDict, namespace: str | None = None
     ) -> ObjectDict:
-        """Create an object; returns its metadata."""
+        """Create an object, and return its metadata."""
         response = await self._send("POST", resource.path(namespace), body)
         return self._metadata(_accepted("create", resource, response))
 
     async def patch_status(
         self, resource: ApiResource, namespace: str, name: str, body: ObjectDict
     ) -> ObjectDict:
-        """Merge into the status of an object; returns its metadata."""
+        """Merge a patch into the status of an object, and return the object's metadata."""
         response = await self._send("PATCH", resource.path(namespace, name, "status"), body)
         return self._metadata(_accepted("patch", resource, response))
 
@@ -91,7 +91,7 @@ class Api:
             _accepted("delete", resource, response)
 
     async def delete_all(self, resource: ApiResource, namespace: str, query: Query = ()) -> None:
-        """Delete the objects of a namespace at once, until there is none. query: a selector."""
+        """Delete the objects of a namespace that `query` selects, and retry while any remain."""
         asked = (*query, ("gracePeriodSeconds", "0"))
         for _ in range(_ATTEMPTS):
             # A deletion that exceeds the server's timeout is only partly done.
@@ -132,6 +132,7 @@ class Api:
         return response
 
     def _metadata(self, response: Response) -> ObjectDict:
+        """Return the metadata of a written object, and record its version as the bench's own."""
         metadata: ObjectDict = from_json(response.body)["metadata"]
         self.own_versions.add(metadata["resourceVersion"])
         return metadata
@@ -143,11 +144,11 @@ def _accepted(verb: str, resource: ApiResource, response: Response) -> Response:
     return response
 
 
-# Whether a server may be loaded, and has what it takes
+# Checks of the server before it is loaded
 
 
 def is_loopback(connection: Connection) -> bool:
-    """Whether the server is on this machine, as far as its address tells."""
+    """Return whether the server is on this machine, as far as its address tells."""
     host = (urlsplit(connection.server).hostname or "").lower()
     if connection.proxy is not None:
         return False
@@ -158,7 +159,7 @@ def is_loopback(connection: Connection) -> bool:
 
 
 def check_loopback(connection: Connection) -> None:
-    """Raises `InputError` for a server that is not on this machine."""
+    """Raise `InputError` unless the server is on this machine."""
     if not is_loopback(connection):
         where = "not on this machine" if connection.proxy is None else "behind a proxy"
         raise InputError(
@@ -168,7 +169,7 @@ def check_loopback(connection: Connection) -> None:
 
 
 async def check_crds(api: Api, kubectl: str) -> None:
-    """Raise `InputError` if Runs are not served. kubectl: how a command for this cluster begins."""
+    """Raise `InputError` if Runs are not served. Its advice uses `kubectl`, the command for this cluster."""
     response = await api.get(f"/apis/{RUNS.group}/{RUNS.version}")
     names = [one["name"] for one in from_json(response.body)["resources"]] if response.status == 200 else []
     if not {RUNS.plural, f"{RUNS.plural}/status"} <= set(names):
@@ -179,7 +180,7 @@ async def check_crds(api: Api, kubectl: str) -> None:
 
 
 async def version_of(api: Api) -> str:
-    """What the server says it is."""
+    """Ask the server for its version. Return an empty string if it gives none."""
     response = await api.get("/version")
     return str(from_json(response.body).get("gitVersion", "")) if response.status == 200 else ""
 
@@ -188,7 +189,7 @@ async def version_of(api: Api) -> str:
 
 
 async def together(work: Iterable[Coroutine[Any, Any, object]]) -> None:
-    """Do everything at the same time."""
+    """Run the coroutines concurrently, and wait until all are done."""
     async with beside(()) as group:
         for one in work:
             group.create_task(one)

@@ -1,4 +1,4 @@
-"""A bench from its beginning to its end, whatever ends it."""
+"""Runs a live bench: connects, creates the Pods, measures the rounds, and cleans up however it ends."""
 
 from __future__ import annotations
 
@@ -56,17 +56,18 @@ Tell = Callable[[str], None]
 """Receives a line of progress."""
 _USER_AGENT = f"kruntimes-bench/{__version__}"
 _CREATING = 64
-"""Runs and Pods that are made at a time."""
+"""How many Runs and Pods are created at a time."""
 _CONNECTIONS = 160
 _ANY_NUMBER = 0
 _NEVER_QUIET = "the scheduler keeps writing to waiting Runs: the figures include that load"
 
 
 async def measure(settings: BenchSettings, folder: Path, tell: Tell, log: Log) -> Results:
-    """Load a scheduler as asked, and clean up.
+    """Load a scheduler, clean up, and return the results. Raise `InputError` if it cannot be measured.
 
-    folder: for what is written meanwhile. tell: receives lines of progress. log: takes what goes wrong on
-    watches. Raises `InputError` for whatever keeps it from measuring.
+    folder: a folder for temporary files.
+    tell: receives lines of progress.
+    log: receives the failures of watches.
     """
     _check(settings)
     clock = SystemClock()
@@ -91,13 +92,16 @@ async def measure(settings: BenchSettings, folder: Path, tell: Tell, log: Log) -
 
 
 def _uses_kubeconfig(settings: BenchSettings) -> bool:
-    """Any kubeconfig comes before a Pod's ServiceAccount: a CI job must not load the cluster that runs it."""
+    """Return whether to connect with a kubeconfig, and not with a Pod's ServiceAccount.
+
+    Any kubeconfig takes precedence, because a CI job must not load the cluster that runs it.
+    """
     named = bool(settings.kubeconfig or settings.context)
     return named or has_default_kubeconfig(os.environ) or not in_cluster(os.environ)
 
 
 def _check(settings: BenchSettings) -> None:
-    """Raises `InputError` for mistakes that show before anything is created in a cluster."""
+    """Raise `InputError` for mistakes that can be found before anything is created in a cluster."""
     settings.load.check()
     if settings.command is not None:
         check_command(settings.command)
@@ -155,7 +159,7 @@ class _Bench:
         self._rounds: list[RoundResult] = []
 
     async def run(self, server: str) -> Results:
-        """All rounds, and what came out of them.
+        """Prepare the cluster, run all rounds, and return the results.
 
         Raises `InputError` if the scheduler ends, or does not place at all.
         """
@@ -212,6 +216,7 @@ class _Bench:
         return self._settings.external and self._settings.load.mode is Mode.DRAIN
 
     async def _prepare(self) -> None:
+        """Create the objects that all rounds share, and check with a probe whether a scheduler runs."""
         external = self._settings.external
         if not self._pods_come_last:
             await self._cluster.add_pods()
@@ -231,7 +236,7 @@ class _Bench:
         self._tell(f"the reference rate is {harmonic_mean(samples):.0f} bare patches a second")
 
     async def _measure_round(self, number: int) -> None:
-        """A round, the reference rate after it, and their figures."""
+        """Run a round, measure the reference rate after it, and record the figures."""
         gc.collect()
         # Keep the collector from scanning existing objects during the measurement.
         gc.freeze()
@@ -258,6 +263,7 @@ class _Bench:
         self._tell(f"placed {result.placed} of {counted(result.expected, 'Run')}, {rate}")
 
     async def _drain(self, number: int) -> LoadRound:
+        """Run a round in which the scheduler starts after all Runs are created."""
         async with loading(self._cluster, number, self._settings.patience_seconds) as round_:
             await round_.create()
             round_.release(self._usage)
@@ -266,6 +272,7 @@ class _Bench:
         return round_
 
     async def _pods_last(self, number: int) -> LoadRound:
+        """Run a round in which the Pods are created after all Runs."""
         async with loading(self._cluster, number, self._settings.patience_seconds) as round_:
             await round_.create()
             await self._quiet()
@@ -276,6 +283,7 @@ class _Bench:
         return round_
 
     async def _arrivals(self, number: int) -> LoadRound:
+        """Run a round in which the Runs arrive while the scheduler is running."""
         async with self._running():
             if not self._settings.external:
                 await self._wait_until_ready()
@@ -287,7 +295,7 @@ class _Bench:
 
     @asynccontextmanager
     async def _running(self) -> AsyncIterator[None]:
-        """The scheduler runs; if it ends before the block does, that fails."""
+        """Run the scheduler during the block, unless it is external. Fail if it exits early."""
         if self._settings.external:
             yield
             return
@@ -318,7 +326,7 @@ class _Bench:
             self._tell(_NEVER_QUIET)
 
     def _usage(self) -> ProcessUsage | None:
-        """What the scheduler has used so far."""
+        """Return the processor time and memory that the scheduler has used, or None if that is unknown."""
         if self._settings.external:
             return usage_of(self._settings.pid) if self._settings.pid is not None else None
         return self._scheduler.usage() if self._scheduler is not None else ProcessUsage(0.0, 0, 0)

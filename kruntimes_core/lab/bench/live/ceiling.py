@@ -26,7 +26,7 @@ from kruntimes_core.lab.bench.live.cluster import LoadedCluster
 
 ROLE = "bare"
 _SAMPLES = 3
-"""Rates in one measurement: their spread says how steady the server is."""
+"""The number of rates in one measurement. Their spread says how steady the server is."""
 _IN_TURN = 16
 """How many Runs take turns for each patch in flight.
 
@@ -40,7 +40,10 @@ class Ceiling:
     """Measures the reference rate, again and again, on the same Runs."""
 
     def __init__(self, cluster: LoadedCluster, transport: Transport, patches: int, in_flight: int) -> None:
-        """transport: for watches. patches: in one measurement. in_flight: at a time."""
+        """Set up measurements of `patches` patches each, `in_flight` at a time.
+
+        transport: the transport for watches.
+        """
         self._cluster = cluster
         self._api = cluster.api.lane(in_flight)
         self._transport = transport
@@ -55,7 +58,7 @@ class Ceiling:
         await together(self._prepare(number) for number in range(runs))
 
     async def measure(self, *, alone: bool) -> list[float]:
-        """Patches a second, as several samples one after the other.
+        """Take several samples in a row, and return the patches per second of each.
 
         alone: no scheduler is running, so open the watches that one would have.
         """
@@ -120,7 +123,10 @@ async def _read_watch(
 
 
 async def _version(cluster: LoadedCluster, resource: ApiResource, namespace: str) -> str | None:
-    """Where a watch begins. None for workspaces that the server does not serve: a scheduler works without."""
+    """Return the resourceVersion at which a watch begins.
+
+    Return None if the server does not serve workspaces, because a scheduler works without them.
+    """
     try:
         listed = await cluster.api.list(resource, namespace, (("limit", "1"),))
     except RefusedError as error:

@@ -1,4 +1,4 @@
-"""What a bench makes in a cluster: namespaces of its own, and Pods and Runs in them and nowhere else."""
+"""Creates and deletes a bench's objects. Its Pods and Runs are only in namespaces of its own."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _AHEAD = timedelta(hours=1)
 
 @dataclass(frozen=True, slots=True)
 class BenchPod:
-    """A Pod that is there."""
+    """A Pod that the bench has created."""
 
     cell: Cell
     namespace: str
@@ -42,10 +42,10 @@ class LoadedCluster:
     """The namespaces of one bench. All objects of the bench are in them, and have the bench's label."""
 
     def __init__(self, api: Api, watch: BenchWatch, load: BenchLoad, bench: str) -> None:
-        """bench: the unique name of this bench."""
+        """Start without any objects. `bench` is the unique name of this bench."""
         self.api = api
         self.pods_api = api.lane(_PODS_IN_FLIGHT)
-        """For what Pods write: a heartbeat must not wait behind thousands of new Runs."""
+        """The client for what Pods write, so that no heartbeat waits behind thousands of new Runs."""
         self.watch = watch
         self.load = load
         self.cells = cells(load)
@@ -54,17 +54,17 @@ class LoadedCluster:
         self.bench = bench
 
     def namespace(self, where: Cell) -> str:
-        """The name of a cell's namespace."""
+        """Return the name of a cell's namespace."""
         return self.namespaces[where.namespace]
 
     async def open(self) -> None:
-        """Make the namespaces."""
+        """Create the namespaces."""
         for _ in range(self.load.namespaces):
             made = await self.api.create(NAMESPACES, objects.namespace_object({BENCH_LABEL: self.bench}))
             self.namespaces.append(str(made["name"]))
 
     async def add_pods(self) -> None:
-        """Make the Pods of the load, and wait until they are seen ready."""
+        """Create the Pods of the load, and wait until the watch shows them ready."""
         extra = {_ACCELERATOR: 1} if self.load.waiting_elsewhere else {}
         capacity = {"runs": self.load.slots_of_a_pod + len(extra), **extra}
         await together(
@@ -75,7 +75,7 @@ class LoadedCluster:
     async def add_pod(
         self, where: Cell, name: str, capacity: dict[str, int], runtime: str | None = None
     ) -> BenchPod:
-        """Make a Pod, and wait until it is seen ready. runtime: overrides that of its cell."""
+        """Create a Pod, and wait until it is seen ready. `runtime` overrides the Runtime of its cell."""
         namespace = self.namespace(where)
         labels = {BENCH_LABEL: self.bench}
         body = objects.pod_object(name, runtime or _runtime_of(where), capacity, labels)
@@ -98,7 +98,7 @@ class LoadedCluster:
         requests: dict[str, int] | None = None,
         cohort: str | None = None,
     ) -> ObjectDict:
-        """Make a Run; returns its metadata. runtime: overrides that of its cell."""
+        """Create a Run, and return its metadata. `runtime` overrides the Runtime of its cell."""
         labels = {BENCH_LABEL: self.bench, ROLE_LABEL: role}
         affinity = None
         if cohort is not None:
@@ -107,12 +107,12 @@ class LoadedCluster:
         return await self.api.create(RUNS, body, self.namespace(where))
 
     async def is_placed(self, where: Cell, name: str, seconds: float) -> bool:
-        """Whether a Run is placed within `seconds`."""
+        """Wait up to `seconds` for a Run to be placed, and return whether it was."""
         runs, key = self.watch.runs, (self.namespace(where), name)
         return await self.watch.until(lambda: key in runs and bool(runs[key].pod_uid), seconds)
 
     async def is_probe_placed(self, seconds: float) -> bool:
-        """Whether a scheduler is running, judged by whether a probe Run is placed within `seconds`."""
+        """Find out whether a scheduler is running, by waiting up to `seconds` for it to place a probe."""
         await self.add_run(self.cells[0], PROBE, PROBE)
         placed = await self.is_placed(self.cells[0], PROBE, seconds)
         await self.remove_runs(PROBE)
@@ -134,7 +134,7 @@ class LoadedCluster:
         self.pods.clear()
 
     async def remove_everything(self, seconds: float) -> list[str]:
-        """Delete all objects and the namespaces; returns the namespaces that stay, empty.
+        """Delete all objects and namespaces. Return the emptied namespaces that still exist.
 
         Deleting a namespace needs a controller manager, which a test's API server lacks. seconds: how long to
         wait for one. Raises `InputError` if objects remain, for example because of a finalizer; everything
@@ -159,7 +159,7 @@ class LoadedCluster:
         return (await self.api.get(NAMESPACES.path(None, namespace))).status != GONE
 
     async def _create_pod(self, namespace: str, body: ObjectDict) -> ObjectDict:
-        """A cluster refuses Pods until its controllers have made the namespace's ServiceAccount."""
+        """Create a Pod, and retry while it is refused because its namespace has no ServiceAccount yet."""
         for _ in range(_PAUSES):
             try:
                 return await self.api.create(PODS, body, namespace)
@@ -174,7 +174,7 @@ def _runtime_of(where: Cell) -> str:
     return f"bench-{where.runtime:03}"
 
 
-# What is there beside the load, and must not slow it down
+# Background Runs, which must not slow the load down
 
 
 async def add_background(cluster: LoadedCluster, *, scheduled: bool) -> None:
@@ -210,7 +210,10 @@ async def add_background(cluster: LoadedCluster, *, scheduled: bool) -> None:
 async def _occupy(
     cluster: LoadedCluster, number: int, pod: BenchPod, *, other: bool, scheduled: bool
 ) -> None:
-    """Place a Run that uses what others are to wait for. other: the Pod belongs to the other Runtime."""
+    """Place a Run that uses the capacity for which others are to wait.
+
+    other: whether the Pod belongs to the other Runtime.
+    """
     name = f"holder-{number:04}"
     requests, runtime = (None, _OTHER_RUNTIME) if other else ({_ACCELERATOR: 1}, None)
     await cluster.add_run(pod.cell, name, HOLDER, runtime=runtime, requests=requests)

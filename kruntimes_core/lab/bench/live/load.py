@@ -11,11 +11,11 @@ from random import Random
 from kruntimes_core.model.messages import InputError, plural
 
 MOST_RUNS = 1_000_000
-"""Runs of a round. Each is kept in memory, and planned before anything can be interrupted."""
+"""The most Runs in a round. Each is kept in memory, and planned before anything can be interrupted."""
 FEWEST_SLOTS = 4
-"""Slots of a Pod where Runs end again."""
+"""The fewest slots that a Pod gets by default under an open load."""
 _SPARE = 2.0
-"""If Runs end again: the factor by which the capacity exceeds the Runs that are under way on average."""
+"""The factor by which the default capacity of an open load exceeds the expected number of active Runs."""
 
 
 class Mode(StrEnum):
@@ -40,11 +40,11 @@ class BenchLoad:
     """Runs a second, and for how many `seconds`; used by `OPEN`."""
     seconds: float = 30.0
     pods: int = 20
-    """In all; they are dealt out to the namespaces and Runtimes."""
+    """The total number of Pods. They are spread over the namespaces and Runtimes."""
     slots: int | None = None
     """How many Runs a Pod takes; None: enough for the load."""
     duration: tuple[float, float] | None = None
-    """Seconds for which a Run occupies its slot, drawn evenly between both; None: it stays."""
+    """The range of seconds from which a Run's duration is drawn uniformly, or None if Runs never end."""
     hopeless: int = 0
     """Runs beside the load that ask for more than any Pod has."""
     waiting_elsewhere: int = 0
@@ -58,7 +58,7 @@ class BenchLoad:
     seed: int = 0
 
     def check(self) -> None:
-        """Raises `InputError` for places without a Pod, a load without an end, and cohorts without a Run."""
+        """Raise `InputError` for too few Pods, too many or too few Runs, or more cohorts than Runs."""
         least = max(self.namespaces, self.runtimes)
         if self.pods < least:
             raise InputError(
@@ -82,14 +82,14 @@ class BenchLoad:
             )
 
     def _fewest_in_a_cell(self, runs: int) -> int:
-        """The smallest number of Runs that a non-empty cell gets, out of `runs` in total."""
+        """Return the fewest Runs that a non-empty cell gets, out of `runs` in total."""
         full, rest = divmod(runs, self.pods)
         pods = Counter(cell(self, pod) for pod in range(self.pods))
         further = Counter(cell(self, pod) for pod in range(rest))
         return min(filter(None, (full * number + further[one] for one, number in pods.items())), default=0)
 
     def arrivals(self, round_number: int) -> list[float]:
-        """When each Run is created, in seconds from the start of a round."""
+        """Return the time at which each Run is created, in seconds from the start of the round."""
         if self.mode is not Mode.OPEN:
             return [0.0] * self.runs
         random = Random(f"{self.seed}/{round_number}")  # noqa: S311 - a load
@@ -113,7 +113,7 @@ class BenchLoad:
         return max(ceil(expected * _SPARE / self.pods), FEWEST_SLOTS)
 
     def draw_seconds(self, name: str) -> float | None:
-        """How long a Run occupies its slot; None: for good."""
+        """Draw the seconds for which a Run occupies its slot. Return None if it never ends."""
         if self.duration is None:
             return None
         return Random(f"{self.seed}/{name}").uniform(*self.duration)  # noqa: S311 - a load
@@ -128,13 +128,13 @@ class Cell:
 
 
 def cell(load: BenchLoad, pod: int) -> Cell:
-    """The cell of a Pod by its number: all namespaces and all Runtimes are used, in changing pairs."""
+    """Return the cell of the Pod with this number. All namespaces and Runtimes are used, in varying pairs."""
     shift = pod // lcm(load.namespaces, load.runtimes)
     return Cell(pod % load.namespaces, (pod + shift) % load.runtimes)
 
 
 def cells(load: BenchLoad) -> list[Cell]:
-    """Every cell that has a Pod, once."""
+    """List each cell that has a Pod once."""
     return list(dict.fromkeys(cell(load, pod) for pod in range(load.pods)))
 
 
@@ -143,13 +143,13 @@ class Patience:
     """How long a bench waits for things outside its control, in seconds."""
 
     other_scheduler: float = 1.5
-    """For a scheduler that the bench did not start to place a Run."""
+    """The wait for a scheduler that the bench did not start to place a Run."""
     quiet: float = 1.0
     """After this long without a write, a scheduler counts as idle."""
     longest_quiet: float = 60.0
     """The longest wait for that; a scheduler that keeps writing is measured anyway."""
     namespaces: float = 3.0
-    """For a controller to end the deletion of namespaces."""
+    """The wait for a controller to finish deleting the namespaces."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -158,13 +158,13 @@ class BenchSettings:
 
     load: BenchLoad = field(default_factory=BenchLoad)
     command: str | None = None
-    """The scheduler, as a command line with placeholders; None: ours."""
+    """The scheduler's command line, with placeholders, or None for `kruntimes scheduler`."""
     external: bool = False
     """The scheduler runs already."""
     pid: int | None = None
     """The process ID of a scheduler that is already running, to measure its usage."""
     config: str | None = None
-    """A configuration for ours."""
+    """The configuration file for `kruntimes scheduler`."""
     kubeconfig: str | None = None
     context: str | None = None
     repeat: int = 1

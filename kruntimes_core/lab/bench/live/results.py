@@ -38,7 +38,7 @@ class RoundResult:
     created_at: Sequence[float]
     seconds: float
     figures: Mapping[str, float | None]
-    """Those of `round_of`; None for what is unknown, or says nothing."""
+    """The figures that `round_of` computes. A figure is None if it is unknown or meaningless."""
 
     @property
     def placed(self) -> int:
@@ -46,11 +46,11 @@ class RoundResult:
         return len(self.placements)
 
     def windows(self, length: float) -> list[Window]:
-        """The round in windows of `length` seconds."""
+        """Cut the round into windows of `length` seconds."""
         return windows(self.created_at, self.placements, self.seconds, length)
 
     def document(self, window_seconds: float) -> Document:
-        """The round as the document has it."""
+        """Build the round's entry in the bench document."""
         return {
             "number": self.number,
             "runs": self.expected,
@@ -73,18 +73,18 @@ class RoundResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Results:
-    """A whole bench."""
+    """The results of a whole bench."""
 
     bench: str
     """The unique name of the bench: the value of its label."""
     started_at: str
     server: str
     version: str
-    """What the server says it is."""
+    """The version that the API server reports."""
     processors: int
-    """Of the machine on which the bench ran."""
+    """The number of processors of the machine on which the bench ran."""
     load_average: float | None
-    """Of the minute before it began; None where that is unknown."""
+    """The load average of the minute before the bench began, or None if it is unknown."""
     command: Sequence[str] | None
     """The scheduler that was started; None for one that ran already."""
     pid: int | None
@@ -114,15 +114,15 @@ class Results:
         return Counter(violation.invariant.value for violation in self.violations)
 
     def first_violation(self, invariant: Invariant) -> str | None:
-        """What broke a rule first."""
+        """Return the text of the first violation of an invariant, or None if there was none."""
         return next((one.text for one in self.violations if one.invariant is invariant), None)
 
     def summary(self) -> dict[str, Spread | None]:
-        """Each figure over the rounds."""
+        """Compute the spread of each figure over the rounds."""
         return {key: spread(one.figures[key] for one in self.rounds) for key in self.rounds[0].figures}
 
     def document(self, window_seconds: float) -> Document:
-        """The document; seconds and bytes. window_seconds: the length of a round's windows."""
+        """Build the bench document, in seconds and bytes. Rounds are cut into windows of the given length."""
         bare = spread(rate for samples in self.ceiling for rate in samples)
         document: Document = rounded(
             {
@@ -161,7 +161,7 @@ def round_of(
     in_flight: int,
     late_seconds: float,
 ) -> RoundResult:
-    """The figures of a round that is over.
+    """Compute the figures of a round that is over.
 
     waited: all Runs existed before the scheduler could begin, so their wait counts from then, and start-up is
     not charged to placements. own_versions: versions that the scheduler did not write. ceiling: bare patches
@@ -219,7 +219,7 @@ def round_of(
 def _moments(
     runs: Sequence[RunTimes], released_at: float | None
 ) -> tuple[list[tuple[float, float]], list[float]]:
-    """When Runs were placed, with how long each had waited, and when they came; see `RoundResult`.
+    """Return the `placements` and the `created_at` of a `RoundResult` for these Runs.
 
     released_at: when the scheduler could begin, if all Runs existed by then; their wait counts from it.
     """
@@ -235,7 +235,7 @@ def _moments(
 
 
 def _used(start: Mark, end: Mark) -> float | None:
-    """Processor time that the scheduler used between two moments."""
+    """Return the scheduler's processor time between two moments, or None if it is unknown."""
     if start.scheduler is None or end.scheduler is None:
         return None
     return end.scheduler.processor_seconds - start.scheduler.processor_seconds

@@ -1,4 +1,4 @@
-"""One load: the Runs come, and are followed until the last one is placed or nothing more happens."""
+"""Runs one round of a load: creates the Runs, and follows them until all are placed or placements stop."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _LATENESS_SECONDS = 0.05
 
 @dataclass(slots=True)
 class RunTimes:
-    """When one Run was seen; moments in seconds of a monotonic clock."""
+    """The times at which one Run was seen, in seconds of a monotonic clock."""
 
     created_at: float
     placed_at: float | None = None
@@ -42,21 +42,25 @@ class Mark:
 
     at: float
     scheduler: ProcessUsage | None
-    """None where that is unknown."""
+    """The scheduler's usage so far, or None if it is unknown."""
     bench_seconds: float
     """Processor time of the bench."""
 
 
 class LoadRound:
-    """The Runs of one round. `create` and `release` come in the order of the mode, then `follow`.
+    """The Runs of one round. Call `create` and `release` in the order of the mode, and then `follow`.
 
-    What is placed is executed as runtimed does it: it runs for a while, and succeeds.
+    If the load has a duration, each placed Run runs for a while and then succeeds, as under runtimed.
     """
 
     def __init__(
         self, cluster: LoadedCluster, group: asyncio.TaskGroup, number: int, patience_seconds: float
     ) -> None:
-        """group: executes Runs. number: of the round. patience_seconds: the longest wait for a placement."""
+        """Set up the round with this number.
+
+        group: runs the tasks that execute placed Runs.
+        patience_seconds: the longest wait for a placement.
+        """
         self.runs: dict[tuple[str, str], RunTimes] = {}
         self.beside_versions: list[str] = []
         """Versions of Runs of other roles, from the release on."""
@@ -77,19 +81,19 @@ class LoadRound:
         self._stopped = asyncio.Event()
 
     async def create(self) -> None:
-        """Let the Runs come; returns when all are seen."""
+        """Create the Runs at their times of arrival, and wait until the watch has shown them all."""
         arrivals = self._cluster.load.arrivals(self._number)
         self.expected = len(arrivals)
         await create_load(self._cluster, self._number, arrivals)
         await self._cluster.watch.until(lambda: len(self.runs) >= len(arrivals))
 
     def release(self, measure: Measure) -> None:
-        """From now on the scheduler can place."""
+        """Record that the scheduler can place Runs from now on. `measure` reads its usage."""
         self._measure = measure
         self.released = self._mark()
 
     async def follow(self) -> None:
-        """Follow the round to its end."""
+        """Wait until every Run is placed, or until none has been placed for `patience_seconds`."""
         while not self.done:
             before = self.placed
             lull = min(_LULL_SECONDS, self._patience_seconds)
@@ -107,7 +111,7 @@ class LoadRound:
         return self.expected is not None and self.placed >= self.expected
 
     def heard(self, run: RunVersion, at: float) -> None:
-        """See `RunListener`."""
+        """Record a version of a Run that the watch has shown. This is the round's `RunListener`."""
         if run.labels.get(ROLE_LABEL) != ROLE:
             if self.released is not None:
                 self.beside_versions.append(run.version)
@@ -120,7 +124,7 @@ class LoadRound:
             self._place(run)
 
     def stop(self) -> None:
-        """Leave what runs as it is.
+        """Stop executing Runs, and leave the running ones as they are.
 
         A write that is under way goes on, because only its response shows that it was not the scheduler's.
         """
@@ -158,7 +162,7 @@ class LoadRound:
 
 @asynccontextmanager
 async def loading(cluster: LoadedCluster, number: int, patience_seconds: float) -> AsyncIterator[LoadRound]:
-    """A round that follows its Runs during the block, and deletes them afterwards."""
+    """Provide a round that follows its Runs during the block, and delete the Runs afterwards."""
     async with beside(()) as group:
         round_ = LoadRound(cluster, group, number, patience_seconds)
         cluster.watch.listeners.append(round_.heard)
@@ -199,7 +203,7 @@ class Lateness:
         self._most = 0.0
 
     async def watch(self) -> None:
-        """Look again and again. Never returns."""
+        """Measure how late the loop wakes from short sleeps, until the task is cancelled."""
         loop = asyncio.get_running_loop()
         while True:
             due = loop.time() + _LATENESS_SECONDS
@@ -207,7 +211,7 @@ class Lateness:
             self._most = max(self._most, loop.time() - due)
 
     def take(self) -> float:
-        """The worst lag since the last call, in seconds."""
+        """Return the worst lag since the last call, in seconds, and reset it."""
         most = self._most
         self._most = 0.0
         return most

@@ -1,4 +1,4 @@
-"""The measured scheduler: which command it is, its process, and what that costs."""
+"""Builds the command of the measured scheduler, runs its process, and reads what the process uses."""
 
 from __future__ import annotations
 
@@ -47,14 +47,15 @@ ticks of /proc, and includes threads that have ended.
 """
 
 
-# Which command it is
+# The command
 
 
 def command_of(text: str, kubeconfig: str | None, namespaces: Sequence[str]) -> list[str]:
-    """The words of a command line as a shell would split it, placeholders filled in.
+    """Split a command line as a shell would, and fill in its placeholders.
 
-    kubeconfig: None where the connection is that of a Pod, and needs no file. Raises `InputError` for what
-    cannot be split, an unknown placeholder, or one that stands for nothing.
+    Raise `InputError` if it cannot be split, or if a placeholder is unknown or has no value.
+
+    kubeconfig: the path, or None for the connection of a Pod, which needs no file.
     """
     try:
         words = shlex.split(text)
@@ -66,7 +67,7 @@ def command_of(text: str, kubeconfig: str | None, namespaces: Sequence[str]) -> 
 
 
 def check_command(text: str) -> None:
-    """Raises `InputError` for a command line that cannot be used, before anything is made for it."""
+    """Raise `InputError` if a command line cannot be used, without starting it."""
     program = command_of(text, "kubeconfig", ["namespace"])[0]
     if shutil.which(program) is None:
         # Report the error that starting it would give.
@@ -75,7 +76,7 @@ def check_command(text: str) -> None:
 
 
 def check_configuration(path: str) -> None:
-    """Raises `InputError` for a configuration with which our scheduler would not start, in its own words."""
+    """Raise the `InputError` that `kruntimes scheduler` would give for this configuration, if any."""
     configuration, registry = configuration_from(path), PluginRegistry()
     with closing(AttendedCalls(registry.current)) as calls:
         calls.call(lambda: build_profiles(configuration, registry))
@@ -84,9 +85,10 @@ def check_configuration(path: str) -> None:
 def our_command(
     kubeconfig: str | None, namespaces: Sequence[str], config: str | None, folder: Path, *, steady: bool
 ) -> list[str]:
-    """`kruntimes scheduler` of this Python, for the bench's namespaces alone.
+    """Build the command that runs `kruntimes scheduler` with this Python, for the bench's namespaces only.
 
-    config: a configuration of the user's. steady: without one, let heartbeats be trusted for an hour.
+    config: the user's configuration file, if any.
+    steady: whether to trust heartbeats for an hour. It applies only without `config`.
     """
     if config is None and steady:
         path = folder / "scheduler.yaml"
@@ -106,10 +108,10 @@ def our_command(
 def kubeconfig_for(
     path: str | None, context: str | None, environment: Mapping[str, str], folder: Path
 ) -> str:
-    """The path of a kubeconfig for the scheduler: the user's, or a copy in which the context is current.
+    """Return the path of the scheduler's kubeconfig. Raise `InputError` if it consists of several files.
 
-    path, context: as they were chosen, None by default. folder: where a copy may lie. Raises `InputError`
-    where the kubeconfig is several files.
+    This is the user's file, unless a context is given. It is then a copy in `folder`, with that context as
+    the current one.
     """
     chosen = path or environment.get("KUBECONFIG") or _DEFAULT_KUBECONFIG
     if ":" in chosen:
@@ -119,7 +121,10 @@ def kubeconfig_for(
 
 
 def _copy(source: Path, context: str, target: Path) -> Path:
-    """Paths in a kubeconfig are relative to the folder in which it lies: in the copy they are absolute."""
+    """Copy a kubeconfig with another current context, and return `target`.
+
+    Paths in a kubeconfig are relative to its folder, so the copy gets absolute ones.
+    """
     _, read = next(load_documents(read_file(source, SETTINGS_BYTES), str(source)))
     # The bench already connected with this file, so it is a valid kubeconfig.
     config: dict[str, Any] = dict(read)  # type: ignore[call-overload]
@@ -131,7 +136,7 @@ def _copy(source: Path, context: str, target: Path) -> Path:
             command = (entry.get("exec") or {}).get("command", "")
             if "/" in command:
                 entry["exec"]["command"] = str(source.parent / command)
-            # An issuer may take it only once, and its successor would be lost with the copy.
+            # An issuer may accept a refresh token only once, and the next one would be lost with the copy.
             ((entry.get("auth-provider") or {}).get("config") or {}).pop("refresh-token", None)
     target.touch(mode=0o600)
     target.write_text(json.dumps({**config, "current-context": context}, default=str))
@@ -152,11 +157,11 @@ def _value(name: str, kubeconfig: str | None, namespaces: Sequence[str]) -> str:
     return kubeconfig
 
 
-# Its process: started in a session of its own, and ended with all that stays in its process group
+# The process, which starts in a session of its own and is ended with its whole process group
 
 
 class SchedulerEndedError(InputError):
-    """The scheduler ended before it was told to. `lines`: what it said last."""
+    """The scheduler exited before it was told to. `lines` has the end of its output."""
 
     def __init__(self, message: str, lines: Sequence[str]) -> None:
         super().__init__(message)
@@ -171,11 +176,11 @@ class Running:
         self._output = output
 
     def usage(self) -> ProcessUsage | None:
-        """What it and its children have used so far."""
+        """Return what the scheduler and its children have used so far, or None if that is unknown."""
         return usage_of(self._process.pid)
 
     async def ended(self) -> None:
-        """Raises `SchedulerEndedError` when it ends."""
+        """Wait until the scheduler exits, and then raise `SchedulerEndedError`."""
         code = await self._process.wait()
         with self._output.open("rb") as said:
             said.seek(max(self._output.stat().st_size - _TAIL_BYTES, 0))
@@ -204,10 +209,10 @@ class Running:
 
 @asynccontextmanager
 async def running(command: Sequence[str], kubeconfig: str | None, output: Path) -> AsyncIterator[Running]:
-    """Start a scheduler, and end it with the block.
+    """Run a scheduler during the block. Raise `InputError` if the command cannot be started.
 
-    kubeconfig: what it finds as $KUBECONFIG. output: where all that it says goes. Raises `InputError` for
-    a command that cannot be started.
+    kubeconfig: the value for its $KUBECONFIG.
+    output: the file that receives its standard output and standard error.
     """
     environment = {**os.environ, **({"KUBECONFIG": kubeconfig} if kubeconfig is not None else {})}
     with output.open("wb") as said:
@@ -234,7 +239,7 @@ async def running(command: Sequence[str], kubeconfig: str | None, output: Path) 
             await scheduler.stop()
 
 
-# What it costs, its children included, as Linux tells it; elsewhere that is unknown
+# The usage of the process and its children, which is known only on Linux
 
 
 @dataclass(frozen=True, slots=True)
@@ -248,7 +253,7 @@ class ProcessUsage:
 
 
 def check_process(pid: int) -> None:
-    """Raises `InputError` for a process that is not there."""
+    """Raise `InputError` if no process has this ID."""
     try:
         os.kill(pid, 0)
     except ProcessLookupError as error:
@@ -256,12 +261,12 @@ def check_process(pid: int) -> None:
             f"--scheduler-pid {pid}: no such process on this machine: name one that runs"
         ) from error
     except PermissionError:
-        # It is there, and another user's.
+        # The process exists, but belongs to another user.
         return
 
 
 def usage_of(pid: int) -> ProcessUsage | None:
-    """The usage of a process and of all that descend from it; None where that cannot be known."""
+    """Add up the usage of a process and its descendants. Return None if it cannot be read."""
     if not sys.platform.startswith("linux") or not (_PROC / str(pid)).exists():
         return None
     seconds = 0.0
@@ -280,7 +285,7 @@ def usage_of(pid: int) -> ProcessUsage | None:
 
 
 def _family(pid: int) -> list[int]:
-    """A process and all that descend from it, itself first."""
+    """Return the ID of a process, followed by those of all its descendants."""
     children: dict[int, list[int]] = {}
     for folder in _PROC.iterdir():
         if folder.name.isdigit():
@@ -293,5 +298,5 @@ def _family(pid: int) -> list[int]:
 
 
 def _stat(pid: int) -> list[str]:
-    """The fields of proc(5) from the third on; the name before them may contain any character."""
+    """Read the `stat` fields of proc(5) from the third on. The name before them may have any character."""
     return (_PROC / str(pid) / "stat").read_text().rpartition(")")[2].split()

@@ -37,7 +37,7 @@ class BenchWatch:
 
     def __init__(self, transport: Transport, clock: Clock, random: Random, log: Log, bench: str) -> None:
         self.history: list[ObjectVersion] = []
-        """Everything seen; those of one resource in their order."""
+        """Every version that was seen. The versions of one resource are in order."""
         self.runs: dict[tuple[str, str], RunVersion] = {}
         """The newest version of each Run that exists, by namespace and name."""
         self.pods: dict[tuple[str, str], PodVersion] = {}
@@ -62,7 +62,7 @@ class BenchWatch:
         ]
 
     def tasks(self) -> list[Coroutine[None, None, None]]:
-        """What runs as long as it observes."""
+        """Return the coroutines that the caller must run for as long as it wants to watch."""
         return [reflector.run() for reflector in self._reflectors]
 
     async def started(self) -> None:
@@ -81,7 +81,7 @@ class BenchWatch:
         return True
 
     async def quiet(self, seconds: float, longest: float) -> bool:
-        """Wait until no Run has changed for `seconds`; False if that does not come within `longest`."""
+        """Wait until no Run has changed for `seconds`. Return False if `longest` seconds pass first."""
         given_up_at = time.monotonic() + longest
         while time.monotonic() < given_up_at:
             left = self._heard_at + seconds - time.monotonic()
@@ -105,7 +105,10 @@ class BenchWatch:
         return max(self._lists - len(self._reflectors), 0)
 
     def violations(self, own: Container[str]) -> list[Violation]:
-        """What was broken, in the order of the store. own: resourceVersions that the bench made."""
+        """Check the history against the invariants in the order of its versions, and return the violations.
+
+        own: the resourceVersions that the bench wrote, which are not judged.
+        """
         checker = InvariantChecker(cohort_label=COHORT_LABEL)
         found: list[Violation] = []
         for seen in sorted(self.history, key=lambda seen: int(seen.version)):
@@ -151,7 +154,7 @@ class BenchWatch:
         self._changed.set()
 
     def _replace(self, known: _Known, listed: tuple[ObjectVersion, ...]) -> None:
-        """A whole list. Only the first one comes before a watch; any other one may hide versions."""
+        """Replace the known objects with a complete list. Any list after the first may hide versions."""
         self._lists += 1
         for key in known.keys() - {(seen.namespace, seen.name) for seen in listed}:
             self._take(known, replace(known[key], gone=True))
