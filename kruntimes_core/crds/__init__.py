@@ -13,13 +13,13 @@ import yaml
 
 
 def crd_texts() -> dict[str, str]:
-    """The YAML text of each CRD by its file name, in the order of the names."""
+    """Read the YAML text of each CRD, and return the texts by file name, in the order of the names."""
     folder = files(__name__)
     names = sorted(entry.name for entry in folder.iterdir() if entry.name.endswith(".yaml"))
     return {name: folder.joinpath(name).read_text(encoding="utf-8") for name in names}
 
 
 def crds() -> list[dict[str, Any]]:
-    """The CRDs as objects, which the caller may change; in the order of `crd_texts`."""
-    # The loader in C: it reads them ten times faster.
+    """Parse the CRDs in the order of `crd_texts`. The objects are new, so the caller may change them."""
+    # The C loader reads them ten times faster.
     return [yaml.load(text, yaml.CSafeLoader) for text in crd_texts().values()]

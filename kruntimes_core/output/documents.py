@@ -1,4 +1,4 @@
-"""Documents for other programs: JSON and YAML, UTF-8, keys in the order of the mapping."""
+"""Writes documents for other programs as JSON or YAML. The encoding is UTF-8, and keys keep their order."""
 
 from __future__ import annotations
 
@@ -22,14 +22,15 @@ _STRING = "tag:yaml.org,2002:str"
 
 
 class _Dumper(BaseDumper):
-    """PyYAML's safe dumper; text stays text for every reader, and nothing becomes an alias."""
+    """A safe dumper that writes no aliases, and whose strings every reader of YAML takes for strings."""
 
     def ignore_aliases(self, data: Any) -> bool:
-        """A value that occurs twice is written twice."""
+        """Return True, so that a value that occurs twice is written twice."""
         return True
 
 
 def _text(dumper: _Dumper, text: str) -> yaml.ScalarNode:
+    """Represent a string in YAML, in quotes if another reader could take it for a number or a truth value."""
     whole = text if text.isascii() else _encoded(text).decode()
     return dumper.represent_scalar(_STRING, whole, style="'" if _MISREAD.fullmatch(whole) else None)
 

@@ -1,4 +1,8 @@
-"""Standard output and standard error: width and colours of a terminal, a progress bar, lost readers."""
+"""Writes to a command's standard output and standard error.
+
+This module also finds the width and the colours of the terminal, draws the progress bar, and notices when a
+stream has lost its reader.
+"""
 
 from __future__ import annotations
 
@@ -35,12 +39,15 @@ class Screen:
     colour: bool = False
 
     def painted(self, text: str, colour: str | None) -> str:
-        """`text` in a colour by click's name for it, where this screen has colours."""
+        """Colour `text` if this screen has colours. `colour` is one of click's colour names."""
         return click.style(text, fg=colour) if self.colour and colour else text
 
 
 def standard_output() -> Screen:
-    """The screen behind standard output; no colour where NO_COLOR is set (https://no-color.org)."""
+    """Find the width and the colours of standard output.
+
+    NO_COLOR turns colours off (https://no-color.org).
+    """
     if not own_output().isatty():
         return Screen()
     plain = bool(os.environ.get("NO_COLOR")) or os.environ.get("TERM") == "dumb"
@@ -48,12 +55,12 @@ def standard_output() -> Screen:
 
 
 def own_output() -> TextIO:
-    """The command's standard output. While plugins may be called, `sys.stdout` is theirs."""
+    """Return the command's standard output. While plugins may be called, `sys.stdout` belongs to them."""
     return _kept(OWN_OUTPUT) or sys.stdout
 
 
 def own_errors() -> TextIO:
-    """The command's standard error. While plugins may be called, `sys.stderr` is theirs."""
+    """Return the command's standard error. While plugins may be called, `sys.stderr` belongs to them."""
     return _kept(OWN_ERRORS) or sys.stderr
 
 
@@ -63,7 +70,7 @@ def _kept(key: str) -> TextIO | None:
 
 
 def write_output(text: str | bytes, end: bool = True, color: bool | None = None) -> None:
-    """Write to the command's standard output. end: with a line feed after it."""
+    """Write to the command's standard output, and add a line feed if `end` is true."""
     click.echo(text, file=own_output(), nl=end, color=color)
 
 
@@ -77,7 +84,10 @@ def size_in_environment(name: str) -> int | None:
 
 
 def _columns() -> int:
-    """COLUMNS, or else the width of the terminal. Descriptor 1 may be redirected (see `start`)."""
+    """Return the value of COLUMNS, or else the width of the terminal.
+
+    The width is that of the command's own stream, because descriptor 1 may be redirected (see `start`).
+    """
     if columns := size_in_environment("COLUMNS"):
         return columns
     try:
@@ -93,12 +103,12 @@ def print_lines(lines: Iterable[str], screen: Screen) -> None:
 
 
 def print_note(line: str) -> None:
-    """Write a line that may quote foreign text to standard error."""
+    """Write a line to standard error, escaping any control characters in it."""
     click.echo(printable(line), file=own_errors())
 
 
 def print_notes(lines: Iterable[str]) -> int:
-    """Write such lines to standard error. Returns how many there were."""
+    """Write each line as `print_note` does, and return the number of lines."""
     count = 0
     for count, line in enumerate(lines, 1):  # noqa: B007 - only the last count is used
         print_note(line)
@@ -112,7 +122,7 @@ def note_waiting(what: str) -> None:
 
 
 def has_no_reader(out: IO[str]) -> bool:
-    """Whether the other end of `out` is closed, found out without writing. A file has no other end."""
+    """Check, without writing, whether the other end of `out` is closed. For a file, return False."""
     try:
         descriptor = out.fileno()
     except (OSError, ValueError):
@@ -123,7 +133,7 @@ def has_no_reader(out: IO[str]) -> bool:
 
 
 def lost_its_reader(error: OSError, streams: Iterable[IO[str]]) -> bool:
-    """Whether `error` only says that one of `streams` has lost its reader."""
+    """Return whether `error` only means that one of `streams` has lost its reader."""
     if isinstance(error, BrokenPipeError):
         return True
     return error.errno in _CAN_MEAN_NO_READER and any(has_no_reader(stream) for stream in streams)
@@ -138,7 +148,10 @@ class Terminal:
         self._lock = Lock()
 
     def draw(self, paint: Callable[[], None], erase: Callable[[], None]) -> None:
-        """Paint, unless the terminal is lent. erase: removes what was painted; may be called many times."""
+        """Call `paint`, unless the terminal is lent to a debugger.
+
+        erase: removes what was painted. It may be called many times.
+        """
         with self._lock:
             if not self.lent:
                 self._erase = erase
@@ -156,23 +169,25 @@ class Terminal:
 
 
 def own_terminal() -> Terminal:
-    """The `Terminal` of the running command."""
+    """Return the `Terminal` of the running command, creating it on first use."""
     context = click.get_current_context(silent=True)
     kept: dict[str, Terminal] = context.meta if context is not None else {}
     return kept.setdefault("kruntimes.terminal", Terminal())
 
 
 def follow(counts: Iterable[int], description: str, total: int | None = None) -> None:
-    """Exhaust `counts`, the running number of what is done; after a second, show a bar on a terminal.
+    """Iterate over `counts` to the end. On a terminal, show a progress bar after a second.
 
-    description: of the work, one or two words. total: where the count will end, None when that is unknown.
+    counts: yields how many items are done so far.
+    description: one or two words for the work.
+    total: the final count, or None if it is unknown.
     """
     if not own_errors().isatty():
         for _ in counts:
             pass
         return
     bar = LateBar(description, total)
-    # A timer, because one step (the parsing of a large file) may take long by itself.
+    # A timer draws the bar, because a single step, such as parsing a large file, may take long.
     timer = Timer(_SECONDS_WITHOUT_BAR, own_terminal().draw, (bar.draw, bar.erase))
     timer.daemon = True
     timer.start()
@@ -194,7 +209,7 @@ class LateBar:
         self._count = 0
         self._drawn: Progress | None = None
         self._erased = False
-        # Guards drawing against erasing: a bar must not appear when the work has ended.
+        # The lock keeps drawing and erasing apart, so that no bar appears after the work has ended.
         self._lock = Lock()
 
     def draw(self) -> None:
@@ -202,7 +217,7 @@ class LateBar:
         with self._lock:
             if self._erased:
                 return
-            # Imported late: importing rich costs more than most plans.
+            # The imports are late, because importing rich costs more than most plans.
             from rich.console import Console
             from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 

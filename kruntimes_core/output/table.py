@@ -30,12 +30,14 @@ def table(
     colours: Colours = _NO_COLOURS,
     keep: Sequence[str] = (),
 ) -> Iterator[str]:
-    """The lines of a table. rows: of values; None or an empty text where a value does not apply.
-
-    colours: by heading, then by value. keep: the headings of the columns that are the last to move below.
+    """Lay out a table for a screen, and yield its lines.
 
     Nothing is cut or left out. On a narrow screen the last column wraps between words. If that is not enough,
     the widest columns move below their rows, as `heading: value`.
+
+    rows: the values of each row. None or an empty string means that a value does not apply.
+    colours: the colours of cells, by heading and then by value.
+    keep: the headings of the columns that are the last to move below.
     """
     cells = [[_cell(value) for value in row] for row in rows]
     columns = [
@@ -74,6 +76,7 @@ def _fitting(
 
 
 def _fits(last: _Column, rows: Sequence[Sequence[str]], available: int) -> bool:
+    """Return whether the last column fits in the available width, as it is or wrapped between words."""
     words = (word for row in rows for word in row[last.index].split(" "))
     return last.width <= available or (
         available >= _LEAST_COLUMNS and all(width(word) <= available for word in words)
@@ -87,6 +90,7 @@ def _start_of_last(columns: Sequence[_Column]) -> int:
 def _side_by_side(
     row: Sequence[str], columns: Sequence[_Column], available: int, screen: Screen
 ) -> list[str]:
+    """Lay out a row's cells side by side, wrapping the last one onto further lines if necessary."""
     start = _start_of_last(columns)
     *cells, last = (row[column.index] for column in columns)
     first, *more = wrapped(last, available - start)
@@ -98,6 +102,7 @@ def _side_by_side(
 
 
 def _below(row: Sequence[str], columns: Sequence[_Column], available: int) -> Iterator[str]:
+    """Yield the `heading: value` lines for the columns that have moved below a row, skipping empty cells."""
     for column in columns:
         if row[column.index] != NONE:
             first, *more = wrapped(

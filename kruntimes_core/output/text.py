@@ -1,4 +1,7 @@
-"""Foreign text on a terminal: names and messages come from the authors of objects and plugins."""
+"""Escapes, measures, shortens and wraps text for a terminal.
+
+Names and messages come from the authors of objects and plugins, so they may contain any character.
+"""
 
 from __future__ import annotations
 
@@ -9,21 +12,21 @@ _UNPRINTABLE = frozenset({"Cc", "Cf", "Cs", "Zl", "Zp"})
 
 
 def printable(text: str) -> str:
-    """`text` on one line: characters that move the cursor, recolour or reorder are escaped."""
+    """Escape the characters that would break the line, move the cursor, or recolour or reorder the text."""
     if text.isascii() and text.isprintable():
         return text
     return "".join(_escaped(character) for character in text)
 
 
 def width(text: str) -> int:
-    """How many columns a terminal needs for printable text."""
+    """Count the columns that a terminal needs for printable text."""
     if text.isascii():
         return len(text)
     return sum(_columns(character) for character in text)
 
 
 def shortened(text: str, columns: int) -> str:
-    """The first words of `text` that fit in `columns`, with an ellipsis where something is left out."""
+    """Cut `text` to the first words that fit in `columns`, and add an ellipsis if something is left out."""
     if width(text) <= columns:
         return text
     used = 1
@@ -36,7 +39,7 @@ def shortened(text: str, columns: int) -> str:
 
 
 def wrapped(text: str, columns: int) -> list[str]:
-    """Printable text in lines of at most `columns`, broken at spaces; a longer word has its own line."""
+    """Break printable text at spaces into lines of at most `columns`. A longer word gets its own line."""
     if width(text) <= columns:
         return [text]
     lines = [""]

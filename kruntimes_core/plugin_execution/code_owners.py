@@ -1,4 +1,4 @@
-"""Which plugin a running function belongs to: by its module and the entry points of what is installed."""
+"""Finds the plugin that a function belongs to, by comparing its module with the installed entry points."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class PluginOwners:
     """The installed plugins, by the packages of their entry points."""
 
     def __init__(self) -> None:
-        # Imported late: most processes exit in time and never need it.
+        # The imports are late, because most processes exit in time and never need them.
         from kruntimes_core.framework.plugin_registry.bundled import with_bundled
         from kruntimes_core.framework.plugin_registry.discovery import discover
 
@@ -31,7 +31,11 @@ class PluginOwners:
                 self._claims.setdefault(package_of(claim.entry_point.module), []).append(claim)
 
     def place(self, stack: Iterable[Function]) -> str | None:
-        """The innermost function of a plugin; without one, the outermost of another package."""
+        """Describe the innermost function on the stack that belongs to a plugin.
+
+        Without one, describe the outermost function that belongs to neither the standard library nor the
+        scheduler. Return None if there is no such function either.
+        """
         others = None
         for module, function in stack:
             if named := self._named(module, function):
@@ -41,11 +45,14 @@ class PluginOwners:
         return others
 
     def plugin_function(self, stack: Iterable[Function]) -> str | None:
-        """The innermost function of a plugin, if there is one."""
+        """Describe the innermost function that belongs to a plugin, or return None if there is none."""
         return next(filter(None, (self._named(module, function) for module, function in stack)), None)
 
     def _named(self, module: str, function: str) -> str | None:
-        """Name a function with its plugin, or its package's plugins; None if it belongs to no plugin."""
+        """Describe a function with its plugin, or return None if it belongs to no plugin.
+
+        If its module has no entry point, all imported plugins of its package are listed.
+        """
         if file := getattr(sys.modules.get(module), "__dict__", {}).get("__plugin_file__"):
             return f"{function} (plugin {file.name} of {file.file})"
         claims = [
@@ -64,10 +71,10 @@ class PluginOwners:
 
 
 def function_of(frame: FrameType) -> Function:
-    """The function that a frame runs."""
+    """Return the module and the qualified name of the function that a frame runs."""
     return str(frame.f_globals.get("__name__")), frame.f_code.co_qualname
 
 
 def package_of(module: str) -> str:
-    """The top-level package of a module."""
+    """Return the name of a module's top-level package."""
     return module.partition(".")[0]

@@ -1,4 +1,9 @@
-"""Notices a hanging plugin where the caller waits for it: in a command such as `plan`, and in a build."""
+"""Notices a hanging plugin where the caller waits for it: in a command such as `plan`, and in a build.
+
+The caller gives a job to a plugin thread, and wakes regularly to check which call that thread is in. If it
+finds the same call for the whole time limit, it interrupts the thread and raises an error that reports the
+plugin.
+"""
 
 from __future__ import annotations
 
@@ -33,16 +38,18 @@ class Limits(NamedTuple):
 
     call_seconds: float
     load_seconds: float
-    """For each import and each constructor."""
+    """The limit for each import and each constructor."""
     slow_load: SlowLoad | None = None
     load_advice: str = ""
-    """Ends the error for an import or a constructor that takes too long."""
+    """The text that ends the error message if an import or a constructor takes too long."""
 
 
 def call_on(thread: PluginThread, action: Callable[[], T], current: CurrentCall, limits: Limits) -> T:
-    """Run an action on a thread, and return its result. current: where the thread records its calls.
+    """Run an action on a thread, and return its result or raise its exception.
 
-    Raises what the action raises, or `HangingPluginError`, which reports the plugin whose call hangs.
+    If a call hangs, raise `HangingPluginError`, which reports the plugin.
+
+    current: where the thread records its calls.
     """
     results: list[T] = []
     # Not a `Queue`: a Ctrl-C between its lock and its condition leaves it inconsistent. The operations of
@@ -70,7 +77,10 @@ def _end_of_job(
     current: CurrentCall,
     limits: Limits,
 ) -> BaseException | None:
-    """What the job raised, if anything. The limit applies to each `CurrentCall.call`, and not to the job."""
+    """Wait for the job to end, and return its exception or None. Raise `HangingPluginError` if a call hangs.
+
+    The time limit applies to each `CurrentCall.call`, and not to the whole job.
+    """
     seen: tuple[int, LoadingStep | None] = (-1, None)
     looks = 0
     began = 0.0
@@ -84,7 +94,7 @@ def _end_of_job(
         limit_seconds = limits.call_seconds if loading is None else limits.load_seconds
         if loading and limits.slow_load and looks == _LOOKS_IN_SILENCE and not thread.in_debugger:
             limits.slow_load(loading, limit_seconds)
-        # A clock that stands still while the thread waits for a processor.
+        # This clock stands still while the thread waits for a processor.
         now = time.monotonic() - thread.seconds_without_cpu
         if not looks:
             began = now
@@ -119,7 +129,10 @@ class AttendedCalls:
         load_seconds: float = LOAD_LIMIT_SECONDS,
         slow_load: SlowLoad | None = None,
     ) -> None:
-        """current: where the calls are noted. For the other arguments, see `Limits`."""
+        """Start the plugin thread.
+
+        current: where the thread records its calls. For the other arguments, see `Limits`.
+        """
         self._current = current
         self._limits = Limits(limit_seconds, load_seconds, slow_load)
         self._thread = PluginThread(name="kruntimes-plan")
@@ -132,10 +145,10 @@ class AttendedCalls:
         return call_on(self._thread, action, self._current, self._limits)
 
     def values(self, values: Iterator[T]) -> Iterator[T]:
-        """Iterate over `values`, computing each on the plugin thread. Raises as `call` does."""
+        """Iterate over `values`, computing each on the plugin thread. Errors are raised as in `call`."""
         while made := self.call(lambda: tuple(islice(values, 1))):
             yield made[0]
 
     def close(self) -> None:
-        """Call no more: the thread ends as soon as it can."""
+        """Let the thread end as soon as it can. No call may follow."""
         self._thread.retire()

@@ -17,7 +17,7 @@ Culprit = tuple[ActivePlugin, str]
 
 
 def overdue(thread: PluginThread, current: CurrentCall, limit_seconds: float) -> PluginError:
-    """The error for the thread's current call, which is being abandoned."""
+    """Build the error for the thread's current call, which is abandoned for exceeding its time limit."""
     hangs = f"did not return within {limit_seconds:g} s: the call is abandoned"
     return whereabouts(thread, current, current.added_up() or hangs)
 
@@ -38,16 +38,17 @@ def failure(culprit: Culprit | None, problem: str) -> PluginError:
 
 
 def culprit_in_frame(frame: FrameType | None, plugins: Sequence[ActivePlugin]) -> Culprit | None:
-    """The plugin whose code a thread is running, given the thread's innermost frame."""
+    """Find the plugin and the hook that a thread is running, given the thread's innermost frame."""
     return _culprit((entry.f_code for entry, _ in traceback.walk_stack(frame)), plugins)
 
 
 def culprit_in_error(error: BaseException, plugins: Sequence[ActivePlugin]) -> Culprit | None:
-    """The plugin whose code appears in an exception's traceback."""
+    """Find the plugin and the hook whose code appears in an exception's traceback."""
     return _culprit((entry.f_code for entry, _ in traceback.walk_tb(error.__traceback__)), plugins)
 
 
 def _culprit(codes: Iterable[CodeType], plugins: Sequence[ActivePlugin]) -> Culprit | None:
+    """Find the first of `codes` that belongs to exactly one hook, and return that plugin and hook."""
     owners: dict[CodeType, set[tuple[int, str]]] = {}
     for place, plugin in enumerate(plugins):
         for name, hook in plugin.hooks.items():
@@ -63,7 +64,7 @@ def _culprit(codes: Iterable[CodeType], plugins: Sequence[ActivePlugin]) -> Culp
 
 
 def _codes(function: Callable[..., Any] | None) -> Iterator[CodeType]:
-    """The code of a function, and of what it wraps."""
+    """Yield the code object of a function, and those of the functions that it wraps."""
     while function is not None:
         code = getattr(function, "__code__", None)
         if inspect.iscode(code):

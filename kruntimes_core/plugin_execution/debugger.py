@@ -1,4 +1,8 @@
-"""`breakpoint()` in a plugin: pdb gets the terminal and all the time it wants, and `q` ends the command."""
+"""Makes `breakpoint()` work in a plugin.
+
+A plugin normally runs with a time limit, and its output is captured. At a breakpoint, the limit is lifted and
+pdb gets the terminal until the user continues. Quitting pdb with `q` ends the command.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +39,10 @@ class Breakpoints:
         self._skipped: set[str] = set()
 
     def stop(self, frame: FrameType) -> None:
-        """Stop in a frame. Without a terminal, go on: a forgotten breakpoint must not delay Runs."""
+        """Stop in a frame.
+
+        Without a terminal, only warn, because a forgotten breakpoint must not delay Runs.
+        """
         place = f"{frame.f_code.co_filename}:{frame.f_lineno}"
         if self._debugger is not None:
             self._debugger.enter(frame)
@@ -86,7 +93,7 @@ class PluginDebugger(pdb.Pdb):
             _end_command()
 
     def set_continue(self) -> None:
-        """Give the terminal back."""
+        """Resume the plugin, give the terminal back, and let the next thread have the prompt."""
         super().set_continue()
         lent = self._lent
         self._lent = None
@@ -102,6 +109,7 @@ class PluginDebugger(pdb.Pdb):
         self._quit = True
 
     def _take_prompt(self) -> None:
+        """Wait until no other thread has the prompt, and then take the terminal."""
         if self._stopped is not current_thread():
             lift_time_limit()
             self._prompt.acquire()
@@ -109,6 +117,7 @@ class PluginDebugger(pdb.Pdb):
         self._take_terminal()
 
     def _take_terminal(self) -> None:
+        """Lift the time limit, stop the command from drawing, and give `sys` the terminal's streams."""
         lift_time_limit()
         if self._lent is None:
             self._lent = ExitStack()
@@ -136,12 +145,16 @@ def _end_command() -> NoReturn:
 
 
 def _in_plugin(innermost: FrameType | None) -> bool:
+    """Return whether the stack has code from outside the standard library and the scheduler."""
     packages = {package_of(function_of(frame)[0]) for frame, _ in traceback.walk_stack(innermost)}
     return bool(packages - sys.stdlib_module_names - {CORE_PACKAGE})
 
 
 def _terminal_streams() -> tuple[TextIO, TextIO] | None:
-    """Keyboard and screen, even if manifests come through a pipe; None without a terminal."""
+    """Open the terminal for input and output, or return None if there is no terminal.
+
+    This works even if the standard streams are redirected, as when manifests come through a pipe.
+    """
     keys = _INPUT
     screen = _OUTPUT
     if not (os.isatty(keys) and os.isatty(screen)):

@@ -26,7 +26,7 @@ class ExitTimer:
     """Has the C library call `_exit(code)` on a thread of its own, which does not need the interpreter."""
 
     def __init__(self, seconds: int, code: int) -> None:
-        """Start the timer. Raises `OSError` if the system has no such timer."""
+        """Start the timer. Raise `OSError` if the system has no such timer."""
         if sys.platform != "linux":
             raise OSError("only Linux has this timer")
         libc = ctypes.CDLL(None)

@@ -19,7 +19,7 @@ class ForkSignals:
         self._thread = threading.local()
 
     def install(self) -> None:
-        """Do so from now on. Python cannot undo this."""
+        """Reset the signal handlers in each fork from now on. Python cannot undo this."""
         os.register_at_fork(before=self._block, after_in_parent=self._unblock, after_in_child=self._reset)
 
     def _block(self) -> None:

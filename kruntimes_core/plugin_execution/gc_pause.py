@@ -22,6 +22,9 @@ def no_garbage_collection() -> Iterator[None]:
 
 
 def current_frames() -> dict[int, FrameType]:
-    """`sys._current_frames()`, in which a collection deadlocks some versions of Python 3.11 (gh-106883)."""
+    """Return the innermost frame of each thread, by the thread's ID.
+
+    The collector is paused, because a collection here deadlocks some versions of Python 3.11 (gh-106883).
+    """
     with no_garbage_collection():
         return sys._current_frames()

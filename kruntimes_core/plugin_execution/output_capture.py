@@ -1,4 +1,4 @@
-"""What plugins print, log and warn while a command runs: lines on standard error, or of the scheduler's log.
+"""Captures what plugins print, log and warn, and sends each line to standard error or the scheduler's log.
 
 Standard output belongs to the command (see `cli/start.py`), whose tables and documents must stay whole.
 
@@ -24,7 +24,10 @@ from kruntimes_core.output.text import printable
 from kruntimes_core.plugin_execution.code_owners import PluginOwners, function_of
 
 _PLUGINS_DESCRIPTOR = 1
-"""`start` redirects it to standard error, and the scheduler never writes to it."""
+"""The descriptor for plugins.
+
+`start` redirects it to standard error, and the scheduler never writes to it.
+"""
 _LONGEST_LINE = 8_192
 """How many characters are buffered for a line without a newline."""
 
@@ -43,7 +46,7 @@ class PluginOutput:
         self._records = Records(self._say)
 
     def install(self) -> ExitStack:
-        """Replace `sys.stdout` and `sys.stderr`, and capture logs and warnings. Returns an undo function."""
+        """Capture `sys.stdout`, `sys.stderr`, logs and warnings until the returned stack is closed."""
         undo = ExitStack()
         root = logging.getLogger()
         undo.callback(vars(sys).update, stdout=sys.stdout, stderr=sys.stderr)
@@ -58,7 +61,10 @@ class PluginOutput:
 
     @contextmanager
     def redirected(self, tell: Tell, level: int = logging.WARNING) -> Iterator[None]:
-        """Pass the lines to `tell` for a while. level: the lowest `logging` level to pass on."""
+        """Pass the lines to `tell` until the block ends.
+
+        level: the lowest `logging` level to pass on.
+        """
         root = logging.getLogger()
         former_tell = self._tell
         former_level = root.level
@@ -97,16 +103,19 @@ class PluginOutput:
         self._say(logging.INFO, self._printing_function, line)
 
     def _printing_function(self) -> str | None:
+        """Describe the plugin's function that is printing on this thread, or return None if there is none."""
         if self._owners is None:
             self._owners = PluginOwners()
         stack = (function_of(frame) for frame, _ in traceback.walk_stack(None))
         return self._owners.plugin_function(stack)
 
     def _say(self, level: int, source: str | Callable[[], str | None] | None, text: str) -> None:
-        """Pass a line on. source: its origin, or a function that finds it.
+        """Pass a line to the current `Tell`.
 
         This work may itself print or warn, through an import or a finalizer. Such a line goes straight to
         standard error, because capturing it could cause the next one, without end.
+
+        source: the origin of the line, or a function that finds it.
         """
         # A full or closed standard error must not make a plugin's `print` fail.
         with suppress(OSError):
@@ -121,7 +130,7 @@ class PluginOutput:
 
 
 def notes_to(out: TextIO) -> Tell:
-    """Writes lines for people to `out`."""
+    """Return a function that writes each captured line to `out`, in a form for people to read."""
     return lambda level, source, text: click.echo(printable(_noted(level, source, text)), file=out)
 
 
@@ -135,7 +144,7 @@ def _noted(level: int, source: str | None, text: str) -> str:
 
 
 class PrintedLines(io.TextIOBase, TextIO):
-    """Stands in for `sys.stdout` or `sys.stderr`: reports whole lines."""
+    """Stands in for `sys.stdout` or `sys.stderr`, and reports the text line by line."""
 
     encoding = "utf-8"
 
@@ -150,15 +159,15 @@ class PrintedLines(io.TextIOBase, TextIO):
         return io.FileIO(self.fileno(), "w", closefd=False)
 
     def detach(self) -> Any:
-        """The same as `buffer`; this stream goes on working."""
+        """Return `buffer`. Unlike a real stream, this one goes on working afterwards."""
         return self.buffer
 
     def fileno(self) -> int:
-        """A descriptor that leads to standard error. A plugin may close or redirect it."""
+        """Return a descriptor that leads to standard error. A plugin may close or redirect it."""
         return _PLUGINS_DESCRIPTOR
 
     def close(self) -> None:
-        """Only flush: other plugins use this stream too."""
+        """Flush the stream but leave it open, because other plugins use it too."""
         self.flush()
 
     def after_fork(self) -> None:
@@ -170,7 +179,7 @@ class PrintedLines(io.TextIOBase, TextIO):
         """Accept what a real stream accepts. Encoding and buffering stay those of the scheduler."""
 
     def writable(self) -> bool:
-        """Always true."""
+        """Return True, because the stream is never closed."""
         return True
 
     def write(self, text: str) -> int:
@@ -210,7 +219,7 @@ class Records(logging.Handler):
             said = record.msg if isinstance(record.msg, str) else "a record"
             text = f"{said} ({type(error).__name__} in its arguments)"
         if record.exc_info and record.exc_info[1] is not None:
-            # Imported late: help needs nothing of the framework.
+            # The import is late, because `--help` needs nothing of the framework.
             from kruntimes_core.framework.runtime.plugin_calls import describe
 
             text += f" ({describe(record.exc_info[1])})"

@@ -42,16 +42,16 @@ if TYPE_CHECKING:
 GRACE_SECONDS = 3.0
 """How long leftover threads, processes and handlers get to finish."""
 _LOOK_SECONDS = 5.0
-"""The time limit for finding out whose the leftovers are, which reads the metadata of all plugins."""
+"""The time limit for finding the owners of the leftovers, which reads the metadata of all plugins."""
 _TELL_SECONDS = 1.0
 """The time limit for reporting the leftovers, because standard error may block."""
 LAST_RESORT_SECONDS = 15
-"""After this time the process ends in any case. Longer than Python needs to free the largest plan."""
+"""After this time the process ends in any case. Python needs less to free even the largest plan."""
 _POOLS = ("concurrent.futures.process.", "concurrent.futures.thread.")
 _LOOP = ("asyncio.base_events", "BaseEventLoop.run_forever")
 
 Tell = Callable[[Sequence[str]], None]
-"""Says what did not end. Called on a thread of its own."""
+"""Reports what did not end. It is called on a thread of its own."""
 
 
 class ProcessEnd:
@@ -70,7 +70,8 @@ class ProcessEnd:
     def begin(self, code: int, tell: Tell | None = None) -> None:
         """Start the grace period, once all output is written. A second call does not restart it.
 
-        code: the exit code; that of the last call counts. tell: None for a line on standard error.
+        code: the exit code. That of the last call counts.
+        tell: reports what is left running. By default, a line is written to standard error.
         """
         self._code = code
         if self._deadline is None:
@@ -83,7 +84,10 @@ class ProcessEnd:
         self._arm_last_resort(max(1, math.ceil(self._deadline - time.monotonic())))
 
     def _arm_last_resort(self, seconds: int) -> None:
-        """Limit what no Python thread can limit. An earlier timer is replaced, as it has the old code."""
+        """Start the timer that ends the process even if no Python thread can run.
+
+        An earlier timer is replaced, because it has the old exit code.
+        """
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -94,6 +98,7 @@ class ProcessEnd:
             signal.alarm(seconds)
 
     def _tell(self, tell: Tell) -> None:
+        """Wait for the grace period to end, and then report what is still running."""
         time.sleep(GRACE_SECONDS)
         try:
             left = left_running()
@@ -105,6 +110,7 @@ class ProcessEnd:
             self._told.set()
 
     def _end(self) -> None:
+        """Wait a limited time for the report, kill the processes of `multiprocessing`, and exit."""
         self._looked.wait(GRACE_SECONDS + _LOOK_SECONDS)
         self._told.wait(_TELL_SECONDS)
         for process in _processes():
@@ -121,7 +127,7 @@ def _note(left: Sequence[str]) -> None:
 
 
 def left_running() -> list[str]:
-    """What keeps the process from ending: threads, processes, and a handler that the main thread calls."""
+    """Describe each thread, child process and exit handler that keeps the process from ending."""
     frames = current_frames()
     owners = PluginOwners()
     main = threading.main_thread()
@@ -142,25 +148,28 @@ def left_running() -> list[str]:
 
 
 def _is_awaited(thread: threading.Thread) -> bool:
-    """Whether Python waits for a thread at exit. It waits for pool threads even if they are daemons."""
+    """Return whether Python waits for a thread at exit.
+
+    It waits for a pool's threads even if they are daemons.
+    """
     return not thread.daemon or _target(thread).startswith(_POOLS)
 
 
 def _processes() -> list[Any]:
-    """The processes of `multiprocessing` that run."""
+    """List the running child processes that `multiprocessing` has started."""
     module = sys.modules.get("multiprocessing.process")
     return module.active_children() if module is not None else []
 
 
 def _target(thread: threading.Thread) -> str:
-    """What a thread was started with."""
+    """Return the dotted name of the function with which a thread was started."""
     function = getattr(thread, "_target", None) or type(thread).run
     name = getattr(function, "__qualname__", type(function).__name__)
     return f"{getattr(function, '__module__', None)}.{name}"
 
 
 def _stack(innermost: FrameType | None) -> Iterator[Function]:
-    """The functions that a thread is in, the innermost first, and those of the tasks of its loop."""
+    """Yield the functions on a thread's stack, innermost first, including the tasks of its event loop."""
     # Given no frame, `walk_stack` would walk our own stack.
     if innermost is None:
         return
@@ -172,7 +181,7 @@ def _stack(innermost: FrameType | None) -> Iterator[Function]:
 
 
 def _tasks(loop: asyncio.AbstractEventLoop) -> Iterator[Function]:
-    """The coroutine functions of a loop's tasks."""
+    """Yield the coroutine function of each task of a loop."""
     for task in sys.modules["asyncio"].all_tasks(loop):
         if (frame := getattr(task.get_coro(), "cr_frame", None)) is not None:
             yield function_of(frame)

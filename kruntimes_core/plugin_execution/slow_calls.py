@@ -1,4 +1,4 @@
-"""Calls of plugins that are slow, for the log, the readiness probe and the metrics."""
+"""Records the slow calls of plugins, for the log, the readiness probe and the metrics."""
 
 from __future__ import annotations
 
@@ -9,13 +9,17 @@ from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.plugin_execution.worker_log import WorkerLog
 
 LATE_SHARE = 0.8
-"""A call that gets to no further Pod after this share of its time limit hangs."""
+"""A call counts as hanging if it reaches no further Pod after this share of its time limit."""
 SLOW_SHARE = 0.2
 """A call is slow once it has used this share of its time limit."""
 HURRY_SHARE = SLOW_SHARE / 2
 """A batch is asked to end after this share, so that many quick items do not add up to a slow call."""
 _RECENT_SECONDS = 120.0
-"""Twice the usual longest backoff, so that a Run whose plan is slow at each try is reported all the time."""
+"""How long a slow call counts as recent.
+
+This is twice the usual longest backoff, so that a Run whose plan is slow at each try is reported all the
+time.
+"""
 
 
 class SlowCalls:
@@ -24,12 +28,15 @@ class SlowCalls:
     def __init__(self, log: WorkerLog) -> None:
         self._log = log
         self.counts: Counter[tuple[str, str]] = Counter()
-        """(plugin, hook)."""
+        """The number of slow calls for each (plugin, hook)."""
         self._last: dict[tuple[str, str, str], float] = {}
         """When a call was last slow, by the loop's clock, for each (plugin, hook, profile)."""
 
     def note(self, where: PluginError, profile: str) -> None:
-        """Record that a call for this profile is slow. where: the plugin and the hook that it is in now."""
+        """Count a slow call, and log it unless the same hook was recently slow for this profile.
+
+        where: the plugin and the hook that the call is in now.
+        """
         key = (where.plugin, where.hook, profile)
         if key not in self.recent():
             self._log.warning(
@@ -39,7 +46,7 @@ class SlowCalls:
         self._last[key] = asyncio.get_running_loop().time()
 
     def recent(self) -> list[tuple[str, str, str]]:
-        """(plugin, hook, profile) of the calls that were slow lately."""
+        """List the calls that were recently slow, each as (plugin, hook, profile)."""
         return sorted(
             key for key, at in self._last.items() if asyncio.get_running_loop().time() - at < _RECENT_SECONDS
         )

@@ -51,9 +51,9 @@ class PluginThread:
         ended: Callable[[PluginThread, BaseException | None], None] | None = None,
         name: str = "kruntimes-plugin-worker",
     ) -> None:
-        """Start the thread. Raises `InputError` if a plugin has replaced Python's threads by greenlets.
+        """Start the thread. Raise `InputError` if a plugin has replaced Python's threads by greenlets.
 
-        ended: called once on this thread as it exits, with any exception that escaped.
+        ended: a function that the thread calls once as it exits, with any exception that escaped.
         """
         # A greenlet would run on the caller's thread, and block it for good while it waits for a job.
         if threads_are_greenlets():
@@ -126,7 +126,9 @@ class PluginThread:
 
 
 def _raise_in(thread_ids: list[int]) -> None:
-    # One loop, because a call of a Python function between two threads could already spin.
+    """Make each of these threads raise `InterruptedCallError`."""
+    # One loop handles all threads, because a call of a Python function between two of them could already
+    # spin.
     for thread_id in thread_ids:
         ctypes.pythonapi.PyThreadState_SetAsyncExc(
             ctypes.c_ulong(thread_id), ctypes.py_object(InterruptedCallError)

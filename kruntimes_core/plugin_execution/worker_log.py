@@ -6,10 +6,10 @@ from typing import Protocol
 
 
 class WorkerLog(Protocol):
-    """Takes a message with its fields."""
+    """A log whose entries have a message and fields."""
 
     def warning(self, message: str, **fields: object) -> None:
-        """Something does not work as it should."""
+        """Log that something does not work as it should."""
 
     def info(self, message: str, **fields: object) -> None:
-        """Something that an operator wants to know."""
+        """Log something that an operator wants to know."""

@@ -22,19 +22,22 @@ class QuestionOptions(NamedTuple):
 
     @classmethod
     def of_query(cls, query: Mapping[str, str]) -> QuestionOptions:
-        """The options in the query of a URL, which repeats a parameter or separates its values by `;`."""
+        """Read the options from the query of a URL.
+
+        To give several values, a query repeats the parameter or separates the values by `;`.
+        """
         joined = (";".join(value for key, value in query.items() if key == name) for name in _LISTS)
         lists = (tuple(filter(None, values.split(";"))) for values in joined)
         return cls(query.get("pod") or None, query.get("allPods") == "true", *lists)
 
     def query(self) -> dict[str, str]:
-        """What `of_query` reads."""
+        """Write the options as a query that `of_query` can read."""
         lists = dict(zip(_LISTS, map(";".join, (self.ifs, self.without, self.added_pods)), strict=True))
         return {"pod": self.pod or "", "allPods": str(self.all_pods).lower(), **lists}
 
     def parsed(self) -> AnswerOptions:
-        """The options for an answer. Raises `InputError`."""
-        # Imported late: help does not need the engine.
+        """Parse the options for an explanation. Raise `InputError` if a what-if is invalid."""
+        # The import is late, because `--help` does not need the engine.
         from kruntimes_core.explanation import AnswerOptions, WhatIf
 
         what_if = WhatIf.parse(self.ifs, self.without, self.added_pods)

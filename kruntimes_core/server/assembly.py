@@ -1,4 +1,10 @@
-"""Assembles the scheduler process from its options, and runs it until a signal stops it."""
+"""Assembles the scheduler process from its options, and runs it until a signal stops it.
+
+`serve` checks the options, reads the configuration and the connection settings, and builds the plugins. It
+then starts the event loop, in which `scheduler_of` connects to the API server and creates the scheduler. The
+Lease, Events and the watches of plugins each get their own connections, so that they and the binds never wait
+for each other. Last, the ports are opened and the scheduler runs.
+"""
 
 from __future__ import annotations
 
@@ -59,20 +65,20 @@ _USER_AGENT = f"kruntimes-scheduler/{__version__}"
 _STREAMS_A_NAMESPACE = 3
 _SPARE_CONNECTIONS = 4
 _LEASE_CONNECTIONS = 2
-"""One for the renewal, one for the next renewal while the first is given up."""
+"""One connection renews the Lease, and the other is for the next renewal while the first is given up."""
 _EVENT_CONNECTIONS = 1
 """Events are sent one after the other, and no bind waits for this connection."""
 _ANY_NUMBER = 0
-"""Of connections for the watches of plugins: a reload may add some, and no bind may wait for them."""
+"""Plugin watches have unlimited connections: a reload may add watches, and no bind may wait for them."""
 _OTHER_DESCRIPTORS = 48
-"""Standard streams, the loop, listening sockets, and files that plugins open."""
+"""The descriptors for the standard streams, the loop, listening sockets, and files that plugins open."""
 _PORTS = 3
 _Addresses = tuple[ListenAddress | None, ListenAddress | None, ListenAddress | None]
 
 
 @dataclass(frozen=True, slots=True)
 class Console:
-    """What the command lends to the scheduler."""
+    """The parts of the command that the scheduler uses for its output and its exit."""
 
     errors: TextIO
     """Standard error, for the log."""
@@ -84,7 +90,7 @@ class Console:
 
 
 def serve(options: SchedulerOptions, console: Console) -> None:
-    """Run the scheduler. Raises `InputError` for whatever keeps it from starting."""
+    """Run the scheduler until a signal stops it. Raise `InputError` if it cannot start."""
     durations_of(options)
     addresses = addresses_of(options)
     configuration = configuration_from(options.config)
@@ -118,9 +124,9 @@ def serve(options: SchedulerOptions, console: Console) -> None:
 
 
 def addresses_of(options: SchedulerOptions) -> _Addresses:
-    """Where to listen for probes, metrics and debug pages; None for what is switched off.
+    """Parse the addresses for probes, metrics and debug pages. An address that is switched off is None.
 
-    Raises `InputError`.
+    Raise `InputError` if an address is invalid, or if the debug address is not a loopback address.
     """
     debug = parse_address(options.debug_bind_address, "--debug-bind-address")
     if debug is not None and not debug.on_loopback:
@@ -135,6 +141,7 @@ def addresses_of(options: SchedulerOptions) -> _Addresses:
 async def _read_connection(
     options: SchedulerOptions, environment: Mapping[str, str], clock: Clock
 ) -> Connection | InputError:
+    """Read the connection settings. An error is returned, so that the caller can raise it later."""
     try:
         return await connect(options.kubeconfig, options.context, environment, clock, "scheduler")
     except InputError as error:
@@ -142,7 +149,7 @@ async def _read_connection(
 
 
 def _say_plugin_files(options: SchedulerOptions, registry: PluginRegistry, log: Log) -> None:
-    """Log which text of each file is used. No package records that, and the file may change."""
+    """Log the digest of each plugin file, because no package records its version and the file may change."""
     for file in options.plugin_files:
         fields = {"plugin": file.name, "file": file.file, "digest": file.version}
         if replaced := registry.replaced_by_file(file.name):
@@ -154,12 +161,15 @@ def _say_plugin_files(options: SchedulerOptions, registry: PluginRegistry, log: 
 
 
 def _records_wanted(log: Log) -> int:
-    """The lowest `logging` level of plugin records that the log accepts."""
+    """Return the lowest `logging` level at which the log accepts the records of plugins."""
     return logging.DEBUG if log.speaks(Level.DEBUG) else logging.INFO
 
 
 def _tell_of_rest(options: SchedulerOptions, clock: Clock) -> Tell:
-    """Logs what the process abandons at exit. The log's own writer is already closed by then."""
+    """Return a function that logs what plugins have left running when the process exits.
+
+    It writes straight to standard error, because the log's own writer is closed by then.
+    """
     out = open(2, "w", encoding="utf-8", errors="backslashreplace", closefd=False)  # noqa: SIM115 - to the end
     log = Log(out, clock, options.verbosity, Format(options.log_format))
     return lambda left: log.warning(
@@ -176,6 +186,7 @@ async def _serve(
     clock: Clock,
     log: Log,
 ) -> None:
+    """Create the scheduler, open its ports and run it. At the end of a dry run, show the report."""
     options = arguments.options
     log_loop_problems(asyncio.get_running_loop(), log, clock)
     async with scheduler_of(arguments, connection, clock, log) as scheduler:
@@ -234,7 +245,7 @@ class SchedulerArguments:
     configuration: Configuration
     profiles: Profiles
     plugin_worker: ThreadPluginWorker
-    """It has built the profiles."""
+    """The worker that has built the profiles."""
 
     @property
     def connections(self) -> int:
@@ -243,7 +254,7 @@ class SchedulerArguments:
         return self.configuration.requests_in_flight + streams + _SPARE_CONNECTIONS
 
     def require_descriptors(self) -> None:
-        """Raise the limit of open files if need be. Raises `InputError` if that is not allowed."""
+        """Increase the limit of open files if it is too low. Raise `InputError` if that is not allowed."""
         beside = _LEASE_CONNECTIONS + _EVENT_CONNECTIONS + _PORTS * CONNECTIONS + _OTHER_DESCRIPTORS
         needed = self.connections + len(self.profiles.sources) + beside
         require_descriptors(needed)
@@ -251,7 +262,7 @@ class SchedulerArguments:
 
 
 def durations_of(options: SchedulerOptions) -> LeaseDurations:
-    """The durations of the election. Raises `InputError` if they do not go together."""
+    """Return the durations for leader election. Raise `InputError` if it is on and they are inconsistent."""
     durations = LeaseDurations(
         lease=options.leader_elect_lease_duration,
         deadline=options.leader_elect_renew_deadline,
@@ -266,7 +277,10 @@ def durations_of(options: SchedulerOptions) -> LeaseDurations:
 async def scheduler_of(
     arguments: SchedulerArguments, connection: Connection, clock: Clock, log: Log
 ) -> AsyncIterator[Scheduler]:
-    """The scheduler for these arguments. Raises `InputError` for a server that cannot be used."""
+    """Create a scheduler with its connections, and close them when the block ends.
+
+    Raise `InputError` if the API server cannot be used.
+    """
     options = arguments.options
     configuration = arguments.configuration
     permissions = MissingPermissions(clock, log)
@@ -318,9 +332,9 @@ async def _elector(
     log: Log,
     permissions: MissingPermissions,
 ) -> LeaderElector | None:
-    """The elector, on connections of its own; None without an election, and in a dry run.
+    """Create the leader elector on connections of its own. Return None without an election or in a dry run.
 
-    Raises `InputError` without a namespace for the Lease.
+    Raise `InputError` if no namespace for the Lease is known.
     """
     options = arguments.options
     if not options.leader_elect:
@@ -347,7 +361,10 @@ async def _elector(
 
 
 def _gate(options: SchedulerOptions, elector: LeaderElector | None) -> Gate | None:
-    """Checked before a request body is sent. In a dry run it blocks every body."""
+    """Return the check that must pass before a request body is sent, or None if there is none.
+
+    It never passes in a dry run. With leader election, it passes while the leader's term lasts.
+    """
     if options.dry_run:
         return lambda: False
     return elector.term.lasts if elector is not None else None

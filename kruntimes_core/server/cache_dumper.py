@@ -19,13 +19,19 @@ from kruntimes_core.framework.configuration import Configuration, effective_docu
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 
 _CHUNK_CHARACTERS = 32_768
-"""A few milliseconds of rendering: the loop waits for the interpreter's lock meanwhile."""
+"""The size of a chunk.
+
+It takes a few milliseconds to render, while the loop waits for the interpreter lock.
+"""
 
 
 async def dump_chunks(
     scheduler: Scheduler, clock: Clock, configuration: Configuration, registry: PluginRegistry
 ) -> AsyncGenerator[str, None]:
-    """The state of one moment as JSON. A thread renders each chunk when it is asked for."""
+    """Take a snapshot of the scheduler's state, and yield it as JSON.
+
+    A thread renders each chunk on demand.
+    """
     profiles = scheduler.engine.profiles
     about: DumpedScheduler = {
         "version": __version__,
@@ -53,7 +59,7 @@ class DumpFiles:
     def __init__(
         self, chunks: Callable[[], AsyncGenerator[str, None]], environment: Mapping[str, str], log: Log
     ) -> None:
-        """environment: its TMPDIR specifies the folder."""
+        """Use the folder that TMPDIR specifies in `environment`, or else /tmp."""
         self._chunks = chunks
         self._folder = environment.get("TMPDIR") or "/tmp"  # noqa: S108 - for mkstemp
         self._log = log
@@ -64,7 +70,7 @@ class DumpFiles:
         asyncio.get_running_loop().add_signal_handler(signal.SIGUSR2, self.begin)
 
     def begin(self) -> asyncio.Task[None]:
-        """The task that writes a dump: a new one, unless one is under way."""
+        """Start a dump and return its task. If one is under way, log a warning and return that task."""
         if self._writing is None or self._writing.done():
             self._writing = asyncio.create_task(self._dump())
         else:
@@ -79,6 +85,7 @@ class DumpFiles:
             self._log.warning("the state was not dumped", why=why)
 
     async def _write(self) -> str:
+        """Write a dump to a new file, and return its path."""
         descriptor, path = tempfile.mkstemp(".json", "kruntimes-dump-", self._folder)
         try:
             with os.fdopen(descriptor, "wb") as file:

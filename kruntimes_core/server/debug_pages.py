@@ -50,12 +50,12 @@ _MOST_CHANGES = 32
 """The limit for one what-if, because the scheduling loop applies its changes without a pause."""
 _HEADINGS = ("KIND", "PLUGIN", "REASON", "RUNS", "CLEAR", "LAST")
 InForce = Callable[[], tuple[Configuration, PluginRegistry, Profiles]]
-"""Gives the present configuration, its plugins, and the profiles built from it."""
+"""Returns the current configuration, its plugins, and the profiles built from it."""
 _TextPage = Callable[[Mapping[str, str]], tuple[str, str]]
 
 
 def endpoints_of(scheduler: Scheduler, clock: Clock, in_force: InForce, log: Log) -> Endpoints:
-    """The probes, metrics and debug pages of a scheduler, not yet listening."""
+    """Create the endpoints for a scheduler's probes, metrics and debug pages. They do not listen yet."""
     return Endpoints(
         alive=scheduler.alive,
         ready=scheduler.ready,
@@ -69,7 +69,7 @@ def endpoints_of(scheduler: Scheduler, clock: Clock, in_force: InForce, log: Log
 
 
 def debug_pages(scheduler: Scheduler, clock: Clock, in_force: InForce) -> dict[str, Page]:
-    """The debug pages by path, for `kruntimes scheduler` and `kruntimes dev`."""
+    """Create the debug pages of `kruntimes scheduler` and `kruntimes dev`, and return them by path."""
     pages: dict[str, Page] = {
         "/queue": queue_page(scheduler, clock),
         "/answer": answer_page(scheduler),
@@ -84,7 +84,10 @@ def debug_pages(scheduler: Scheduler, clock: Clock, in_force: InForce) -> dict[s
 
 
 def queue_page(scheduler: Scheduler, clock: Clock) -> Page:
-    """The queue document. `?namespace=` for one namespace; `?runs=N` lists the first N Runs."""
+    """Create the page that serves the queue document.
+
+    `?namespace=` limits it to one namespace, and `?runs=N` also lists the first N Runs.
+    """
 
     async def page(query: Mapping[str, str]) -> tuple[str, str]:
         namespace = query.get("namespace") or None
@@ -136,7 +139,7 @@ async def _queue(
 
 
 def answer_page(scheduler: Scheduler) -> Page:
-    """The answer document for the Run `?namespace=&run=`, with the options of `kruntimes why`."""
+    """Create the page that explains the Run `?namespace=&run=`. It takes the options of `kruntimes why`."""
 
     async def page(query: Mapping[str, str]) -> tuple[str, str]:
         namespace = query.get("namespace")
@@ -176,7 +179,10 @@ async def _cache_comparison(scheduler: Scheduler) -> tuple[str, str]:
 
 
 def report_page(comparer: DryRunComparer, clock: Clock, *, names: bool = True) -> _TextPage:
-    """The report as a page: a table, or JSON with `?output=json`. names: False leaves only the counts."""
+    """Create the page that shows the report of a dry run as a table, or as JSON with `?output=json`.
+
+    names: whether to show the names of Runs, Pods and namespaces. Without them, only the counts remain.
+    """
 
     def page(query: Mapping[str, str]) -> tuple[str, str]:
         document = dry_run_report(comparer, clock)
@@ -190,7 +196,7 @@ def report_page(comparer: DryRunComparer, clock: Clock, *, names: bool = True) -
 
 
 def report_lines(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:
-    """What was compared in a line or two, and a table of the differences, the most frequent first."""
+    """Yield a summary of what was compared, and then a table of the differences, the most frequent first."""
     yield (
         f"dry run from {document['from']} to {document['to']}: {document['agreed']} agreed,"
         f" {document['differed']} differed, {document['open']} open"
@@ -207,12 +213,12 @@ def report_lines(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:
 
 
 def dry_run_report(comparer: DryRunComparer, clock: Clock) -> dict[str, Any]:
-    """The report up to now, as a document."""
+    """Build the document that reports the dry run up to now."""
     return report_document(comparer.report, comparer.unsent, clock.now().wall)
 
 
 def _without_names(document: Mapping[str, Any]) -> dict[str, Any]:
-    """The report with all its keys, and nothing of a Run, a Pod or a namespace."""
+    """Copy the report without anything that identifies a Run, a Pod or a namespace. All keys remain."""
     groups = [{**one, "last": dict.fromkeys(one["last"], "")} for one in document["differences"]]
     return {**document, "differences": groups, "latest": []}
 
@@ -230,11 +236,11 @@ def _row(one: Mapping[str, Any]) -> tuple[object, ...]:
     )
 
 
-# What decides
+# The current configuration and plugins
 
 
 def decider_pages(in_force: InForce) -> dict[str, _TextPage]:
-    """Pages of the configuration and of the plugins by which Runs are placed now, as documents."""
+    """Create the pages that show the current configuration and its plugins as JSON."""
 
     def configuration(_: object) -> tuple[str, str]:
         now, registry, _profiles = in_force()
@@ -248,5 +254,5 @@ def decider_pages(in_force: InForce) -> dict[str, _TextPage]:
 
 
 def json_page(document: Any) -> tuple[str, str]:
-    """A document as the content of a page."""
+    """Encode a document as JSON, and return the text with its media type."""
     return json.dumps(document, indent=2, default=str) + "\n", "application/json"

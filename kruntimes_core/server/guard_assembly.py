@@ -30,15 +30,22 @@ from kruntimes_core.server.process_setup import allow_descriptors, run_loop, sto
 from kruntimes_core.server.startup import first_defect, log_writer, say_started, try_once
 
 _WEBHOOK_CONNECTIONS = 512
-"""Each request that waits has its own, and `kubectl drain` evicts all Pods of a node at once."""
+"""Each waiting request needs a connection, and `kubectl drain` evicts all Pods of a node at once."""
 _API_CONNECTIONS = 128
-"""Besides the two watches of each namespace. Several namespaces may each use all their `NamespaceTurns`."""
+"""The connections to the API server, not counting the two watches of each namespace.
+
+Several namespaces may each use all their `NamespaceTurns` at the same time.
+"""
 _SILENCE_SECONDS = 120.0
-"""Longer than the 90 s for which Go keeps an idle connection. A request on one that has just closed fails."""
+"""How long a connection to the webhook may be idle before the guard closes it.
+
+This is longer than the 90 s for which Go keeps one, because a request fails if its connection has just
+closed.
+"""
 
 
 def serve_guard(options: GuardOptions, errors: TextIO) -> None:
-    """Run the guard, with its log on `errors`. Raises `InputError` for whatever keeps it from starting."""
+    """Run the guard, with its log on `errors`. Raise `InputError` if it cannot start."""
     clock = SystemClock()
     writer = log_writer(errors)
     try:
@@ -51,6 +58,7 @@ def serve_guard(options: GuardOptions, errors: TextIO) -> None:
 
 
 async def _serve(options: GuardOptions, clock: Clock, log: Log) -> None:
+    """Connect to the API server, open the guard's ports, and serve until a signal arrives."""
     if (address := parse_address(options.webhook_bind_address, "--webhook-bind-address")) is None:
         raise InputError("--webhook-bind-address cannot be switched off: write host:port or :port")
     probes = parse_address(options.health_probe_bind_address, "--health-probe-bind-address")
@@ -99,6 +107,7 @@ async def _until_signal(guard: Guard, log: Log) -> None:
 
 
 def _exposition(guard: Guard, accept: str) -> tuple[bytes, str]:
+    """Encode the guard's metrics for an Accept header, and return them with their content type."""
     registry = CollectorRegistry(auto_describe=False)
     registry.register(guard)
     ProcessCollector(registry=registry)

@@ -1,4 +1,7 @@
-"""What a scheduler and a guard are started with. Apart from the assemblies, which help need not import."""
+"""The options with which a scheduler and a guard are started.
+
+They have a module of their own, so that `--help` need not import the code that assembles these processes.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ class SchedulerOptions:
 
     leader_elect: bool = False
     leader_elect_lease_duration: float = LEASE_SECONDS
-    """In seconds, like the next two fields."""
+    """The duration of the Lease. It is in seconds, like the next two fields."""
     leader_elect_renew_deadline: float = RENEW_DEADLINE_SECONDS
     leader_elect_retry_period: float = RETRY_SECONDS
     lease_namespace: str | None = None
@@ -29,12 +32,12 @@ class SchedulerOptions:
     kubeconfig: str | None = None
     context: str | None = None
     namespaces: tuple[str, ...] = ()
-    """Empty: all namespaces."""
+    """The namespaces to serve. If this is empty, the scheduler serves all of them."""
     verbosity: int = 0
     log_format: str = "text"
     dry_run: bool = False
     output: str | None = None
-    """Form of a dry run's report: `table` or `json`; None for the usual one."""
+    """The format of a dry run's report: `table`, `json`, or None for the default."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -47,7 +47,7 @@ def allow_descriptors(wanted: int) -> None:
 
 
 def require_descriptors(needed: int) -> None:
-    """Raise the limit of open files if it is too low. Raises `InputError` if that is not allowed."""
+    """Increase the limit of open files to at least `needed`. Raise `InputError` if that is not allowed."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft == resource.RLIM_INFINITY or soft >= needed:
         return

@@ -1,4 +1,9 @@
-"""SIGHUP: a scheduler reads its configuration again, and places Runs by it from then on."""
+"""Reloads the scheduler's configuration at SIGHUP.
+
+A thread reads the file and builds new profiles from it, while the old profiles go on placing Runs. If that
+succeeds, the event loop switches to the new profiles. Otherwise it logs the cause and keeps the old ones. A
+reload does not replace code that is already imported, so the log also says which changes need a restart.
+"""
 
 from __future__ import annotations
 
@@ -23,11 +28,11 @@ _AT_ONCE = frozenset({"plugins", "profiles", "allow_no_capacity_filter"})
 """The fields that a reload applies; all others need a restart."""
 _CORE = "kruntimes-core"
 _PAUSE_SECONDS = 0.1
-"""Between two readings of the file, which must be equal."""
+"""The pause between two readings of the file, which must give the same text."""
 
 
 class Reloading:
-    """Reads on a thread beside the loop, so that a plugin that hangs while it is built delays no Run.
+    """Reloads on a separate thread, so that a plugin that hangs while it is built delays no Run.
 
     A hanging constructor is reported after the time limit of a hook, and the last good configuration stays.
     """
@@ -42,9 +47,11 @@ class Reloading:
         build: Callable[[Configuration, PluginRegistry], Profiles],
         log: Log,
     ) -> None:
-        """use: places Runs by these profiles from then on. registry, profiles: of what decides now.
+        """Start from the configuration, registry and profiles that the scheduler uses now.
 
-        path: of the configuration; None for the defaults. build: see `ThreadPluginWorker.build`.
+        use: makes the scheduler place Runs by new profiles.
+        path: the configuration file, or None for the defaults.
+        build: builds the profiles; see `ThreadPluginWorker.build`.
         """
         self.in_force = (started_with, registry, profiles)
         """The configuration by which Runs are placed now, its plugins, and the profiles built from it."""
@@ -57,12 +64,15 @@ class Reloading:
         self._core_version = registry.version_of(_CORE)
 
     def on_hangup(self) -> None:
-        """Reload at each SIGHUP; but a process with a terminal gets one when that closes, and ends."""
+        """Reload at each SIGHUP from now on, unless the process has a terminal.
+
+        A terminal sends SIGHUP when it closes, and the process should then end.
+        """
         if not _has_terminal():
             asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, self.begin)
 
     def begin(self) -> None:
-        """Read the configuration, and use it if it is valid. The log says which."""
+        """Start a reload, unless one is under way. The log reports whether it succeeded."""
         if self._reading:
             self._refused("it is still being read")
             return
@@ -74,6 +84,7 @@ class Reloading:
             self._end(partial(self._refused, _described(error), None))
 
     def _read(self, loop: asyncio.AbstractEventLoop) -> None:
+        """Read the file and build the profiles on the reloading thread, and pass the outcome to the loop."""
         restart_needed = None
         try:
             registry = self.in_force[1].again()
@@ -92,7 +103,7 @@ class Reloading:
         use()
 
     def _configuration(self) -> Configuration:
-        """Raises `InputError`."""
+        """Read the configuration. Raise `InputError` if it is invalid or changes while it is read."""
         if self._path is None:
             return Configuration()
         self._require_readable_again(self._path)
@@ -105,6 +116,7 @@ class Reloading:
         return second
 
     def _require_readable_again(self, path: str) -> None:
+        """Raise `InputError` if the path is something that can be read only once, such as a pipe."""
         with suppress(OSError):  # opening the file reports this
             mode = os.stat(path).st_mode
             if not stat.S_ISREG(mode) and not stat.S_ISDIR(mode):
@@ -113,7 +125,10 @@ class Reloading:
                 )
 
     def _changed_code(self, registry: PluginRegistry) -> str | None:
-        """Packages and files whose version on disk differs from the loaded one: `acme-plugin 1.0 -> 1.1`."""
+        """Describe the packages and files whose version on disk differs from the loaded one.
+
+        Return a text such as `acme-plugin 1.0 -> 1.1`, or None if nothing has changed.
+        """
         changed = {**registry.changed, **registry.changed_files}
         core_version = registry.version_of(_CORE)
         if core_version != self._core_version:
@@ -127,6 +142,7 @@ class Reloading:
         profiles: Profiles,
         restart_needed: str | None,
     ) -> None:
+        """Switch the scheduler to the new profiles, and log which changes still need a restart."""
         self._reload(profiles)
         self.in_force = (configuration, registry, profiles)
         later = ",".join(
@@ -154,7 +170,7 @@ class Reloading:
 
 
 def _described(error: BaseException) -> str:
-    """The message of a user error, or the description and location of a defect."""
+    """Return the message of a user's error. For any other error, describe it and say where it was raised."""
     if isinstance(error, InputError):
         return str(error)
     place = extract_tb(error.__traceback__)[-1]
@@ -162,7 +178,7 @@ def _described(error: BaseException) -> str:
 
 
 def _has_terminal() -> bool:
-    """Whether this process belongs to a terminal, which may go away."""
+    """Return whether this process has a controlling terminal."""
     try:
         os.close(os.open(os.ctermid(), os.O_RDONLY | os.O_NOCTTY))
     except OSError:

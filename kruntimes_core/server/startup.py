@@ -15,7 +15,10 @@ from kruntimes_core.cluster.observability.log_writer import BackgroundWriter
 
 
 def log_writer(errors: TextIO) -> BackgroundWriter | TextIO:
-    """Standard error, written beside the loop. The descriptor is a copy: a plugin may close the original."""
+    """Return a writer for `errors` that does not block the loop, or `errors` itself if it has no descriptor.
+
+    The writer uses a copy of the descriptor, because a plugin may close the original.
+    """
     try:
         return BackgroundWriter(os.dup(errors.fileno()))
     except (OSError, ValueError):  # no descriptor: a stream in memory
@@ -23,9 +26,10 @@ def log_writer(errors: TextIO) -> BackgroundWriter | TextIO:
 
 
 async def try_once(transport: HttpTransport, connection: Connection, clock: Clock, log: Log) -> None:
-    """Raises `InputError` for a wrong certificate, credentials or server; not for an outage.
+    """Try the connection, and raise `InputError` if the certificate, the credentials or the server are wrong.
 
-    The reflectors outlast an outage and show it on /readyz. A crash loop would add up to five minutes to it.
+    An outage is only logged, because the reflectors outlast it and show it on /readyz. A crash loop would add
+    up to five minutes to it.
     """
     try:
         await try_connection(transport, connection, clock, patience_seconds=0)

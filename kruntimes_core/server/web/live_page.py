@@ -1,6 +1,7 @@
-"""The live page: each view as a whole page, and as server-sent events that replace its content.
+"""Serves each view of the live page as a whole page, and as server-sent events that replace its content.
 
-The loop collects immutable values. One thread filters, sorts and renders them.
+The event loop only collects immutable values from the scheduler. A separate thread filters, sorts and renders
+them, so that the loop can go on placing Runs.
 """
 
 from __future__ import annotations
@@ -23,18 +24,18 @@ FULL_RATE_VIEWERS = 5
 
 
 class LivePage:
-    """Shows one scheduler. It has no task and no listener: only a request makes it work."""
+    """The live page of one scheduler. It has no task or listener, and works only during a request."""
 
     def __init__(self, scheduler: Scheduler, clock: Clock) -> None:
         self._scheduler = scheduler
         self._clock = clock
-        # Not the loop's default executor, in which the API client resolves host names.
+        # The loop's default executor must stay free, because the API client resolves host names in it.
         self._renderer = ThreadPoolExecutor(1, "live page")
         self.viewers = 0
         """How many streams of events are open."""
 
     def pages(self) -> dict[str, Page]:
-        """Its debug pages, by path."""
+        """Return the handlers of the views, their event streams and the static files, by path."""
         pages: dict[str, Page] = {f"/ui/static/{name}": partial(_asset, name) for name in ASSETS}
         for kind in VIEWS:
             pages[kind.path] = partial(self._page, kind)
@@ -49,6 +50,7 @@ class LivePage:
         return self._updates(kind(self._scheduler, query)), "text/event-stream"
 
     async def _updates(self, view: View) -> AsyncGenerator[str, None]:
+        """Yield the view as a server-sent event at regular intervals, until the scheduler stops."""
         self.viewers += 1
         try:
             yield "retry: 1000\n\n"
@@ -61,6 +63,7 @@ class LivePage:
             self.viewers -= 1
 
     async def _html(self, view: View, template: str, **more: object) -> str:
+        """Read the scheduler's state on the loop, and render the template on the rendering thread."""
         scheduler = self._scheduler
         now = self._clock.now()
         content = await view.read(now)

@@ -33,14 +33,14 @@ from kruntimes_core.model.snapshot import Pods
 T = TypeVar("T")
 Values = dict[str, object]
 ROWS = 50
-"""On one page of a table."""
+"""The number of rows on one page of a table."""
 _ANSWER_SECONDS = 5.0
 _ANSWER_SECONDS_A_POD = 0.01
 _URGENCY: Mapping[str, float] = {"unavailable": 2, "drained": 1}
 
 
 class Rows(Generic[T]):
-    """One page of a table. A page past the end is the last one: a table shrinks while it is open."""
+    """One page of a table. A number past the end gives the last page, because an open table may shrink."""
 
     def __init__(self, rows: Sequence[T], page: int) -> None:
         self.total = len(rows)
@@ -54,7 +54,7 @@ class View(ABC):
     """One view with the filters of its address, for one request or one stream of events."""
 
     name: ClassVar[str]
-    """Also the name of its template."""
+    """The name of the view, and of its template."""
     path: ClassVar[str]
     title: ClassVar[str]
     fields: ClassVar[Mapping[str, str]] = {"namespace": "Namespace", "runtime": "Runtime", "search": "Search"}
@@ -63,7 +63,7 @@ class View(ABC):
     """The other filters, with their values."""
 
     def __init__(self, scheduler: Scheduler, query: Mapping[str, str]) -> None:
-        """Raises `InputError` for a value that a filter does not have."""
+        """Read the filters and the page number from a query. Raise `InputError` for an unknown choice."""
         self._scheduler = scheduler
         self.filters = {name: query.get(name, "").strip() for name in (*self.fields, *self.choices)}
         for name, values in self.choices.items():
@@ -74,16 +74,17 @@ class View(ABC):
 
     @abstractmethod
     async def read(self, now: Now) -> Callable[[], Values]:
-        """Read the scheduler, on its loop. Returns a thread-safe function that gives the template values."""
+        """Read the scheduler on its loop, and return a thread-safe function for the template's values."""
 
     def _wants(self, name: str, value: str | None) -> bool:
+        """Return whether the filter `name` is empty or equal to `value`."""
         return self.filters[name] in ("", value)
 
     def _in_scope(self, namespace: str, runtime: str) -> bool:
         return self._wants("namespace", namespace) and self._wants("runtime", runtime)
 
     def _found(self, rows: Iterable[T], texts: Callable[[T], Iterable[str | None]]) -> list[T]:
-        """The rows that have the searched text in one of their `texts`, ignoring case."""
+        """Return the rows that have the search term in one of their `texts`, ignoring case."""
         search = self.filters["search"].lower()
         return [row for row in rows if not search or search in "\n".join(filter(None, texts(row))).lower()]
 
@@ -97,7 +98,7 @@ class WaitingView(View):
     choices: ClassVar = {"tier": (*Tier, "none"), "sort": ("size", "age"), "rows": ("groups",)}
 
     async def read(self, now: Now) -> Callable[[], Values]:
-        """See `View`."""
+        """Read the rows of the queue, the missing Pods, and the holds, shares and limits."""
         groups = await self._scheduler.read_pending_groups(namespace=self.filters["namespace"] or None) or []
         missing = [
             one
@@ -159,7 +160,7 @@ class PodsView(View):
     choices: ClassVar = {"state": ("unavailable", "full", "busy", "idle", "drained"), "sort": ("load",)}
 
     async def read(self, now: Now) -> Callable[[], Values]:
-        """See `View`."""
+        """Read the Pods and their allocations from the cache."""
         cache = self._scheduler.engine.cache
         return partial(self._values, cache.runtimes(), cache.pods.lookup(now), cache.all_allocations())
 
@@ -171,7 +172,8 @@ class PodsView(View):
     ) -> Values:
         pods = (pod for key in sorted(runtimes) if self._in_scope(*key) for pod in _by_name(runtimes[key]))
         found = self._found(pods, lambda pod: (pod.name, pod.node, pod.unavailable))
-        # Lists of plain values: an object for each of 5,000 Pods would set off the garbage collector.
+        # These lists have plain values, as an object for each of 5,000 Pods would set off the garbage
+        # collector.
         loads = _loads(found)
         states = list(map(_state, found, loads))
         wanted = [place for place, state in enumerate(states) if self.filters["state"] in ("", state)]
@@ -198,7 +200,10 @@ def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, allocations: Iterab
 
 
 def _loads(pods: Iterable[RuntimePod]) -> list[float]:
-    """For each Pod, the used share of its fullest resource. Requests are whole, so 8 of 8.5 is full."""
+    """Compute the load of each Pod, which is the used share of its fullest resource.
+
+    Requests are whole numbers, so a Pod that uses 8 of 8.5 is full.
+    """
     loads = []
     capacity = None
     offered = {}
@@ -221,12 +226,12 @@ def _state(pod: RuntimePod, load: float) -> str:
 
 
 def _resources(pod: RuntimePod) -> list[str]:
-    """Those that the Pod offers; first `runs`, which every Pod has."""
+    """List the resources that the Pod offers, starting with `runs`, which every Pod has."""
     return sorted(pod.capacity, key=lambda resource: (resource != "runs", resource))
 
 
 def _by_name(pods: Pods) -> list[RuntimePod]:
-    """Shorter names first, so that `py-2` comes before `py-10`."""
+    """Sort the Pods by name, with shorter names first, so that `py-2` comes before `py-10`."""
     return [pods[name] for name in sorted(sorted(pods), key=len)]
 
 
@@ -239,7 +244,7 @@ class DecisionsView(View):
     choices: ClassVar = {"outcome": tuple(Outcome)}
 
     async def read(self, now: Now) -> Callable[[], Values]:
-        """See `View`."""
+        """Read the decisions of the journal, with their times."""
         return partial(self._values, self._scheduler.engine.journal.with_times())
 
     def _values(self, journal: Sequence[tuple[Decision, datetime | None]]) -> Values:
@@ -262,7 +267,7 @@ class DecisionsView(View):
 
 
 class RunView(View):
-    """The answer document of one Run."""
+    """The explanation of one Run, as `kruntimes why` gives it."""
 
     name = "run"
     path = "/ui/run"
@@ -270,14 +275,17 @@ class RunView(View):
     fields: ClassVar = {"namespace": "Namespace", "run": "Run", "pod": "Details of Pod"}
 
     def __init__(self, scheduler: Scheduler, query: Mapping[str, str]) -> None:
-        """The filter `run` may be `NAMESPACE/NAME`."""
+        """Read the filters from a query, in which `run` may have the form `NAMESPACE/NAME`."""
         super().__init__(scheduler, query)
         if "/" in self.filters["run"]:
             self.filters["namespace"], self.filters["run"] = self.filters["run"].split("/", 1)
         self._last: tuple[object, float, Values] | None = None
 
     async def read(self, now: Now) -> Callable[[], Values]:
-        """See `View`. An answer calls plugins, so a stream keeps it for a while unless the Run changes."""
+        """Find the Run and explain it.
+
+        An explanation calls plugins, so a stream of events reuses it for a while, unless the Run changes.
+        """
         if not self._scheduler.deciding:
             return lambda: {"answer": None, "problem": "Only the scheduler that decides can explain a Run."}
         name = self.filters["run"]
@@ -290,19 +298,22 @@ class RunView(View):
             answer, problem = await self._answer(list(entries), name)
             values: Values = {"namespaces": list(entries), "answer": answer, "problem": problem}
             pods = answer["pods"] if answer else 0
-            # From the end of the answer: a slow one must not be due again at once.
+            # The time counts from the end of the explanation, so that a slow one is not due again at once.
             self._last = state, loop.time() + _ANSWER_SECONDS + pods * _ANSWER_SECONDS_A_POD, values
         return self._last[2].copy
 
     async def _namespaces(self) -> list[str]:
-        """Those with Runtime Pods, Pending Runs or recent decisions."""
+        """List the namespaces that have Runtime Pods, Pending Runs or recent decisions."""
         engine = self._scheduler.engine
         found = {namespace for namespace, _ in engine.cache.runtimes()}
         found.update(group.namespace for group in await self._scheduler.read_pending_groups() or ())
         return sorted(found.union(made.run.namespace for made in engine.journal.latest))
 
     async def _answer(self, namespaces: list[str], name: str) -> tuple[AnswerDocument | None, str]:
-        """Return the answer if exactly one namespace has the Run, and a message if the input is bad."""
+        """Explain the Run if exactly one namespace has it, and set the filter to that namespace.
+
+        Return the explanation or None, and a message that is empty unless the input is bad.
+        """
         if len(namespaces) != 1:
             return None, ""
         self.filters["namespace"] = namespaces[0]
