@@ -25,7 +25,9 @@ else:
 
         if name != "__all__" and name not in public.__all__:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        value = globals()[name] = getattr(public, name)
+        value = getattr(public, name)
+        # Python finds the name in the module from now on, and does not call this function for it again.
+        globals()[name] = value
         return value
 
     def __dir__() -> list[str]:

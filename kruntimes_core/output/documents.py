@@ -17,8 +17,8 @@ except ImportError:  # pragma: no cover - depends on how PyYAML was built
 from kruntimes_core.output.screen import write_output
 
 # Text that other readers of YAML (Go's among them) take for a number or a truth value, and PyYAML does not.
-_MISREAD = re.compile(r"[-+]?\.?[0-9][0-9_.]*([eE][-+]?[0-9]+)?|0[xob][0-9a-fA-F_]+|[yYnN]")
-_STRING = "tag:yaml.org,2002:str"
+_NEEDS_QUOTES = re.compile(r"[-+]?\.?[0-9][0-9_.]*([eE][-+]?[0-9]+)?|0[xob][0-9a-fA-F_]+|[yYnN]")
+_STRING_TAG = "tag:yaml.org,2002:str"
 
 
 class _Dumper(BaseDumper):
@@ -29,13 +29,15 @@ class _Dumper(BaseDumper):
         return True
 
 
-def _text(dumper: _Dumper, text: str) -> yaml.ScalarNode:
+def _represent_string(dumper: _Dumper, text: str) -> yaml.ScalarNode:
     """Represent a string in YAML, in quotes if another reader could take it for a number or a truth value."""
-    whole = text if text.isascii() else _encoded(text).decode()
-    return dumper.represent_scalar(_STRING, whole, style="'" if _MISREAD.fullmatch(whole) else None)
+    encodable = text if text.isascii() else _encoded(text).decode()
+    return dumper.represent_scalar(
+        _STRING_TAG, encodable, style="'" if _NEEDS_QUOTES.fullmatch(encodable) else None
+    )
 
 
-_Dumper.add_representer(str, _text)
+_Dumper.add_representer(str, _represent_string)
 
 
 def write_json(document: Mapping[str, Any]) -> None:
@@ -56,7 +58,9 @@ def _yaml(value: Any) -> str:
 def stream_json(document: Mapping[str, Any]) -> None:
     """Write a document as `write_json` does. Its last value is an iterable, which is written item by item."""
     *head, (key, items) = document.items()
-    _write(json.dumps(dict(head), indent=2, ensure_ascii=False)[: -len("\n}")] + f',\n  "{key}": [', end="")
+    # The closing brace is cut off, so that the last key can follow.
+    opening = json.dumps(dict(head), indent=2, ensure_ascii=False)[: -len("\n}")]
+    _write(opening + f',\n  "{key}": [', end="")
     separator = ""
     for item in items:
         text = json.dumps(item, indent=2, ensure_ascii=False)

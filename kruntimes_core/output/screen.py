@@ -22,12 +22,13 @@ from kruntimes_core.output.text import printable
 if TYPE_CHECKING:
     from rich.progress import Progress
 
-_GONE = select.POLLERR | select.POLLHUP | select.POLLNVAL
+_CLOSED_EVENTS = select.POLLERR | select.POLLHUP | select.POLLNVAL
 # A pipe without a reader gives EPIPE. A closed terminal gives EIO, but so does a broken disk.
 _CAN_MEAN_NO_READER = (errno.EPIPE, errno.EIO)
 _SECONDS_WITHOUT_BAR = 1.0
-_USUAL_COLUMNS = 80
-OWN_OUTPUT, OWN_ERRORS = "kruntimes.own_output", "kruntimes.own_errors"
+_DEFAULT_COLUMNS = 80
+OWN_OUTPUT = "kruntimes.own_output"
+OWN_ERRORS = "kruntimes.own_errors"
 """Where click's context keeps the command's streams, while those in `sys` belong to plugins."""
 
 
@@ -56,15 +57,15 @@ def standard_output() -> Screen:
 
 def own_output() -> TextIO:
     """Return the command's standard output. While plugins may be called, `sys.stdout` belongs to them."""
-    return _kept(OWN_OUTPUT) or sys.stdout
+    return _stream_in_context(OWN_OUTPUT) or sys.stdout
 
 
 def own_errors() -> TextIO:
     """Return the command's standard error. While plugins may be called, `sys.stderr` belongs to them."""
-    return _kept(OWN_ERRORS) or sys.stderr
+    return _stream_in_context(OWN_ERRORS) or sys.stderr
 
 
-def _kept(key: str) -> TextIO | None:
+def _stream_in_context(key: str) -> TextIO | None:
     context = click.get_current_context(silent=True)
     return context.meta.get(key) if context is not None else None
 
@@ -88,12 +89,13 @@ def _columns() -> int:
 
     The width is that of the command's own stream, because descriptor 1 may be redirected (see `start`).
     """
-    if columns := size_in_environment("COLUMNS"):
+    columns = size_in_environment("COLUMNS")
+    if columns:
         return columns
     try:
-        return os.get_terminal_size(own_output().fileno()).columns or _USUAL_COLUMNS
+        return os.get_terminal_size(own_output().fileno()).columns or _DEFAULT_COLUMNS
     except (OSError, ValueError):
-        return _USUAL_COLUMNS
+        return _DEFAULT_COLUMNS
 
 
 def print_lines(lines: Iterable[str], screen: Screen) -> None:
@@ -129,7 +131,7 @@ def has_no_reader(out: IO[str]) -> bool:
         return False
     poll = select.poll()
     poll.register(descriptor, 0)
-    return any(events & _GONE for _, events in poll.poll(0))
+    return any(events & _CLOSED_EVENTS for _, events in poll.poll(0))
 
 
 def lost_its_reader(error: OSError, streams: Iterable[IO[str]]) -> bool:
@@ -171,8 +173,8 @@ class Terminal:
 def own_terminal() -> Terminal:
     """Return the `Terminal` of the running command, creating it on first use."""
     context = click.get_current_context(silent=True)
-    kept: dict[str, Terminal] = context.meta if context is not None else {}
-    return kept.setdefault("kruntimes.terminal", Terminal())
+    meta: dict[str, Terminal] = context.meta if context is not None else {}
+    return meta.setdefault("kruntimes.terminal", Terminal())
 
 
 def follow(counts: Iterable[int], description: str, total: int | None = None) -> None:
@@ -207,7 +209,7 @@ class LateBar:
         self._description = description
         self._total = total
         self._count = 0
-        self._drawn: Progress | None = None
+        self._progress: Progress | None = None
         self._erased = False
         # The lock keeps drawing and erasing apart, so that no bar appears after the work has ended.
         self._lock = Lock()
@@ -222,20 +224,22 @@ class LateBar:
             from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 
             columns = (TextColumn("{task.description}"), BarColumn(), TextColumn("{task.completed:.0f}"))
-            drawn = Progress(*columns, TimeElapsedColumn(), console=Console(file=self._out), transient=True)
-            drawn.add_task(self._description, total=self._total, completed=self._count)
-            drawn.start()
-            self._drawn = drawn
+            progress = Progress(
+                *columns, TimeElapsedColumn(), console=Console(file=self._out), transient=True
+            )
+            progress.add_task(self._description, total=self._total, completed=self._count)
+            progress.start()
+            self._progress = progress
 
     def advance(self, count: int) -> None:
         """Note how much is done."""
         self._count = count
-        if self._drawn:
-            self._drawn.update(self._drawn.task_ids[0], completed=count)
+        if self._progress:
+            self._progress.update(self._progress.task_ids[0], completed=count)
 
     def erase(self) -> None:
         """Take the bar away for good."""
         with self._lock:
-            if self._drawn and not self._erased:
-                self._drawn.stop()
+            if self._progress and not self._erased:
+                self._progress.stop()
             self._erased = True

@@ -12,9 +12,9 @@ from kruntimes_core.output.text import printable, width, wrapped
 
 NONE = "<none>"
 _GAP = "   "
-_BELOW = "  "
+_BELOW_INDENT = "  "
 # Text wrapped to fewer columns than this is hard to read.
-_LEAST_COLUMNS = 20
+_MIN_WRAP_COLUMNS = 20
 
 
 Colours = Mapping[str, Mapping[str, str]]
@@ -45,11 +45,11 @@ def table(
         for index, texts in enumerate(zip(headings, *cells, strict=True))
     ]
     available = sys.maxsize if screen.columns is None else screen.columns - len(indent)
-    beside = _fitting(columns, [headings, *cells], available, keep)
+    beside = _columns_that_fit(columns, [headings, *cells], available, keep)
     below = [column for column in columns if column not in beside]
     yield from (indent + line for line in _side_by_side(headings, beside, available, screen))
     for row in cells:
-        lines = (*_side_by_side(row, beside, available, screen), *_below(row, below, available))
+        lines = (*_side_by_side(row, beside, available, screen), *_lines_below(row, below, available))
         yield from (indent + line for line in lines)
 
 
@@ -65,7 +65,7 @@ def _cell(value: object) -> str:
     return NONE if value is None or value == "" else printable(str(value))
 
 
-def _fitting(
+def _columns_that_fit(
     columns: Sequence[_Column], rows: Sequence[Sequence[str]], available: int, keep: Sequence[str]
 ) -> list[_Column]:
     """Return the columns that stay side by side. The first one identifies the row, and always stays."""
@@ -79,7 +79,7 @@ def _fits(last: _Column, rows: Sequence[Sequence[str]], available: int) -> bool:
     """Return whether the last column fits in the available width, as it is or wrapped between words."""
     words = (word for row in rows for word in row[last.index].split(" "))
     return last.width <= available or (
-        available >= _LEAST_COLUMNS and all(width(word) <= available for word in words)
+        available >= _MIN_WRAP_COLUMNS and all(width(word) <= available for word in words)
     )
 
 
@@ -101,12 +101,12 @@ def _side_by_side(
     return [_GAP.join(padded).rstrip(" "), *(" " * start + line for line in more)]
 
 
-def _below(row: Sequence[str], columns: Sequence[_Column], available: int) -> Iterator[str]:
+def _lines_below(row: Sequence[str], columns: Sequence[_Column], available: int) -> Iterator[str]:
     """Yield the `heading: value` lines for the columns that have moved below a row, skipping empty cells."""
     for column in columns:
         if row[column.index] != NONE:
             first, *more = wrapped(
-                f"{column.heading.lower()}: {row[column.index]}", available - 2 * len(_BELOW)
+                f"{column.heading.lower()}: {row[column.index]}", available - 2 * len(_BELOW_INDENT)
             )
-            yield _BELOW + first
-            yield from (2 * _BELOW + line for line in more)
+            yield _BELOW_INDENT + first
+            yield from (2 * _BELOW_INDENT + line for line in more)

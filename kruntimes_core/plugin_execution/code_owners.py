@@ -25,47 +25,53 @@ class PluginOwners:
         from kruntimes_core.framework.plugin_registry.bundled import with_bundled
         from kruntimes_core.framework.plugin_registry.discovery import discover
 
-        self._claims: dict[str, list[DiscoveredPlugin]] = {}
-        for claim in with_bundled(discover()):
-            if claim.entry_point is not None and claim.shadowed_by is None:
-                self._claims.setdefault(package_of(claim.entry_point.module), []).append(claim)
+        self._plugins_by_package: dict[str, list[DiscoveredPlugin]] = {}
+        for plugin in with_bundled(discover()):
+            if plugin.entry_point is not None and plugin.shadowed_by is None:
+                self._plugins_by_package.setdefault(package_of(plugin.entry_point.module), []).append(plugin)
 
-    def place(self, stack: Iterable[Function]) -> str | None:
+    def location(self, stack: Iterable[Function]) -> str | None:
         """Describe the innermost function on the stack that belongs to a plugin.
 
         Without one, describe the outermost function that belongs to neither the standard library nor the
         scheduler. Return None if there is no such function either.
         """
-        others = None
+        outermost = None
         for module, function in stack:
-            if named := self._named(module, function):
-                return named
+            description = self._describe(module, function)
+            if description:
+                return description
             if package_of(module) not in sys.stdlib_module_names | {CORE_PACKAGE}:
-                others = f"{module}.{function}"
-        return others
+                outermost = f"{module}.{function}"
+        return outermost
 
     def plugin_function(self, stack: Iterable[Function]) -> str | None:
         """Describe the innermost function that belongs to a plugin, or return None if there is none."""
-        return next(filter(None, (self._named(module, function) for module, function in stack)), None)
+        return next(filter(None, (self._describe(module, function) for module, function in stack)), None)
 
-    def _named(self, module: str, function: str) -> str | None:
+    def _describe(self, module: str, function: str) -> str | None:
         """Describe a function with its plugin, or return None if it belongs to no plugin.
 
         If its module has no entry point, all imported plugins of its package are listed.
         """
-        if file := getattr(sys.modules.get(module), "__dict__", {}).get("__plugin_file__"):
+        file = getattr(sys.modules.get(module), "__dict__", {}).get("__plugin_file__")
+        if file:
             return f"{function} (plugin {file.name} of {file.file})"
-        claims = [
-            claim
-            for claim in self._claims.get(package_of(module), ())
-            if claim.entry_point is not None and claim.entry_point.module in sys.modules
+        candidates = [
+            plugin
+            for plugin in self._plugins_by_package.get(package_of(module), ())
+            if plugin.entry_point is not None and plugin.entry_point.module in sys.modules
         ]
-        if not claims:
+        if not candidates:
             return None
-        exact = [one for one in claims if one.entry_point is not None and one.entry_point.module == module]
+        exact = [
+            plugin
+            for plugin in candidates
+            if plugin.entry_point is not None and plugin.entry_point.module == module
+        ]
         owners: dict[str, list[str]] = {}
-        for claim in exact or claims:
-            owners.setdefault(f"{claim.distribution} {claim.version}", []).append(claim.name)
+        for plugin in exact or candidates:
+            owners.setdefault(f"{plugin.distribution} {plugin.version}", []).append(plugin.name)
         plugins = " or ".join(f"{', '.join(names)} of {owner}" for owner, names in owners.items())
         return f"{module}.{function} (plugin {plugins})"
 

@@ -21,12 +21,12 @@ from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS, LOAD_LIMIT_SEC
 
 T = TypeVar("T")
 
-_LOOKS = 20
+_CHECKS_PER_LIMIT = 20
 """How often the watchdog checks a call within its limit. It counts checks rather than seconds, so time that
 the process spends stopped does not count. Nor does the time in which other processes keep the call from
 running: a busy machine must not make a sound plugin fail.
 """
-_LOOKS_IN_SILENCE = 12
+_CHECKS_UNTIL_SLOW_LOAD = 12
 """After this many checks, which take 3 seconds, a plugin that is still loading is reported."""
 
 SlowLoad = Callable[[LoadingStep, float], None]
@@ -65,13 +65,13 @@ def call_on(thread: PluginThread, action: Callable[[], T], current: CurrentCall,
             ended.put(None)
 
     thread.execute(job)
-    error = _end_of_job(thread, ended, current, limits)
+    error = _wait_for_job(thread, ended, current, limits)
     if error is not None:
         raise error
     return results[0]
 
 
-def _end_of_job(
+def _wait_for_job(
     thread: PluginThread,
     ended: SimpleQueue[BaseException | None],
     current: CurrentCall,
@@ -81,34 +81,37 @@ def _end_of_job(
 
     The time limit applies to each `CurrentCall.call`, and not to the whole job.
     """
-    seen: tuple[int, LoadingStep | None] = (-1, None)
-    looks = 0
+    previous_call: tuple[int, LoadingStep | None] = (-1, None)
+    checks = 0
     began = 0.0
     while True:
         try:
-            return ended.get(timeout=limits.call_seconds / _LOOKS)
+            return ended.get(timeout=limits.call_seconds / _CHECKS_PER_LIMIT)
         except Empty:
-            number, loading, calling = current.number, current.loading, current.calling
-        looks = looks + 1 if calling and (number, loading) == seen else 0
-        seen = number, loading
+            number = current.number
+            loading = current.loading
+            calling = current.calling
+        # The count starts again whenever the thread has moved on to another call or step of loading.
+        checks = checks + 1 if calling and (number, loading) == previous_call else 0
+        previous_call = number, loading
         limit_seconds = limits.call_seconds if loading is None else limits.load_seconds
-        if loading and limits.slow_load and looks == _LOOKS_IN_SILENCE and not thread.in_debugger:
+        if loading and limits.slow_load and checks == _CHECKS_UNTIL_SLOW_LOAD and not thread.in_debugger:
             limits.slow_load(loading, limit_seconds)
         # This clock stands still while the thread waits for a processor.
         now = time.monotonic() - thread.seconds_without_cpu
-        if not looks:
+        if not checks:
             began = now
         if now - began >= limit_seconds * HURRY_SHARE:
             current.hurried = True
-        if looks <= _LOOKS * LATE_SHARE or now - began <= limit_seconds * LATE_SHARE:
+        if checks <= _CHECKS_PER_LIMIT * LATE_SHARE or now - began <= limit_seconds * LATE_SHARE:
             current.note_progress(limit_seconds)
-        if looks >= _LOOKS * limit_seconds / limits.call_seconds and now - began >= limit_seconds:
+        if checks >= _CHECKS_PER_LIMIT * limit_seconds / limits.call_seconds and now - began >= limit_seconds:
             if not thread.in_debugger:
-                _give_up(thread, current, limit_seconds, limits.load_advice if loading else "")
-            looks = 0
+                _abandon_call(thread, current, limit_seconds, limits.load_advice if loading else "")
+            checks = 0
 
 
-def _give_up(thread: PluginThread, current: CurrentCall, limit_seconds: float, advice: str) -> NoReturn:
+def _abandon_call(thread: PluginThread, current: CurrentCall, limit_seconds: float, advice: str) -> NoReturn:
     error = overdue(thread, current, limit_seconds)
     thread.interrupt()
     thread.retire()
@@ -146,8 +149,9 @@ class AttendedCalls:
 
     def values(self, values: Iterator[T]) -> Iterator[T]:
         """Iterate over `values`, computing each on the plugin thread. Errors are raised as in `call`."""
-        while made := self.call(lambda: tuple(islice(values, 1))):
-            yield made[0]
+        # Each batch has one value, and an empty batch marks the end.
+        while batch := self.call(lambda: tuple(islice(values, 1))):
+            yield batch[0]
 
     def close(self) -> None:
         """Let the thread end as soon as it can. No call may follow."""

@@ -34,36 +34,37 @@ def failure(culprit: Culprit | None, problem: str) -> PluginError:
     """Return the error that blames the culprit, or the scheduler itself if no plugin's code was running."""
     if culprit is None:
         return PluginError("PluginWorker", f"kruntimes-core {__version__}", "plan", problem)
-    return culprit[0].error(culprit[1], problem)
+    plugin, hook = culprit
+    return plugin.error(hook, problem)
 
 
 def culprit_in_frame(frame: FrameType | None, plugins: Sequence[ActivePlugin]) -> Culprit | None:
     """Find the plugin and the hook that a thread is running, given the thread's innermost frame."""
-    return _culprit((entry.f_code for entry, _ in traceback.walk_stack(frame)), plugins)
+    return _find_culprit((entry.f_code for entry, _ in traceback.walk_stack(frame)), plugins)
 
 
 def culprit_in_error(error: BaseException, plugins: Sequence[ActivePlugin]) -> Culprit | None:
     """Find the plugin and the hook whose code appears in an exception's traceback."""
-    return _culprit((entry.f_code for entry, _ in traceback.walk_tb(error.__traceback__)), plugins)
+    return _find_culprit((entry.f_code for entry, _ in traceback.walk_tb(error.__traceback__)), plugins)
 
 
-def _culprit(codes: Iterable[CodeType], plugins: Sequence[ActivePlugin]) -> Culprit | None:
+def _find_culprit(codes: Iterable[CodeType], plugins: Sequence[ActivePlugin]) -> Culprit | None:
     """Find the first of `codes` that belongs to exactly one hook, and return that plugin and hook."""
     owners: dict[CodeType, set[tuple[int, str]]] = {}
-    for place, plugin in enumerate(plugins):
+    for index, plugin in enumerate(plugins):
         for name, hook in plugin.hooks.items():
-            for code in _codes(hook.function):
-                owners.setdefault(code, set()).add((place, name))
+            for code in _code_objects(hook.function):
+                owners.setdefault(code, set()).add((index, name))
     # The code of a shared decorator belongs to all plugins that use it, and identifies none of them.
-    named = (owners[code] for code in codes if len(owners.get(code, ())) == 1)
-    found = next(named, None)
+    sole_owners = (owners[code] for code in codes if len(owners.get(code, ())) == 1)
+    found = next(sole_owners, None)
     if found is None:
         return None
-    ((place, name),) = found
-    return plugins[place], name
+    ((index, name),) = found
+    return plugins[index], name
 
 
-def _codes(function: Callable[..., Any] | None) -> Iterator[CodeType]:
+def _code_objects(function: Callable[..., Any] | None) -> Iterator[CodeType]:
     """Yield the code object of a function, and those of the functions that it wraps."""
     while function is not None:
         code = getattr(function, "__code__", None)

@@ -43,26 +43,26 @@ class Breakpoints:
 
         Without a terminal, only warn, because a forgotten breakpoint must not delay Runs.
         """
-        place = f"{frame.f_code.co_filename}:{frame.f_lineno}"
+        location = f"{frame.f_code.co_filename}:{frame.f_lineno}"
         if self._debugger is not None:
             self._debugger.enter(frame)
-        elif place not in self._skipped:
-            self._skipped.add(place)
-            logging.getLogger("breakpoint").warning("skipped at %s: there is no terminal", place)
+        elif location not in self._skipped:
+            self._skipped.add(location)
+            logging.getLogger("breakpoint").warning("skipped at %s: there is no terminal", location)
 
 
 class PluginDebugger(pdb.Pdb):
     """Owns the terminal and the streams of `sys` from a breakpoint until `continue`."""
 
-    def __init__(self, terminal: Terminal, keys: TextIO, screen: TextIO) -> None:
+    def __init__(self, terminal: Terminal, keyboard: TextIO, screen: TextIO) -> None:
         # Signals belong to the command. Using `input` gives the prompt readline's history.
-        super().__init__(stdin=keys, stdout=screen, nosigint=True)
+        super().__init__(stdin=keyboard, stdout=screen, nosigint=True)
         self.use_rawinput = True
         self._terminal = terminal
-        self._lent: ExitStack | None = None
+        self._undo_takeover: ExitStack | None = None
         self._quit = False
-        self._prompt = Lock()
-        self._stopped: Thread | None = None
+        self._prompt_lock = Lock()
+        self._prompt_owner: Thread | None = None
         """The thread that has the prompt. Those of other profiles wait for it at their breakpoints."""
 
     def enter(self, frame: FrameType) -> None:
@@ -95,13 +95,13 @@ class PluginDebugger(pdb.Pdb):
     def set_continue(self) -> None:
         """Resume the plugin, give the terminal back, and let the next thread have the prompt."""
         super().set_continue()
-        lent = self._lent
-        self._lent = None
-        if lent is not None:
-            lent.close()
-        if self._stopped is current_thread():
-            self._stopped = None
-            self._prompt.release()
+        undo = self._undo_takeover
+        self._undo_takeover = None
+        if undo is not None:
+            undo.close()
+        if self._prompt_owner is current_thread():
+            self._prompt_owner = None
+            self._prompt_lock.release()
 
     def set_quit(self) -> None:
         """End the command as Ctrl-C does."""
@@ -110,20 +110,22 @@ class PluginDebugger(pdb.Pdb):
 
     def _take_prompt(self) -> None:
         """Wait until no other thread has the prompt, and then take the terminal."""
-        if self._stopped is not current_thread():
+        if self._prompt_owner is not current_thread():
             lift_time_limit()
-            self._prompt.acquire()
-            self._stopped = current_thread()
+            self._prompt_lock.acquire()
+            self._prompt_owner = current_thread()
         self._take_terminal()
 
     def _take_terminal(self) -> None:
         """Lift the time limit, stop the command from drawing, and give `sys` the terminal's streams."""
         lift_time_limit()
-        if self._lent is None:
-            self._lent = ExitStack()
+        if self._undo_takeover is None:
+            self._undo_takeover = ExitStack()
             self._terminal.lend()
-            self._lent.callback(self._terminal.take_back)
-            self._lent.callback(vars(sys).update, stdin=sys.stdin, stdout=sys.stdout, stderr=sys.stderr)
+            self._undo_takeover.callback(self._terminal.take_back)
+            self._undo_takeover.callback(
+                vars(sys).update, stdin=sys.stdin, stdout=sys.stdout, stderr=sys.stderr
+            )
             vars(sys).update(stdin=self.stdin, stdout=self.stdout, stderr=self.stdout)
 
 
@@ -155,18 +157,18 @@ def _terminal_streams() -> tuple[TextIO, TextIO] | None:
 
     This works even if the standard streams are redirected, as when manifests come through a pipe.
     """
-    keys = _INPUT
+    keyboard = _INPUT
     screen = _OUTPUT
-    if not (os.isatty(keys) and os.isatty(screen)):
+    if not (os.isatty(keyboard) and os.isatty(screen)):
         try:
-            keys = screen = os.open(os.ctermid(), os.O_RDWR | os.O_NOCTTY)
+            keyboard = screen = os.open(os.ctermid(), os.O_RDWR | os.O_NOCTTY)
         except OSError:
             return None
     # After Ctrl-C at the prompt, the process ends while readline has the echo switched off.
-    atexit.register(_restore, keys, termios.tcgetattr(keys))
-    return open(keys, closefd=False), open(screen, "w", 1, errors="backslashreplace", closefd=False)
+    atexit.register(_restore_terminal, keyboard, termios.tcgetattr(keyboard))
+    return open(keyboard, closefd=False), open(screen, "w", 1, errors="backslashreplace", closefd=False)
 
 
-def _restore(descriptor: int, modes: list[Any]) -> None:
+def _restore_terminal(descriptor: int, modes: list[Any]) -> None:
     with suppress(termios.error):  # the terminal is gone
         termios.tcsetattr(descriptor, termios.TCSANOW, modes)

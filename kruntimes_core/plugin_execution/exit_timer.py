@@ -33,13 +33,14 @@ class ExitTimer:
         # Before glibc 2.34, the timers were in a separate library.
         self._library = libc if hasattr(libc, "timer_create") else ctypes.CDLL("librt.so.1")
         self._id = ctypes.c_void_p()
-        leave = ctypes.cast(libc["_exit"], ctypes.c_void_p)
-        event = _TimerEvent(argument=code, notify=_SIGEV_THREAD, function=leave)
+        exit_function = ctypes.cast(libc["_exit"], ctypes.c_void_p)
+        event = _TimerEvent(argument=code, notify=_SIGEV_THREAD, function=exit_function)
         # A `struct itimerspec`: seconds and nanoseconds of the interval, then of the first expiry.
-        once = (ctypes.c_long * 4)(0, 0, seconds, 0)
-        if self._library.timer_create(
-            time.CLOCK_MONOTONIC, ctypes.byref(event), ctypes.byref(self._id)
-        ) or self._library.timer_settime(self._id, 0, once, None):
+        expiry = (ctypes.c_long * 4)(0, 0, seconds, 0)
+        failed = self._library.timer_create(time.CLOCK_MONOTONIC, ctypes.byref(event), ctypes.byref(self._id))
+        if not failed:
+            failed = self._library.timer_settime(self._id, 0, expiry, None)
+        if failed:
             raise OSError("the timer cannot be started")
 
     def cancel(self) -> None:

@@ -8,7 +8,7 @@ import os
 import signal
 import threading
 
-_HANDLED = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR2)
+_HANDLED_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR2)
 
 
 class ForkSignals:
@@ -16,7 +16,7 @@ class ForkSignals:
 
     def __init__(self) -> None:
         self._in_scheduler = True
-        self._thread = threading.local()
+        self._per_thread = threading.local()
 
     def install(self) -> None:
         """Reset the signal handlers in each fork from now on. Python cannot undo this."""
@@ -24,17 +24,17 @@ class ForkSignals:
 
     def _block(self) -> None:
         # The parent may send a signal before the child has run its first line.
-        self._thread.mask = signal.pthread_sigmask(signal.SIG_BLOCK, _HANDLED)
+        self._per_thread.mask = signal.pthread_sigmask(signal.SIG_BLOCK, _HANDLED_SIGNALS)
 
     def _unblock(self) -> None:
-        signal.pthread_sigmask(signal.SIG_SETMASK, self._thread.mask)
+        signal.pthread_sigmask(signal.SIG_SETMASK, self._per_thread.mask)
 
     def _reset(self) -> None:
         if self._in_scheduler:  # the fork of a fork inherits the plugin's own handlers
             self._in_scheduler = False
             signal.set_wakeup_fd(-1)
-            for number in _HANDLED:
-                usual = signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL
+            for number in _HANDLED_SIGNALS:
+                default = signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL
                 if callable(signal.getsignal(number)):
-                    signal.signal(number, usual)
+                    signal.signal(number, default)
         self._unblock()

@@ -39,16 +39,19 @@ class HookDurations:
 
         This is a wrapper for `wrap_hooks`.
         """
-        function, series, skip = hook.function, self._histogram.labels(plugin.name, name), 0
+        function = hook.function
+        series = self._histogram.labels(plugin.name, name)
+        calls_to_skip = 0
 
         # The wrapper keeps the hook's module, by which an error finds its line in the plugin's code.
         @wraps(function, updated=())
         def call(*arguments: Any) -> Any:
-            nonlocal skip
-            if skip:
-                skip -= 1
+            nonlocal calls_to_skip
+            if calls_to_skip:
+                calls_to_skip -= 1
                 return function(*arguments)
-            skip, began = SAMPLED_EVERY - 1, perf_counter()
+            calls_to_skip = SAMPLED_EVERY - 1
+            began = perf_counter()
             try:
                 return function(*arguments)
             finally:

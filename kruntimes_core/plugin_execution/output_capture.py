@@ -40,10 +40,10 @@ class PluginOutput:
 
     def __init__(self, tell: Tell) -> None:
         self._tell = tell
-        self._streams = (PrintedLines(self._printed), PrintedLines(self._printed))
+        self._streams = (PrintedLines(self._report_printed), PrintedLines(self._report_printed))
         self._owners: PluginOwners | None = None
-        self._at_work = threading.local()
-        self._records = Records(self._say)
+        self._per_thread = threading.local()
+        self._records = Records(self._report)
 
     def install(self) -> ExitStack:
         """Capture `sys.stdout`, `sys.stderr`, logs and warnings until the returned stack is closed."""
@@ -97,10 +97,10 @@ class PluginOutput:
         """Report the traceback as an error. Python would print it, and what is printed counts as `info`."""
         if failure.exc_type is not SystemExit:
             for line in "".join(traceback.format_exception(failure.exc_value)).splitlines():
-                self._say(logging.ERROR, f"thread {threading.current_thread().name}", line)
+                self._report(logging.ERROR, f"thread {threading.current_thread().name}", line)
 
-    def _printed(self, line: str) -> None:
-        self._say(logging.INFO, self._printing_function, line)
+    def _report_printed(self, line: str) -> None:
+        self._report(logging.INFO, self._printing_function, line)
 
     def _printing_function(self) -> str | None:
         """Describe the plugin's function that is printing on this thread, or return None if there is none."""
@@ -109,7 +109,7 @@ class PluginOutput:
         stack = (function_of(frame) for frame, _ in traceback.walk_stack(None))
         return self._owners.plugin_function(stack)
 
-    def _say(self, level: int, source: str | Callable[[], str | None] | None, text: str) -> None:
+    def _report(self, level: int, source: str | Callable[[], str | None] | None, text: str) -> None:
         """Pass a line to the current `Tell`.
 
         This work may itself print or warn, through an import or a finalizer. Such a line goes straight to
@@ -119,27 +119,27 @@ class PluginOutput:
         """
         # A full or closed standard error must not make a plugin's `print` fail.
         with suppress(OSError):
-            if getattr(self._at_work, "now", False):
+            if getattr(self._per_thread, "reporting", False):
                 _write_unbuffered(level, None if callable(source) else source, text)
                 return
             try:
-                self._at_work.now = True
+                self._per_thread.reporting = True
                 self._tell(level, source() if callable(source) else source, text)
             finally:
-                self._at_work.now = False
+                self._per_thread.reporting = False
 
 
 def notes_to(out: TextIO) -> Tell:
     """Return a function that writes each captured line to `out`, in a form for people to read."""
-    return lambda level, source, text: click.echo(printable(_noted(level, source, text)), file=out)
+    return lambda level, source, text: click.echo(printable(_format_line(level, source, text)), file=out)
 
 
 def _write_unbuffered(level: int, source: str | None, text: str) -> None:
-    line = printable(_noted(level, source, text)) + "\n"
+    line = printable(_format_line(level, source, text)) + "\n"
     os.write(_PLUGINS_DESCRIPTOR, line.encode("utf-8", "backslashreplace"))
 
 
-def _noted(level: int, source: str | None, text: str) -> str:
+def _format_line(level: int, source: str | None, text: str) -> str:
     return f"{logging.getLevelName(level).lower()} from {source}: {text}" if source else text
 
 
@@ -148,10 +148,10 @@ class PrintedLines(io.TextIOBase, TextIO):
 
     encoding = "utf-8"
 
-    def __init__(self, say: Callable[[str], None]) -> None:
-        self._say = say
+    def __init__(self, report: Callable[[str], None]) -> None:
+        self._report = report
         self._lock = threading.RLock()  # a finalizer may print in the middle of a print
-        self._begun = ""
+        self._partial_line = ""
 
     @property
     def buffer(self) -> Any:
@@ -173,7 +173,7 @@ class PrintedLines(io.TextIOBase, TextIO):
     def after_fork(self) -> None:
         """Forget the parent's unfinished line, and a lock that one of its threads may have acquired."""
         self._lock = threading.RLock()
-        self._begun = ""
+        self._partial_line = ""
 
     def reconfigure(self, **_: object) -> None:
         """Accept what a real stream accepts. Encoding and buffering stay those of the scheduler."""
@@ -185,12 +185,12 @@ class PrintedLines(io.TextIOBase, TextIO):
     def write(self, text: str) -> int:
         """Report each line that `text` completes."""
         with self._lock:
-            *lines, self._begun = (self._begun + text).split("\n")
-            if len(self._begun) > _LONGEST_LINE:
-                lines = [*lines, self._begun]
-                self._begun = ""
+            *lines, self._partial_line = (self._partial_line + text).split("\n")
+            if len(self._partial_line) > _LONGEST_LINE:
+                lines = [*lines, self._partial_line]
+                self._partial_line = ""
         for line in lines:
-            self._say(line)
+            self._report(line)
         return len(text)
 
     def flush(self) -> None:
@@ -198,10 +198,10 @@ class PrintedLines(io.TextIOBase, TextIO):
         if sys.is_finalizing():  # Python has stopped the other threads, with whatever locks they had
             return
         with self._lock:
-            line = self._begun
-            self._begun = ""
+            line = self._partial_line
+            self._partial_line = ""
         if line:
-            self._say(line)
+            self._report(line)
 
 
 class Records(logging.Handler):
@@ -216,8 +216,8 @@ class Records(logging.Handler):
         try:
             text = record.getMessage()
         except Exception as error:  # noqa: BLE001 - the arguments are a plugin's
-            said = record.msg if isinstance(record.msg, str) else "a record"
-            text = f"{said} ({type(error).__name__} in its arguments)"
+            template = record.msg if isinstance(record.msg, str) else "a record"
+            text = f"{template} ({type(error).__name__} in its arguments)"
         if record.exc_info and record.exc_info[1] is not None:
             # The import is late, because `--help` needs nothing of the framework.
             from kruntimes_core.framework.runtime.plugin_calls import describe

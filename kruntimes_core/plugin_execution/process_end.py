@@ -41,14 +41,14 @@ if TYPE_CHECKING:
 
 GRACE_SECONDS = 3.0
 """How long leftover threads, processes and handlers get to finish."""
-_LOOK_SECONDS = 5.0
+_INSPECT_SECONDS = 5.0
 """The time limit for finding the owners of the leftovers, which reads the metadata of all plugins."""
-_TELL_SECONDS = 1.0
+_REPORT_SECONDS = 1.0
 """The time limit for reporting the leftovers, because standard error may block."""
 LAST_RESORT_SECONDS = 15
 """After this time the process ends in any case. Python needs less to free even the largest plan."""
-_POOLS = ("concurrent.futures.process.", "concurrent.futures.thread.")
-_LOOP = ("asyncio.base_events", "BaseEventLoop.run_forever")
+_POOL_MODULES = ("concurrent.futures.process.", "concurrent.futures.thread.")
+_LOOP_FUNCTION = ("asyncio.base_events", "BaseEventLoop.run_forever")
 
 Tell = Callable[[Sequence[str]], None]
 """Reports what did not end. It is called on a thread of its own."""
@@ -64,8 +64,8 @@ class ProcessEnd:
         self._code = 0
         self._deadline: float | None = None
         self._timer: ExitTimer | None = None
-        self._looked = threading.Event()
-        self._told = threading.Event()
+        self._inspected = threading.Event()
+        self._reported = threading.Event()
 
     def begin(self, code: int, tell: Tell | None = None) -> None:
         """Start the grace period, once all output is written. A second call does not restart it.
@@ -78,9 +78,12 @@ class ProcessEnd:
             self._deadline = time.monotonic() + LAST_RESORT_SECONDS
             # Start both threads now, because Python starts none during shutdown. Even now that may fail.
             with suppress(RuntimeError):
-                for work in (lambda: self._tell(tell or _note), self._end):
+                for work in (
+                    lambda: self._report_leftovers(tell or _print_leftovers),
+                    self._exit_after_report,
+                ):
                     threading.Thread(target=work, name="kruntimes-end", daemon=True).start()
-                faulthandler.dump_traceback_later(LAST_RESORT_SECONDS - _TELL_SECONDS, file=2)
+                faulthandler.dump_traceback_later(LAST_RESORT_SECONDS - _REPORT_SECONDS, file=2)
         self._arm_last_resort(max(1, math.ceil(self._deadline - time.monotonic())))
 
     def _arm_last_resort(self, seconds: int) -> None:
@@ -97,29 +100,29 @@ class ProcessEnd:
             signal.signal(signal.SIGALRM, signal.SIG_DFL)
             signal.alarm(seconds)
 
-    def _tell(self, tell: Tell) -> None:
+    def _report_leftovers(self, tell: Tell) -> None:
         """Wait for the grace period to end, and then report what is still running."""
         time.sleep(GRACE_SECONDS)
         try:
-            left = left_running()
-            self._looked.set()
-            if left:
-                tell(left)
+            leftovers = left_running()
+            self._inspected.set()
+            if leftovers:
+                tell(leftovers)
         finally:
-            self._looked.set()
-            self._told.set()
+            self._inspected.set()
+            self._reported.set()
 
-    def _end(self) -> None:
+    def _exit_after_report(self) -> None:
         """Wait a limited time for the report, kill the processes of `multiprocessing`, and exit."""
-        self._looked.wait(GRACE_SECONDS + _LOOK_SECONDS)
-        self._told.wait(_TELL_SECONDS)
+        self._inspected.wait(GRACE_SECONDS + _INSPECT_SECONDS)
+        self._reported.wait(_REPORT_SECONDS)
         for process in _processes():
             process.kill()
         os._exit(self._code)
 
 
-def _note(left: Sequence[str]) -> None:
-    line = f"exiting without waiting any longer for {'; '.join(left)}: plugins must stop what they start"
+def _print_leftovers(leftovers: Sequence[str]) -> None:
+    line = f"exiting without waiting any longer for {'; '.join(leftovers)}: plugins must stop what they start"
     os.write(2, f"{printable(line)}\n".encode("utf-8", "backslashreplace"))
 
 
@@ -131,20 +134,21 @@ def left_running() -> list[str]:
     frames = current_frames()
     owners = PluginOwners()
     main = threading.main_thread()
-    left = [
-        f"thread {thread.name} in {owners.place(_stack(frames.get(thread.ident or 0))) or _target(thread)}"
-        for thread in threading.enumerate()
-        if thread is not main and _is_awaited(thread)
-    ]
+    leftovers = []
+    for thread in threading.enumerate():
+        if thread is not main and _is_awaited(thread):
+            stack = _stack(frames.get(thread.ident or 0))
+            location = owners.location(stack) or _target(thread)
+            leftovers.append(f"thread {thread.name} in {location}")
     # A started process no longer knows its target function.
-    left += [f"process {process.pid} ({process.name})" for process in _processes()]
-    doing = [one for one in _stack(frames.get(main.ident or 0)) if one[0] != "threading"]
-    handler = owners.place(doing)
-    if handler is None and doing and not left:
-        handler = ".".join(doing[0])
-    if handler is not None and not any(package_of(module) == CORE_PACKAGE for module, _ in doing):
-        left.append(f"the exit handler {handler}")
-    return left
+    leftovers += [f"process {process.pid} ({process.name})" for process in _processes()]
+    main_stack = [function for function in _stack(frames.get(main.ident or 0)) if function[0] != "threading"]
+    handler = owners.location(main_stack)
+    if handler is None and main_stack and not leftovers:
+        handler = ".".join(main_stack[0])
+    if handler is not None and not any(package_of(module) == CORE_PACKAGE for module, _ in main_stack):
+        leftovers.append(f"the exit handler {handler}")
+    return leftovers
 
 
 def _is_awaited(thread: threading.Thread) -> bool:
@@ -152,7 +156,7 @@ def _is_awaited(thread: threading.Thread) -> bool:
 
     It waits for a pool's threads even if they are daemons.
     """
-    return not thread.daemon or _target(thread).startswith(_POOLS)
+    return not thread.daemon or _target(thread).startswith(_POOL_MODULES)
 
 
 def _processes() -> list[Any]:
@@ -175,7 +179,7 @@ def _stack(innermost: FrameType | None) -> Iterator[Function]:
         return
     for frame, _ in traceback.walk_stack(innermost):
         function = function_of(frame)
-        if function == _LOOP:
+        if function == _LOOP_FUNCTION:
             yield from _tasks(frame.f_locals["self"])
         yield function
 
@@ -183,5 +187,6 @@ def _stack(innermost: FrameType | None) -> Iterator[Function]:
 def _tasks(loop: asyncio.AbstractEventLoop) -> Iterator[Function]:
     """Yield the coroutine function of each task of a loop."""
     for task in sys.modules["asyncio"].all_tasks(loop):
-        if (frame := getattr(task.get_coro(), "cr_frame", None)) is not None:
+        frame = getattr(task.get_coro(), "cr_frame", None)
+        if frame is not None:
             yield function_of(frame)

@@ -29,7 +29,7 @@ class SlowCalls:
         self._log = log
         self.counts: Counter[tuple[str, str]] = Counter()
         """The number of slow calls for each (plugin, hook)."""
-        self._last: dict[tuple[str, str, str], float] = {}
+        self._last_slow_at: dict[tuple[str, str, str], float] = {}
         """When a call was last slow, by the loop's clock, for each (plugin, hook, profile)."""
 
     def note(self, where: PluginError, profile: str) -> None:
@@ -43,10 +43,12 @@ class SlowCalls:
                 "a call is slow", plugin=where.plugin, origin=where.origin, hook=where.hook, profile=profile
             )
         self.counts[where.plugin, where.hook] += 1
-        self._last[key] = asyncio.get_running_loop().time()
+        self._last_slow_at[key] = asyncio.get_running_loop().time()
 
     def recent(self) -> list[tuple[str, str, str]]:
         """List the calls that were recently slow, each as (plugin, hook, profile)."""
         return sorted(
-            key for key, at in self._last.items() if asyncio.get_running_loop().time() - at < _RECENT_SECONDS
+            key
+            for key, at in self._last_slow_at.items()
+            if asyncio.get_running_loop().time() - at < _RECENT_SECONDS
         )

@@ -93,8 +93,8 @@ class PluginThread:
     def seconds_without_cpu(self) -> float:
         """How long the thread has waited for a processor so far; 0 if the system does not say."""
         try:
-            with open(f"/proc/self/task/{self._thread.native_id}/schedstat", "rb") as figures:
-                return int(figures.read().split()[1]) / 1e9
+            with open(f"/proc/self/task/{self._thread.native_id}/schedstat", "rb") as schedstat:
+                return int(schedstat.read().split()[1]) / 1e9
         except (OSError, ValueError, IndexError):
             return 0.0
 
@@ -119,7 +119,10 @@ class PluginThread:
             self._ended(self, escaped)
 
     def _work(self) -> None:
-        while not self._retired and (job := self._jobs.get()) is not None:
+        while not self._retired:
+            job = self._jobs.get()
+            if job is None:
+                return
             self._thread.debugged = False
             job()
             del job

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 if TYPE_CHECKING:
     from kruntimes_core.explanation import AnswerOptions
 
-_LISTS = ("if", "without", "addPod")
+_LIST_PARAMETERS = ("if", "without", "addPod")
 
 
 class QuestionOptions(NamedTuple):
@@ -26,13 +26,15 @@ class QuestionOptions(NamedTuple):
 
         To give several values, a query repeats the parameter or separates the values by `;`.
         """
-        joined = (";".join(value for key, value in query.items() if key == name) for name in _LISTS)
+        joined = (";".join(value for key, value in query.items() if key == name) for name in _LIST_PARAMETERS)
         lists = (tuple(filter(None, values.split(";"))) for values in joined)
         return cls(query.get("pod") or None, query.get("allPods") == "true", *lists)
 
     def query(self) -> dict[str, str]:
         """Write the options as a query that `of_query` can read."""
-        lists = dict(zip(_LISTS, map(";".join, (self.ifs, self.without, self.added_pods)), strict=True))
+        lists = dict(
+            zip(_LIST_PARAMETERS, map(";".join, (self.ifs, self.without, self.added_pods)), strict=True)
+        )
         return {"pod": self.pod or "", "allPods": str(self.all_pods).lower(), **lists}
 
     def parsed(self) -> AnswerOptions:

@@ -62,13 +62,13 @@ from kruntimes_core.server.reloading import Reloading
 from kruntimes_core.server.startup import first_defect, log_writer, say_started, try_once
 
 _USER_AGENT = f"kruntimes-scheduler/{__version__}"
-_STREAMS_A_NAMESPACE = 3
+_STREAMS_PER_NAMESPACE = 3
 _SPARE_CONNECTIONS = 4
 _LEASE_CONNECTIONS = 2
 """One connection renews the Lease, and the other is for the next renewal while the first is given up."""
 _EVENT_CONNECTIONS = 1
 """Events are sent one after the other, and no bind waits for this connection."""
-_ANY_NUMBER = 0
+_UNLIMITED_CONNECTIONS = 0
 """Plugin watches have unlimited connections: a reload may add watches, and no bind may wait for them."""
 _OTHER_DESCRIPTORS = 48
 """The descriptors for the standard streams, the loop, listening sockets, and files that plugins open."""
@@ -96,28 +96,29 @@ def serve(options: SchedulerOptions, console: Console) -> None:
     configuration = configuration_from(options.config)
     options = replace(options, config=options.config and os.path.abspath(options.config))
     environment = dict(os.environ)
-    clock, writer = SystemClock(), log_writer(console.errors)
+    clock = SystemClock()
+    writer = log_writer(console.errors)
     log = Log(writer, clock, options.verbosity, Format(options.log_format))
     plugin_worker = ThreadPluginWorker(log)
     registry = PluginRegistry(files=options.plugin_files)
 
-    async def to_the_end(connection: Connection) -> None:
+    async def serve_then_exit(connection: Connection) -> None:
         await _serve(arguments, connection, registry, addresses, console, clock, log)
         if console.end is not None:
-            console.end.begin(os.EX_OK, _tell_of_rest(options, clock))
+            console.end.begin(os.EX_OK, _leftover_logger(options, clock))
 
     try:
         # Plugins may change the working directory, the environment and more, so read the connection settings
         # before loading them. Errors in those settings are reported after plugin errors.
-        read = asyncio.run(_read_connection(options, environment, clock))
-        _say_plugin_files(options, registry, log)
-        with console.plugin_output.redirected(PluginLines(log, clock), _records_wanted(log)):
+        connection_or_error = asyncio.run(_read_connection(options, environment, clock))
+        _log_plugin_files(options, registry, log)
+        with console.plugin_output.redirected(PluginLines(log, clock), _plugin_log_level(log)):
             profiles = plugin_worker.build(configuration, registry)
             arguments = SchedulerArguments(options, environment, configuration, profiles, plugin_worker)
             arguments.require_descriptors()
-            if isinstance(read, InputError):
-                raise read
-            run_loop(to_the_end(read))
+            if isinstance(connection_or_error, InputError):
+                raise connection_or_error
+            run_loop(serve_then_exit(connection_or_error))
     finally:
         if isinstance(writer, BackgroundWriter):
             writer.close()
@@ -135,7 +136,8 @@ def addresses_of(options: SchedulerOptions) -> _Addresses:
             " and reach it with kubectl port-forward"
         )
     probes = parse_address(options.health_probe_bind_address, "--health-probe-bind-address")
-    return probes, parse_address(options.metrics_bind_address, "--metrics-bind-address"), debug
+    metrics = parse_address(options.metrics_bind_address, "--metrics-bind-address")
+    return probes, metrics, debug
 
 
 async def _read_connection(
@@ -148,11 +150,12 @@ async def _read_connection(
         return error
 
 
-def _say_plugin_files(options: SchedulerOptions, registry: PluginRegistry, log: Log) -> None:
+def _log_plugin_files(options: SchedulerOptions, registry: PluginRegistry, log: Log) -> None:
     """Log the digest of each plugin file, because no package records its version and the file may change."""
     for file in options.plugin_files:
         fields = {"plugin": file.name, "file": file.file, "digest": file.version}
-        if replaced := registry.replaced_by_file(file.name):
+        replaced = registry.replaced_by_file(file.name)
+        if replaced:
             what = "a supplied" if replaced.supplied else "an installed"
             origin = f"{replaced.distribution} {replaced.version}"
             log.warning(f"a plugin file replaces {what} plugin", **fields, replaces=origin)
@@ -160,12 +163,12 @@ def _say_plugin_files(options: SchedulerOptions, registry: PluginRegistry, log: 
             log.info("using a plugin file", **fields)
 
 
-def _records_wanted(log: Log) -> int:
+def _plugin_log_level(log: Log) -> int:
     """Return the lowest `logging` level at which the log accepts the records of plugins."""
     return logging.DEBUG if log.speaks(Level.DEBUG) else logging.INFO
 
 
-def _tell_of_rest(options: SchedulerOptions, clock: Clock) -> Tell:
+def _leftover_logger(options: SchedulerOptions, clock: Clock) -> Tell:
     """Return a function that logs what plugins have left running when the process exits.
 
     It writes straight to standard error, because the log's own writer is closed by then.
@@ -209,7 +212,7 @@ async def _serve(
             await endpoints.open(*addresses)
             reloading.on_hangup()
             say_started(connection, endpoints, log, dry_run=options.dry_run)
-            await _run(scheduler, log)
+            await _run_until_signal(scheduler, log)
         finally:
             await endpoints.close()
         log.info("stopped")
@@ -217,7 +220,7 @@ async def _serve(
         console.show_report(dry_run_report(scheduler.comparer, clock))
 
 
-async def _run(scheduler: Scheduler, log: Log) -> None:
+async def _run_until_signal(scheduler: Scheduler, log: Log) -> None:
     def stop(number: signal.Signals) -> None:
         log.info("stopping", signal=number.name)
         scheduler.stop()
@@ -250,13 +253,13 @@ class SchedulerArguments:
     @property
     def connections(self) -> int:
         """How many connections requests and watches take together."""
-        streams = _STREAMS_A_NAMESPACE * max(len(self.options.namespaces), 1)
+        streams = _STREAMS_PER_NAMESPACE * max(len(self.options.namespaces), 1)
         return self.configuration.requests_in_flight + streams + _SPARE_CONNECTIONS
 
     def require_descriptors(self) -> None:
         """Increase the limit of open files if it is too low. Raise `InputError` if that is not allowed."""
-        beside = _LEASE_CONNECTIONS + _EVENT_CONNECTIONS + _PORTS * CONNECTIONS + _OTHER_DESCRIPTORS
-        needed = self.connections + len(self.profiles.sources) + beside
+        fixed = _LEASE_CONNECTIONS + _EVENT_CONNECTIONS + _PORTS * CONNECTIONS + _OTHER_DESCRIPTORS
+        needed = self.connections + len(self.profiles.sources) + fixed
         require_descriptors(needed)
         allow_descriptors(needed * ATTEMPTS)  # while a server is silent, attempts race for each connection
 
@@ -285,13 +288,13 @@ async def scheduler_of(
     configuration = arguments.configuration
     permissions = MissingPermissions(clock, log)
     async with AsyncExitStack() as stack:
-        elector = await _elector(stack, arguments, connection, clock, log, permissions)
+        elector = await _new_elector(stack, arguments, connection, clock, log, permissions)
         gate = _gate(options, elector)
         silence_seconds = silence_seconds_for(len(options.namespaces))
         new_transport = partial(HttpTransport, connection, silence_seconds=silence_seconds)
         transport = new_transport(user_agent=_USER_AGENT, connections=arguments.connections, gate=gate)
         await stack.enter_async_context(transport)
-        watch_transport = new_transport(user_agent=_USER_AGENT, connections=_ANY_NUMBER)
+        watch_transport = new_transport(user_agent=_USER_AGENT, connections=_UNLIMITED_CONNECTIONS)
         await stack.enter_async_context(watch_transport)
         events = None
         if not options.dry_run:
@@ -324,7 +327,7 @@ async def scheduler_of(
         yield scheduler
 
 
-async def _elector(
+async def _new_elector(
     stack: AsyncExitStack,
     arguments: SchedulerArguments,
     connection: Connection,

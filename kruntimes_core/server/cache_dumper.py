@@ -38,7 +38,9 @@ async def dump_chunks(
         "synced": scheduler.engine.synced,
         "deciding": scheduler.deciding,
         "sizes": scheduler.engine.sizes,
-        "plugins": {one.name: [plugin_document(plugin) for plugin in one.plugins] for one in profiles.all},
+        "plugins": {
+            profile.name: [plugin_document(plugin) for plugin in profile.plugins] for profile in profiles.all
+        },
         "configuration": effective_document(configuration, registry),
     }
     pieces = scheduler.engine.dump(clock.now()).json_pieces(about)
@@ -48,7 +50,10 @@ async def dump_chunks(
 
 def _next_chunk(pieces: Iterator[str]) -> str:
     chunk = ""
-    while len(chunk) < _CHUNK_CHARACTERS and (piece := next(pieces, "")):
+    while len(chunk) < _CHUNK_CHARACTERS:
+        piece = next(pieces, "")
+        if not piece:
+            break
         chunk += piece
     return chunk
 
@@ -79,7 +84,8 @@ class DumpFiles:
 
     async def _dump(self) -> None:
         try:
-            self._log.info("the state was dumped", path=await self._write())
+            path = await self._write()
+            self._log.info("the state was dumped", path=path)
         except OSError as error:
             why = f"cannot write in {self._folder}: {error.strerror}: set TMPDIR to a writable folder"
             self._log.warning("the state was not dumped", why=why)

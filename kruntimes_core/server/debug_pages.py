@@ -46,7 +46,7 @@ from kruntimes_core.server.error_codes import (
 from kruntimes_core.server.web.live_page import LivePage
 
 REPORT_PATH = "/dry-run"
-_MOST_CHANGES = 32
+_MAX_CHANGES = 32
 """The limit for one what-if, because the scheduling loop applies its changes without a pause."""
 _HEADINGS = ("KIND", "PLUGIN", "REASON", "RUNS", "CLEAR", "LAST")
 InForce = Callable[[], tuple[Configuration, PluginRegistry, Profiles]]
@@ -56,15 +56,16 @@ _TextPage = Callable[[Mapping[str, str]], tuple[str, str]]
 
 def endpoints_of(scheduler: Scheduler, clock: Clock, in_force: InForce, log: Log) -> Endpoints:
     """Create the endpoints for a scheduler's probes, metrics and debug pages. They do not listen yet."""
+    counts: dict[str, Page] | None = None
+    if scheduler.comparer:
+        counts = {REPORT_PATH: report_page(scheduler.comparer, clock, names=False)}
     return Endpoints(
         alive=scheduler.alive,
         ready=scheduler.ready,
         metrics=PluginMetrics(scheduler.scrape, scheduler.metrics.count_error, log).scrape,
         problems=RequestProblems(log, clock),
         debug=debug_pages(scheduler, clock, in_force),
-        counts={REPORT_PATH: report_page(scheduler.comparer, clock, names=False)}
-        if scheduler.comparer
-        else None,
+        counts=counts,
     )
 
 
@@ -96,8 +97,8 @@ def queue_page(scheduler: Scheduler, clock: Clock) -> Page:
             raise PageError(400, f"runs={quoted(runs)} is not a number of Runs: write one such as 100")
         if namespace:
             _check_namespace(scheduler, namespace)
-        await scheduler.missing_pods.refresh(await _groups(scheduler, namespace))
-        groups, listed = await _queue(scheduler, clock, namespace, int(runs))
+        await scheduler.missing_pods.refresh(await _read_groups(scheduler, namespace))
+        groups, listed = await _read_queue(scheduler, clock, namespace, int(runs))
         missing = scheduler.missing_pods.latest(groups)
         now = clock.now().wall
         standings = await scheduler.read_standings(namespace)
@@ -114,12 +115,19 @@ def _check_namespace(scheduler: Scheduler, namespace: str) -> None:
     if scheduler.namespaces and namespace not in scheduler.namespaces:
         problem = f"this scheduler does not watch the namespace {quoted(namespace)}"
         raise PageError(404, problem, NAMESPACE_NOT_SERVED)
-    if pause := scheduler.pauses.get(namespace):
-        for_403 = NAMESPACE_PAUSED if pause.state is PauseState.FORBIDDEN else NAMESPACE_JUST_PAUSED
-        raise PageError(503, str(pause), for_403 if pause.forbidden else NAMESPACE_FAILING)
+    pause = scheduler.pauses.get(namespace)
+    if not pause:
+        return
+    if not pause.forbidden:
+        code = NAMESPACE_FAILING
+    elif pause.state is PauseState.FORBIDDEN:
+        code = NAMESPACE_PAUSED
+    else:
+        code = NAMESPACE_JUST_PAUSED
+    raise PageError(503, str(pause), code)
 
 
-async def _groups(scheduler: Scheduler, namespace: str | None) -> list[PendingGroup]:
+async def _read_groups(scheduler: Scheduler, namespace: str | None) -> list[PendingGroup]:
     """Return the rows of the queue. Only the leader knows them, and it can stop leading during a request."""
     groups = await scheduler.read_pending_groups(namespace)
     if groups is None:
@@ -127,12 +135,12 @@ async def _groups(scheduler: Scheduler, namespace: str | None) -> list[PendingGr
     return groups
 
 
-async def _queue(
+async def _read_queue(
     scheduler: Scheduler, clock: Clock, namespace: str | None, runs: int
 ) -> tuple[list[PendingGroup], list[ListedRun]]:
     """Return the rows of the queue and their first Runs, sorted in time slices between placements."""
     if not runs:
-        return await _groups(scheduler, namespace), []
+        return await _read_groups(scheduler, namespace), []
     listing = await in_short_slices(scheduler.engine.pending.listing_in_steps(clock.now(), namespace), clock)
     await in_short_slices(listing.find_first(runs), clock)
     return listing.groups, listing.runs
@@ -150,9 +158,10 @@ def answer_page(scheduler: Scheduler) -> Page:
         if not scheduler.deciding:
             raise PageError(503, "this scheduler is not deciding: it is starting, or it is a standby")
         options = QuestionOptions.of_query(query).parsed()
-        if (changes := len(options.what_if.changes)) > _MOST_CHANGES:
+        changes = len(options.what_if.changes)
+        if changes > _MAX_CHANGES:
             raise PageError(
-                400, f"{changes} changes are too many: give at most {_MOST_CHANGES}, or use --live"
+                400, f"{changes} changes are too many: give at most {_MAX_CHANGES}, or use --live"
             )
         answer = await scheduler.answers.answer(namespace, name, options)
         if answer is None:
@@ -205,10 +214,12 @@ def report_lines(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:
     if skipped:
         yield f"not compared: {', '.join(skipped)}"
     if document["differences"]:
-        yield from table(_HEADINGS, [_row(one) for one in document["differences"]], screen)
-    for one in document["differences"]:
-        last = one["last"]
-        if one["clear"] and last["detail"]:
+        yield from table(
+            _HEADINGS, [_difference_row(difference) for difference in document["differences"]], screen
+        )
+    for difference in document["differences"]:
+        last = difference["last"]
+        if difference["clear"] and last["detail"]:
             yield printable(f"{last['namespace']}/{last['run']}: {last['detail']}")
 
 
@@ -219,20 +230,23 @@ def dry_run_report(comparer: DryRunComparer, clock: Clock) -> dict[str, Any]:
 
 def _without_names(document: Mapping[str, Any]) -> dict[str, Any]:
     """Copy the report without anything that identifies a Run, a Pod or a namespace. All keys remain."""
-    groups = [{**one, "last": dict.fromkeys(one["last"], "")} for one in document["differences"]]
+    groups = [
+        {**difference, "last": dict.fromkeys(difference["last"], "")}
+        for difference in document["differences"]
+    ]
     return {**document, "differences": groups, "latest": []}
 
 
-def _row(one: Mapping[str, Any]) -> tuple[object, ...]:
-    last = one["last"]
-    said = f"{last['namespace']}/{last['run']}: {last['ours']} here, {last['theirs']} there"
+def _difference_row(difference: Mapping[str, Any]) -> tuple[object, ...]:
+    last = difference["last"]
+    example = f"{last['namespace']}/{last['run']}: {last['ours']} here, {last['theirs']} there"
     return (
-        one["kind"],
-        one["plugin"],
-        one["reason"],
-        one["count"],
-        one["clear"],
-        said if last["run"] else None,
+        difference["kind"],
+        difference["plugin"],
+        difference["reason"],
+        difference["count"],
+        difference["clear"],
+        example if last["run"] else None,
     )
 
 
@@ -242,15 +256,15 @@ def _row(one: Mapping[str, Any]) -> tuple[object, ...]:
 def decider_pages(in_force: InForce) -> dict[str, _TextPage]:
     """Create the pages that show the current configuration and its plugins as JSON."""
 
-    def configuration(_: object) -> tuple[str, str]:
-        now, registry, _profiles = in_force()
-        return json_page(effective_document(now, registry))
+    def configuration_page(_: object) -> tuple[str, str]:
+        configuration, registry, _profiles = in_force()
+        return json_page(effective_document(configuration, registry))
 
-    def plugins(_: object) -> tuple[str, str]:
-        now, registry, profiles = in_force()
-        return json_page(plugins_document(describe_plugins(now, registry, decides=profiles)))
+    def plugins_page(_: object) -> tuple[str, str]:
+        configuration, registry, profiles = in_force()
+        return json_page(plugins_document(describe_plugins(configuration, registry, decides=profiles)))
 
-    return {"/configuration": configuration, "/plugins": plugins}
+    return {"/configuration": configuration_page, "/plugins": plugins_page}
 
 
 def json_page(document: Any) -> tuple[str, str]:

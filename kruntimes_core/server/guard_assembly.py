@@ -49,7 +49,8 @@ def serve_guard(options: GuardOptions, errors: TextIO) -> None:
     clock = SystemClock()
     writer = log_writer(errors)
     try:
-        run_loop(_serve(options, clock, Log(writer, clock, options.verbosity, Format(options.log_format))))
+        log = Log(writer, clock, options.verbosity, Format(options.log_format))
+        run_loop(_serve(options, clock, log))
     except BaseExceptionGroup as group:
         raise first_defect(group) from group
     finally:
@@ -59,7 +60,8 @@ def serve_guard(options: GuardOptions, errors: TextIO) -> None:
 
 async def _serve(options: GuardOptions, clock: Clock, log: Log) -> None:
     """Connect to the API server, open the guard's ports, and serve until a signal arrives."""
-    if (address := parse_address(options.webhook_bind_address, "--webhook-bind-address")) is None:
+    address = parse_address(options.webhook_bind_address, "--webhook-bind-address")
+    if address is None:
         raise InputError("--webhook-bind-address cannot be switched off: write host:port or :port")
     probes = parse_address(options.health_probe_bind_address, "--health-probe-bind-address")
     metrics = parse_address(options.metrics_bind_address, "--metrics-bind-address")
@@ -78,7 +80,7 @@ async def _serve(options: GuardOptions, clock: Clock, log: Log) -> None:
         guard = Guard(transport, clock, log, Random(), options.namespaces, options.time_limit)  # noqa: S311
         problems = RequestProblems(log, clock)
         endpoints = Endpoints(
-            alive=guard.alive, ready=guard.ready, metrics=partial(_exposition, guard), problems=problems
+            alive=guard.alive, ready=guard.ready, metrics=partial(_encode_metrics, guard), problems=problems
         )
         respond = partial(webhook.respond, guard.admission.review)
         server = BoundedServer(
@@ -88,14 +90,14 @@ async def _serve(options: GuardOptions, clock: Clock, log: Log) -> None:
             await endpoints.open(probes, metrics)
             await endpoints.serve(address, ("webhook",), server, webhook.tls)
             say_started(connection, endpoints, log)
-            await _until_signal(guard, log)
+            await _run_until_signal(guard, log)
         finally:
             guard.admission.stopping = True
             await endpoints.close()
     log.info("stopped")
 
 
-async def _until_signal(guard: Guard, log: Log) -> None:
+async def _run_until_signal(guard: Guard, log: Log) -> None:
     async with asyncio.TaskGroup() as group:
         running = group.create_task(guard.run())
 
@@ -106,7 +108,7 @@ async def _until_signal(guard: Guard, log: Log) -> None:
         stop_on_signals(stop, signal.SIGTERM, signal.SIGINT)
 
 
-def _exposition(guard: Guard, accept: str) -> tuple[bytes, str]:
+def _encode_metrics(guard: Guard, accept: str) -> tuple[bytes, str]:
     """Encode the guard's metrics for an Accept header, and return them with their content type."""
     registry = CollectorRegistry(auto_describe=False)
     registry.register(guard)

@@ -24,9 +24,9 @@ from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.framework.runtime.plugin_calls import describe
 from kruntimes_core.model.messages import InputError
 
-_AT_ONCE = frozenset({"plugins", "profiles", "allow_no_capacity_filter"})
+_RELOADABLE_FIELDS = frozenset({"plugins", "profiles", "allow_no_capacity_filter"})
 """The fields that a reload applies; all others need a restart."""
-_CORE = "kruntimes-core"
+_CORE_DISTRIBUTION = "kruntimes-core"
 _PAUSE_SECONDS = 0.1
 """The pause between two readings of the file, which must give the same text."""
 
@@ -61,7 +61,7 @@ class Reloading:
         self._started_with = started_with
         self._log = log
         self._reading = False
-        self._core_version = registry.version_of(_CORE)
+        self._core_version = registry.version_of(_CORE_DISTRIBUTION)
 
     def on_hangup(self) -> None:
         """Reload at each SIGHUP from now on, unless the process has a terminal.
@@ -74,14 +74,14 @@ class Reloading:
     def begin(self) -> None:
         """Start a reload, unless one is under way. The log reports whether it succeeded."""
         if self._reading:
-            self._refused("it is still being read")
+            self._log_refusal("it is still being read")
             return
         self._reading = True
         loop = asyncio.get_running_loop()
         try:
             Thread(target=self._read, args=(loop,), name="kruntimes-reloading", daemon=True).start()
         except RuntimeError as error:  # the process may be out of threads
-            self._end(partial(self._refused, _described(error), None))
+            self._finish(partial(self._log_refusal, _describe_error(error), None))
 
     def _read(self, loop: asyncio.AbstractEventLoop) -> None:
         """Read the file and build the profiles on the reloading thread, and pass the outcome to the loop."""
@@ -89,20 +89,20 @@ class Reloading:
         try:
             registry = self.in_force[1].again()
             restart_needed = self._changed_code(registry)
-            configuration = self._configuration()
+            configuration = self._read_configuration()
             profiles = self._build(configuration, registry)
-            use = partial(self._use, configuration, registry, profiles, restart_needed)
+            outcome = partial(self._use, configuration, registry, profiles, restart_needed)
         except BaseException as error:  # noqa: BLE001 - a plugin may raise anything: the log says what it was
-            use = partial(self._refused, _described(error), restart_needed)
+            outcome = partial(self._log_refusal, _describe_error(error), restart_needed)
         # Once the loop is closed, nothing is decided any more.
         with suppress(RuntimeError):
-            loop.call_soon_threadsafe(self._end, use)
+            loop.call_soon_threadsafe(self._finish, outcome)
 
-    def _end(self, use: Callable[[], None]) -> None:
+    def _finish(self, outcome: Callable[[], None]) -> None:
         self._reading = False
-        use()
+        outcome()
 
-    def _configuration(self) -> Configuration:
+    def _read_configuration(self) -> Configuration:
         """Read the configuration. Raise `InputError` if it is invalid or changes while it is read."""
         if self._path is None:
             return Configuration()
@@ -130,9 +130,9 @@ class Reloading:
         Return a text such as `acme-plugin 1.0 -> 1.1`, or None if nothing has changed.
         """
         changed = {**registry.changed, **registry.changed_files}
-        core_version = registry.version_of(_CORE)
+        core_version = registry.version_of(_CORE_DISTRIBUTION)
         if core_version != self._core_version:
-            changed[_CORE] = f"{self._core_version} -> {core_version}"
+            changed[_CORE_DISTRIBUTION] = f"{self._core_version} -> {core_version}"
         return ", ".join(f"{package} {change}" for package, change in sorted(changed.items())) or None
 
     def _use(
@@ -145,10 +145,11 @@ class Reloading:
         """Switch the scheduler to the new profiles, and log which changes still need a restart."""
         self._reload(profiles)
         self.in_force = (configuration, registry, profiles)
-        later = ",".join(
+        unapplied_fields = ",".join(
             field.alias or name
             for name, field in Configuration.model_fields.items()
-            if name not in _AT_ONCE and getattr(configuration, name) != getattr(self._started_with, name)
+            if name not in _RELOADABLE_FIELDS
+            and getattr(configuration, name) != getattr(self._started_with, name)
         )
         plugins = sum(len(profile.plugins) for profile in profiles.all)
         log = self._log.info
@@ -161,20 +162,20 @@ class Reloading:
             message,
             profiles=len(profiles.all),
             plugins=plugins,
-            not_before_a_restart=later or None,
+            not_before_a_restart=unapplied_fields or None,
             restart_needed_for=restart_needed,
         )
 
-    def _refused(self, why: str, restart_needed: str | None = None) -> None:
+    def _log_refusal(self, why: str, restart_needed: str | None = None) -> None:
         self._log.warning("the configuration was not reloaded", why=why, restart_needed_for=restart_needed)
 
 
-def _described(error: BaseException) -> str:
+def _describe_error(error: BaseException) -> str:
     """Return the message of a user's error. For any other error, describe it and say where it was raised."""
     if isinstance(error, InputError):
         return str(error)
-    place = extract_tb(error.__traceback__)[-1]
-    return f"{describe(error)} (at {place.filename}:{place.lineno})"
+    location = extract_tb(error.__traceback__)[-1]
+    return f"{describe(error)} (at {location.filename}:{location.lineno})"
 
 
 def _has_terminal() -> bool:

@@ -46,8 +46,8 @@ def say_started(connection: Connection, endpoints: Endpoints, log: Log, *, dry_r
         origin=connection.origin,
         dry_run=dry_run or None,
     )
-    for what, (name, port) in sorted(endpoints.listening.items()):
-        log.info("listening", endpoint=what, address=ListenAddress(name, port, what))
+    for endpoint, (host, port) in sorted(endpoints.listening.items()):
+        log.info("listening", endpoint=endpoint, address=ListenAddress(host, port, endpoint))
 
 
 def first_defect(error: BaseException) -> BaseException:

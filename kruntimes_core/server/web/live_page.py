@@ -37,17 +37,18 @@ class LivePage:
     def pages(self) -> dict[str, Page]:
         """Return the handlers of the views, their event streams and the static files, by path."""
         pages: dict[str, Page] = {f"/ui/static/{name}": partial(_asset, name) for name in ASSETS}
-        for kind in VIEWS:
-            pages[kind.path] = partial(self._page, kind)
-            pages[f"/ui/events/{kind.name}"] = partial(self._events, kind)
+        for view_class in VIEWS:
+            pages[view_class.path] = partial(self._page, view_class)
+            pages[f"/ui/events/{view_class.name}"] = partial(self._events, view_class)
         return pages
 
-    async def _page(self, kind: type[View], query: Mapping[str, str]) -> PageContent:
+    async def _page(self, view_class: type[View], query: Mapping[str, str]) -> PageContent:
         runtimes = self._scheduler.engine.cache.runtimes()
-        return await self._html(kind(self._scheduler, query), "live_page", runtimes=runtimes), "text/html"
+        view = view_class(self._scheduler, query)
+        return await self._render(view, "live_page", runtimes=runtimes), "text/html"
 
-    def _events(self, kind: type[View], query: Mapping[str, str]) -> PageContent:
-        return self._updates(kind(self._scheduler, query)), "text/event-stream"
+    def _events(self, view_class: type[View], query: Mapping[str, str]) -> PageContent:
+        return self._updates(view_class(self._scheduler, query)), "text/event-stream"
 
     async def _updates(self, view: View) -> AsyncGenerator[str, None]:
         """Yield the view as a server-sent event at regular intervals, until the scheduler stops."""
@@ -57,17 +58,17 @@ class LivePage:
             while not self._scheduler.leadership.stopping:
                 await asyncio.sleep(UPDATE_SECONDS * max(1, self.viewers / FULL_RATE_VIEWERS))
                 # A line break would end the event's data; in these templates it is only white space.
-                html = (await self._html(view, "live_view")).replace("\n", " ").replace("\r", " ")
+                html = (await self._render(view, "live_view")).replace("\n", " ").replace("\r", " ")
                 yield f"event: view\ndata: {html}\n\n"
         finally:
             self.viewers -= 1
 
-    async def _html(self, view: View, template: str, **more: object) -> str:
+    async def _render(self, view: View, template: str, **extra_values: object) -> str:
         """Read the scheduler's state on the loop, and render the template on the rendering thread."""
         scheduler = self._scheduler
         now = self._clock.now()
         content = await view.read(now)
-        frame = more | {
+        common_values = extra_values | {
             "view": view,
             "views": VIEWS,
             "filters": view.filters,
@@ -81,7 +82,9 @@ class LivePage:
             ],
         }
         loop = asyncio.get_running_loop()
-        return await loop.run_in_executor(self._renderer, lambda: render(template, **frame, **content()))
+        return await loop.run_in_executor(
+            self._renderer, lambda: render(template, **common_values, **content())
+        )
 
 
 def _asset(name: str, _: object) -> PageContent:

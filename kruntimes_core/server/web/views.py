@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import datetime
 from functools import partial
-from typing import ClassVar, Generic, TypeVar
+from typing import ClassVar, Generic, NamedTuple, TypeVar
 
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.engine.cache import Allocation
@@ -34,8 +34,8 @@ T = TypeVar("T")
 Values = dict[str, object]
 ROWS = 50
 """The number of rows on one page of a table."""
-_ANSWER_SECONDS = 5.0
-_ANSWER_SECONDS_A_POD = 0.01
+_REUSE_SECONDS = 5.0
+_REUSE_SECONDS_PER_POD = 0.01
 _URGENCY: Mapping[str, float] = {"unavailable": 2, "drained": 1}
 
 
@@ -67,7 +67,8 @@ class View(ABC):
         self._scheduler = scheduler
         self.filters = {name: query.get(name, "").strip() for name in (*self.fields, *self.choices)}
         for name, values in self.choices.items():
-            if (given := self.filters[name]) and given not in values:
+            given = self.filters[name]
+            if given and given not in values:
                 raise InputError(f"{name}={given!r} is not valid: write one of {', '.join(values)}")
         page = query.get("page", "")[:9]
         self.page = max(int(page), 1) if page.isdecimal() else 1
@@ -76,14 +77,14 @@ class View(ABC):
     async def read(self, now: Now) -> Callable[[], Values]:
         """Read the scheduler on its loop, and return a thread-safe function for the template's values."""
 
-    def _wants(self, name: str, value: str | None) -> bool:
+    def _matches_filter(self, name: str, value: str | None) -> bool:
         """Return whether the filter `name` is empty or equal to `value`."""
         return self.filters[name] in ("", value)
 
     def _in_scope(self, namespace: str, runtime: str) -> bool:
-        return self._wants("namespace", namespace) and self._wants("runtime", runtime)
+        return self._matches_filter("namespace", namespace) and self._matches_filter("runtime", runtime)
 
-    def _found(self, rows: Iterable[T], texts: Callable[[T], Iterable[str | None]]) -> list[T]:
+    def _search(self, rows: Iterable[T], texts: Callable[[T], Iterable[str | None]]) -> list[T]:
         """Return the rows that have the search term in one of their `texts`, ignoring case."""
         search = self.filters["search"].lower()
         return [row for row in rows if not search or search in "\n".join(filter(None, texts(row))).lower()]
@@ -99,14 +100,15 @@ class WaitingView(View):
 
     async def read(self, now: Now) -> Callable[[], Values]:
         """Read the rows of the queue, the missing Pods, and the holds, shares and limits."""
-        groups = await self._scheduler.read_pending_groups(namespace=self.filters["namespace"] or None) or []
+        namespace = self.filters["namespace"] or None
+        groups = await self._scheduler.read_pending_groups(namespace=namespace) or []
         missing = [
-            one
-            for one in self._scheduler.missing_pods.latest(groups)
-            if self._wants("runtime", one["runtime"])
+            shortage
+            for shortage in self._scheduler.missing_pods.latest(groups)
+            if self._matches_filter("runtime", shortage["runtime"])
         ]
-        where = self.filters["namespace"] or None, self.filters["runtime"] or None
-        return partial(self._values, groups, missing, await self._scheduler.read_standings(*where), now.wall)
+        standings = await self._scheduler.read_standings(namespace, self.filters["runtime"] or None)
+        return partial(self._values, groups, missing, standings, now.wall)
 
     def _values(
         self,
@@ -116,32 +118,32 @@ class WaitingView(View):
         now: datetime,
     ) -> Values:
         outage = outage_text(groups)
-        groups = self._found(
-            (group for group in groups if self._wants("runtime", group.runtime)),
+        groups = self._search(
+            (group for group in groups if self._matches_filter("runtime", group.runtime)),
             lambda group: (group.reason, group.plugin, group.message, group.oldest.name),
         )
         counts: Counter[str] = Counter()
         for group in groups:
             counts[group.tier or "none"] += group.count
-        wanted = [group for group in groups if self._wants("tier", group.tier or "none")]
-        alike = [[group] for group in wanted] if self.filters["rows"] else by_reason(wanted)
+        wanted = [group for group in groups if self._matches_filter("tier", group.tier or "none")]
+        groups_by_row = [[group] for group in wanted] if self.filters["rows"] else by_reason(wanted)
         if self.filters["sort"] == "size":
-            alike.sort(key=lambda row: -sum([group.count for group in row]))
+            groups_by_row.sort(key=lambda row: -sum([group.count for group in row]))
         elif self.filters["sort"]:
-            alike.sort(key=lambda row: -row[0].age_seconds(now))
-        rows = Rows(alike, self.page)
+            groups_by_row.sort(key=lambda row: -row[0].age_seconds(now))
+        rows = Rows(groups_by_row, self.page)
         shown = [
             row_document(
-                group_document(row[0], now), [one.count for one in row], [*map(last_expected_start, row)]
+                group_document(row[0], now), [group.count for group in row], [*map(last_expected_start, row)]
             )
             for row in rows.shown
         ]
-        most = sorted(missing, key=lambda one: -one["pods"])[:ROWS]
+        most_missing = sorted(missing, key=lambda shortage: -shortage["pods"])[:ROWS]
         competing = standings.document(now)
         return {
             "counts": counts,
             "outage": outage,
-            "missing": most,
+            "missing": most_missing,
             "rows": rows,
             "groups": shown,
             "holds": Rows(competing["holds"], 1),
@@ -171,22 +173,29 @@ class PodsView(View):
         allocations: Sequence[Allocation],
     ) -> Values:
         pods = (pod for key in sorted(runtimes) if self._in_scope(*key) for pod in _by_name(runtimes[key]))
-        found = self._found(pods, lambda pod: (pod.name, pod.node, pod.unavailable))
+        found = self._search(pods, lambda pod: (pod.name, pod.node, pod.unavailable))
         # These lists have plain values, as an object for each of 5,000 Pods would set off the garbage
         # collector.
         loads = _loads(found)
         states = list(map(_state, found, loads))
-        wanted = [place for place, state in enumerate(states) if self.filters["state"] in ("", state)]
+        wanted = [index for index, state in enumerate(states) if self.filters["state"] in ("", state)]
         urgency = loads if self.filters["sort"] else [_URGENCY.get(state, 0) for state in states]
         rows = Rows(sorted(wanted, key=urgency.__getitem__, reverse=True), self.page)
-        page = [(found[place], states[place]) for place in rows.shown]
+        page = [(found[index], states[index]) for index in rows.shown]
         drained = {pod.name for pod, _ in page if pod.drained}
-        left = [one for one in allocations if one.pod_name in drained] if drained else []
-        shown = [_pod_row(pod, state, cached(pod.namespace, pod.name), left) for pod, state in page]
+        on_drained_pods = (
+            [allocation for allocation in allocations if allocation.pod_name in drained] if drained else []
+        )
+        shown = [
+            _pod_row(pod, state, cached(pod.namespace, pod.name), on_drained_pods) for pod, state in page
+        ]
         return {"counts": Counter(states), "rows": rows, "pods": shown}
 
 
 def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, allocations: Iterable[Allocation]) -> Values:
+    remaining: list[str] = []
+    if pod.drained:
+        remaining = sorted(allocation.run_name for allocation in allocations if allocation.is_on(pod))
     return {
         "pod": pod,
         "state": state,
@@ -194,7 +203,7 @@ def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, allocations: Iterab
         "ended": cached.observation.ended,
         "heartbeat": max(cached.heartbeat_age, 0) / SECOND if cached.observation.probed_at else None,
         "runs": pod.targets.total(),
-        "remaining": sorted(one.run_name for one in allocations if one.is_on(pod)) if pod.drained else [],
+        "remaining": remaining,
         "resources": _resources(pod),
     }
 
@@ -213,16 +222,21 @@ def _loads(pods: Iterable[RuntimePod]) -> list[float]:
             offered = {name: int(amount) for name, amount in pod.capacity.items()}
         load = 0.0
         for resource, used in pod.usage.items():
-            if (share := used / (offered.get(resource) or 1)) > load:
+            share = used / (offered.get(resource) or 1)
+            if share > load:
                 load = share
         loads.append(load)
     return loads
 
 
 def _state(pod: RuntimePod, load: float) -> str:
-    if pod.unavailable or pod.drained:
-        return "unavailable" if pod.unavailable else "drained"
-    return "full" if load >= 1 else "busy" if load else "idle"
+    if pod.unavailable:
+        return "unavailable"
+    if pod.drained:
+        return "drained"
+    if load >= 1:
+        return "full"
+    return "busy" if load else "idle"
 
 
 def _resources(pod: RuntimePod) -> list[str]:
@@ -248,11 +262,11 @@ class DecisionsView(View):
         return partial(self._values, self._scheduler.engine.journal.with_times())
 
     def _values(self, journal: Sequence[tuple[Decision, datetime | None]]) -> Values:
-        found = self._found(
+        found = self._search(
             (
-                (made, at)
-                for made, at in reversed(journal)
-                if self._in_scope(made.run.namespace, made.run.runtime)
+                (decision, at)
+                for decision, at in reversed(journal)
+                if self._in_scope(decision.run.namespace, decision.run.runtime)
             ),
             lambda row: (
                 row[0].run.name,
@@ -261,9 +275,19 @@ class DecisionsView(View):
                 row[0].pod.name if row[0].pod else "",
             ),
         )
-        wanted = [(made, at) for made, at in found if self._wants("outcome", made.outcome)]
-        counts = Counter([made.outcome for made, _ in found])
+        wanted = [
+            (decision, at) for decision, at in found if self._matches_filter("outcome", decision.outcome)
+        ]
+        counts = Counter([decision.outcome for decision, _ in found])
         return {"counts": counts, "rows": Rows(wanted, self.page)}
+
+
+class _CachedExplanation(NamedTuple):
+    """The template's values for a Run, which are reused until they expire or the Run changes."""
+
+    run_state: object
+    expires_at: float
+    values: Values
 
 
 class RunView(View):
@@ -279,7 +303,7 @@ class RunView(View):
         super().__init__(scheduler, query)
         if "/" in self.filters["run"]:
             self.filters["namespace"], self.filters["run"] = self.filters["run"].split("/", 1)
-        self._last: tuple[object, float, Values] | None = None
+        self._cached: _CachedExplanation | None = None
 
     async def read(self, now: Now) -> Callable[[], Values]:
         """Find the Run and explain it.
@@ -291,23 +315,28 @@ class RunView(View):
         name = self.filters["run"]
         engine = self._scheduler.engine
         searched = [self.filters["namespace"]] if self.filters["namespace"] else await self._namespaces()
-        entries = {namespace: entry for namespace in searched if (entry := engine.find(namespace, name))}
+        entries = {}
+        for namespace in searched:
+            entry = engine.find(namespace, name)
+            if entry:
+                entries[namespace] = entry
         state = [(entry.observation.version, entry.history) for entry in entries.values()]
         loop = asyncio.get_running_loop()
-        if self._last is None or self._last[0] != state or loop.time() >= self._last[1]:
+        if self._cached is None or self._cached.run_state != state or loop.time() >= self._cached.expires_at:
             answer, problem = await self._answer(list(entries), name)
             values: Values = {"namespaces": list(entries), "answer": answer, "problem": problem}
             pods = answer["pods"] if answer else 0
             # The time counts from the end of the explanation, so that a slow one is not due again at once.
-            self._last = state, loop.time() + _ANSWER_SECONDS + pods * _ANSWER_SECONDS_A_POD, values
-        return self._last[2].copy
+            expires_at = loop.time() + _REUSE_SECONDS + pods * _REUSE_SECONDS_PER_POD
+            self._cached = _CachedExplanation(state, expires_at, values)
+        return self._cached.values.copy
 
     async def _namespaces(self) -> list[str]:
         """List the namespaces that have Runtime Pods, Pending Runs or recent decisions."""
         engine = self._scheduler.engine
         found = {namespace for namespace, _ in engine.cache.runtimes()}
         found.update(group.namespace for group in await self._scheduler.read_pending_groups() or ())
-        return sorted(found.union(made.run.namespace for made in engine.journal.latest))
+        return sorted(found.union(decision.run.namespace for decision in engine.journal.latest))
 
     async def _answer(self, namespaces: list[str], name: str) -> tuple[AnswerDocument | None, str]:
         """Explain the Run if exactly one namespace has it, and set the filter to that namespace.
