@@ -88,7 +88,7 @@ class RunVersion(ObjectVersion):
     labels: Mapping[str, str] = field(default_factory=dict)
     requests: Mapping[str, int]
     substance: int = 0
-    """A hash of the content: versions that differ only in the resourceVersion and in times have the same."""
+    """A hash of the content. It is equal for versions that differ only in resourceVersion and times."""
 
     @property
     def active(self) -> bool:
@@ -118,8 +118,9 @@ class InvariantChecker:
     def __init__(
         self, *, pods_may_go: bool = False, cohort_label: str = "", now: Callable[[], datetime] = _REAL_TIME
     ) -> None:
-        """pods_may_go: allow a bind to a Pod that was deleted or became unready while the bind was sent.
+        """Create a checker that knows no objects yet.
 
+        pods_may_go: allow a bind to a Pod that was deleted or became unready while the bind was sent.
         cohort_label: Runs with equal values of this label are a cohort, and must be on one Pod.
         """
         self.pods_may_go = pods_may_go
@@ -137,7 +138,7 @@ class InvariantChecker:
         """
 
     def usage(self, pod_uid: str) -> Mapping[str, int]:
-        """The resources that the active Runs of a Pod use."""
+        """Return how much of each resource the active Runs of a Pod use."""
         return +self._usage.get(pod_uid, Counter())
 
     def take(self, version: ObjectVersion, *, judged: bool = True) -> list[Violation]:
@@ -155,6 +156,7 @@ class InvariantChecker:
         return []
 
     def _run(self, run: RunVersion, *, judged: bool) -> list[Violation]:
+        """Record a version of a Run, update the usage of the Pods, and return the rules that it broke."""
         before = self._runs.pop(run.uid, None)
         if before is not None and before.active:
             self._account(before, -1)
@@ -174,7 +176,7 @@ class InvariantChecker:
         return [Violation(invariant, f"{named}: {text}") for invariant, text in broken]
 
     def _is_take_back(self, before: RunVersion, run: RunVersion) -> bool:
-        """Whether a Run that never started was taken off a Pod that counts as gone."""
+        """Return whether a Run that never started was taken off a Pod that counts as gone."""
         pod = self._pods.get(before.pod_uid)
         overdue = pod is not None and pod.grace_ends_at is not None and pod.grace_ends_at <= self.now()
         stranded = before.phase == "Scheduled" and (pod is None or pod.ended or overdue)
@@ -190,12 +192,12 @@ class InvariantChecker:
             self._cohorts.setdefault((run.namespace, cohort), Counter())[run.pod_uid] += number
 
     def _is_apart(self, run: RunVersion) -> bool:
-        """Whether other Runs of its cohort are active, but none of them on its Pod."""
+        """Return whether the Run's cohort has other active Runs, but none on this Run's Pod."""
         pods = self._cohorts.get((run.namespace, run.labels.get(self._cohort_label, "")), Counter())
         return not pods[run.pod_uid] and pods.total() > 0
 
     def _bound(self, run: RunVersion, before: RunVersion | None, *, apart: bool) -> Iterator[_Broken]:
-        """The rules that a bind broke."""
+        """Record a bind, and yield each rule that it broke."""
         self.binds[run.uid, run.attempt] += 1
         again = self._bound_in.get(run.uid) == run.attempt
         self._bound_in[run.uid] = run.attempt
@@ -212,7 +214,7 @@ class InvariantChecker:
             yield from _overcommitted(pod, self._usage[run.pod_uid])
 
     def _place(self, run: RunVersion, pod: PodVersion | None) -> Iterator[_Broken]:
-        """The first thing that is wrong with the Pod to which a Run was bound."""
+        """Yield the first problem of the Pod to which a Run was bound, if it has any."""
         if pod is None:
             if not self.pods_may_go:
                 gone = f"pod {run.pod} with UID {run.pod_uid} does not exist"
@@ -229,7 +231,7 @@ class InvariantChecker:
 
 
 def _overcommitted(pod: PodVersion, usage: Mapping[str, int]) -> Iterator[_Broken]:
-    """The resources of which a Pod carries more than it advertises."""
+    """Yield a violation for each resource of which a Pod's Runs use more than the Pod advertises."""
     for name, used in usage.items():
         if used > pod.capacity.get(name, 0):
             amounts = f"{name}={used} of {pod.capacity.get(name, 0)}"
@@ -237,7 +239,7 @@ def _overcommitted(pod: PodVersion, usage: Mapping[str, int]) -> Iterator[_Broke
 
 
 def _changed(before: RunVersion, run: RunVersion) -> Iterator[_Broken]:
-    """The first rule that the change from one version of a Run to the next one broke."""
+    """Compare two successive versions of a Run, and yield the first rule that the change broke."""
     if run.gone:
         yield Invariant.RUN_LOST, f"it was deleted while it was {before.phase}"
     elif run.substance == before.substance:
@@ -256,7 +258,7 @@ def _changed(before: RunVersion, run: RunVersion) -> Iterator[_Broken]:
 
 
 def run_version(obj: Mapping[str, Any], *, gone: bool = False) -> RunVersion:
-    """Read a Run. gone: whether this is its last version, because it was deleted."""
+    """Read a Run. Set `gone` if this is its last version, because it was deleted."""
     metadata, spec, status = (_members(obj.get(part)) for part in ("metadata", "spec", "status"))
     requests = _members(_members(spec.get("resources")).get("requests"))
     return RunVersion(
@@ -274,7 +276,7 @@ def run_version(obj: Mapping[str, Any], *, gone: bool = False) -> RunVersion:
 
 
 def pod_version(obj: Mapping[str, Any], *, gone: bool = False) -> PodVersion:
-    """Read a Pod. gone: as for a Run."""
+    """Read a Pod. Set `gone` if this is its last version, because it was deleted."""
     metadata, status = (_members(obj.get(part)) for part in ("metadata", "status"))
     true = {one["type"] for one in _conditions(status) if one.get("status") == "True"}
     advertised = {
@@ -299,7 +301,7 @@ READERS: Mapping[str, Callable[..., ObjectVersion]] = {"runs": run_version, "pod
 
 
 def _members(value: Any) -> Mapping[str, Any]:
-    """The members of an object; none if the value is not an object."""
+    """Return the value if it is a mapping, and otherwise an empty mapping."""
     return value if isinstance(value, Mapping) else {}
 
 
@@ -318,7 +320,7 @@ def _conditions(status: Mapping[str, Any]) -> list[Mapping[str, Any]]:
 
 
 def _amounts(requests: Mapping[str, Any]) -> Iterator[tuple[str, int]]:
-    """The amounts that a request uses, rounded up to whole numbers. Unreadable amounts use nothing."""
+    """Yield each requested resource with its amount, rounded up. Unreadable amounts are skipped."""
     for resource, quantity in requests.items():
         with suppress(QuantityError):
             amount = ceil(read_quantity(quantity))
@@ -327,7 +329,7 @@ def _amounts(requests: Mapping[str, Any]) -> Iterator[tuple[str, int]]:
 
 
 def _substance(metadata: Mapping[str, Any], spec: Mapping[str, Any], status: Mapping[str, Any]) -> int:
-    """A hash of everything but the fields that change with each version, and times."""
+    """Hash a Run without the fields that every write changes, and without the times of its conditions."""
     kept = {key: value for key, value in metadata.items() if key not in _OF_EACH_VERSION}
     others = {key: value for key, value in status.items() if key != "conditions"}
     conditions = [

@@ -39,16 +39,18 @@ class VirtualTimeDriver(ABC):
         current: CurrentCall | None = None,
         reuse: bool = True,
     ) -> None:
-        """wall: the time of the start. reuse: see `Runner`.
+        """Create an engine, and set its clocks.
 
-        current: where calls of plugins are noted, for another thread that limits their time.
+        wall: the time at the start.
+        current: records the calls of plugins, for another thread that limits their time.
+        reuse: see `Runner`.
         """
         self.now = Now(wall, 0)
         self.engine = Engine(profiles, settings, self.now)
         self.runners = Runners(reuse)
         self._current = current or CurrentCall()
         self._actions: list[tuple[int, int, Action]] = []
-        """A heap by time in ticks; actions of one time in the order in which they were set."""
+        """A heap ordered by time in ticks. Actions with the same time keep the order of their creation."""
         self._numbers = count()
 
     # The cluster
@@ -58,23 +60,26 @@ class VirtualTimeDriver(ABC):
         """Return the response to a write, or None if the subclass gives it to the engine later."""
 
     def serve_read(self, read: Read) -> ReadResponse | None:
-        """The same for a read. By default the cluster has the Run as the engine knows it."""
+        """Return the response to a read, or None if the subclass gives it to the engine later.
+
+        By default the cluster has the Run as the engine knows it.
+        """
         entry = self.engine.find(read.namespace, read.name)
         return Found(entry.observation) if entry is not None else NotFound()
 
     def deliver(self) -> bool:
-        """Tell the engine of one change, as a watch does; False if there is none."""
+        """Tell the engine of one change, as a watch does. Return False if there is none."""
         return False
 
     # Steps
 
     def settle(self) -> None:
-        """Go on until there is nothing more to observe, to plan or to send at this time."""
+        """Take steps until there is nothing more to observe, to plan or to send at this time."""
         while self.step():
             pass
 
     def step(self) -> bool:
-        """Deliver one change, do one piece of work, or send one request; False if there is nothing to do."""
+        """Deliver one change, do one piece of work, or send one request. Return False if none is left."""
         # A request that is no longer wanted is dropped when its turn comes, and that may cause new work.
         return self.deliver() or self.work_once() is not None or self.send() or self.work_once() is not None
 
@@ -104,7 +109,7 @@ class VirtualTimeDriver(ABC):
         return result
 
     def send(self) -> bool:
-        """Send the next request; False if there is none."""
+        """Send the next request. Return False if there is none."""
         request = self.engine.next_api_call(self.now)
         if isinstance(request, Write):
             if (written := self.serve_write(request)) is not None:
@@ -114,7 +119,7 @@ class VirtualTimeDriver(ABC):
         return request is not None
 
     def unreserve_all(self) -> list[PluginError]:
-        """Call `unreserve` for each reservation that is left at the end. Returns the failures."""
+        """Call `unreserve` for each reservation that is left at the end, and return the failures."""
         self.engine.unreserve_all()
         errors: list[PluginError] = []
         hanging: set[str] = set()
@@ -131,11 +136,11 @@ class VirtualTimeDriver(ABC):
     # Time
 
     def later(self, seconds: float, action: Action) -> None:
-        """Do something after some virtual time."""
+        """Schedule an action for this many virtual seconds from now."""
         self.at(self.now.ticks + ticks(seconds), action)
 
     def at(self, moment: int, action: Action) -> None:
-        """Do something at a time in ticks."""
+        """Schedule an action for a time in ticks."""
         heapq.heappush(self._actions, (moment, next(self._numbers), action))
 
     @property

@@ -8,7 +8,7 @@ from kruntimes_core.model.fields import Object
 from kruntimes_core.model.watch import PackedObject, object_key, selects, source_of
 
 RUNS, PODS = "runs.kruntimes.io", "pods"
-"""As `Watch.resource` has them."""
+"""The resource's name in `Watch.resource`."""
 
 
 class WatchFeed:
@@ -19,13 +19,14 @@ class WatchFeed:
         self._watches = driver.engine.watches
 
     def wants(self, resource: str) -> bool:
-        """Whether a plugin watches a resource. If none does, the driver need not build its objects."""
+        """Return whether a plugin watches a resource. If none does, its objects need not be built."""
         return any(store.watch.resource == resource for store in self._watches.stores)
 
     def changed(self, before: Object | None, after: Object | None) -> None:
-        """Tell each watch as an API server would: an object that leaves a selector is gone.
+        """Report a change to each watch as an API server would: an object that leaves a selector is gone.
 
-        before: None for a new object. after: None for a deleted one; each `keep` gets a copy of it.
+        before: the earlier version, or None if the object is new.
+        after: the new version, or None if the object was deleted. Each `keep` gets a copy of it.
         """
         for store in self._watches.stores:
             if after is not None and selects(store.watch, after):
@@ -35,7 +36,7 @@ class WatchFeed:
                 self._driver.tell(ObjectChanged(source_of(store.watch), object_key(before), None))
 
     def keep_once(self) -> bool:
-        """Call a `keep` for objects that have changed; False if none has."""
+        """Call one watch's `keep` for the objects that have changed. Return False if none has."""
         work = self._watches.take(frozenset(), changes=True) if self._watches.stores else None
         if work is not None:
             self._driver.finish(work)

@@ -1,4 +1,4 @@
-"""The Pods of a simulation: those of a dump, or equal ones."""
+"""Provides the Pods of a simulation, by reading them from a dump or by creating identical ones."""
 
 from __future__ import annotations
 
@@ -52,7 +52,10 @@ class ClusterObjects:
 
     @property
     def pool(self) -> Pool:
-        """The namespace and Runtime for Runs that specify none: each that all Pods share, or the default."""
+        """The namespace and Runtime for Runs that specify none.
+
+        Each is the value that all Pods share, or the default if the Pods differ.
+        """
         namespaces = {one.pod.namespace for one in self.pods}
         runtimes = {one.pod.runtime for one in self.pods}
         return (
@@ -61,14 +64,17 @@ class ClusterObjects:
         )
 
     def with_objects(self, filename: str) -> ClusterObjects:
-        """With the manifests of a file or folder, for the watches of plugins. Raises `InputError`."""
+        """Return a copy in which the plugins' watches also see the manifests of a file or folder.
+
+        Raises: `InputError` if the manifests cannot be read.
+        """
         sources = tuple(read_sources([filename], sys.stdin.buffer))
-        for source in sources:  # a broken file is reported even if no plugin needs it
+        for source in sources:  # A broken file is reported even if no plugin needs it.
             list(Reader(Decoder()).read(source))
         return replace(self, watched=replace(self.watched, sources=(*self.watched.sources, *sources)))
 
     def note_missing(self, pools: Sequence[Pool], note: Note) -> None:
-        """Say so if Runs have no Pod at all: the cause is often a namespace that was left out."""
+        """Warn if some Runs have no Pod at all. The cause is often a namespace that was left out."""
         present = {(one.pod.namespace, one.pod.runtime) for one in self.pods}
         if missing := [pool for pool in pools if pool not in present]:
             namespace, runtime = missing[0]
@@ -78,9 +84,10 @@ class ClusterObjects:
     def of_equal_pods(
         self, pools: Sequence[Pool], number: int | None, capacity: Mapping[str, str] | None, note: Note
     ) -> ClusterObjects:
-        """Equal Pods for each pool, in the place of these, and in turn on their Nodes.
+        """Return a copy in which identical Pods replace those of each pool, and take their Nodes in turn.
 
-        number, capacity: None for the number of the pool's available Pods, and the capacity of the first.
+        number: how many Pods each pool gets. The default is the number of its available Pods.
+        capacity: what each Pod offers. The default is the capacity of the pool's first Pod.
         """
         if len(pools) * (number or _USUAL_PODS) > MOST_PODS:
             most = f"{MOST_PODS:,} {plural(MOST_PODS, 'Pod')}"
@@ -112,13 +119,13 @@ class ClusterObjects:
 
 
 def lacking_resources(workload: Workload) -> list[str]:
-    """A warning for each of the first few resources that Runs request and no Pod of their Runtime offers."""
+    """Return warnings for the first few resources that Runs request and no Pod of their Runtime offers."""
     offered: defaultdict[Pool, set[str]] = defaultdict(set)
     for one in workload.pods:
         offered[one.pod.namespace, one.pod.runtime].update(one.pod.capacity)
     lacking: dict[str, Pool] = {}
     for template in workload.templates():
-        if template.pool in offered:  # `ClusterObjects.note_missing` tells of Runs that have no Pod at all
+        if template.pool in offered:  # `ClusterObjects.note_missing` reports Runs that have no Pod at all.
             for resource in set(template.request) - offered[template.pool]:
                 lacking.setdefault(resource, template.pool)
     return [
@@ -137,7 +144,7 @@ def _lacking_line(resource: str, pool: Pool, offered: set[str]) -> str:
 
 
 def read_dump(filenames: Sequence[str], note: Note) -> ClusterObjects:
-    """The Runtime Pods in manifests, without their Runs. Raises `InputError` if there are none."""
+    """Read the Runtime Pods from manifests, without their Runs. Raise `InputError` if there are none."""
     reader = Reader(Decoder())
     files = []
     for source in read_sources(filenames, sys.stdin.buffer):

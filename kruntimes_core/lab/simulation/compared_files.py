@@ -1,4 +1,4 @@
-"""The two files of a comparison: both configurations, or both results of simulations."""
+"""Reads the two files of a comparison, which are both configurations or both results of simulations."""
 
 from __future__ import annotations
 
@@ -106,7 +106,10 @@ class _Result(_OfRuns):
 
 
 def read_compared(path: str) -> Configuration | Simulation:
-    """A configuration or the result of a simulation, by its `apiVersion`. Raises `InputError`, `OSError`."""
+    """Read a file as a configuration or as the result of a simulation, depending on its `apiVersion`.
+
+    Raises: `InputError` if the file is invalid, and `OSError` if it cannot be read.
+    """
     if not path:
         raise InputError("a file's name is empty: name a configuration, or the result of a simulation")
     text = read_file(path, SETTINGS_BYTES)
@@ -130,6 +133,7 @@ def read_compared(path: str) -> Configuration | Simulation:
 
 
 def _checked(document: object, path: str) -> Simulation:
+    """Return the document if it has what a comparison reads of a result, or else raise `InputError`."""
     try:
         _Result.model_validate(document)
     except ValidationError as error:

@@ -1,4 +1,8 @@
-"""Two sides, A and B, compared figure by figure: the document `kruntimes.io/comparison/v1`."""
+"""Compares two sides, A and B, figure by figure, and builds the document `kruntimes.io/comparison/v1`.
+
+Each side has one simulation for each seed. A figure is the mean over the seeds, and the confidence interval
+of its change comes from the differences between the simulations that share a seed.
+"""
 
 from __future__ import annotations
 
@@ -45,20 +49,22 @@ class Side:
 
 @dataclass(frozen=True, slots=True)
 class PairedFigure:
-    """One figure on both sides, as means over the seeds. None: no Run was placed."""
+    """One figure on both sides, as means over the seeds. A side has None if it placed no Run."""
 
     a: float | None
     b: float | None
     interval: tuple[float, float] | None = None
-    """Of B minus A."""
+    """The confidence interval of B minus A."""
 
 
 def comparison_document(
     a: Side, b: Side, conditions: Sequence[Condition], seeds: Sequence[int] = (), *, other_pods: bool = False
 ) -> Comparison:
-    """Raises `InputError` for a condition on an unknown row.
+    """Compare the simulations of two sides, check the conditions, and return the document.
 
-    seeds: empty if chance has no part. other_pods: as for `result_of`.
+    seeds: the seeds that were simulated. It is empty if nothing in the workload is random.
+    other_pods: the user has changed the Pods on purpose, so the waits need not agree with the real ones.
+    Raises: `InputError` for a condition on an unknown row.
     """
     differences = _differences(*([figures_of(one) for one in side.documents] for side in (a, b)))
     check_rows(conditions, differences)
@@ -92,7 +98,7 @@ def _differences(a: Sequence[Figures], b: Sequence[Figures]) -> dict[Figure, Pai
 
 
 def _difference(a: Sequence[float | None], b: Sequence[float | None]) -> PairedFigure:
-    """Paired by seed, which takes the luck of the draw out of the difference."""
+    """Compare the values of one figure in pairs by seed, so that the luck of each draw cancels out."""
     pairs = [(one, other) for one, other in zip(a, b, strict=True) if one is not None and other is not None]
     if not pairs:
         return PairedFigure(_mean(a), _mean(b))
@@ -128,6 +134,7 @@ def _rounded(value: float) -> float:
 
 
 def _other_workload(a: Simulation, b: Simulation) -> list[str]:
+    """Return a warning if the two results differ in their Runs, start times or Pods."""
     other_runs = other_digest = False
     if (ours := a.get("workload")) and (theirs := b.get("workload")):
         other_runs = "runs" in ours and "runs" in theirs and ours["runs"] != theirs["runs"]
@@ -140,6 +147,7 @@ def _other_workload(a: Simulation, b: Simulation) -> list[str]:
 
 
 def _other_tenants(a: Simulation, b: Simulation) -> list[str]:
+    """Return a warning if the two results identify tenants by different labels."""
     ours: str = a.get("tenantLabel", TENANT_LABEL)
     theirs: str = b.get("tenantLabel", TENANT_LABEL)
     if ours == theirs:
@@ -148,6 +156,7 @@ def _other_tenants(a: Simulation, b: Simulation) -> list[str]:
 
 
 def _setting_warnings(a: Side, b: Side) -> list[str]:
+    """Return warnings about the settings without effect, each marked with the side that has it."""
     ours = _without_effect(a)
     theirs = _without_effect(b)
     # Those of B alone come first, because they are about the change.
@@ -160,7 +169,10 @@ def _setting_warnings(a: Side, b: Side) -> list[str]:
 
 
 def _without_effect(side: Side) -> dict[str, None]:
-    """The messages about the settings that have an effect with no seed. One seed may lack a rare tenant."""
+    """Return the messages about the settings that have no effect, whichever seed is used.
+
+    One seed would not show that, because its workload may lack a rare tenant.
+    """
     seeds = [
         {
             (one["profile"], one["plugin"], argument): one["message"]
@@ -175,7 +187,7 @@ def _without_effect(side: Side) -> dict[str, None]:
 
 
 def _real_waits(side: Side) -> tuple[RealWaits | None, dict[str | None, RealWaits]]:
-    """The `realWaits` of all Runs and of each tenant, as means over the seeds."""
+    """Average the `realWaits` over the seeds, and return them for all Runs and for each tenant."""
     overall = [real for one in side.documents if (real := one.get("realWaits"))]
     tenants: defaultdict[str | None, list[RealWaits]] = defaultdict(list)
     for document in side.documents:
@@ -197,7 +209,7 @@ def _means(seeds: Sequence[Waits[float]]) -> Waits[float]:
 
 
 def _side(side: Side) -> ComparedSide:
-    """Why Runs were never placed is taken from the seed with most of them."""
+    """Build a side's entry in the document. Its unplaced Runs are from the seed that has the most."""
     worst = max(side.documents, key=lambda one: one["runs"]["unplaced"])
     return {"file": side.file, "unplaced": worst.get("unplaced") or []}
 
@@ -224,7 +236,7 @@ def _verdict(condition: Condition, differences: Mapping[Figure, PairedFigure]) -
 
 
 def _judged(condition: Condition, differences: Mapping[Figure, PairedFigure]) -> tuple[bool, str]:
-    """Whether the check fails, and why. B must not pass by leaving Runs out."""
+    """Return whether a condition fails the comparison, and why. B cannot pass by leaving Runs unplaced."""
     figure = condition.figure
     difference = differences[figure]
     unplaced = differences.get(figure._replace(path=UNPLACED))

@@ -26,13 +26,13 @@ _CONDITION = re.compile(
 )
 _RELATIONS = {"<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge}
 _DIGITS = 9
-"""Beyond these, a difference is floating-point error: 1.1 is not more than 10% above 1."""
+"""A difference beyond these digits is floating-point error: 1.1 is not more than 10% above 1."""
 _LISTED_ROWS = 200
 
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """A limit with a sign is on the change of the figure, and one without a sign on the figure itself."""
+    """A limit on a figure. If it was written with a sign, it applies to the change of the figure."""
 
     text: str
     figure: Figure
@@ -43,13 +43,16 @@ class Condition:
     """The limit is a share of the earlier value."""
 
     def threshold(self, before: float) -> float:
-        """The value of the figure at which the condition turns. Any share of zero is zero."""
+        """Return the value with which the figure is compared, given that its earlier value was `before`.
+
+        If the earlier value is zero, any relative limit gives zero too.
+        """
         if not self.of_change:
             return self.limit
         return before + (self.limit * before if self.relative else self.limit)
 
     def is_true(self, value: float, before: float = 0.0) -> bool:
-        """Whether the condition is true of a figure that was `before`."""
+        """Return whether the condition is true of a figure that has changed from `before` to `value`."""
         return bool(_RELATIONS[self.relation](round(value - self.threshold(before), _DIGITS), 0))
 
 
@@ -76,6 +79,7 @@ def parse_condition(text: str) -> Condition:
 
 
 def _check_name(figure: Figure) -> None:
+    """Raise `InputError` if no simulation has a figure with this breakdown and path."""
     breakdowns = (*BREAKDOWNS, UTILIZATION)
     if figure.breakdown and figure.breakdown not in breakdowns:
         raise InputError(
@@ -94,6 +98,7 @@ def _check_name(figure: Figure) -> None:
 
 
 def _number(text: str, *, in_seconds: bool) -> float | None:
+    """Parse a finite number, or also a duration if `in_seconds` is set. Return None for other text."""
     try:
         number = float(text)
     except ValueError:
@@ -102,7 +107,7 @@ def _number(text: str, *, in_seconds: bool) -> float | None:
 
 
 def check_rows(conditions: Iterable[Condition], known: Collection[Figure]) -> None:
-    """Raises `InputError` for a condition on a figure that is not among `known`."""
+    """Raise `InputError` for a condition on a figure that is not among `known`."""
     for condition in conditions:
         figure = condition.figure
         if figure not in known:

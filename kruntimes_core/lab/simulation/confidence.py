@@ -12,7 +12,7 @@ _HALVINGS = 60
 
 
 def interval_of_mean(sample: Sequence[float]) -> tuple[float, float] | None:
-    """The two-sided interval; None for fewer than two values."""
+    """Return the two-sided confidence interval of a sample's mean, or None for fewer than two values."""
     freedom = len(sample) - 1
     if freedom < 1:
         return None
@@ -23,7 +23,7 @@ def interval_of_mean(sample: Sequence[float]) -> tuple[float, float] | None:
 
 @cache
 def critical_t(freedom: int) -> float:
-    """The t for which the share `CONFIDENCE` of the distribution lies between -t and t."""
+    """Find by bisection the t for which the share `CONFIDENCE` of the distribution is between -t and t."""
     low = 0.0
     high = pi / 2
     for _ in range(_HALVINGS):
@@ -33,7 +33,7 @@ def critical_t(freedom: int) -> float:
 
 
 def _share_within(angle: float, freedom: int) -> float:
-    """P(|T| < sqrt(freedom) * tan(angle)), which is a finite series for whole degrees of freedom."""
+    """Compute P(abs(T) < sqrt(freedom) * tan(angle)), a finite series for whole degrees of freedom."""
     odd = freedom % 2
     total = 0.0
     term = cos(angle) if odd else 1.0

@@ -1,4 +1,4 @@
-"""Who got the slots while tenants competed for them.
+"""Measures each tenant's share of the slots while tenants competed for them.
 
 Over a whole simulation a tenant's slot time is that of its Runs, whatever the plugins do. So only the periods
 count in which Runs of two or more tenants waited for one Runtime.
@@ -19,7 +19,12 @@ Tenant = str | None
 
 
 def contended_shares(runs: Sequence[SimulatedRun], label: str) -> dict[Tenant, float]:
-    """Each tenant's share of the slot time in those periods; empty if there were none. label: of tenants."""
+    """Return each tenant's share of the slot time in the periods in which tenants competed.
+
+    The result is empty if there was no such period.
+
+    label: the label that gives a Run's tenant.
+    """
     pools: defaultdict[Pool, list[SimulatedRun]] = defaultdict(list)
     for run in runs:
         if run.placed is not None:
@@ -36,7 +41,7 @@ def contended_shares(runs: Sequence[SimulatedRun], label: str) -> dict[Tenant, f
 
 
 def _contended_until(runs: Sequence[SimulatedRun], label: str) -> dict[float | None, float]:
-    """For the time of each placement and end, how long tenants have competed before it."""
+    """Map the time of each placement and end to the seconds for which tenants have competed until then."""
     changes = merge(
         ((run.arrived, run, 1) for run in sorted(runs, key=lambda run: run.arrived)),
         ((run.placed or 0.0, run, -1) for run in sorted(runs, key=lambda run: run.placed or 0.0)),

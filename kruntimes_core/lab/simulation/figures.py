@@ -80,7 +80,7 @@ def _of_runs(part: RunFigures) -> Iterator[tuple[str, float | None]]:
 
 
 def figures_to_expect(workload: Workload, tenant_label: str = TENANT_LABEL) -> set[Figure]:
-    """Which figures a simulation of the workload has, known before it runs."""
+    """Return the names of the figures that a simulation of the workload will have, without running it."""
     runs = [SimulatedRun(arrival, arrival.at) for arrival in workload.arrivals]
     joins = [CapacityChange(one.joins, one.pod, 1) for one in workload.pods if offers_capacity(one.pod)]
     return set(figures_of(simulation_document(runs, joins, tenant_label)))

@@ -1,4 +1,4 @@
-"""Digests of a workload, by which two results show whether they are of the same one."""
+"""Computes digests of a workload, which show whether two results come from the same workload."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _TIMES = Struct("<dd")
 
 
 def fingerprint(workload: Workload) -> Fingerprint:
-    """One digest of the Runs and one of the Pods. Names are left out."""
+    """Compute one digest of the Runs and one of the Pods. Their names do not affect the digests."""
     runs = sha256()
     templates: dict[int, bytes] = {}
     for arrival in workload.arrivals:

@@ -21,7 +21,7 @@ _MOST_LINES = 10
 
 
 def settings_without_effect(workload: Workload, profiles: Profiles) -> list[SettingWithoutEffect]:
-    """One entry for each profile that places no Run, and one for the arguments that share a cause."""
+    """Return an entry for each profile without Runs, and for each cause that makes arguments ineffective."""
     templates = workload.templates()
     everything = _Scope(templates, [one.pod for one in workload.pods])
     return [
@@ -30,7 +30,10 @@ def settings_without_effect(workload: Workload, profiles: Profiles) -> list[Sett
 
 
 def setting_lines(messages: Sequence[str]) -> list[str]:
-    """The first few. A cluster's configuration may list hundreds of tenants that a trace does not have."""
+    """Return the first few messages, and a line that counts the rest.
+
+    A cluster's configuration may list hundreds of tenants that a trace does not have.
+    """
     more = len(messages) - _MOST_LINES
     if more < 2:
         return list(messages)
@@ -38,6 +41,7 @@ def setting_lines(messages: Sequence[str]) -> list[str]:
 
 
 def _entries(profile: Profile, profiles: Profiles, everything: _Scope) -> Iterator[SettingWithoutEffect]:
+    """Yield the settings of one profile that have no effect."""
     own = _Scope(
         [one for one in everything.runs if profiles.of(one.runtime) is profile],
         [one for one in everything.pods if profiles.of(one.runtime) is profile],
@@ -65,6 +69,7 @@ def _entries(profile: Profile, profiles: Profiles, everything: _Scope) -> Iterat
 
 
 def _by_cause(plugin: ActivePlugin, scope: _Scope) -> dict[str, list[str]]:
+    """Group the plugin's arguments that have no effect by the cause."""
     found: defaultdict[str, list[str]] = defaultdict(list)
     for argument, subject in plugin.applies_to.items():
         if cause := scope.lack(subject):
@@ -80,7 +85,7 @@ class _Scope:
         self.pods = pods
 
     def lack(self, subject: Subject) -> str | None:
-        """Why the subject is not among them; None if it is."""
+        """Return why none of these Runs or Pods matches the subject, or None if some do."""
         selector, request, capacity = subject
         if next(self._matching(selector), None) is None:
             return self._unmatched(selector)
@@ -96,13 +101,14 @@ class _Scope:
         return (one for one in self._candidates(selector) if selector.matches(one.labels))
 
     def _candidates(self, selector: LabelSelector) -> Iterable[RunTemplate]:
-        """Runs among which all matches are, so that a weight for each of many tenants stays cheap."""
+        """Narrow down the Runs that may match a selector, so that checking many tenants stays cheap."""
         for one in selector.requirements:
             if one.operator is Operator.IN:
                 return (run for value in one.values for run in self._by_label.get(one.key, {}).get(value, ()))
         return self.runs
 
     def _unmatched(self, selector: LabelSelector) -> str:
+        """Explain why no Run matches a selector, by a single requirement if possible."""
         for one in sorted(selector.requirements, key=lambda one: (one.key, sorted(one.values))):
             values = self._by_label.get(one.key, {})
             if one.operator in (Operator.IN, Operator.EXISTS) and not values:
@@ -132,7 +138,10 @@ class _Scope:
 
 
 def _hint(name: str, known: Collection[str]) -> str:
-    """A similar name, or else all names if they are few. The name may be right, and only absent here."""
+    """Suggest a similar name, or else list the known names if they are few.
+
+    This is only a hint, because the name may be correct and merely absent from this workload.
+    """
     if (similar := similar_object(name, known)) is not None:
         return f": did you mean {similar}?"
     return f" (the workload has {_listed(sorted(known))})" if 0 < len(known) <= _LISTED_NAMES else ""

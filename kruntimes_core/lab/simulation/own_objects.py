@@ -69,7 +69,7 @@ class OwnRuns:
 
 
 def as_hooks_get_it(pod: RuntimePod, workload: Workload) -> RuntimePod:
-    """Return a Pod with the labels and annotations that the platform sets. One of the input stays as given.
+    """Add the labels and annotations that the platform sets, unless the Pod comes from the input.
 
     The workload has its Pods without them, because stored results have a digest of those Pods' labels.
     """
@@ -111,6 +111,7 @@ class OwnPods:
         self._feed.changed(encode_pod(seen, self._driver.now.wall), None)
 
     def _object(self, seen: PodObservation) -> ObjectDict:
+        """Build the API object of a Pod. The time of the first call for a Pod is its creation time."""
         now = self._driver.now.wall
         why = seen.pod.unavailable
         plain = encode_pod(seen, now)
@@ -123,7 +124,7 @@ class OwnPods:
 
 
 def supplies(workload: Workload, watch: Watch) -> bool:
-    """Whether a simulation has objects of its own for a watch."""
+    """Return whether a watch selects any of the Runs or Pods that the simulation creates."""
     shown = (PodObservation(pod=as_hooks_get_it(one.pod, workload)) for one in workload.pods)
     pods = (encode_pod(seen, workload.began) for seen in shown)
     return watch.resource == RUNS or (watch.resource == PODS and any(selects(watch, pod) for pod in pods))

@@ -67,12 +67,13 @@ def pods_over_time(
 
 
 def _uses(rows: Sequence[Arrival]) -> dict[Pool, dict[str, _Use]]:
+    """Return when real Runs used each Pod, by pool and by the Pod's name."""
     uses: dict[Pool, dict[str, _Use]] = {}
     for row in rows:
         if row.real_pod is not None:
             start = row.at + (row.real_wait or 0)
             known = inf if row.real_wait is None else start
-            end = start + row.lasts if row.lasts < inf else start  # also if the duration is missing
+            end = start + row.lasts if row.lasts < inf else start  # A missing duration counts as 0 too.
             by_name = uses.setdefault(row.template.pool, {})
             use = by_name.get(row.real_pod, _Use(start, start, end, known))
             by_name[row.real_pod] = _Use(
@@ -94,7 +95,7 @@ def _existing(pod: RuntimePod, created: float, use: _Use | None) -> WorkloadPod:
 
 
 def _deleted(existing: Sequence[RuntimePod], uses: Mapping[str, _Use]) -> list[WorkloadPod]:
-    """Return a copy of an existing Pod for each deleted one, for the time in which Runs used that."""
+    """Model each deleted Pod as a copy of an existing one, which is present only while real Runs used it."""
     return [
         WorkloadPod(
             replace(_taking_runs(model), name=name, uid=f"{model.namespace}/{name}"),
@@ -116,6 +117,8 @@ def _notes(
     uses: Mapping[str, _Use],
     began: datetime,
 ) -> Iterator[str]:
+    """Yield notes about the Pods that join late, and about the period in which the size is unknown."""
+
     def time(seconds: float) -> str:
         return format_time(began + timedelta(seconds=seconds))
 

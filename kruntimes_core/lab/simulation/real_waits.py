@@ -1,4 +1,4 @@
-"""Whether the simulated waits agree with those that the same Runs had in a cluster."""
+"""Checks whether the simulated waits agree with those that the same Runs had in a cluster."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from kruntimes_core.lab.simulation.simulation_format import RealWaits
 from kruntimes_core.model.messages import counted
 
 _MOST_DIFFERENCE = 0.25
-"""As a share of the real mean wait."""
+"""The largest difference that causes no warning, as a share of the real mean wait."""
 _LEAST_SECONDS = 0.25
 """A smaller difference of the means does not matter to anybody, however many Runs show it."""
 _LEAST_RUNS_OF_TENANT = 20
 """The mean wait of fewer Runs depends too much on the order in which they happened to start."""
 _MOST_WITHOUT_REAL_WAIT = 0.1
-"""As a share of the placed Runs. A busy cluster always has a few Runs that have only just arrived."""
+"""The share of the placed Runs that may lack a real wait. A busy cluster always has a few new Runs."""
 _ADVICE = (
     "unless you changed the configuration or the Pods on purpose, check that they and the start latency are"
     " those of the cluster"
@@ -25,7 +25,7 @@ _ADVICE = (
 def real_wait_warnings(
     overall: RealWaits | None, tenants: Mapping[str | None, RealWaits], placed: int
 ) -> list[str]:
-    """At most one line.
+    """Return one warning if the simulated waits differ from the real ones, or else an empty list.
 
     overall, tenants: the `realWaits` of all Runs, and of each tenant that has some.
     placed: how many Runs the simulation placed, with or without a real wait.
@@ -43,6 +43,7 @@ def real_wait_warnings(
 
 
 def _difference(overall: RealWaits, tenants: Mapping[str | None, RealWaits]) -> list[str]:
+    """Return a warning if the mean waits of all Runs differ, or else for the tenant that differs most."""
     if _differ(overall, overall["real"]["mean"]):
         return [_line(overall, "")]
     # Another order of the queue moves waits from one tenant to another, and may leave their mean as it was.
@@ -63,6 +64,7 @@ def _gap(waits: RealWaits) -> float:
 
 
 def _differ(waits: RealWaits, scale: float) -> bool:
+    """Return whether the mean waits differ by more than a share of `scale`, and not just by rounding."""
     # A cluster notes whole seconds, so one real wait is wrong by up to a second. In a mean these errors
     # cancel out, and what is left shrinks with the square root of the number of Runs.
     rounding = 1 / sqrt(waits["runs"])

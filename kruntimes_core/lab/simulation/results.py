@@ -38,9 +38,10 @@ _MOST_SIZES = 16
 def result_of(
     simulator: Simulator, tenant_label: str | None = None, *, other_pods: bool = False
 ) -> Simulation:
-    """The document of a simulation that has ended, with the warnings about it.
+    """Build the document of a simulation that has ended, with the warnings about it.
 
-    tenant_label: by default that of its own plugins. The two sides of a comparison need the same one.
+    tenant_label: the label that gives a Run's tenant, by default the one that the plugins use. The two sides
+    of a comparison need the same label.
     other_pods: the user has changed the Pods on purpose, so the waits need not agree with the real ones.
     """
     label = tenant_label or tenant_label_of([simulator.profiles])
@@ -66,7 +67,7 @@ def tenant_label_of(configured: Iterable[Profiles]) -> str:
 def simulation_document(
     runs: Sequence[SimulatedRun], changes: Sequence[CapacityChange], tenant_label: str = TENANT_LABEL
 ) -> Simulation:
-    """The figures of a simulation that has ended. Waits are those of the placed Runs."""
+    """Compute the figures of a simulation that has ended. Only the placed Runs count for the waits."""
     seconds = duration_of(runs)
     sizes = {run.arrival.template.request for run in runs}
     size = _size if len(sizes) <= _MOST_SIZES else _size_class
@@ -89,17 +90,17 @@ def simulation_document(
 
 
 def real_waits_by_tenant(document: Simulation) -> dict[str | None, RealWaits]:
-    """The `realWaits` of each tenant that has some. A result of an earlier release has none."""
+    """Return the `realWaits` of each tenant that has some. A result of an earlier release has none."""
     return {one["tenant"]: waits for one in document.get("byTenant", ()) if (waits := one.get("realWaits"))}
 
 
 def duration_of(runs: Sequence[SimulatedRun]) -> float:
-    """The time of the last end or arrival."""
+    """Return how long the simulation lasted, which is until a Run last ended or arrived."""
     return max((run.arrived if run.end is None else run.end for run in runs), default=0.0)
 
 
 def waits_of(runs: Sequence[SimulatedRun]) -> list[float]:
-    """The time from arrival to start of each placed Run, shortest first."""
+    """Return how long each placed Run waited from its arrival to its start, shortest first."""
     return sorted(run.start - run.arrived for run in runs if run.start is not None)
 
 
@@ -118,7 +119,7 @@ def _waits(runs: Sequence[SimulatedRun]) -> RunFigures:
 
 
 def _real_waits(runs: Sequence[SimulatedRun]) -> RealWaits | None:
-    """Both waits of the Runs that started in the cluster and in the simulation; None if there is none."""
+    """Summarize the real and the simulated waits of the Runs that have both. Return None if no Run has."""
     both = [run for run in runs if run.arrival.real_wait is not None and run.start is not None]
     if not both:
         return None
@@ -152,6 +153,7 @@ _RowKey = tuple[tuple[object, ...], _Title]
 def _runs_by_row(
     runs: Sequence[SimulatedRun], of: Callable[[RunTemplate], _RowKey[_Title]]
 ) -> list[tuple[_Title, list[SimulatedRun]]]:
+    """Group the Runs into rows, and return the title and the Runs of each row in sorted order."""
     by_row: defaultdict[_RowKey[_Title], list[SimulatedRun]] = defaultdict(list)
     known: dict[int, list[SimulatedRun]] = {}
     for run in runs:
@@ -194,11 +196,12 @@ def _size(template: RunTemplate) -> _RowKey[str]:
 
 
 def _size_class(template: RunTemplate) -> _RowKey[str]:
+    """Return the row for a request after rounding each amount up to a power of two."""
     return _amounts({name: 1 << (amount - 1).bit_length() for name, amount in template.request.items()}, "<=")
 
 
 def _amounts(request: dict[str, int], sign: str) -> _RowKey[str]:
-    """One slot goes without saying, unless nothing else is requested."""
+    """Return the row for a request. It leaves out the usual `runs=1`, unless nothing else is requested."""
     shown = tuple(sorted(item for item in request.items() if item != ("runs", 1))) or (("runs", 1),)
     return shown, ",".join(f"{name}{sign}{format_amount(amount)}" for name, amount in shown)
 
@@ -209,7 +212,7 @@ def _amounts(request: dict[str, int], sign: str) -> _RowKey[str]:
 def _utilization(
     runs: Sequence[SimulatedRun], changes: Sequence[CapacityChange], seconds: float
 ) -> list[Utilization]:
-    """For each Runtime and resource, what Runs used as a share of what its available Pods had."""
+    """Compute for each Runtime and resource which share of the available capacity the Runs used."""
     offered: defaultdict[tuple[str, str], float] = defaultdict(float)
     used: defaultdict[tuple[str, str], float] = defaultdict(float)
     for at, pod, sign in changes:
@@ -227,7 +230,7 @@ def _utilization(
 
 
 def _unplaced(runs: Sequence[SimulatedRun]) -> list[UnplacedRuns]:
-    """The Runs that were never placed, by Runtime and reason; the row with the most Runs first."""
+    """Group the Runs that were never placed by Runtime and reason. The row with the most Runs is first."""
     names: defaultdict[tuple[str, Unplaced], list[str]] = defaultdict(list)
     for run in runs:
         if run.unplaced is not None:

@@ -36,7 +36,7 @@ def _refuse(wanted: str) -> NoReturn:
 
 
 def _seconds(value: object, least: float) -> float | None:
-    """A duration or a number of seconds; None for anything else, and out of bounds."""
+    """Convert a duration or a number to seconds. Return None if the value is neither, or out of range."""
     seconds = value
     if isinstance(value, str):
         seconds = float(value) if _NUMBER.fullmatch(value) else parse_duration(value)
@@ -62,6 +62,7 @@ def _start_time(value: object) -> StartTime:
 
 
 def _durations(value: object) -> Durations:
+    """Parse a fixed duration, a range, or the mean of an exponential distribution."""
     if isinstance(value, dict) and list(value) == ["exponential"]:
         if mean := _seconds(value["exponential"], _SHORTEST_SECONDS):
             return Exponential(mean)

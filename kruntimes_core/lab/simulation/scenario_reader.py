@@ -1,4 +1,4 @@
-"""Reading a scenario file, and the dump and traces that it refers to."""
+"""Reads a scenario file, and the dump and traces that it refers to."""
 
 from __future__ import annotations
 
@@ -30,7 +30,11 @@ EXAMPLE = Path(__file__).with_name("example.yaml")
 
 
 def read_scenario(path: str, note: Note, cluster: ClusterObjects | None = None) -> Workloads:
-    """The workloads of a scenario. cluster: replaces its Pods. Raises `InputError` with file and line."""
+    """Read a scenario file, and return its workloads.
+
+    cluster: if given, it replaces the scenario's Pods.
+    Raises: `InputError` with the file and line of a mistake.
+    """
     try:
         origin = Origin(path, read_file(path, SETTINGS_BYTES))
     except OSError as error:
@@ -61,6 +65,7 @@ class _Reader:
         self.files = [origin.source]
 
     def cluster(self, scenario: Scenario) -> ClusterObjects:
+        """Read the scenario's dump, and add the Pods of its `fleet` under names that are still free."""
         dump = ClusterObjects()
         if scenario.dump is not None:
             dump = read_dump([self.file(scenario.dump, ("dump",))], self._note)
@@ -96,6 +101,7 @@ class _Reader:
         return replace(dump, pods=pods)
 
     def streams(self, sections: Sequence[StreamSection], usual: Pool) -> list[Stream]:
+        """Build a stream for each section, and check that names are unique and the Runs not too many."""
         streams: dict[str, Stream] = {}
         runs = 0.0
         for index, section in enumerate(sections):
@@ -157,6 +163,7 @@ class _Reader:
             raise self._origin.error((*path, "until"), f"must be later than from ({section.start:g}s)")
 
     def file(self, name: str, path: FieldPath) -> str:
+        """Resolve a file name relative to the scenario, check that it exists, and add it to `files`."""
         file = Path(self._origin.source).parent / name
         if not file.exists():
             raise self._origin.error(path, f"{file} does not exist: name a file, relative to the scenario")

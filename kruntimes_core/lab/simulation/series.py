@@ -37,7 +37,7 @@ class Buckets(NamedTuple):
 
     @property
     def ends(self) -> list[float]:
-        """Where each ends."""
+        """The time at which each bucket ends."""
         number = max(1, ceil(round(self.seconds / self.width, _DIGITS)))
         return [*(round(place * self.width, _DIGITS) for place in range(1, number)), self.seconds]
 
@@ -58,20 +58,23 @@ class Bin(NamedTuple):
 
 
 def buckets_of(runs: Sequence[SimulatedRun]) -> Buckets:
-    """The narrowest round buckets that are few enough. If no time passed, they cover a second."""
+    """Choose the narrowest round width that needs at most `MOST_BUCKETS` buckets.
+
+    If no time passed in the simulation, the buckets cover one second.
+    """
     seconds = duration_of(runs) or 1.0
     return Buckets(next(width for width in ROUND_SECONDS if width * MOST_BUCKETS >= seconds), seconds)
 
 
 def queue_length(runs: Sequence[SimulatedRun], buckets: Buckets) -> Series:
-    """The Runs between their arrival and their placement, without those that were never placed."""
+    """Count over time the Runs that wait for their placement, except those that are never placed."""
     arrivals = ((run.arrived, 1) for run in runs if run.placed is not None)
     placements = sorted(run.placed for run in runs if run.placed is not None)
     return _series(buckets, arrivals, ((at, -1) for at in placements))
 
 
 def never_placed(runs: Sequence[SimulatedRun], buckets: Buckets) -> Series:
-    """The Runs that have arrived and will never be placed."""
+    """Count over time the Runs that have arrived and will never be placed."""
     return _series(buckets, ((run.arrived, 1) for run in runs if run.placed is None))
 
 
@@ -99,7 +102,7 @@ class ResourceUse:
         return _series(self._buckets, changes("placed", 1), changes("end", -1))
 
     def capacity(self, runtime: str, resource: str) -> Series:
-        """A Pod that leaves counts until its last Run has ended."""
+        """Return the capacity over time. A Pod that leaves counts until its last Run has ended."""
         changes = (
             (at, sign * pod.capacity.get(resource, 0))
             for at, pod, sign in self._changes
@@ -109,10 +112,10 @@ class ResourceUse:
 
 
 def wait_histogram(runs: Sequence[SimulatedRun]) -> list[Bin]:
-    """The placed Runs that waited, in round bins from that of the shortest wait to that of the longest."""
+    """Count the placed Runs that waited, in bins with round edges from the shortest to the longest wait."""
     waits = waits_of(runs)
     edges = (0, *ROUND_SECONDS)
-    # Rounded, as 1.1 - 0.1 is a little more than a second.
+    # The waits are rounded, because 1.1 - 0.1 is a little more than a second.
     upto = [bisect_right(waits, edge, key=lambda wait: round(wait, _DIGITS)) for edge in edges]
     return [
         Bin(above, most, after - before)
@@ -122,7 +125,10 @@ def wait_histogram(runs: Sequence[SimulatedRun]) -> list[Bin]:
 
 
 def _series(buckets: Buckets, *streams: Iterable[_Change]) -> Series:
-    """The level that begins at 0 and follows the streams, each of which is in order of time."""
+    """Add up the changes to a level that begins at 0, and return its mean and peak in each bucket.
+
+    streams: sequences of changes, each in order of time.
+    """
     changes = merge(*streams, key=itemgetter(0))
     change = next(changes, None)
     series = Series([], [])
@@ -133,7 +139,7 @@ def _series(buckets: Buckets, *streams: Iterable[_Change]) -> Series:
         area = 0.0
         peak: int | Fraction = 0
         while now < end:
-            # All changes of an instant first: a Run that is placed as it arrives was never in the queue.
+            # Apply all changes of an instant first, since a Run that is placed on arrival never queued.
             while change is not None and change[0] <= now:
                 level += change[1]
                 change = next(changes, None)
@@ -143,7 +149,7 @@ def _series(buckets: Buckets, *streams: Iterable[_Change]) -> Series:
             now = until
         series.mean.append(area / (end - begin))
         series.peak.append(float(peak))
-    if change is not None:  # those of the last instant
+    if change is not None:  # The changes of the last instant can still raise the peak.
         level += change[1] + sum(amount for _, amount in changes)
         series.peak[-1] = max(series.peak[-1], float(level))
     return series

@@ -36,7 +36,7 @@ from kruntimes_core.model.run import Phase, Run, RunObservation
 from kruntimes_core.model.workspace import WorkspaceObservation
 
 _NEVER = 10**20
-"""In ticks: later than a `datetime` can be."""
+"""A time in ticks that is later than any `datetime`."""
 _EXACT_RETRIES = 2_000
 """Timers fire on time until they have caused so much plugin work without an event or a placement.
 
@@ -44,7 +44,7 @@ After that, retries come late by about 0.1 % of the time since the last event fo
 retried, and by at most all of that time.
 """
 _PATIENCE = 365 * 86_400 * SECOND
-"""In ticks: for so long, at least, timers are followed after the last event or placement."""
+"""The least number of ticks for which timers still fire after the last event or placement."""
 _MOMENTS_IN_A_STEP = 512
 _NO_ANNOTATIONS: FrozenMap[str, str] = FrozenMap()
 
@@ -90,7 +90,11 @@ class Simulator(VirtualTimeDriver):
         configuration: Configuration,
         current: CurrentCall | None = None,
     ) -> None:
-        """profiles: built for this simulation, as plugins may keep state. current: see the base class."""
+        """Prepare a simulation, which `steps` then runs.
+
+        profiles: they must be built anew for this simulation, because plugins may keep state.
+        current: see `VirtualTimeDriver`.
+        """
         settings = replace(
             Settings.of(configuration),
             heartbeat_staleness=_NEVER,
@@ -102,7 +106,7 @@ class Simulator(VirtualTimeDriver):
         )
         super().__init__(profiles, settings, workload.began, current=current)
         self.runs: list[SimulatedRun] = []
-        """In order of arrival; a Run's UID is its index."""
+        """The Runs in order of arrival. A Run's UID is its index."""
         self.capacity_changes: list[CapacityChange] = []
         self.workload = workload
         self.profiles = profiles
@@ -123,12 +127,15 @@ class Simulator(VirtualTimeDriver):
         return self.now.ticks / SECOND
 
     def steps(self) -> Iterator[int]:
-        """Simulate; yields how many Runs are placed now and then. Raises `InputError` if a plugin fails."""
+        """Run the simulation, and now and then yield how many Runs are placed or have failed.
+
+        Raises: `InputError` if a plugin fails.
+        """
         self._begin()
         try:
             while True:
                 yield from self._until_nothing_helps()
-                # Every waiting Run once more, as the sweep would, so that its reason is of the final state.
+                # Try each waiting Run again, as the sweep would, so that its reason fits the final state.
                 settled = self._settled
                 self.engine.reload(self.engine.profiles, self.now)
                 self.settle()
@@ -136,7 +143,7 @@ class Simulator(VirtualTimeDriver):
                     break
                 yield self._settled
         except InputError:
-            self.unreserve_all()  # only the first failure is reported
+            self.unreserve_all()  # Its errors are dropped, because only the first failure is reported.
             raise
         except OverflowError as error:
             self.unreserve_all()
@@ -147,6 +154,7 @@ class Simulator(VirtualTimeDriver):
                 self._note_unplaced(seen.run)
 
     def _begin(self) -> None:
+        """Give the engine its initial objects, let it lead, and schedule the Pods and the first Run."""
         workload = self.workload
         self.engine.journal.listeners.append(_stop_at_error)
         self.engine.journal.error_listeners.append(_stop)
@@ -157,7 +165,7 @@ class Simulator(VirtualTimeDriver):
         for event in workload.watched.events(self.engine.profiles):
             self.tell(event)
         remove_unsimulated(self, workload)
-        self.work()  # `keep` sees every object before the first decision
+        self.work()  # This lets `keep` see every object before the first decision.
         self.engine.lead(self.now)
         for one in workload.pods:
             self.at(ticks(one.joins), partial(self._join, one))
@@ -165,10 +173,11 @@ class Simulator(VirtualTimeDriver):
             self.at(ticks(workload.arrivals[0].at), self._arrive)
 
     def _until_nothing_helps(self) -> Iterator[int]:
-        """Go from moment to moment.
+        """Advance the time until nothing is due, or until retries have placed no Run for `_PATIENCE`.
 
         A plugin that refuses for ever sets timers for ever. So once many retries have placed nothing, timers
-        fire late, by a share of that time which grows with their work: the cost is then logarithmic in time.
+        fire late. The delay is a share of the time since the last event, and grows with the work that the
+        timers cause. The cost is then logarithmic in time.
         """
         calls = self._current
         since = self.now.ticks
@@ -195,7 +204,7 @@ class Simulator(VirtualTimeDriver):
                 yield self._settled
 
     def finish(self, work: Work) -> WorkResult:
-        """Also stop at a failure that is part of no decision, as that of an `unreserve`."""
+        """Do a piece of work, and raise `InputError` for a failure outside a decision, as in `unreserve`."""
         result = super().finish(work)
         if isinstance(result, PluginFailure):
             raise _broken(result.error)
@@ -216,6 +225,7 @@ class Simulator(VirtualTimeDriver):
     # Runs
 
     def _arrive(self) -> None:
+        """Show the engine the next Run of the workload, and schedule the arrival after it."""
         arrivals = self.workload.arrivals
         number = len(self.runs)
         arrival = arrivals[number]
@@ -269,6 +279,7 @@ class Simulator(VirtualTimeDriver):
         return True
 
     def _start(self, record: SimulatedRun, run: Run, pod: RuntimePod, version: str) -> None:
+        """Record a placement, queue the event that shows the Run as Running, and schedule its end."""
         start = self.now.ticks + self._latency
         record.placed, record.start, record.pod = self.seconds, start / SECOND, pod.name
         running = RunObservation(
@@ -340,5 +351,8 @@ def _stop(error: PluginError) -> None:
 
 
 def _broken(error: PluginError) -> InputError:
-    """What follows a failure is backoff, and the result would say nothing about the rule."""
+    """Build the error that ends a simulation when a plugin fails.
+
+    After a failure the Runs would be in backoff, so the result would say nothing about the plugin's rule.
+    """
     return InputError(f"{error.with_place}: correct it, or disable it with --config")

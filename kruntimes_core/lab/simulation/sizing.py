@@ -1,4 +1,4 @@
-"""How many Pods each Runtime needs to meet conditions: a search by doubling and bisection.
+"""Finds how many Pods each Runtime needs to meet conditions, by doubling and then bisection.
 
 Each Runtime is searched alone, with its own Runs. A last simulation checks them all together.
 """
@@ -37,11 +37,14 @@ from kruntimes_core.model.pod import RuntimePod, nameless_order, typical_pods, u
 Simulate = Callable[[Workload, str], Simulator]
 """Runs a simulation to its end, with new plugins. The text describes it for a progress bar."""
 _SPARE_PODS = 16
-"""A plugin may keep some Pods free."""
+"""The extra Pods that the search allows for, because a plugin may keep some Pods free."""
 
 
 def parse_target(written: str) -> Condition:
-    """Raises `InputError` unless more Pods bring the condition nearer, which the search relies on."""
+    """Parse a condition of `--pods-for`.
+
+    Raises: `InputError` unless more Pods help to meet the condition, because the search relies on that.
+    """
     condition = parse_condition(written)
     text = quoted(condition.text)
     if condition.of_change:
@@ -75,6 +78,7 @@ def size_runtimes(
 def _searches(
     workload: Workload, conditions: Sequence[Condition], simulate: Simulate, tenant_label: str
 ) -> list[_Search]:
+    """Prepare a search for each Runtime that has a figure to which a condition applies."""
     arrivals: defaultdict[Pool, list[Arrival]] = defaultdict(list)
     pods: defaultdict[Pool, list[RuntimePod]] = defaultdict(list)
     for arrival in workload.arrivals:
@@ -104,7 +108,7 @@ def _pool(pod: RuntimePod) -> Pool:
 
 @dataclass(frozen=True, slots=True)
 class _Trial:
-    """What one number of Pods gives."""
+    """The result of a simulation with one number of Pods."""
 
     pods: int
     figures: dict[str, float | None]
@@ -135,7 +139,7 @@ class _Search:
         """With so many Pods, each Run finds an idle one of each kind."""
 
     def fewest(self) -> int | None:
-        """A number that meets the conditions while one fewer does not; None if no number helps."""
+        """Find a number of Pods that meets the conditions while one fewer does not, or return None."""
         low = 0
         high = min(_busy_pods(self._workload, self._models), self._plenty)
         while not (trial := self._trial(high)).met:
@@ -150,14 +154,17 @@ class _Search:
         return high
 
     def _hopeless(self) -> bool:
-        """Whether no number of Pods can help. Once no Run waits for capacity, only utilization falls."""
+        """Return whether no number of Pods can meet the conditions.
+
+        Once no Run waits for capacity, more Pods lower only the utilization.
+        """
         trial = self._trial(self._plenty)
         return bool(trial.figures[UNPLACED]) or any(
             one.figure.breakdown != UTILIZATION or not one.limit for one in trial.unmet
         )
 
     def pods(self, number: int) -> list[WorkloadPod]:
-        """So many Pods: the given ones, and then copies of them."""
+        """Return this many Pods, taking the given ones first and then copies of them."""
         namespace, runtime = self.pool
         taken = {pod.name for pod in self._models}
         names = (name for place in count() if (name := f"{runtime}-{place}") not in taken)
@@ -169,12 +176,14 @@ class _Search:
         return [WorkloadPod(pod) for pod in (*given, *islice(copies, number - len(given)))]
 
     def _trial(self, number: int) -> _Trial:
+        """Simulate the Runtime with this many Pods, unless the result is already known."""
         if number not in self._trials:
             workload = replace(self._workload, pods=self.pods(number))
             self._trials[number] = self._judged(number, self._simulate(workload, counted(number, "Pod")))
         return self._trials[number]
 
     def _judged(self, number: int, simulator: Simulator) -> _Trial:
+        """Check the conditions against this Runtime's part of a simulation."""
         document = simulation_document(
             [run for run in simulator.runs if run.arrival.template.pool == self.pool],
             [change for change in simulator.capacity_changes if _pool(change.pod) == self.pool],
@@ -205,7 +214,10 @@ class _Search:
 
 
 def _interleaved(pods: Sequence[RuntimePod], by_node: bool) -> tuple[list[RuntimePod], int]:
-    """The Pods in an order of which every beginning has their mix, and how many the rarest kind has."""
+    """Order the Pods so that every prefix has about the same mix of kinds as the whole list.
+
+    Returns: the ordered Pods, and the number of Pods of the rarest kind.
+    """
     kinds: defaultdict[Hashable, list[RuntimePod]] = defaultdict(list)
     for pod in sorted(pods, key=nameless_order):
         kinds[frozenset(pod.labels.items()), frozenset(pod.capacity.items()), by_node and pod.node].append(
@@ -217,14 +229,17 @@ def _interleaved(pods: Sequence[RuntimePod], by_node: bool) -> tuple[list[Runtim
 
 
 def _peak(workload: Workload) -> int:
-    """How many Runs would use capacity at once if none waited."""
+    """Return the largest number of Runs that would use capacity at once if none waited."""
     starts = [(one.at, -1) for one in workload.arrivals]
     ends = [(one.at + workload.start_latency + one.lasts, 1) for one in workload.arrivals]
     return -min(accumulate(step for _, step in sorted(starts + ends)))
 
 
 def _busy_pods(workload: Workload, models: Sequence[RuntimePod]) -> int:
-    """How many Pods the Runs keep busy on average. Far fewer would only simulate a long queue."""
+    """Estimate how many Pods the Runs keep busy on average.
+
+    The search starts there, because with far fewer Pods it would only simulate a long queue.
+    """
     seconds = max(one.at + (one.lasts if one.lasts < inf else 0) for one in workload.arrivals) or 1.0
     used: defaultdict[str, float] = defaultdict(float)
     for one in workload.arrivals:

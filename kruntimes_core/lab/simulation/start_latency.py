@@ -27,14 +27,14 @@ _RESOLUTION_SECONDS = 1
 
 
 class Estimate(NamedTuple):
-    """A start latency, and from how many Runs it is."""
+    """An estimated start latency, and the number of Runs on which it is based."""
 
     seconds: float
     runs: int
 
 
 class _Use(NamedTuple):
-    """What one Run used of one resource, and when. run: its place in the trace."""
+    """What one Run used of one resource, and when. `run` is the Run's index in the trace."""
 
     start: float
     run: int
@@ -43,7 +43,10 @@ class _Use(NamedTuple):
 
 
 def estimate_start_latency(traces: Iterable[Sequence[Arrival]]) -> Estimate | None:
-    """None if no Run has both a real wait and a duration. traces: with their times as they were recorded."""
+    """Estimate the start latency, or return None if no Run has both a real wait and a duration.
+
+    traces: the Runs of each trace, with their times as they were recorded.
+    """
     delays = [delay for rows in traces for delay in _delays(rows)]
     if not delays:
         return None
@@ -54,6 +57,7 @@ def estimate_start_latency(traces: Iterable[Sequence[Arrival]]) -> Estimate | No
 
 
 def _delays(rows: Sequence[Arrival]) -> Iterable[float]:
+    """Return how long each Run still waited after it had arrived and capacity was free."""
     delays: dict[int, float] = {}
     shared: defaultdict[Hashable, list[_Use]] = defaultdict(list)
     for run, row in enumerate(rows):
@@ -72,7 +76,10 @@ def _delays(rows: Sequence[Arrival]) -> Iterable[float]:
 
 
 def _freed(uses: Sequence[_Use]) -> Iterator[tuple[_Use, float]]:
-    """Each use that had to wait for an end, with the time of that end. Earlier starts are served first."""
+    """Yield each use that had to wait for another Run's end, with the time of that end.
+
+    Freed capacity goes to the uses in the order of their starts.
+    """
     ends = sorted((use.end, use.amount) for use in uses)
     times = [time for time, _ in ends]
     returned = [0, *accumulate(amount for _, amount in ends)]

@@ -24,7 +24,10 @@ class StartTime:
     """What its spelling leaves open, in words for the user."""
 
     def noted(self, source: str, note: Callable[[str], None]) -> datetime:
-        """Return the moment, and tell the user what was assumed. source: the option or key that gave it."""
+        """Return the moment, and tell the user what was assumed.
+
+        source: the option or key that gave the time.
+        """
         if self.assumptions:
             note(f"{source} is read as {exact_time(self.moment)}: {', and '.join(self.assumptions)}")
         return self.moment

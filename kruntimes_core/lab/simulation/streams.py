@@ -37,7 +37,7 @@ class Between(NamedTuple):
         return self.shortest != self.longest
 
     def draw(self, random: Random) -> float:
-        """One duration."""
+        """Draw a random duration in seconds."""
         return self.shortest + (self.longest - self.shortest) * random.random()
 
 
@@ -52,18 +52,18 @@ class Exponential(NamedTuple):
         return True
 
     def draw(self, random: Random) -> float:
-        """One duration."""
+        """Draw a random duration in seconds."""
         return -log(1.0 - random.random()) * self.mean
 
 
 Durations = Between | Exponential
 USUAL_DURATION = Between(2.0, 2.0)
-"""As in `kruntimes dev`."""
+"""The default duration, which is the same as in `kruntimes dev`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stream:
-    """What all kinds of streams have. Runs arrive from `start` on, and before `until`."""
+    """The base class of the streams. Runs arrive from `start` on, and before `until`."""
 
     name: str = ""
     template: RunTemplate = field(default_factory=RunTemplate)
@@ -88,7 +88,7 @@ class Stream:
         raise NotImplementedError
 
     def arrivals(self, seed: int) -> Iterator[Arrival]:
-        """Its Runs, in order of time."""
+        """Generate the stream's Runs for a seed, in order of time."""
         duration = self._drawn_duration(seed)
         for number, at in enumerate(self._times(self._generator(seed, "arrivals")), 1):
             yield Arrival(at, duration(), f"{self.name}-{number}", self.template, self.timeout)
@@ -128,7 +128,7 @@ class Poisson(Stream):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Bursts(Stream):
-    """So many Runs at one instant: at the start, and then at each period if there is one."""
+    """Runs that arrive together: once at the start, and then periodically if `every` is set."""
 
     runs: int
     every: float | None = None
@@ -140,7 +140,7 @@ class Bursts(Stream):
 
     @property
     def _bursts(self) -> int:
-        # Rounded, since 2.1 / 0.3 is a little more than 7.
+        # The quotient is rounded, because 2.1 / 0.3 is a little more than 7.
         return 1 if self.every is None else max(1, ceil(round((self.until - self.start) / self.every, 6)))
 
     def _times(self, random: Random) -> Iterator[float]:
@@ -165,7 +165,11 @@ class TraceStream(Stream):
         durations: Durations | None,
         note: Callable[[str], None],
     ) -> TraceStream:
-        """Read a trace. pool: of rows that specify none. note: tells the user what is assumed or ignored."""
+        """Read a trace file as a stream.
+
+        pool: the namespace and Runtime for the rows that specify none.
+        note: tells the user what is assumed or ignored.
+        """
         trace = read_trace(path, columns=columns, pool=pool)
         for line in trace.notes:
             note(line)
@@ -203,7 +207,7 @@ class TraceStream(Stream):
         return len(self.trace.arrivals(float))
 
     def arrivals(self, seed: int) -> Iterator[Arrival]:
-        """Its Runs, in order of time."""
+        """Yield the trace's Runs in order of time, shifted by `start` and cut off at `until`."""
         completed = cache(self._completed)
         rows = self.trace.arrivals(self._drawn_duration(seed))
         if self.spread:
@@ -216,6 +220,7 @@ class TraceStream(Stream):
                 )
 
     def _completed(self, row: RunTemplate) -> RunTemplate:
+        """Add the stream's affinity to a row's template, and the requests and labels that the row lacks."""
         own = self.template
         requested = {name: amount for name, amount in row.request.items() if (name, amount) != ("runs", 1)}
         return replace(
@@ -227,13 +232,16 @@ class TraceStream(Stream):
 
 
 def _is_cut_to_seconds(rows: Sequence[Arrival]) -> bool:
-    """Durations do not count, since `kruntimes trace` estimates those of the Runs that have not ended."""
+    """Return whether the trace has real waits, and all its arrivals and waits are whole seconds.
+
+    Durations do not count, since `kruntimes trace` estimates those of the Runs that have not ended.
+    """
     waits = [row.real_wait for row in rows if row.real_wait is not None]
     return bool(waits) and not any(wait % 1 for wait in waits) and not any(row.at % 1 for row in rows)
 
 
 def _spread(rows: Sequence[Arrival], random: Random) -> list[Arrival]:
-    """The rows in the same order, each at a random time within its second. The first stays at 0.
+    """Move each row to a random time within its second, keeping their order. The first stays at 0.
 
     With whole seconds, Runs would arrive at the very instant at which others end, unlike in the cluster. Each
     end moves with its Run's start, so the ends are spread too. The durations stay as they are: their mean is

@@ -78,12 +78,12 @@ class Workload:
 
     pods: Sequence[WorkloadPod]
     arrivals: Sequence[Arrival]
-    """In order of time."""
+    """The Runs, in order of time."""
     workspaces: Sequence[Workspace] = ()
     watched: WatchedInput = field(default_factory=WatchedInput)
     """The objects that plugins watch, besides the Pods and Runs of the simulation. They do not change."""
     start_latency: float = 0.0
-    """From the placement of a Run to its start. The Run uses its capacity meanwhile."""
+    """The time from the placement of a Run to its start. The Run uses its capacity meanwhile."""
     start_time: datetime | None = None
     """The start time that the user or a trace gives, if any."""
 
@@ -98,7 +98,7 @@ class Workload:
 
 
 def equal_pods(pool: Pool, number: int, capacity: Mapping[str, int | Fraction]) -> list[WorkloadPod]:
-    """So many Pods of one capacity, named after their Runtime."""
+    """Create a number of Pods with the same capacity, named after their Runtime."""
     namespace, runtime = pool
     labels = LabelSet({RUNTIME_LABEL: runtime})
     shared = Capacity(capacity)

@@ -1,4 +1,4 @@
-"""What was read for a simulation, before anything random is drawn: a workload for each seed."""
+"""The input of a simulation before anything random is drawn. It gives a workload for each seed."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ class Workloads:
     cluster: ClusterObjects
     streams: Sequence[Stream]
     seed: int = 0
-    """The one that the user chose."""
+    """The seed that the user chose."""
     start_latency: float | None = None
-    """None if nobody has set it; Runs then start at once."""
+    """The time from a placement to the start. If nobody has set it, it is None and Runs start at once."""
     start_time: datetime | None = None
-    """None if neither the user nor a trace gives one."""
+    """The time at which the simulation starts, or None if neither the user nor a trace gives one."""
     source_files: Sequence[str] = ()
     """The scenario and the traces."""
     other_pods: bool = False
@@ -49,7 +49,7 @@ class Workloads:
         return *self.source_files, *self.cluster.files
 
     def with_start_latency(self, given: float | None, note: Callable[[str], None]) -> Workloads:
-        """With the given latency, else the scenario's, else an estimate if a trace has real waits.
+        """Return a copy with the given latency, else the scenario's, else an estimate from real waits.
 
         note: tells the user of an estimate.
         """
@@ -107,7 +107,7 @@ class Workloads:
         return self
 
     def of(self, seed: int) -> Workload:
-        """The workload of a seed. Runs of one instant arrive in the order of their streams."""
+        """Generate the workload for a seed. Runs of one instant arrive in the order of their streams."""
         arrivals = [one for stream in self.streams for one in stream.arrivals(seed)]
         arrivals.sort(key=attrgetter("at"))
         return Workload(

@@ -1,4 +1,4 @@
-"""Finds the rows of a CI system's export that are no Runs: jobs that never ran, wait, or still run."""
+"""Finds the rows of a CI system's export that are not Runs: jobs that never ran, wait, or still run."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class CiRows:
         self._outcomes = [place for place, title in enumerate(header.titles) if title.lower() in _OUTCOMES]
         self._start, self._end, self._duration = map(header.places.get, (START, END, DURATION))
         self.recognized = self._start is not None or (self._duration is not None and bool(self._outcomes))
-        """Whether the header has the columns for that. If not, the rows need no judging."""
+        """Whether the header has the columns that `remark` needs. If not, the rows need no judging."""
         places = {letters_of(title): place for place, title in enumerate(header.titles)}
         # Only GitHub has a conclusion. Other systems give no start to a job that never left the queue.
         self._conclusion = places.get("conclusion")
@@ -43,13 +43,13 @@ class CiRows:
 
     @property
     def places(self) -> list[int]:
-        """The places of GitHub's columns that are read without being mapped."""
+        """The indexes of GitHub's columns that are read without being mapped."""
         if not self.recognized or self._conclusion is None:
             return []
         return [place for place in (self._conclusion, self._runner) if place is not None]
 
     def remark(self, row: Sequence[str]) -> Remark | None:
-        """Return why a row is no Run, or None if it is one."""
+        """Return why a row is not a Run, or None if it is one."""
         if self._never_ran(row):
             return Remark.NEVER_RAN
         for place, remark in ((self._start, Remark.NO_START), (self._end, Remark.NO_END)):
@@ -73,6 +73,7 @@ class CiRows:
         return in_queue
 
     def _never_ran(self, row: Sequence[str]) -> bool:
+        """Return whether a job's outcome and duration show that it was skipped, or cancelled early."""
         outcomes = {row[place].strip().lower() for place in self._outcomes}
         duration = "" if self._duration is None else row[self._duration].strip()
         # GitHub gives a job that never ran a start and an end, and the end is often the earlier one.

@@ -1,4 +1,9 @@
-"""Traces in CSV and TSV. Cells are gathered first, because only a whole column tells how it is spelled."""
+"""Reads traces in CSV and TSV.
+
+The cells are gathered by column first, because only a whole column shows how its numbers and dates are
+spelled. Then each column is converted, and the columns are joined into Runs. Whatever is ignored or assumed
+becomes a note for the user.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +60,7 @@ MOST_CELLS = 200_000_000
 _ROWS_IN_A_STEP = 256
 _TOTALS = frozenset({"total", "totals", "grand total", "subtotal", "sum", "summe", "gesamt"})
 _NO_TIME = frozenset({"UNLIMITED", "INFINITE", "Partition_Limit", "INVALID", "NOT_SET"})
-"""What Slurm writes in the place of a time span."""
+"""What Slurm writes instead of a time span."""
 _BARE_NUMBER = re.compile(r"[0-9][0-9.,]*(?:[eE][-+]?[0-9]+)?")
 _FEW_RUNTIMES = 5
 _SERIAL_DATES = (36_526, 55_000)
@@ -63,7 +68,7 @@ _SERIAL_DATES = (36_526, 55_000)
 
 
 def read_delimited(file: TraceFile, columns: Mapping[str, str], pool: Pool) -> Trace:
-    """The trace in a CSV or TSV file; see `read_trace`."""
+    """Read the trace in a CSV or TSV file. The parameters are as for `read_trace`."""
     header = find_header(file, columns)
     if len(header.titles) * file.line_ends > MOST_CELLS:
         raise InputError(f"{file.name} has more than {MOST_CELLS:,} cells: remove columns or rows")
@@ -101,7 +106,7 @@ class _Table:
         self._note_what_may_be_misread()
 
     def trace(self, pool: Pool) -> Trace:
-        """The rows as Runs."""
+        """Convert the rows to Runs, and return them as a trace."""
         first, times = self._arrivals()
         durations = self._durations()
         timeouts = self._spans(TIMEOUT, None)
@@ -116,7 +121,7 @@ class _Table:
         return Trace(rows, list(dict.fromkeys(self._file.notes)), self._missing_durations(), first)
 
     def _slurm_counts(self) -> dict[str, int]:
-        """Return the places of the columns by which Slurm's memory may have to be multiplied."""
+        """Return the indexes of the columns by which Slurm's memory may have to be multiplied."""
         titles = [title.lower() for title in self._header.titles] if self._memory_columns() else []
         return {title: place for place, title in enumerate(titles) if title in slurm.COUNTS}
 
@@ -124,9 +129,9 @@ class _Table:
         return [one for one in self._header.places if self._header.title(one).lower() == slurm.MEMORY]
 
     def _refuse_total(self, seconds: Sequence[float]) -> None:
-        """A spreadsheet's row of sums would be one more Run, and the longest."""
+        """Raise `InputError` if the last row is a spreadsheet's total, which would be the longest Run."""
         if self._header.recorded and self._last_row[self._header.titles.index(ESTIMATED)].strip():
-            return  # a Run, even if it is called "total"
+            return  # `kruntimes trace` wrote this row, so it is a Run even if it is called "total".
         named = any(cell.strip(" :").lower() in _TOTALS for cell in self._last_row)
         if named and len(seconds) > 2 and isclose(seconds[-1], fsum(seconds[:-1]), rel_tol=1e-3):
             raise InputError(
@@ -149,6 +154,7 @@ class _Table:
             )
 
     def _note_what_may_be_misread(self) -> None:
+        """Add notes about columns that seem to lack a unit, and about Runtimes that look like durations."""
         header = self._header
         for column in (DURATION, TIMEOUT, REAL_WAIT):
             advice = header.note_on_missing_unit(column) if column in self._cells else None
@@ -165,6 +171,7 @@ class _Table:
             self._file.note(header.note_on_numbers_as_runtimes())
 
     def _note_similar_runtimes(self, default: str) -> None:
+        """Warn about Runtimes whose names differ only in case."""
         first: dict[str, str] = {}
         pairs = [
             f"{quoted(other)} and {quoted(name)}"
@@ -262,7 +269,7 @@ class _Table:
         return self._first_by_timestamps(since_first) or first, since_first
 
     def _times_minus(self, column: str, seconds: Sequence[float]) -> tuple[FirstArrival | None, list[float]]:
-        """Return what `_times` does, with the time of each row so many seconds earlier."""
+        """Read a column as `_times` does, and subtract each row's `seconds` from its time."""
         first, given = self._times(column)
         times = [time - less for time, less in zip(given, seconds, strict=True)]
         if first is not None:
@@ -287,18 +294,20 @@ class _Table:
         return earliest._replace(since_epoch=earliest.since_epoch - after_first)
 
     def _durations(self) -> list[float]:
+        """Return each row's duration, which is infinite for `forever` and `NO_DURATION` if missing."""
         if DURATION in self._measured:
             return [duration or 0.0 for duration in self._measured[DURATION]]
         cells = self._cells.get(DURATION, [])
         endless = [row for row, cell in enumerate(cells) if cell.lower() == FOREVER]
         for row in endless:
-            cells[row] = "0"  # passes the checks for a number
+            cells[row] = "0"  # This placeholder passes the checks for a number.
         durations = list(self._spans(DURATION, NO_DURATION))
         for row in endless:
             durations[row] = inf
         return durations
 
     def _spans(self, column: str, empty: T) -> Sequence[float | T]:
+        """Read a column of time spans in seconds. A row without a value gets `empty`."""
         if column not in self._cells:
             return [empty] * len(self._rows.lines)
         cells = self._cells[column]
@@ -314,6 +323,7 @@ class _Table:
         return [span if cell else empty for span, cell in zip(spans, cells, strict=True)]
 
     def _seconds(self, column: str) -> list[float]:
+        """Convert a column from its unit to seconds. An empty cell gives 0."""
         unit = self._header.unit(column)
         if unit != 1:
             self._file.note(
@@ -335,6 +345,7 @@ class _Table:
             raise self._error(column, row, f"{quoted(self._cells[column][row])} {problem}")
 
     def _templates(self, pool: Pool) -> Iterator[RunTemplate]:
+        """Return the template of each row. Equal rows share one object."""
         resources = [column for column in self._cells if column.startswith(REQUEST)]
         keys = [column for column in self._cells if column.startswith(LABEL)]
 
@@ -367,6 +378,7 @@ class _Table:
         )
 
     def _amounts(self, column: str) -> list[int]:
+        """Read the amounts that a column requests of one resource. An empty cell gives 0."""
         title = self._header.title(column)
         unit = self._header.amount_unit(column)
         if unit != 1:
@@ -428,6 +440,7 @@ class _Table:
         return list(map(values.__getitem__, cells))
 
     def _missing_durations(self) -> str | None:
+        """Return the error message about rows that lack a duration, or None if all have one."""
         if DURATION in self._measured:
             return None
         if DURATION not in self._cells:

@@ -1,4 +1,8 @@
-"""The header of a CSV or TSV file: where it is, its delimiter, and what each column means."""
+"""Finds the header of a CSV or TSV file, its delimiter, and what each column means.
+
+Each of the first lines is split with each delimiter, and the split that looks most like a header is taken. A
+column has a title, which is what the file calls it, and a name, such as `arrival`, which is what we call it.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,10 @@ from kruntimes_core.model.messages import InputError, did_you_mean, first_names,
 ARRIVAL, DURATION, TIMEOUT, REAL_WAIT = TIMES = ("arrival", "duration", "timeout", "real_wait")
 NAME, NAMESPACE, RUNTIME, REAL_POD = _TEXTS = ("name", "namespace", "runtime", "real_pod")
 START, END = MOMENTS = ("start", "end")
-"""They are read only if `--column` maps them. Earlier releases ignored them, and `--runs-out` writes them."""
+"""Columns that are read only if `--column` maps them.
+
+Earlier releases ignored them, and `--runs-out` writes them.
+"""
 REQUEST = "request."
 LABEL = "label."
 ESTIMATED = "estimated"
@@ -35,9 +42,9 @@ _COLUMNS = {
     for name in (*TIMES, *MOMENTS, *_TEXTS, ARRIVAL_TIMESTAMP)
     for gap in ("_", " ", "-", "")
 }
-"""By each spelling in lower case: `Real Wait` is `real_wait`."""
+"""Our name of a column for each of its spellings in lower case: `Real Wait` is `real_wait`."""
 _RECORDED = [NAME, ARRIVAL, ESTIMATED, DURATION, TIMEOUT, NAMESPACE, RUNTIME]
-"""How the header begins that `kruntimes trace` writes."""
+"""The first titles of the header that `kruntimes trace` writes."""
 _DELIMITERS = "\t,;|"
 _ALIGNED = re.compile(r"[\w.-]+(?: {2,}[\w.-]+)+")
 """A header as kubectl prints it."""
@@ -90,24 +97,27 @@ class Header:
     delimiter: str
     titles: Sequence[str]
     places: Mapping[str, int]
-    """By our name of a column, where it is."""
+    """The index of each column, by our name for it."""
     spellings: Mapping[str, str]
-    """By our name of a mapped column, how `--column` spelled it. That may give a unit, as a title does."""
+    """How `--column` spelled the name of each mapped column. That may give a unit, as a title does."""
     arrival_from_start: bool
-    """Whether each arrival is the start minus the real wait. The arrival then has the place of the start."""
+    """Whether each arrival is the start minus the real wait. The arrival then has the index of the start."""
 
     def title(self, column: str) -> str:
-        """What the file calls a column."""
+        """Return the title that a column has in the file."""
         return self.titles[self.places[column]]
 
     def unit(self, column: str) -> float:
-        """The seconds that the number 1 stands for: `duration (ms)` is in milliseconds."""
+        """Return a column's unit in seconds, such as 0.001 for `duration (ms)`."""
         if self.title(column).lower() == "timelimitraw":  # Slurm's sacct gives it in minutes
             return 60.0
         return _SECONDS[self._unit_name(column, _WITH_TIME_UNIT) or "s"]
 
     def amount_unit(self, column: str) -> Fraction:
-        """The amount that the number 1 stands for. A resource whose own name has a unit is counted in it."""
+        """Return the amount that the number 1 stands for in a column of requests.
+
+        If the resource's own name has a unit, the resource is counted in that unit, so the result is 1.
+        """
         if _WITH_AMOUNT_UNIT.fullmatch(column):
             return Fraction(1)
         return _AMOUNTS[self._unit_name(column, _WITH_AMOUNT_UNIT) or "b"]
@@ -122,7 +132,7 @@ class Header:
         return _is_recorded(self.titles)
 
     def hint(self, ignored: Sequence[str]) -> str:
-        """The end of a note on ignored titles: how to read those that look like one of our columns."""
+        """Suggest `--column` options for ignored titles that look like our columns, to end a note with."""
         return _hint(ignored, self.places)
 
     def note_on_missing_unit(self, column: str) -> str | None:
@@ -166,9 +176,10 @@ class Header:
 
 
 def find_header(file: TraceFile, columns: Mapping[str, str]) -> Header:
-    """Of the first lines, the one that has the most known column names. Raises `InputError`.
+    """Find the header, which is the line near the top that has the most known column names.
 
-    columns: from our name of a column to its title in the file.
+    columns: maps our name of a column to its title in the file.
+    Raises: `InputError` if the file has no usable header.
     """
     mapped = {_our_name(name): title for name, title in columns.items()}
     candidates = list(_candidates(file.head))
@@ -204,17 +215,17 @@ def find_header(file: TraceFile, columns: Mapping[str, str]) -> Header:
 
 
 def listed(titles: Sequence[str]) -> str:
-    """Titles for a message."""
+    """Quote the first few titles, and join them for a message."""
     return first_names([*map(quoted, titles)], _MOST_NAMED)
 
 
 def is_declaration(line: str) -> bool:
-    """Whether this is the line by which Excel is told the delimiter."""
+    """Return whether this is a line such as `sep=;`, which tells Excel the delimiter."""
     return _DECLARED.fullmatch(line) is not None
 
 
 def title_in(cell: str) -> str:
-    """A cell of the header without what cannot be seen."""
+    """Return the title in a header's cell, without extra spaces or invisible characters around it."""
     return " ".join(cell.strip().strip(INVISIBLE).split())
 
 
@@ -244,7 +255,10 @@ def _hint(titles: Sequence[str], known: Collection[str]) -> str:
 
 
 def _meant(titles: Sequence[str], known: Collection[str]) -> dict[str, str]:
-    """Return the titles that look like our columns, by our name. known: the columns that need no title."""
+    """Return the titles that look like our columns, by our name for the column.
+
+    known: the columns that need no title.
+    """
     by_letters = {letters_of(title): title for title in titles}
     meant = {
         name: title
@@ -265,6 +279,7 @@ def _options(titles: Mapping[str, str]) -> str:
 
 
 def _candidates(head: Sequence[str]) -> Iterator[tuple[int, str, list[str]]]:
+    """Yield the line number, delimiter and titles for each way to read one of these lines as a header."""
     declared = _DECLARED.fullmatch(head[0]) if head else None
     for number, line in enumerate(head, 1):
         if not line.strip() or is_declaration(line):
@@ -284,6 +299,7 @@ def _is_recorded(titles: Sequence[str]) -> bool:
 
 
 def _places(titles: Sequence[str], mapped: Mapping[str, str]) -> dict[str, list[int]]:
+    """Return the indexes of the titles that match each of our columns. A mapping wins over a title."""
     found: dict[str, list[int]] = {}
     for name, given in mapped.items():
         wanted = title_in(given)
@@ -302,7 +318,10 @@ def _places(titles: Sequence[str], mapped: Mapping[str, str]) -> dict[str, list[
 
 
 def _meaning(title: str, *, exact_keys: bool = False) -> str | None:
-    """exact_keys: whether `label.Tenant` is another label than `label.tenant`, as it is in a cluster."""
+    """Return our name for the column with this title, or None if we have no such column.
+
+    exact_keys: whether `label.Tenant` differs from `label.tenant`, as it does in a cluster.
+    """
     # In `request.memory (MiB)` the unit is no part of the resource's name. In `request.memory_mib` it is.
     match = _WITH_AMOUNT_UNIT.fullmatch(title) if title.lower().startswith(REQUEST) else None
     if match and title[match.end(1)] in " ([":

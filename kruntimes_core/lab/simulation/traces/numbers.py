@@ -36,12 +36,12 @@ class DecimalMark:
     """Reads the numbers of one file. Its other numbers decide whether `1,234` is about one or a thousand."""
 
     def __init__(self, columns: Sequence[Iterable[str]], delimiter: str) -> None:
-        """columns: all cells that contain numbers."""
+        """Prepare to read a file. `columns` has all of its cells that contain numbers."""
         self._columns = columns
         self._usual = "," if delimiter == ";" else "."
 
     def plain(self, cell: str) -> str:
-        """The cell with a decimal point and without grouping. Raises `ValueError` if it is ambiguous."""
+        """Rewrite a cell with a decimal point and no grouping. Raise `ValueError` if it is ambiguous."""
         number, unit = _split(cell)
         readings = _readings(number)
         if not readings:
@@ -58,7 +58,7 @@ class DecimalMark:
         )
 
     def floats(self, cells: Sequence[str]) -> list[float] | None:
-        """The fast way for a column of bare numbers, with 0 for an empty cell; None for any other column."""
+        """Convert a column of bare numbers quickly, with 0 for an empty cell. Return None for others."""
         text = "".join(cells)
         if "," in text and "." not in text and self._marks == {","}:
             cells = [cell.replace(",", ".") for cell in cells]
@@ -71,7 +71,10 @@ class DecimalMark:
             return None
 
     def seconds(self, cell: str, unit: float) -> float:
-        """A number of `unit` seconds, a duration as Go writes it, or `1:30:00`. Raises `ValueError`."""
+        """Convert a cell to seconds, or raise `ValueError`.
+
+        The cell may have a number that counts `unit` seconds, a duration as Go writes it, or `1:30:00`.
+        """
         if clock := CLOCK.fullmatch(cell):
             days, hours, minutes, rest = clock.groups("0")
             return ((int(days) * 24 + int(hours)) * 60 + int(minutes)) * 60 + float(rest.replace(",", "."))
@@ -83,7 +86,10 @@ class DecimalMark:
         return seconds
 
     def amount(self, cell: str, unit: Fraction) -> int:
-        """A requested quantity, or a number of `unit`, which is rounded up. Raises `ValueError`."""
+        """Convert a cell to a requested amount, or raise `ValueError`.
+
+        The cell may have a quantity, or a bare number that is multiplied by `unit` and rounded up.
+        """
         text = self.plain(cell)
         if unit != 1 and _FLOAT.fullmatch(text) and (number := read_quantity(text)) > 0:
             return request_amount(ceil(number * unit))
@@ -97,7 +103,7 @@ class DecimalMark:
 
     @cached_property
     def _marks(self) -> set[str]:
-        """The decimal marks that some cell proves."""
+        """The decimal marks of the cells that can be read in only one way."""
         marks: set[str] = set()
         for column in self._columns:
             for sign in ".,":
@@ -113,5 +119,5 @@ def _split(cell: str) -> tuple[str, str]:
 
 
 def _readings(number: str) -> dict[str, str]:
-    """The plain number, by each decimal mark with which it can be read."""
+    """Map each decimal mark with which a number can be read to the plain number that it gives."""
     return {mark: number.translate(_PLAIN[mark]) for mark, one in _SPELLINGS.items() if one.fullmatch(number)}

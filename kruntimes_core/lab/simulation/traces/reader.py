@@ -14,9 +14,11 @@ from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 
 
 def read_trace(path: str, *, columns: Mapping[str, str], pool: Pool) -> Trace:
-    """The trace in a file; `-` is standard input. Raises `InputError`.
+    """Read the trace in a file, or in standard input if the path is `-`.
 
-    columns: from our name of a column to its header in the file. pool: for the rows that specify none.
+    columns: maps our name of a column to its header in the file.
+    pool: the namespace and Runtime for the rows that specify none.
+    Raises: `InputError` if the file cannot be read as a trace.
     """
     file = TraceFile(path)
     swf = is_swf(file)

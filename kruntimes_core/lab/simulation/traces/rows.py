@@ -113,10 +113,10 @@ class TraceRows:
                 yield row
 
     def _is_run(self, row: list[str], line: int) -> bool:
-        """Whether an unusual row is a Run; if so, it has all cells afterwards."""
+        """Return whether an unusual row is a Run. If it is, pad it with empty cells to the full width."""
         titles = self._header.titles
         arrival = self._header.places[ARRIVAL]
-        if not "".join(row).strip().strip(INVISIBLE + "\x1a"):  # Ctrl-Z ends a file of DOS
+        if not "".join(row).strip().strip(INVISIBLE + "\x1a"):  # Ctrl-Z ends a DOS file.
             return False
         if row[0].startswith(("#", "```")) and not (len(row) == len(titles) and row[arrival][:1].isdigit()):
             self._odd["skipped {} with a comment"].append(line)

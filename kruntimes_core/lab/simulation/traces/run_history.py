@@ -1,4 +1,8 @@
-"""From the Runs of a cluster to a trace: by their creation, start and completion times."""
+"""Turns the Runs of a cluster into a trace, using their creation, start and completion times.
+
+Runs that cannot be replayed are left out, and the durations of those that have not ended are estimated. Notes
+tell the user about both.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +55,7 @@ class RecordedRun(NamedTuple):
 
     @classmethod
     def of(cls, obj: Mapping[str, object], decoder: Decoder) -> RecordedRun:
-        """The record of a Run object."""
+        """Decode a Run object, and keep what a trace needs of it."""
         seen = decoder.run(obj)
         status = members(obj.get("status"))
         ended = seen.phase in TERMINAL_PHASES
@@ -71,7 +75,7 @@ class RecordedRun(NamedTuple):
 
     @property
     def duration(self) -> float | None:
-        """From start to completion, which the clocks of different machines may have noted."""
+        """The seconds from start to completion. It is at least 0, even if the machines' clocks differ."""
         if self.started is None or self.completed is None:
             return None
         return max(0.0, (self.completed - self.started).total_seconds())
@@ -84,7 +88,7 @@ class RecordedRun(NamedTuple):
 
     @property
     def real_wait(self) -> float | None:
-        """From creation to start, which the clocks of different machines may have noted.
+        """The seconds from creation to start. It is at least 0, even if the machines' clocks differ.
 
         None for a Run that was restored or retried. The start time of a retried Run may be that of a later
         attempt, so the time before it may include earlier attempts and the delays between them.
@@ -110,9 +114,12 @@ class RecordedRun(NamedTuple):
 def recorded_in(
     sources: Iterable[InputSource], namespace: str | None
 ) -> tuple[list[RecordedRun], Counter[str]]:
-    """The Runs in `namespace` (None: in any), and how many objects are of other kinds. Raises `InputError`.
+    """Read the Runs from manifests, and count the other objects by kind.
 
-    Lists that were saved at different times may overlap: of each Run, the version that got furthest counts.
+    Lists that were saved at different times may overlap, so the most advanced version of each Run is kept.
+
+    namespace: the namespace whose Runs are read, or None for all.
+    Raises: `InputError` if the manifests cannot be read.
     """
     decoder = Decoder()
     found: dict[tuple[str, str, str], RecordedRun] = {}
@@ -142,11 +149,12 @@ def recorded_in(
 
 
 def _progress(run: RecordedRun) -> tuple[bool, int, bool, bool]:
+    """Return a sort key that is greater for the more advanced version of a Run."""
     return run.seen.phase in TERMINAL_PHASES, run.seen.run.attempt, run.started is not None, not run.restored
 
 
 def write_history(file: TextIO, recorded: Sequence[RecordedRun], now: datetime | None = None) -> list[str]:
-    """Write Runs as a trace. Returns what the trace lacks. Raises `InputError` if it is empty.
+    """Write Runs as a trace, and return notes on what it lacks. Raise `InputError` if it would be empty.
 
     now: when the Runs were listed. It is None for saved lists, which must give the same trace on any day.
     """
@@ -175,14 +183,17 @@ def write_history(file: TextIO, recorded: Sequence[RecordedRun], now: datetime |
 
 
 def _arrival_order(created: datetime, recorded: RecordedRun) -> tuple[datetime, bool, datetime, str, str]:
-    """A creation time has whole seconds. Within one, the order of the real starts is the best guess."""
+    """Return the key that sorts Runs by arrival.
+
+    A creation time has whole seconds. Within a second, the order of the real starts is the best guess.
+    """
     run = recorded.seen.run
     started = recorded.started
     return created, started is None, started or created, run.namespace, run.name
 
 
 def _gaps(run: RecordedRun) -> Iterator[str]:
-    """What the row of a Run lacks."""
+    """Yield a note for each thing that a Run's row cannot record exactly. `{runs}` stands for a count."""
     if run.stays:
         yield f"wrote the duration {FOREVER} for {{runs}} in function mode without an end or an idle timeout"
     elif run.duration is None:
@@ -196,7 +207,10 @@ def _gaps(run: RecordedRun) -> Iterator[str]:
 
 
 def _fits_in_cells(run: Run) -> bool:
-    """Whether its texts would be read back as they are. The API server accepts any name for a resource."""
+    """Return whether a Run's names and labels would be read back from a trace unchanged.
+
+    This needs a check, because the API server accepts any name for a resource.
+    """
     texts = (run.name, run.namespace, run.runtime, *run.labels.values())
     return all(map(_KEY.fullmatch, (*run.request, *run.labels))) and all(
         text.isprintable() and text == text.strip() and text not in (EMPTY_LABEL, NO_VALUE) for text in texts

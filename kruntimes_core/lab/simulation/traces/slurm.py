@@ -1,4 +1,4 @@
-"""Slurm's sacct: the rows of steps and of jobs that have not started or ended, and its requests."""
+"""Reads the requests in the output of Slurm's sacct, and finds the rows that are not finished jobs."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _PER_CPU_OR_NODE = re.compile(r"(.*[0-9KMGTP])([cn])")
 _JOB_ID = ("jobid", "jobidraw")
 _ELAPSED = ("elapsed", "elapsedraw")
 _NO_TIMESTAMP = frozenset({"none", "unknown"})
-"""What sacct writes in the place of a start or an end that has not happened."""
+"""What sacct writes instead of a start or an end that has not happened."""
 
 
 class SlurmRows:
@@ -95,9 +95,11 @@ class SlurmRequests:
         return sum(self._scaled(one) for key, one in amounts.items() if key.startswith(f"gres/{name}:"))
 
     def memory(self, cell: str, unit: Fraction, counts: Mapping[str, str]) -> int:
-        """Return the bytes of a whole job from ReqMem. counts: the row's cells in the columns `COUNTS`.
+        """Return the bytes of a whole job from ReqMem.
 
         Before Slurm 21.08, the amount is followed by `c` if it is for each CPU, and by `n` for each node.
+
+        counts: the row's cells in the columns `COUNTS`.
         """
         if (match := _PER_CPU_OR_NODE.fullmatch(cell)) is None:
             return self._scaled(cell, unit)
@@ -112,6 +114,7 @@ class SlurmRequests:
         return each
 
     def _count(self, cells: Mapping[str, str], titles: Sequence[str], resource: str) -> int:
+        """Return a job's number of CPUs or nodes from the first column that gives it, or else 0."""
         for title in (*titles, *TRES):
             if not (cell := cells.get(title)):
                 continue
@@ -124,7 +127,7 @@ class SlurmRequests:
         return 0
 
     def _scaled(self, text: str, bare: Fraction = Fraction(1)) -> int:
-        """Read a number whose suffix is binary, so that `4G` is 4Gi. bare: the unit without a suffix."""
+        """Read a number whose suffix is binary, so that `4G` is 4Gi. Without one, its unit is `bare`."""
         if (power := " KMGTP".find(text[-1])) > 0:
             return self._mark.amount(text[:-1], Fraction(1024**power))
         return self._mark.amount(text, bare)

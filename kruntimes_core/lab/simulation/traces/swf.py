@@ -45,7 +45,7 @@ class _Job(NamedTuple):
 
 
 def is_swf(file: TraceFile) -> bool:
-    """By the name of the file, or by its first line that is no comment."""
+    """Return whether a file is SWF, judging by its name or by its first line that is not a comment."""
     if file.name.lower().removesuffix(".gz").endswith(".swf"):
         return True
     first = next((line for line in file.head if line.strip()[:1] not in ("", ";")), "")
@@ -53,7 +53,7 @@ def is_swf(file: TraceFile) -> bool:
 
 
 def read_swf(file: TraceFile, pool: Pool) -> Trace:
-    """The jobs whose submit time, size and run time are known. Raises `InputError`."""
+    """Read the jobs whose submit time, size and run time are known. Raise `InputError` for a bad file."""
 
     @cache
     def template(size: int, user: str) -> RunTemplate:
@@ -94,7 +94,10 @@ def _first_arrival(file: TraceFile, submitted: float) -> FirstArrival | None:
 
 
 def _jobs(file: TraceFile) -> list[_Job]:
-    """Each job once. An interrupted job has a line for each part, which may follow a line for the whole."""
+    """Parse the file, and return each job once.
+
+    An interrupted job has a line for each of its parts, and these may follow a line for the whole job.
+    """
     jobs: list[_Job] = []
     parts: list[int] = []
     for number, line in enumerate(file.lines(), 1):

@@ -25,7 +25,7 @@ _TIMESTAMP = re.compile(
 )
 _WEEKDAY = re.compile(r"^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*", re.IGNORECASE)
 _SHORT_DATE = re.compile(r"[0-9]{2}-[0-9]{2}-[0-9]{2}")
-"""It may begin with the year as well."""
+"""A date that cannot be read, because it may also begin with the year."""
 _BETWEEN_FIELDS = re.compile(r"[-/.,\s]+")
 _UNAMBIGUOUS = ("%Y %m %d", "%d %b %Y", "%d %B %Y", "%b %d %Y", "%B %d %Y", "%d %b %y", "%Y %b %d")
 _ORDERS = (("%d %m %Y", "%d %m %y"), ("%m %d %Y", "%m %d %y"))
@@ -39,7 +39,7 @@ _UNIX_TIME_FROM = 20 * 365 * 86_400
 
 
 class CellError(ValueError):
-    """A cell of a column that cannot be used. row: its index."""
+    """A cell of a column cannot be used. `row` is the index of that cell."""
 
     def __init__(self, row: int, problem: str) -> None:
         super().__init__(problem)
@@ -47,7 +47,7 @@ class CellError(ValueError):
 
 
 def has_date(cell: str) -> bool:
-    """Whether a cell is meant as a timestamp, and not as a number of seconds."""
+    """Return whether a cell is meant as a timestamp, and not as a number of seconds."""
     return _DATED.search(cell) is not None
 
 
@@ -113,6 +113,7 @@ def _dates_and_clocks(cells: Sequence[str]) -> tuple[list[str], list[int], bool]
 
 
 def _clock(match: re.Match[str]) -> int | None:
+    """Return a timestamp's microseconds since its date's midnight in UTC, or None for an invalid hour."""
     _, hour, minute, second, fraction, half, _, sign, hours, minutes = match.groups("0")
     # ISO 8601 allows 24:00 for the end of a day, and since Python 3.14 the fast way reads it too.
     last_hour = 23 if (minute + second + fraction[:6]).strip("0") else 24
@@ -146,7 +147,10 @@ def _days(dates: Sequence[str], cells: Sequence[str]) -> tuple[dict[str, int], b
 
 
 def _readings(text: str) -> tuple[int, ...]:
-    """The number of the day if the day comes first, and if the month does; 0 where there is no such date."""
+    """Read a date with the day first and with the month first, and return both ordinals.
+
+    A reading that gives no valid date is 0.
+    """
     fields = _BETWEEN_FIELDS.sub(" ", _WEEKDAY.sub("", text)).strip()
     if day := _day(fields, _UNAMBIGUOUS):
         return day, day
@@ -158,6 +162,7 @@ def _readings(text: str) -> tuple[int, ...]:
 
 
 def _day(fields: str, formats: Sequence[str]) -> int:
+    """Return the ordinal of a date in the first format that fits, or 0 if none does."""
     for one in formats:
         with suppress(ValueError):
             return datetime.strptime(fields, one).toordinal()

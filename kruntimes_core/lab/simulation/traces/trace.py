@@ -35,7 +35,11 @@ class Trace:
         missing: str | None = None,
         first_arrival: FirstArrival | None = None,
     ) -> None:
-        """rows: in the file's order. missing: the error to raise for the rows with `NO_DURATION`, if any."""
+        """Create a trace, and sort its Runs by arrival.
+
+        rows: the Runs in the order of the file.
+        missing: the error message about the rows with `NO_DURATION`, if there are any.
+        """
         self.first_arrival = first_arrival
         """When its first Run arrived, or None if the file has only relative times."""
         self._rows = sorted(rows, key=itemgetter(0))
@@ -50,9 +54,10 @@ class Trace:
         return self._missing is None
 
     def arrivals(self, duration: Callable[[], float] | None) -> list[Arrival]:
-        """The Runs in order of time, from 0; equal times keep the order of the file.
+        """Return the Runs in order of time, starting at 0. Equal times keep the order of the file.
 
-        duration: called for each row without one. If there is such a row and no function: `InputError`.
+        duration: called for each row that has no duration.
+        Raises: `InputError` if there is such a row and `duration` is None.
         """
         if self._missing is None:
             return list(self._rows)
@@ -62,7 +67,7 @@ class Trace:
 
 
 def from_zero(times: Sequence[float]) -> Sequence[float]:
-    """The times since the first, in the engine's ticks, so without the rounding noise of the subtraction."""
+    """Shift the times so that the earliest is 0. Rounding to ticks removes the noise of the subtraction."""
     first = min(times)
     if first == 0:
         return times

@@ -1,4 +1,4 @@
-"""From the bytes of a trace to its lines: gzip, encodings, and the limits, before any row is parsed."""
+"""Turns the bytes of a trace into lines. It handles gzip, encodings and limits before any row is parsed."""
 
 from __future__ import annotations
 
@@ -28,10 +28,10 @@ _NOT_TEXT = {
 
 
 class TraceFile:
-    """A file that is text and within the limits. It is kept as it came, so a gzip bomb is never in memory."""
+    """A text file within the limits. It is kept compressed, so a gzip bomb is never unpacked into memory."""
 
     def __init__(self, path: str) -> None:
-        """path: `-` is standard input. Raises `InputError`."""
+        """Read a file, or standard input if the path is `-`. Raise `InputError` if it is unusable."""
         self.name = "<stdin>" if path == "-" else path
         self.notes: list[str] = []
         self.line_ends = 0
@@ -55,7 +55,7 @@ class TraceFile:
         """The first lines."""
 
     def lines(self) -> TextIO:
-        """The text from its start, with the line ends that it has."""
+        """Open the text at its start. Line endings are not translated."""
         return io.TextIOWrapper(self._unpacked(), self._encoding, newline="")
 
     def note(self, text: str) -> None:
@@ -68,7 +68,7 @@ class TraceFile:
             self.note(f"{text.format(counted(len(lines), what))} (first on line {lines[0]})")
 
     def check_rows(self, number: int) -> None:
-        """Raises `InputError` if a trace cannot have that many rows."""
+        """Raise `InputError` if a trace cannot have that many rows."""
         if number > MOST_RUNS:
             raise InputError(f"{self.name} has more than {MOST_RUNS:,} rows: simulate a part of it")
 
@@ -83,6 +83,7 @@ class TraceFile:
         return b"".join(check(chain([first], steps)))
 
     def _bounded(self, steps: Iterable[bytes]) -> Iterator[bytes]:
+        """Yield the chunks, and raise `InputError` once they exceed `MOST_BYTES`."""
         size = 0
         for step in steps:
             size += len(step)
@@ -91,6 +92,7 @@ class TraceFile:
             yield step
 
     def _checked(self, steps: Iterable[bytes]) -> Iterator[bytes]:
+        """Yield the chunks and count `line_ends`. Raise `InputError` unless they are text within limits."""
         feeds = returns = 0
         wide = False
         for number, step in enumerate(self._bounded(steps)):
@@ -111,6 +113,7 @@ class TraceFile:
             yield step
 
     def _find_encoding(self) -> str:
+        """Return the encoding that the first bytes show, or else UTF-8, or else Windows-1252."""
         start = self._unpacked().read(4)
         declared = _wide_encoding(start) or ("utf-8-sig" if start.startswith(codecs.BOM_UTF8) else None)
         encoding = declared or "utf-8"
@@ -134,13 +137,14 @@ class TraceFile:
 
 
 def _steps(stream: BinaryIO) -> Iterator[bytes]:
-    """The last step is the first short one, so that Ctrl-D at a terminal ends the input."""
+    """Read a stream in chunks. Stop after the first short one, so that Ctrl-D ends a terminal's input."""
     while len(step := stream.read(_STEP_BYTES)) == _STEP_BYTES:
         yield step
     yield step
 
 
 def _wide_encoding(start: bytes) -> str | None:
+    """Detect UTF-16 or UTF-32 from a byte order mark or from null bytes. Return None for other text."""
     if start.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
         return "utf-32"
     if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):

@@ -41,7 +41,7 @@ _OUTCOME = ("start", "end", "pod", "wait", "reason")
 def write_runs(
     path: str | os.PathLike[str], runs: Sequence[SimulatedRun], start_time: datetime | None = None
 ) -> None:
-    """Write one row for each Run; `-` is standard output. Raises `InputError`."""
+    """Write one row for each Run, to standard output if the path is `-`. Raise `InputError` on failure."""
     arrivals = [run.arrival for run in runs]
     if path == "-":
         write_trace(sys.stdout, arrivals, _OUTCOME, map(_outcome, runs), start_time=start_time)
@@ -62,10 +62,15 @@ def write_trace(
     recorded: bool = False,
     start_time: datetime | None = None,
 ) -> None:
-    """Write a trace. titles, cells: the further columns, and their cells for each Run.
+    """Write Runs as a trace in CSV.
 
-    recorded: whether to add the real waits and Pods. start_time: if given, each arrival also gets a
-    timestamp. These columns come last, so that scripts find the others where they were.
+    The columns that `recorded` and `start_time` add come last, so that scripts find the others where they
+    were.
+
+    titles: the titles of further columns.
+    cells: the cells of those columns for each Run.
+    recorded: whether to add the real waits and Pods.
+    start_time: if given, each arrival also gets a timestamp.
     """
     templates = {id(one.template): one.template for one in arrivals}
     resources = sorted(
