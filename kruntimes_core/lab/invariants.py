@@ -28,8 +28,8 @@ _READY = frozenset({"Ready", "kruntimes.io/RuntimedReady"})
 _DEFAULT_SLOTS = 2
 _REAL_TIME = partial(datetime.now, UTC)
 # Fields that every write changes, and the time in a condition, which may change although nothing else does.
-_OF_EACH_VERSION = frozenset({"resourceVersion", "managedFields"})
-_OF_A_MOMENT = "lastTransitionTime"
+_VERSION_FIELDS = frozenset({"resourceVersion", "managedFields"})
+_CONDITION_TIME_FIELD = "lastTransitionTime"
 
 
 class Invariant(StrEnum):
@@ -152,28 +152,28 @@ class InvariantChecker:
             if version.gone:
                 del self._pods[version.uid]
         elif isinstance(version, RunVersion):
-            return self._run(version, judged=judged)
+            return self._take_run(version, judged=judged)
         return []
 
-    def _run(self, run: RunVersion, *, judged: bool) -> list[Violation]:
+    def _take_run(self, run: RunVersion, *, judged: bool) -> list[Violation]:
         """Record a version of a Run, update the usage of the Pods, and return the rules that it broke."""
         before = self._runs.pop(run.uid, None)
         if before is not None and before.active:
-            self._account(before, -1)
+            self._update_usage(before, -1)
         if not run.gone:
             self._runs[run.uid] = run
         if run.gone or run.unassigned:
             self._bound_in.pop(run.uid, None)
         apart = self._is_apart(run)
         if run.active:
-            self._account(run, 1)
+            self._update_usage(run, 1)
         if not judged:
             return []
-        broken = [] if before is None or self._is_take_back(before, run) else list(_changed(before, run))
+        broken = [] if before is None or self._is_take_back(before, run) else list(_check_change(before, run))
         if run.active and (before is None or not before.active or before.pod_uid != run.pod_uid):
-            broken += self._bound(run, before, apart=apart)
-        named = f"run {run.namespace}/{run.name} at version {run.version}"
-        return [Violation(invariant, f"{named}: {text}") for invariant, text in broken]
+            broken += self._check_bind(run, before, apart=apart)
+        prefix = f"run {run.namespace}/{run.name} at version {run.version}"
+        return [Violation(invariant, f"{prefix}: {text}") for invariant, text in broken]
 
     def _is_take_back(self, before: RunVersion, run: RunVersion) -> bool:
         """Return whether a Run that never started was taken off a Pod that counts as gone."""
@@ -182,21 +182,22 @@ class InvariantChecker:
         stranded = before.phase == "Scheduled" and (pod is None or pod.ended or overdue)
         return stranded and run.unassigned and not run.gone
 
-    def _account(self, run: RunVersion, number: int) -> None:
+    def _update_usage(self, run: RunVersion, sign: int) -> None:
         """Add the requests of a Run to the usage of its Pod (1), or subtract them (-1)."""
         usage = self._usage.setdefault(run.pod_uid, Counter())
         for resource, amount in run.requests.items():
-            usage[resource] += number * amount
+            usage[resource] += sign * amount
         cohort = run.labels.get(self._cohort_label)
         if cohort:
-            self._cohorts.setdefault((run.namespace, cohort), Counter())[run.pod_uid] += number
+            runs_by_pod = self._cohorts.setdefault((run.namespace, cohort), Counter())
+            runs_by_pod[run.pod_uid] += sign
 
     def _is_apart(self, run: RunVersion) -> bool:
         """Return whether the Run's cohort has other active Runs, but none on this Run's Pod."""
         pods = self._cohorts.get((run.namespace, run.labels.get(self._cohort_label, "")), Counter())
         return not pods[run.pod_uid] and pods.total() > 0
 
-    def _bound(self, run: RunVersion, before: RunVersion | None, *, apart: bool) -> Iterator[_Broken]:
+    def _check_bind(self, run: RunVersion, before: RunVersion | None, *, apart: bool) -> Iterator[_Broken]:
         """Record a bind, and yield each rule that it broke."""
         self.binds[run.uid, run.attempt] += 1
         again = self._bound_in.get(run.uid) == run.attempt
@@ -206,14 +207,14 @@ class InvariantChecker:
         elif again:
             yield Invariant.BOUND_TWICE, "it was bound again without a return to Pending"
         pod = self._pods.get(run.pod_uid)
-        yield from self._place(run, pod)
+        yield from self._check_pod(run, pod)
         if apart:
             cohort = run.labels[self._cohort_label]
             yield Invariant.COHORT_APART, f"its cohort {cohort} is on a pod other than {run.pod}"
         if pod is not None:
             yield from _overcommitted(pod, self._usage[run.pod_uid])
 
-    def _place(self, run: RunVersion, pod: PodVersion | None) -> Iterator[_Broken]:
+    def _check_pod(self, run: RunVersion, pod: PodVersion | None) -> Iterator[_Broken]:
         """Yield the first problem of the Pod to which a Run was bound, if it has any."""
         if pod is None:
             if not self.pods_may_go:
@@ -238,7 +239,7 @@ def _overcommitted(pod: PodVersion, usage: Mapping[str, int]) -> Iterator[_Broke
             yield Invariant.OVERCOMMITTED, f"pod {pod.name} is overcommitted: {amounts}"
 
 
-def _changed(before: RunVersion, run: RunVersion) -> Iterator[_Broken]:
+def _check_change(before: RunVersion, run: RunVersion) -> Iterator[_Broken]:
     """Compare two successive versions of a Run, and yield the first rule that the change broke."""
     if run.gone:
         yield Invariant.RUN_LOST, f"it was deleted while it was {before.phase}"
@@ -271,14 +272,16 @@ def run_version(obj: Mapping[str, Any], *, gone: bool = False) -> RunVersion:
         runtime=spec.get("runtime") or "",
         labels=_members(metadata.get("labels")),
         requests={"runs": 1} | dict(_amounts(requests)),
-        substance=_substance(metadata, spec, status),
+        substance=_content_hash(metadata, spec, status),
     )
 
 
 def pod_version(obj: Mapping[str, Any], *, gone: bool = False) -> PodVersion:
     """Read a Pod. Set `gone` if this is its last version, because it was deleted."""
     metadata, status = (_members(obj.get(part)) for part in ("metadata", "status"))
-    true = {one["type"] for one in _conditions(status) if one.get("status") == "True"}
+    true_conditions = {
+        condition["type"] for condition in _conditions(status) if condition.get("status") == "True"
+    }
     advertised = {
         key.removeprefix(_CAPACITY): capacity_amount(amount)
         for key, amount in _members(metadata.get("annotations")).items()
@@ -288,7 +291,9 @@ def pod_version(obj: Mapping[str, Any], *, gone: bool = False) -> PodVersion:
     return PodVersion(
         **_identity(metadata),
         gone=gone,
-        ready=true >= _READY and status.get("phase") == "Running" and "deletionTimestamp" not in metadata,
+        ready=true_conditions >= _READY
+        and status.get("phase") == "Running"
+        and "deletionTimestamp" not in metadata,
         ended=status.get("phase") in ("Succeeded", "Failed"),
         grace_ends_at=parse_time(metadata.get("deletionTimestamp")),
         runtime=_members(metadata.get("labels")).get("runtime", ""),
@@ -316,7 +321,7 @@ def _identity(metadata: Mapping[str, Any]) -> dict[str, Any]:
 
 def _conditions(status: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     conditions = status.get("conditions")
-    return [_members(one) for one in conditions] if isinstance(conditions, list) else []
+    return [_members(condition) for condition in conditions] if isinstance(conditions, list) else []
 
 
 def _amounts(requests: Mapping[str, Any]) -> Iterator[tuple[str, int]]:
@@ -328,11 +333,12 @@ def _amounts(requests: Mapping[str, Any]) -> Iterator[tuple[str, int]]:
                 yield resource, amount
 
 
-def _substance(metadata: Mapping[str, Any], spec: Mapping[str, Any], status: Mapping[str, Any]) -> int:
+def _content_hash(metadata: Mapping[str, Any], spec: Mapping[str, Any], status: Mapping[str, Any]) -> int:
     """Hash a Run without the fields that every write changes, and without the times of its conditions."""
-    kept = {key: value for key, value in metadata.items() if key not in _OF_EACH_VERSION}
+    kept = {key: value for key, value in metadata.items() if key not in _VERSION_FIELDS}
     others = {key: value for key, value in status.items() if key != "conditions"}
     conditions = [
-        {key: value for key, value in one.items() if key != _OF_A_MOMENT} for one in _conditions(status)
+        {key: value for key, value in condition.items() if key != _CONDITION_TIME_FIELD}
+        for condition in _conditions(status)
     ]
     return hash(repr((kept, spec, others, conditions)))

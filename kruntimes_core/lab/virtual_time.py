@@ -112,10 +112,13 @@ class VirtualTimeDriver(ABC):
         """Send the next request. Return False if there is none."""
         request = self.engine.next_api_call(self.now)
         if isinstance(request, Write):
-            if (written := self.serve_write(request)) is not None:
+            written = self.serve_write(request)
+            if written is not None:
                 self.engine.written(request, written, self.now)
-        elif request is not None and (read := self.serve_read(request)) is not None:
-            self.engine.read(request, read, self.now)
+        elif request is not None:
+            read = self.serve_read(request)
+            if read is not None:
+                self.engine.read(request, read, self.now)
         return request is not None
 
     def unreserve_all(self) -> list[PluginError]:
@@ -127,7 +130,8 @@ class VirtualTimeDriver(ABC):
             # Each further call of a plugin that hangs would cost the whole time limit.
             if work.plugin.name in hanging:
                 continue
-            if failure := self._current.call(plugins_of(work), partial(work.execute, self.runners)):
+            failure = self._current.call(plugins_of(work), partial(work.execute, self.runners))
+            if failure:
                 errors.append(failure.error)
                 if failure.error.overtime:
                     hanging.add(work.plugin.name)
@@ -168,7 +172,8 @@ class VirtualTimeDriver(ABC):
         """Go to a time in ticks: first do all actions that are due by then, and then settle."""
         self._set_clocks(moment, tick=True)
         while self._actions and self._actions[0][0] <= moment:
-            heapq.heappop(self._actions)[2]()
+            _, _, action = heapq.heappop(self._actions)
+            action()
         self.settle()
 
     def pass_time(self, seconds: float, tick: bool = True) -> None:

@@ -7,8 +7,9 @@ from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.model.fields import Object
 from kruntimes_core.model.watch import PackedObject, object_key, selects, source_of
 
-RUNS, PODS = "runs.kruntimes.io", "pods"
-"""The resource's name in `Watch.resource`."""
+# These are the names of the resources in `Watch.resource`.
+RUNS = "runs.kruntimes.io"
+PODS = "pods"
 
 
 class WatchFeed:

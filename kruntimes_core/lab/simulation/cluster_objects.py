@@ -31,10 +31,10 @@ from kruntimes_core.model.workspace import Workspace
 Note = Callable[[str], None]
 """Tells the user something about the input."""
 
-# As in `kruntimes dev`.
-_USUAL_PODS = 3
-_USUAL_CAPACITY = {"runs": 4, "cpu": 8}
-_MOST_LACKING = 5
+# The defaults are the same as in `kruntimes dev`.
+_DEFAULT_PODS = 3
+_DEFAULT_CAPACITY = {"runs": 4, "cpu": 8}
+_MAX_RESOURCE_WARNINGS = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,8 +56,8 @@ class ClusterObjects:
 
         Each is the value that all Pods share, or the default if the Pods differ.
         """
-        namespaces = {one.pod.namespace for one in self.pods}
-        runtimes = {one.pod.runtime for one in self.pods}
+        namespaces = {workload_pod.pod.namespace for workload_pod in self.pods}
+        runtimes = {workload_pod.pod.runtime for workload_pod in self.pods}
         return (
             namespaces.pop() if len(namespaces) == 1 else DEFAULT_NAMESPACE,
             runtimes.pop() if len(runtimes) == 1 else DEFAULT_RUNTIME,
@@ -75,8 +75,9 @@ class ClusterObjects:
 
     def note_missing(self, pools: Sequence[Pool], note: Note) -> None:
         """Warn if some Runs have no Pod at all. The cause is often a namespace that was left out."""
-        present = {(one.pod.namespace, one.pod.runtime) for one in self.pods}
-        if missing := [pool for pool in pools if pool not in present]:
+        present = {(workload_pod.pod.namespace, workload_pod.pod.runtime) for workload_pod in self.pods}
+        missing = [pool for pool in pools if pool not in present]
+        if missing:
             namespace, runtime = missing[0]
             more = f", and {len(missing) - 1} more" if missing[1:] else ""
             note(f"warning: there are no Pods of the Runtime {runtime} in the namespace {namespace}{more}")
@@ -89,20 +90,21 @@ class ClusterObjects:
         number: how many Pods each pool gets. The default is the number of its available Pods.
         capacity: what each Pod offers. The default is the capacity of the pool's first Pod.
         """
-        if len(pools) * (number or _USUAL_PODS) > MOST_PODS:
+        if len(pools) * (number or _DEFAULT_PODS) > MOST_PODS:
             most = f"{MOST_PODS:,} {plural(MOST_PODS, 'Pod')}"
             raise InputError(f"a simulation has at most {most} in all: lower --pods")
         present: defaultdict[Pool, list[RuntimePod]] = defaultdict(list)
-        for one in self.pods:
-            present[one.pod.namespace, one.pod.runtime].append(one.pod)
+        for workload_pod in self.pods:
+            present[workload_pod.pod.namespace, workload_pod.pod.runtime].append(workload_pod.pod)
         if any(pool not in present for pool in pools):
             if number is None:
-                note(f"simulating {counted(_USUAL_PODS, 'Pod')} for each Runtime: choose with --pods or -f")
+                note(f"simulating {counted(_DEFAULT_PODS, 'Pod')} for each Runtime: choose with --pods or -f")
             if capacity is None:
                 note("each Pod offers runs=4,cpu=8: choose with --capacity")
         given: Mapping[str, int | Fraction] | None = None
         if capacity is not None:
-            amounts = {name: amount for name, text in capacity.items() if (amount := capacity_amount(text))}
+            parsed = {name: capacity_amount(text) for name, text in capacity.items()}
+            amounts = {name: amount for name, amount in parsed.items() if amount}
             given = {"runs": DEFAULT_RUNS, **amounts}
             if "runs" not in capacity:
                 note(f"--capacity names no runs, so each Pod takes {counted(DEFAULT_RUNS, 'Run')} at a time")
@@ -111,18 +113,18 @@ class ClusterObjects:
             known = typical_pods([pod for pod in present[pool] if pod.available] or present[pool])
             if not given and len({pod.capacity for pod in known}) > 1:
                 note(f"the Pods of {'/'.join(pool)} differ, so all are simulated like {known[0].name}")
-            offered = given or (known[0].capacity if known else _USUAL_CAPACITY)
-            equal = equal_pods(pool, number or len(known) or _USUAL_PODS, offered)
+            offered = given or (known[0].capacity if known else _DEFAULT_CAPACITY)
+            equal = equal_pods(pool, number or len(known) or _DEFAULT_PODS, offered)
             nodes = cycle([pod.node for pod in known] or [None])
-            pods += [WorkloadPod(replace(one.pod, node=next(nodes))) for one in equal]
+            pods += [WorkloadPod(replace(workload_pod.pod, node=next(nodes))) for workload_pod in equal]
         return replace(self, pods=pods, pods_created={})
 
 
 def lacking_resources(workload: Workload) -> list[str]:
     """Return warnings for the first few resources that Runs request and no Pod of their Runtime offers."""
     offered: defaultdict[Pool, set[str]] = defaultdict(set)
-    for one in workload.pods:
-        offered[one.pod.namespace, one.pod.runtime].update(one.pod.capacity)
+    for workload_pod in workload.pods:
+        offered[workload_pod.pod.namespace, workload_pod.pod.runtime].update(workload_pod.pod.capacity)
     lacking: dict[str, Pool] = {}
     for template in workload.templates():
         if template.pool in offered:  # `ClusterObjects.note_missing` reports Runs that have no Pod at all.
@@ -130,7 +132,7 @@ def lacking_resources(workload: Workload) -> list[str]:
                 lacking.setdefault(resource, template.pool)
     return [
         _lacking_line(resource, pool, offered[pool])
-        for resource, pool in sorted(lacking.items())[:_MOST_LACKING]
+        for resource, pool in sorted(lacking.items())[:_MAX_RESOURCE_WARNINGS]
     ]
 
 
@@ -153,24 +155,27 @@ def read_dump(filenames: Sequence[str], note: Note) -> ClusterObjects:
             pass
     reading = reader.reading()
     world = reading.world
-    named = ", ".join(filenames)
+    file_list = ", ".join(filenames)
     pods = [WorkloadPod(seen.pod) for seen in world.pods]
     if not pods:
-        raise InputError(f"{named} has no Runtime Pods: give what {DUMP_COMMAND} prints")
+        raise InputError(f"{file_list} has no Runtime Pods: give what {DUMP_COMMAND} prints")
     if len(pods) > MOST_PODS:
         raise InputError(
-            f"{named} has more than {MOST_PODS:,} {plural(MOST_PODS, 'Runtime Pod')}: give fewer"
+            f"{file_list} has more than {MOST_PODS:,} {plural(MOST_PODS, 'Runtime Pod')}: give fewer"
         )
     left_out = f", without its {counted(len(world.runs), 'Run')}" if world.runs else ""
-    unavailable = sum(not one.pod.available for one in pods)
-    drained = sum(one.pod.available and one.pod.drained for one in pods)
-    stay = f"; not available: {unavailable}" if unavailable else ""
-    stay += f"; drained: {drained}" if drained else ""
-    note(f"simulating the {counted(len(pods), 'Pod')} of {named} as idle{left_out}{stay}")
+    unavailable = sum(not workload_pod.pod.available for workload_pod in pods)
+    drained = sum(workload_pod.pod.available and workload_pod.pod.drained for workload_pod in pods)
+    unusable = f"; not available: {unavailable}" if unavailable else ""
+    unusable += f"; drained: {drained}" if drained else ""
+    note(f"simulating the {counted(len(pods), 'Pod')} of {file_list} as idle{left_out}{unusable}")
     watched = replace(
         world.watched,
         follows_dump=False,
-        simulated_pods={f"{one.pod.namespace}/{one.pod.name}": one.pod.uid for one in pods},
+        simulated_pods={
+            f"{workload_pod.pod.namespace}/{workload_pod.pod.name}": workload_pod.pod.uid
+            for workload_pod in pods
+        },
         left_out_runs=[f"{seen.run.namespace}/{seen.run.name}" for seen in world.runs],
     )
     workspaces = [seen.workspace for seen in world.workspaces]

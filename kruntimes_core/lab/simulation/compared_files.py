@@ -118,21 +118,22 @@ def read_compared(path: str) -> Configuration | Simulation:
     if not documents and path.lower().endswith(".json"):
         raise InputError(f"{path} is empty: simulate again")
     version = members(documents[0] if documents else None).get("apiVersion")
-    if later := other_format(version, SIMULATION_API_VERSION):
-        raise InputError(f"{path}: {later}")
+    version_problem = other_format(version, SIMULATION_API_VERSION)
+    if version_problem:
+        raise InputError(f"{path}: {version_problem}")
     if version == SIMULATION_API_VERSION:
         if any(other is not None for other in documents[1:]):
             raise InputError(f"{path} has several documents: give a file with one result")
-        return _checked(documents[0], path)
-    ours = Configuration().api_version
-    if isinstance(version, str) and version != ours and not other_format(version, ours):
+        return _validate_result(documents[0], path)
+    config_version = Configuration().api_version
+    if isinstance(version, str) and version != config_version and not other_format(version, config_version):
         raise InputError(
             f"{path} is {quoted(version)}: give a configuration, or what `simulate -o json` has written"
         )
     return load_configuration(text, path)
 
 
-def _checked(document: object, path: str) -> Simulation:
+def _validate_result(document: object, path: str) -> Simulation:
     """Return the document if it has what a comparison reads of a result, or else raise `InputError`."""
     try:
         _Result.model_validate(document)

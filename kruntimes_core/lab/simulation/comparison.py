@@ -66,26 +66,31 @@ def comparison_document(
     other_pods: the user has changed the Pods on purpose, so the waits need not agree with the real ones.
     Raises: `InputError` for a condition on an unknown row.
     """
-    differences = _differences(*([figures_of(one) for one in side.documents] for side in (a, b)))
+    figures_a = [figures_of(document) for document in a.documents]
+    figures_b = [figures_of(document) for document in b.documents]
+    differences = _differences(figures_a, figures_b)
     check_rows(conditions, differences)
-    other = _other_workload(a.documents[0], b.documents[0])
+    workload_warnings = _workload_warnings(a.documents[0], b.documents[0])
     # B is the change, so only A can stand for what ran in the cluster.
-    real, of_tenants = _real_waits(a)
-    placed = round(fmean(one["runs"]["placed"] for one in a.documents))
+    real, real_by_tenant = _real_waits(a)
+    placed = round(fmean(document["runs"]["placed"] for document in a.documents))
     return {
         "apiVersion": COMPARISON_API_VERSION,
         "a": _side(a),
         "b": _side(b),
         "seeds": list(seeds),
         "confidence": CONFIDENCE,
-        "sameWorkload": not other,
+        "sameWorkload": not workload_warnings,
         "realWaits": real,
         "warnings": [
-            *other,
-            *_other_tenants(a.documents[0], b.documents[0]),
+            *workload_warnings,
+            *_tenant_label_warnings(a.documents[0], b.documents[0]),
             *_unplaced_warnings(a, b),
             *_setting_warnings(a, b),
-            *(f"A: {line}" for line in real_wait_warnings(None if other_pods else real, of_tenants, placed)),
+            *(
+                f"A: {line}"
+                for line in real_wait_warnings(None if other_pods else real, real_by_tenant, placed)
+            ),
         ],
         "figures": {str(figure): _figure(difference) for figure, difference in differences.items()},
         "failIf": [_verdict(condition, differences) for condition in conditions],
@@ -94,16 +99,25 @@ def comparison_document(
 
 def _differences(a: Sequence[Figures], b: Sequence[Figures]) -> dict[Figure, PairedFigure]:
     figures = dict.fromkeys(figure for seed in (*a, *b) for figure in seed)
-    return {one: _difference([seed.get(one) for seed in a], [seed.get(one) for seed in b]) for one in figures}
+    return {
+        figure: _difference([seed.get(figure) for seed in a], [seed.get(figure) for seed in b])
+        for figure in figures
+    }
 
 
 def _difference(a: Sequence[float | None], b: Sequence[float | None]) -> PairedFigure:
     """Compare the values of one figure in pairs by seed, so that the luck of each draw cancels out."""
-    pairs = [(one, other) for one, other in zip(a, b, strict=True) if one is not None and other is not None]
+    pairs = [
+        (value_a, value_b)
+        for value_a, value_b in zip(a, b, strict=True)
+        if value_a is not None and value_b is not None
+    ]
     if not pairs:
         return PairedFigure(_mean(a), _mean(b))
     before, after = zip(*pairs, strict=True)
-    return PairedFigure(fmean(before), fmean(after), interval_of_mean([other - one for one, other in pairs]))
+    return PairedFigure(
+        fmean(before), fmean(after), interval_of_mean([value_b - value_a for value_a, value_b in pairs])
+    )
 
 
 def _mean(values: Sequence[float | None]) -> float | None:
@@ -133,37 +147,42 @@ def _rounded(value: float) -> float:
 # What makes a difference misleading
 
 
-def _other_workload(a: Simulation, b: Simulation) -> list[str]:
+def _workload_warnings(a: Simulation, b: Simulation) -> list[str]:
     """Return a warning if the two results differ in their Runs, start times or Pods."""
-    other_runs = other_digest = False
-    if (ours := a.get("workload")) and (theirs := b.get("workload")):
-        other_runs = "runs" in ours and "runs" in theirs and ours["runs"] != theirs["runs"]
-        other_digest = any(theirs.get(part, digest) != digest for part, digest in ours.items())
+    other_runs = False
+    other_digest = False
+    digests_a = a.get("workload")
+    digests_b = b.get("workload")
+    if digests_a and digests_b:
+        other_runs = "runs" in digests_a and "runs" in digests_b and digests_a["runs"] != digests_b["runs"]
+        other_digest = any(digests_b.get(part, digest) != digest for part, digest in digests_a.items())
     if other_runs or a["runs"]["total"] != b["runs"]["total"]:
         return ["A and B are of different workloads: their Runs differ, by trace, scenario or seed"]
-    if (start_a := a.get("startTime")) and (start_b := b.get("startTime")) and start_a != start_b:
+    start_a = a.get("startTime")
+    start_b = b.get("startTime")
+    if start_a and start_b and start_a != start_b:
         return [f"A and B are of different workloads: A starts at {start_a}, and B at {start_b}"]
     return ["A and B are of different workloads: the same Runs, but other Pods"] if other_digest else []
 
 
-def _other_tenants(a: Simulation, b: Simulation) -> list[str]:
+def _tenant_label_warnings(a: Simulation, b: Simulation) -> list[str]:
     """Return a warning if the two results identify tenants by different labels."""
-    ours: str = a.get("tenantLabel", TENANT_LABEL)
-    theirs: str = b.get("tenantLabel", TENANT_LABEL)
-    if ours == theirs:
+    label_a: str = a.get("tenantLabel", TENANT_LABEL)
+    label_b: str = b.get("tenantLabel", TENANT_LABEL)
+    if label_a == label_b:
         return []
-    return [f"the tenants of A are by the label {ours}, and those of B by {theirs}: they do not compare"]
+    return [f"the tenants of A are by the label {label_a}, and those of B by {label_b}: they do not compare"]
 
 
 def _setting_warnings(a: Side, b: Side) -> list[str]:
     """Return warnings about the settings without effect, each marked with the side that has it."""
-    ours = _without_effect(a)
-    theirs = _without_effect(b)
+    messages_a = _without_effect(a)
+    messages_b = _without_effect(b)
     # Those of B alone come first, because they are about the change.
     return setting_lines(
         [
-            *(f"B: {line}" for line in theirs if line not in ours),
-            *(f"{'A and B' if line in theirs else 'A'}: {line}" for line in ours),
+            *(f"B: {line}" for line in messages_b if line not in messages_a),
+            *(f"{'A and B' if line in messages_b else 'A'}: {line}" for line in messages_a),
         ]
     )
 
@@ -175,9 +194,9 @@ def _without_effect(side: Side) -> dict[str, None]:
     """
     seeds = [
         {
-            (one["profile"], one["plugin"], argument): one["message"]
-            for one in document.get("settingsWithoutEffect", ())
-            for argument in one["arguments"] or [""]
+            (setting["profile"], setting["plugin"], argument): setting["message"]
+            for setting in document.get("settingsWithoutEffect", ())
+            for argument in setting["arguments"] or [""]
         }
         for document in side.documents
     ]
@@ -188,38 +207,43 @@ def _without_effect(side: Side) -> dict[str, None]:
 
 def _real_waits(side: Side) -> tuple[RealWaits | None, dict[str | None, RealWaits]]:
     """Average the `realWaits` over the seeds, and return them for all Runs and for each tenant."""
-    overall = [real for one in side.documents if (real := one.get("realWaits"))]
+    overall: list[RealWaits] = []
     tenants: defaultdict[str | None, list[RealWaits]] = defaultdict(list)
     for document in side.documents:
+        real = document.get("realWaits")
+        if real:
+            overall.append(real)
         for tenant, waits in real_waits_by_tenant(document).items():
             tenants[tenant].append(waits)
-    return _mean_waits(overall) if overall else None, {key: _mean_waits(one) for key, one in tenants.items()}
+    overall_mean = _mean_waits(overall) if overall else None
+    return overall_mean, {tenant: _mean_waits(seeds) for tenant, seeds in tenants.items()}
 
 
 def _mean_waits(seeds: Sequence[RealWaits]) -> RealWaits:
     return {
-        "runs": round(fmean(one["runs"] for one in seeds)),
-        "real": _means([one["real"] for one in seeds]),
-        "simulated": _means([one["simulated"] for one in seeds]),
+        "runs": round(fmean(waits["runs"] for waits in seeds)),
+        "real": _means([waits["real"] for waits in seeds]),
+        "simulated": _means([waits["simulated"] for waits in seeds]),
     }
 
 
 def _means(seeds: Sequence[Waits[float]]) -> Waits[float]:
-    return waits_from(lambda key: _rounded(fmean(one[key] for one in seeds)))
+    return waits_from(lambda key: _rounded(fmean(waits[key] for waits in seeds)))
 
 
 def _side(side: Side) -> ComparedSide:
     """Build a side's entry in the document. Its unplaced Runs are from the seed that has the most."""
-    worst = max(side.documents, key=lambda one: one["runs"]["unplaced"])
+    worst = max(side.documents, key=lambda document: document["runs"]["unplaced"])
     return {"file": side.file, "unplaced": worst.get("unplaced") or []}
 
 
 def _unplaced_warnings(a: Side, b: Side) -> Iterator[str]:
     for name, side in (("A", a), ("B", b)):
-        if unplaced := sum(one["runs"]["unplaced"] for one in side.documents):
-            total = sum(one["runs"]["total"] for one in side.documents)
+        unplaced = sum(document["runs"]["unplaced"] for document in side.documents)
+        if unplaced:
+            total = sum(document["runs"]["total"] for document in side.documents)
             seeds = f" in {len(side.documents)} seeds" if len(side.documents) > 1 else ""
-            reasons = "".join(f" ({one['plugin']}: {one['message']})" for one in _side(side)["unplaced"][:1])
+            reasons = "".join(f" ({row['plugin']}: {row['message']})" for row in _side(side)["unplaced"][:1])
             yield (
                 f"{name} never places {unplaced} of {counted(total, 'Run')}{seeds}{reasons};"
                 " its waits leave them out,"
@@ -231,11 +255,11 @@ def _unplaced_warnings(a: Side, b: Side) -> Iterator[str]:
 
 
 def _verdict(condition: Condition, differences: Mapping[Figure, PairedFigure]) -> CheckedCondition:
-    failed, why = _judged(condition, differences)
+    failed, why = _check_condition(condition, differences)
     return {"condition": condition.text, "failed": failed, "message": why}
 
 
-def _judged(condition: Condition, differences: Mapping[Figure, PairedFigure]) -> tuple[bool, str]:
+def _check_condition(condition: Condition, differences: Mapping[Figure, PairedFigure]) -> tuple[bool, str]:
     """Return whether a condition fails the comparison, and why. B cannot pass by leaving Runs unplaced."""
     figure = condition.figure
     difference = differences[figure]

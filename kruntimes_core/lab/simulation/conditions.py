@@ -74,7 +74,9 @@ def parse_condition(text: str) -> Condition:
         raise InputError(f"{quoted(text)} does not end in a number: write one such as 2 or 0.5")
     if percent and not of_change and figure.breakdown != UTILIZATION:
         raise InputError(f"{quoted(text)}: a percentage is a change, and needs a sign: write +{limit:g}%")
-    limit *= (-1 if found["sign"] == "-" else 1) / (100 if percent else 1)
+    sign = -1 if found["sign"] == "-" else 1
+    divisor = 100 if percent else 1
+    limit *= sign / divisor
     return Condition(text, figure, found["relation"], limit, of_change, percent and of_change)
 
 
@@ -85,9 +87,8 @@ def _check_name(figure: Figure) -> None:
         raise InputError(
             f"unknown figure {quoted(figure.breakdown)}{did_you_mean(figure.breakdown, breakdowns)}"
         )
-    known = {"": (*OF_RUNS, SECONDS), UTILIZATION: ("mean",), "byTenant": OF_TENANTS}.get(
-        figure.breakdown, OF_RUNS
-    )
+    paths_by_breakdown = {"": (*OF_RUNS, SECONDS), UTILIZATION: ("mean",), "byTenant": OF_TENANTS}
+    known = paths_by_breakdown.get(figure.breakdown, OF_RUNS)
     if figure.path in known:
         return
     first = figure.path.partition(".")[0]
@@ -111,6 +112,6 @@ def check_rows(conditions: Iterable[Condition], known: Collection[Figure]) -> No
     for condition in conditions:
         figure = condition.figure
         if figure not in known:
-            rows = {one.row for one in known if one.breakdown == figure.breakdown and one.row}
+            rows = {other.row for other in known if other.breakdown == figure.breakdown and other.row}
             hint = did_you_mean(figure.row, rows) if len(rows) <= _LISTED_ROWS else ""
             raise InputError(f"the workload has no figure {quoted(str(figure))}{hint}")

@@ -28,7 +28,10 @@ def critical_t(freedom: int) -> float:
     high = pi / 2
     for _ in range(_HALVINGS):
         angle = (low + high) / 2
-        low, high = (angle, high) if _share_within(angle, freedom) < CONFIDENCE else (low, angle)
+        if _share_within(angle, freedom) < CONFIDENCE:
+            low = angle
+        else:
+            high = angle
     return sqrt(freedom) * tan(low)
 
 

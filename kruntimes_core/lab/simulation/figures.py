@@ -82,5 +82,9 @@ def _of_runs(part: RunFigures) -> Iterator[tuple[str, float | None]]:
 def figures_to_expect(workload: Workload, tenant_label: str = TENANT_LABEL) -> set[Figure]:
     """Return the names of the figures that a simulation of the workload will have, without running it."""
     runs = [SimulatedRun(arrival, arrival.at) for arrival in workload.arrivals]
-    joins = [CapacityChange(one.joins, one.pod, 1) for one in workload.pods if offers_capacity(one.pod)]
+    joins = [
+        CapacityChange(workload_pod.joins, workload_pod.pod, 1)
+        for workload_pod in workload.pods
+        if offers_capacity(workload_pod.pod)
+    ]
     return set(figures_of(simulation_document(runs, joins, tenant_label)))

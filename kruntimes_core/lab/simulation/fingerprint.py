@@ -9,7 +9,7 @@ from kruntimes_core.lab.simulation.simulation_format import Fingerprint
 from kruntimes_core.lab.simulation.workload import RunTemplate, Workload, WorkloadPod
 from kruntimes_core.model.pod import offers_capacity
 
-_LETTERS = 16
+_DIGEST_LENGTH = 16
 _TIMES = Struct("<dd")
 
 
@@ -19,30 +19,32 @@ def fingerprint(workload: Workload) -> Fingerprint:
     templates: dict[int, bytes] = {}
     for arrival in workload.arrivals:
         template = arrival.template
-        if (asked := templates.get(id(template))) is None:
-            asked = templates[id(template)] = sha256(_template(template).encode()).digest()
-        runs.update(_TIMES.pack(arrival.at, arrival.lasts) + asked)
-    pods = sha256(ascii((float(workload.start_latency), sorted(map(_pod, workload.pods)))).encode())
-    return {"runs": runs.hexdigest()[:_LETTERS], "pods": pods.hexdigest()[:_LETTERS]}
+        digest = templates.get(id(template))
+        if digest is None:
+            digest = sha256(_template_text(template).encode()).digest()
+            templates[id(template)] = digest
+        runs.update(_TIMES.pack(arrival.at, arrival.lasts) + digest)
+    pods = sha256(ascii((float(workload.start_latency), sorted(map(_pod_text, workload.pods)))).encode())
+    return {"runs": runs.hexdigest()[:_DIGEST_LENGTH], "pods": pods.hexdigest()[:_DIGEST_LENGTH]}
 
 
-def _template(template: RunTemplate) -> str:
+def _template_text(template: RunTemplate) -> str:
     affinity = template.affinity
     required = [
-        [bytes(term.selector) for term in half] for half in (affinity.required, affinity.required_anti)
+        [bytes(term.selector) for term in terms] for terms in (affinity.required, affinity.required_anti)
     ]
     preferred = [
-        [(one.weight, bytes(one.term.selector)) for one in half]
-        for half in (affinity.preferred, affinity.preferred_anti)
+        [(weighted.weight, bytes(weighted.term.selector)) for weighted in terms]
+        for terms in (affinity.preferred, affinity.preferred_anti)
     ]
     request = sorted(template.request.items())
     labels = sorted(template.labels.items())
     return ascii((template.pool, request, labels, required, preferred))
 
 
-def _pod(one: WorkloadPod) -> str:
-    pod = one.pod
-    times = float(one.joins), None if one.leaves is None else float(one.leaves)
+def _pod_text(workload_pod: WorkloadPod) -> str:
+    pod = workload_pod.pod
+    times = float(workload_pod.joins), None if workload_pod.leaves is None else float(workload_pod.leaves)
     capacity = sorted(pod.capacity.items())
     labels = sorted(pod.labels.items())
     return ascii((pod.namespace, pod.runtime, capacity, labels, offers_capacity(pod), times))

@@ -21,12 +21,12 @@ _MOST_LINES = 10
 
 
 def settings_without_effect(workload: Workload, profiles: Profiles) -> list[SettingWithoutEffect]:
-    """Return an entry for each profile without Runs, and for each cause that makes arguments ineffective."""
+    """Return an entry for each profile without Runs, and for each cause of arguments without effect."""
     templates = workload.templates()
-    everything = _Scope(templates, [one.pod for one in workload.pods])
-    return [
-        entry for profile in profiles.all if templates for entry in _entries(profile, profiles, everything)
-    ]
+    everything = _Scope(templates, [workload_pod.pod for workload_pod in workload.pods])
+    if not templates:
+        return []
+    return [entry for profile in profiles.all for entry in _entries(profile, profiles, everything)]
 
 
 def setting_lines(messages: Sequence[str]) -> list[str]:
@@ -43,12 +43,12 @@ def setting_lines(messages: Sequence[str]) -> list[str]:
 def _entries(profile: Profile, profiles: Profiles, everything: _Scope) -> Iterator[SettingWithoutEffect]:
     """Yield the settings of one profile that have no effect."""
     own = _Scope(
-        [one for one in everything.runs if profiles.of(one.runtime) is profile],
-        [one for one in everything.pods if profiles.of(one.runtime) is profile],
+        [run for run in everything.runs if profiles.of(run.runtime) is profile],
+        [pod for pod in everything.pods if profiles.of(pod.runtime) is profile],
     )
     if not own.runs and profile.runtimes and profile is not profiles.queue_profile:
         runtimes = sorted(profile.runtimes)
-        hint = _hint(runtimes[0], {one.runtime for one in everything.runs})
+        hint = _hint(runtimes[0], {run.runtime for run in everything.runs})
         cause = f"no Run has the Runtime {' or '.join(runtimes)}{hint}"
         message = f"the profile {profile.name} has no effect, as {cause}"
         yield {"profile": profile.name, "plugin": None, "arguments": [], "message": message}
@@ -72,7 +72,8 @@ def _by_cause(plugin: ActivePlugin, scope: _Scope) -> dict[str, list[str]]:
     """Group the plugin's arguments that have no effect by the cause."""
     found: defaultdict[str, list[str]] = defaultdict(list)
     for argument, subject in plugin.applies_to.items():
-        if cause := scope.lack(subject):
+        cause = scope.why_absent(subject)
+        if cause:
             found[cause].append(argument)
     return found
 
@@ -84,12 +85,12 @@ class _Scope:
         self.runs = runs
         self.pods = pods
 
-    def lack(self, subject: Subject) -> str | None:
+    def why_absent(self, subject: Subject) -> str | None:
         """Return why none of these Runs or Pods matches the subject, or None if some do."""
         selector, request, capacity = subject
         if next(self._matching(selector), None) is None:
             return self._unmatched(selector)
-        if request is not None and not any(request in one.request for one in self._matching(selector)):
+        if request is not None and not any(request in run.request for run in self._matching(selector)):
             if request not in self._requested:
                 return f"no Run requests {request}{_hint(request, self._requested)}"
             return f"no Run that matches {selector!s} has a request for {request}"
@@ -98,26 +99,32 @@ class _Scope:
         return None
 
     def _matching(self, selector: LabelSelector) -> Iterator[RunTemplate]:
-        return (one for one in self._candidates(selector) if selector.matches(one.labels))
+        return (run for run in self._candidates(selector) if selector.matches(run.labels))
 
     def _candidates(self, selector: LabelSelector) -> Iterable[RunTemplate]:
         """Narrow down the Runs that may match a selector, so that checking many tenants stays cheap."""
-        for one in selector.requirements:
-            if one.operator is Operator.IN:
-                return (run for value in one.values for run in self._by_label.get(one.key, {}).get(value, ()))
+        for requirement in selector.requirements:
+            if requirement.operator is Operator.IN:
+                runs_by_value = self._by_label.get(requirement.key, {})
+                return (run for value in requirement.values for run in runs_by_value.get(value, ()))
         return self.runs
 
     def _unmatched(self, selector: LabelSelector) -> str:
         """Explain why no Run matches a selector, by a single requirement if possible."""
-        for one in sorted(selector.requirements, key=lambda one: (one.key, sorted(one.values))):
-            values = self._by_label.get(one.key, {})
-            if one.operator in (Operator.IN, Operator.EXISTS) and not values:
-                return f"no Run has the label {one.key}{_hint(one.key, self._by_label)}"
-            if one.operator is Operator.IN and one.values.isdisjoint(values):
-                wanted = sorted(one.values)
-                return f"no Run has {one.key}={' or '.join(wanted)}{_hint(wanted[0], values)}"
-            if one.operator is Operator.DOES_NOT_EXIST and sum(map(len, values.values())) == len(self.runs):
-                return f"every Run has the label {one.key}"
+        requirements = sorted(
+            selector.requirements, key=lambda requirement: (requirement.key, sorted(requirement.values))
+        )
+        for requirement in requirements:
+            values = self._by_label.get(requirement.key, {})
+            if requirement.operator in (Operator.IN, Operator.EXISTS) and not values:
+                return f"no Run has the label {requirement.key}{_hint(requirement.key, self._by_label)}"
+            if requirement.operator is Operator.IN and requirement.values.isdisjoint(values):
+                wanted = sorted(requirement.values)
+                return f"no Run has {requirement.key}={' or '.join(wanted)}{_hint(wanted[0], values)}"
+            if requirement.operator is Operator.DOES_NOT_EXIST:
+                runs_with_label = sum(map(len, values.values()))
+                if runs_with_label == len(self.runs):
+                    return f"every Run has the label {requirement.key}"
         return f"no Run matches {selector!s}"
 
     @cached_property
@@ -142,7 +149,8 @@ def _hint(name: str, known: Collection[str]) -> str:
 
     This is only a hint, because the name may be correct and merely absent from this workload.
     """
-    if (similar := similar_object(name, known)) is not None:
+    similar = similar_object(name, known)
+    if similar is not None:
         return f": did you mean {similar}?"
     return f" (the workload has {_listed(sorted(known))})" if 0 < len(known) <= _LISTED_NAMES else ""
 

@@ -32,12 +32,13 @@ class OwnRuns:
     def __init__(self, driver: VirtualTimeDriver, feed: WatchFeed) -> None:
         self._driver = driver
         self._feed = feed
-        self._open: dict[str, ObjectDict] = {}
+        self._unfinished: dict[str, ObjectDict] = {}
         """The Runs that have not ended, by UID."""
 
     def arrived(self, seen: RunObservation) -> None:
         """Show a Pending Run."""
-        run = self._open[seen.run.uid] = encode_run(seen, self._driver.now.wall)
+        run = encode_run(seen, self._driver.now.wall)
+        self._unfinished[seen.run.uid] = run
         # An API server writes whole seconds, so plugins may compare times as text.
         run["metadata"]["creationTimestamp"] = format_time(self._driver.now.wall)
         run["spec"].setdefault("mode", {"task": {}})
@@ -52,28 +53,29 @@ class OwnRuns:
     def starts(self, uid: str, moment: int) -> None:
         """Show a Run as Running at a time in ticks."""
         if moment == self._driver.now.ticks:
-            self._patch(uid, run_life.start(self._open[uid], self._driver.now.wall))
+            self._patch(uid, run_life.start(self._unfinished[uid], self._driver.now.wall))
         else:
             self._driver.at(moment, partial(self.starts, uid, moment))
 
     def ended(self, uid: str, arrival: Arrival) -> None:
         """Show a Run as Succeeded, or as stopped at its timeout."""
         ending = run_life.time_out if arrival.lasts < arrival.duration else run_life.succeed
-        self._patch(uid, ending(self._open[uid], self._driver.now.wall))
-        del self._open[uid]
+        self._patch(uid, ending(self._unfinished[uid], self._driver.now.wall))
+        del self._unfinished[uid]
 
     def _patch(self, uid: str, status: Mapping[str, Any]) -> None:
-        before = self._open[uid]
-        after = self._open[uid] = merge_patched(before, {"status": status})
+        before = self._unfinished[uid]
+        after = merge_patched(before, {"status": status})
+        self._unfinished[uid] = after
         self._feed.changed(before, after)
 
 
 def as_hooks_get_it(pod: RuntimePod, workload: Workload) -> RuntimePod:
-    """Add the labels and annotations that the platform sets, unless the Pod comes from the input.
+    """Return a copy with the platform's labels and annotations, or the Pod itself if it is from the input.
 
     The workload has its Pods without them, because stored results have a digest of those Pods' labels.
     """
-    if _is_given(pod, workload):
+    if _comes_from_input(pod, workload):
         return pod
     labels = LabelSet({**pod_life.platform_labels(pod.runtime), **pod.labels})
     # A copy of a Pod of the input has the annotations of that Pod.
@@ -81,7 +83,7 @@ def as_hooks_get_it(pod: RuntimePod, workload: Workload) -> RuntimePod:
     return replace(pod, labels=labels, annotations=pod.annotations or FrozenMap(usual | advertised(pod)))
 
 
-def _is_given(pod: RuntimePod, workload: Workload) -> bool:
+def _comes_from_input(pod: RuntimePod, workload: Workload) -> bool:
     return workload.watched.simulated_pods.get(f"{pod.namespace}/{pod.name}") == pod.uid
 
 
@@ -92,18 +94,21 @@ class OwnPods:
         self._driver = driver
         self._feed = feed
         self._workload = workload
-        self._lacking = [one.watch for one in workload.watched.lacking(driver.engine.profiles)]
+        self._watches_without_input = [
+            missing.watch for missing in workload.watched.lacking(driver.engine.profiles)
+        ]
         self._joined: dict[str, datetime] = {}
         """When each Pod joined, by UID. That is its creation time."""
 
     def observed(self, seen: PodObservation) -> None:
         """Show a Pod that is new or has changed."""
-        if not _is_given(seen.pod, self._workload):
+        if not _comes_from_input(seen.pod, self._workload):
             self._feed.changed(None, self._object(seen))
             return
         # A state dump has its Pods only for the watches that its scheduler had.
-        for watch in self._lacking:
-            if selects(watch, pod := self._object(seen)):
+        for watch in self._watches_without_input:
+            pod = self._object(seen)
+            if selects(watch, pod):
                 self._driver.tell(ObjectChanged(source_of(watch), object_key(pod), pod))
 
     def gone(self, seen: PodObservation) -> None:
@@ -124,8 +129,10 @@ class OwnPods:
 
 
 def supplies(workload: Workload, watch: Watch) -> bool:
-    """Return whether a watch selects any of the Runs or Pods that the simulation creates."""
-    shown = (PodObservation(pod=as_hooks_get_it(one.pod, workload)) for one in workload.pods)
+    """Return whether a watch is for Runs, or selects any Pod of the simulation."""
+    shown = (
+        PodObservation(pod=as_hooks_get_it(workload_pod.pod, workload)) for workload_pod in workload.pods
+    )
     pods = (encode_pod(seen, workload.began) for seen in shown)
     return watch.resource == RUNS or (watch.resource == PODS and any(selects(watch, pod) for pod in pods))
 
@@ -133,10 +140,10 @@ def supplies(workload: Workload, watch: Watch) -> bool:
 def remove_unsimulated(driver: VirtualTimeDriver, workload: Workload) -> None:
     """Take the Runs that came with the Pods out of the watches, and the Pods that others have replaced."""
     given = workload.watched
-    uids = {one.pod.uid for one in workload.pods}
+    uids = {workload_pod.pod.uid for workload_pod in workload.pods}
     gone = {
         RUNS: given.left_out_runs,
-        PODS: [k for k, uid in given.simulated_pods.items() if uid not in uids],
+        PODS: [key for key, uid in given.simulated_pods.items() if uid not in uids],
     }
     for source in driver.engine.watches.sources:
         for key in gone.get(source.resource, ()):

@@ -45,19 +45,19 @@ def pods_over_time(
     """
     uses = _uses(rows)
     given: defaultdict[Pool, list[RuntimePod]] = defaultdict(list)
-    for one in cluster.pods:
-        given[one.pod.namespace, one.pod.runtime].append(one.pod)
+    for workload_pod in cluster.pods:
+        given[workload_pod.pod.namespace, workload_pod.pod.runtime].append(workload_pod.pod)
     # The Pods may have been listed long after the Runs, and a waiting Run should not wait for that long.
     last = max(row.at + (row.real_wait or 0) for row in rows)
     created = {uid: min((time - began).total_seconds(), last) for uid, time in cluster.pods_created.items()}
-    names = {(one.pod.namespace, one.pod.name) for one in cluster.pods}
+    names = {(workload_pod.pod.namespace, workload_pod.pod.name) for workload_pod in cluster.pods}
     found: list[WorkloadPod] = []
     for pool, pods in given.items():
         if pool not in uses or not any(pod.uid in created for pod in pods):
             found += map(WorkloadPod, pods)
             continue
-        existing = [_existing(pod, created.get(pod.uid, 0), uses[pool].get(pod.name)) for pod in pods]
-        deleted = _deleted(
+        existing = [_existing_pod(pod, created.get(pod.uid, 0), uses[pool].get(pod.name)) for pod in pods]
+        deleted = _deleted_pods(
             pods, {name: use for name, use in uses[pool].items() if (pool[0], name) not in names}
         )
         for line in _notes(pool, existing, deleted, uses[pool], began):
@@ -85,20 +85,20 @@ def _uses(rows: Sequence[Arrival]) -> dict[Pool, dict[str, _Use]]:
     return uses
 
 
-def _existing(pod: RuntimePod, created: float, use: _Use | None) -> WorkloadPod:
+def _existing_pod(pod: RuntimePod, created: float, use: _Use | None) -> WorkloadPod:
     """Let a Pod join at its creation. If it takes no Runs now, it did so until its last Run started."""
     # A Run can seem to be earlier than its Pod if clocks differ, or if a former Pod had the same name.
     joins = max(0.0, min(created, use.first_known_start if use else inf))
     if use is None or offers_capacity(pod):
         return WorkloadPod(pod, joins)
-    return WorkloadPod(_taking_runs(pod), joins, max(joins, use.last_start) + _RESOLUTION_SECONDS)
+    return WorkloadPod(_as_available(pod), joins, max(joins, use.last_start) + _RESOLUTION_SECONDS)
 
 
-def _deleted(existing: Sequence[RuntimePod], uses: Mapping[str, _Use]) -> list[WorkloadPod]:
+def _deleted_pods(existing: Sequence[RuntimePod], uses: Mapping[str, _Use]) -> list[WorkloadPod]:
     """Model each deleted Pod as a copy of an existing one, which is present only while real Runs used it."""
     return [
         WorkloadPod(
-            replace(_taking_runs(model), name=name, uid=f"{model.namespace}/{name}"),
+            replace(_as_available(model), name=name, uid=f"{model.namespace}/{name}"),
             use.first_start,
             use.last_end + _RESOLUTION_SECONDS,
         )
@@ -106,7 +106,7 @@ def _deleted(existing: Sequence[RuntimePod], uses: Mapping[str, _Use]) -> list[W
     ]
 
 
-def _taking_runs(pod: RuntimePod) -> RuntimePod:
+def _as_available(pod: RuntimePod) -> RuntimePod:
     return replace(undrained(pod), unavailable=None)
 
 
@@ -123,13 +123,19 @@ def _notes(
         return format_time(began + timedelta(seconds=seconds))
 
     runtime = "/".join(pool)
-    if late := [one for one in existing if one.joins]:
-        first = min(late, key=lambda one: one.joins)
+    late = [workload_pod for workload_pod in existing if workload_pod.joins]
+    if late:
+        first = min(late, key=lambda workload_pod: workload_pod.joins)
         yield (
             f"added {counted(len(late), 'Pod')} of the Runtime {runtime} later than the start,"
             f" by creation time (first: {first.pod.name}, simulated from {time(first.joins)})"
         )
-    if left := [uses[one.pod.name] for one in (*existing, *deleted) if one.leaves is not None]:
+    left = [
+        uses[workload_pod.pod.name]
+        for workload_pod in (*existing, *deleted)
+        if workload_pod.leaves is not None
+    ]
+    if left:
         since = min(use.first_start for use in left)
         until = max(use.last_end for use in left)
         yield (

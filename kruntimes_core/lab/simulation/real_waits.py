@@ -30,10 +30,14 @@ def real_wait_warnings(
     overall, tenants: the `realWaits` of all Runs, and of each tenant that has some.
     placed: how many Runs the simulation placed, with or without a real wait.
     """
-    if overall is None or not (lines := _difference(overall, tenants)):
+    if overall is None:
+        return []
+    lines = _difference_warnings(overall, tenants)
+    if not lines:
         return []
     # While Runs still queue, those that have started are the lucky ones, so their mean is too low.
-    if (without := placed - overall["runs"]) > _MOST_WITHOUT_REAL_WAIT * placed:
+    without = placed - overall["runs"]
+    if without > _MOST_WITHOUT_REAL_WAIT * placed:
         return [
             f"no real wait is known for {without} of {counted(placed, 'Run')}, and the real waits are only of"
             " those that had started, so they say little about the simulation: if Runs still queue, try again"
@@ -42,10 +46,10 @@ def real_wait_warnings(
     return lines
 
 
-def _difference(overall: RealWaits, tenants: Mapping[str | None, RealWaits]) -> list[str]:
+def _difference_warnings(overall: RealWaits, tenants: Mapping[str | None, RealWaits]) -> list[str]:
     """Return a warning if the mean waits of all Runs differ, or else for the tenant that differs most."""
     if _differ(overall, overall["real"]["mean"]):
-        return [_line(overall, "")]
+        return [_warning(overall, "")]
     # Another order of the queue moves waits from one tenant to another, and may leave their mean as it was.
     differing = [
         (tenant, waits)
@@ -55,8 +59,10 @@ def _difference(overall: RealWaits, tenants: Mapping[str | None, RealWaits]) -> 
     ]
     if not differing:
         return []
-    tenant, waits = max(differing, key=lambda one: _gap(one[1]))
-    return [_line(waits, " of the Runs without a tenant" if tenant is None else f" of the tenant {tenant}")]
+    tenant, waits = max(differing, key=lambda item: _gap(item[1]))
+    return [
+        _warning(waits, " of the Runs without a tenant" if tenant is None else f" of the tenant {tenant}")
+    ]
 
 
 def _gap(waits: RealWaits) -> float:
@@ -71,6 +77,7 @@ def _differ(waits: RealWaits, scale: float) -> bool:
     return _gap(waits) > max(_MOST_DIFFERENCE * scale, rounding, _LEAST_SECONDS)
 
 
-def _line(waits: RealWaits, whose: str) -> str:
-    real, simulated = (f"{round(one['mean'], 2):g}s" for one in (waits["real"], waits["simulated"]))
+def _warning(waits: RealWaits, whose: str) -> str:
+    real = f"{round(waits['real']['mean'], 2):g}s"
+    simulated = f"{round(waits['simulated']['mean'], 2):g}s"
     return f"the mean wait{whose} is {simulated} in the simulation, but was {real} in the cluster: {_ADVICE}"

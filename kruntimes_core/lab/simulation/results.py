@@ -52,7 +52,7 @@ def result_of(
     document["startLatencySeconds"] = round(float(simulator.workload.start_latency), _DIGITS)
     document["settingsWithoutEffect"] = idle
     document["warnings"] = [
-        *setting_lines([one["message"] for one in idle]),
+        *setting_lines([setting["message"] for setting in idle]),
         *real_wait_warnings(real, real_waits_by_tenant(document), document["runs"]["placed"]),
     ]
     return document
@@ -70,8 +70,8 @@ def simulation_document(
     """Compute the figures of a simulation that has ended. Only the placed Runs count for the waits."""
     seconds = duration_of(runs)
     sizes = {run.arrival.template.request for run in runs}
-    size = _size if len(sizes) <= _MOST_SIZES else _size_class
-    figures = _waits(runs)
+    size = _size_row if len(sizes) <= _MOST_SIZES else _size_class_row
+    figures = _run_figures(runs)
     real = _real_waits(runs)
     return {
         "apiVersion": SIMULATION_API_VERSION,
@@ -81,9 +81,11 @@ def simulation_document(
         "boundedSlowdown": figures["boundedSlowdown"],
         "realWaits": real,
         "tenantLabel": tenant_label,
-        "byRuntime": [{"runtime": name, **_waits(members)} for name, members in _runs_by_row(runs, _runtime)],
+        "byRuntime": [
+            {"runtime": name, **_run_figures(members)} for name, members in _runs_by_row(runs, _runtime_row)
+        ],
         "byTenant": _by_tenant(runs, tenant_label, with_real_waits=real is not None),
-        "bySize": [{"request": name, **_waits(members)} for name, members in _runs_by_row(runs, size)],
+        "bySize": [{"request": name, **_run_figures(members)} for name, members in _runs_by_row(runs, size)],
         "utilization": _utilization(runs, changes, seconds),
         "unplaced": _unplaced(runs),
     }
@@ -91,7 +93,12 @@ def simulation_document(
 
 def real_waits_by_tenant(document: Simulation) -> dict[str | None, RealWaits]:
     """Return the `realWaits` of each tenant that has some. A result of an earlier release has none."""
-    return {one["tenant"]: waits for one in document.get("byTenant", ()) if (waits := one.get("realWaits"))}
+    by_tenant: dict[str | None, RealWaits] = {}
+    for row in document.get("byTenant", ()):
+        waits = row.get("realWaits")
+        if waits:
+            by_tenant[row["tenant"]] = waits
+    return by_tenant
 
 
 def duration_of(runs: Sequence[SimulatedRun]) -> float:
@@ -104,7 +111,7 @@ def waits_of(runs: Sequence[SimulatedRun]) -> list[float]:
     return sorted(run.start - run.arrived for run in runs if run.start is not None)
 
 
-def _waits(runs: Sequence[SimulatedRun]) -> RunFigures:
+def _run_figures(runs: Sequence[SimulatedRun]) -> RunFigures:
     waits = waits_of(runs)
     slowdowns = [
         max(1.0, (run.end - run.arrived) / max(_SHORTEST_SECONDS, run.arrival.lasts))
@@ -151,25 +158,27 @@ _RowKey = tuple[tuple[object, ...], _Title]
 
 
 def _runs_by_row(
-    runs: Sequence[SimulatedRun], of: Callable[[RunTemplate], _RowKey[_Title]]
+    runs: Sequence[SimulatedRun], row_of: Callable[[RunTemplate], _RowKey[_Title]]
 ) -> list[tuple[_Title, list[SimulatedRun]]]:
     """Group the Runs into rows, and return the title and the Runs of each row in sorted order."""
     by_row: defaultdict[_RowKey[_Title], list[SimulatedRun]] = defaultdict(list)
-    known: dict[int, list[SimulatedRun]] = {}
+    by_template: dict[int, list[SimulatedRun]] = {}
     for run in runs:
         template = run.arrival.template
-        if (members := known.get(id(template))) is None:
-            members = known[id(template)] = by_row[of(template)]
+        members = by_template.get(id(template))
+        if members is None:
+            members = by_row[row_of(template)]
+            by_template[id(template)] = members
         members.append(run)
-    return [(row[1], by_row[row]) for row in sorted(by_row, key=lambda one: one[0])]
+    return [(row[1], by_row[row]) for row in sorted(by_row, key=lambda row: row[0])]
 
 
 def _by_tenant(runs: Sequence[SimulatedRun], label: str, *, with_real_waits: bool) -> list[TenantRow]:
     shares = contended_shares(runs, label)
     rows = []
-    for tenant, members in _runs_by_row(runs, lambda template: _tenant(template.labels.get(label))):
+    for tenant, members in _runs_by_row(runs, lambda template: _tenant_row(template.labels.get(label))):
         share = round(shares.get(tenant, 0.0), _DIGITS) if shares else None
-        figures = _waits(members)
+        figures = _run_figures(members)
         row: TenantRow = {
             "tenant": tenant,
             "runs": figures["runs"],
@@ -183,24 +192,26 @@ def _by_tenant(runs: Sequence[SimulatedRun], label: str, *, with_real_waits: boo
     return rows
 
 
-def _runtime(template: RunTemplate) -> _RowKey[str]:
+def _runtime_row(template: RunTemplate) -> _RowKey[str]:
     return (template.runtime,), template.runtime
 
 
-def _tenant(tenant: str | None) -> _RowKey[str | None]:
+def _tenant_row(tenant: str | None) -> _RowKey[str | None]:
     return (tenant is None, tenant or ""), tenant
 
 
-def _size(template: RunTemplate) -> _RowKey[str]:
-    return _amounts(dict(template.request.items()), "=")
+def _size_row(template: RunTemplate) -> _RowKey[str]:
+    return _request_row(dict(template.request.items()), "=")
 
 
-def _size_class(template: RunTemplate) -> _RowKey[str]:
+def _size_class_row(template: RunTemplate) -> _RowKey[str]:
     """Return the row for a request after rounding each amount up to a power of two."""
-    return _amounts({name: 1 << (amount - 1).bit_length() for name, amount in template.request.items()}, "<=")
+    return _request_row(
+        {name: 1 << (amount - 1).bit_length() for name, amount in template.request.items()}, "<="
+    )
 
 
-def _amounts(request: dict[str, int], sign: str) -> _RowKey[str]:
+def _request_row(request: dict[str, int], sign: str) -> _RowKey[str]:
     """Return the row for a request. It leaves out the usual `runs=1`, unless nothing else is requested."""
     shown = tuple(sorted(item for item in request.items() if item != ("runs", 1))) or (("runs", 1),)
     return shown, ",".join(f"{name}{sign}{format_amount(amount)}" for name, amount in shown)
@@ -235,6 +246,7 @@ def _unplaced(runs: Sequence[SimulatedRun]) -> list[UnplacedRuns]:
     for run in runs:
         if run.unplaced is not None:
             names[run.arrival.template.runtime, run.unplaced].append(run.arrival.name)
+    largest_first = sorted(names.items(), key=lambda item: -len(item[1]))
     return [
         {
             "runtime": runtime,
@@ -244,7 +256,5 @@ def _unplaced(runs: Sequence[SimulatedRun]) -> list[UnplacedRuns]:
             "runs": len(members),
             "first": members[0],
         }
-        for (runtime, (plugin, reason, message)), members in sorted(
-            names.items(), key=lambda one: -len(one[1])
-        )
+        for (runtime, (plugin, reason, message)), members in largest_first
     ]

@@ -46,25 +46,31 @@ def _seconds(value: object, least: float) -> float | None:
 
 
 def _time(value: object) -> float:
-    if (seconds := _seconds(value, 0)) is None:
+    seconds = _seconds(value, 0)
+    if seconds is None:
         _refuse("write a time from 0 to 100 years, such as 90s, 5m or 48h")
     return seconds
 
 
 def _span(value: object) -> float:
-    if (seconds := _seconds(value, _SHORTEST_SECONDS)) is None:
+    seconds = _seconds(value, _SHORTEST_SECONDS)
+    if seconds is None:
         _refuse("write a duration above 0 and up to 100 years, such as 500ms, 90s or 48h")
     return seconds
 
 
 def _start_time(value: object) -> StartTime:
-    return parse_start_time(value) or _refuse(START_TIME_ADVICE)
+    start_time = parse_start_time(value)
+    if start_time is None:
+        _refuse(START_TIME_ADVICE)
+    return start_time
 
 
 def _durations(value: object) -> Durations:
     """Parse a fixed duration, a range, or the mean of an exponential distribution."""
     if isinstance(value, dict) and list(value) == ["exponential"]:
-        if mean := _seconds(value["exponential"], _SHORTEST_SECONDS):
+        mean = _seconds(value["exponential"], _SHORTEST_SECONDS)
+        if mean:
             return Exponential(mean)
     else:
         ends = [end.strip() for end in value.split("-", 1)] if isinstance(value, str) else [value]
@@ -76,7 +82,9 @@ def _durations(value: object) -> Durations:
 
 def _offered(value: object) -> int | Fraction:
     amount = capacity_amount(str(value) if isinstance(value, float) else value)
-    return amount or _refuse("write a positive quantity, such as 4 or 16Gi")
+    if not amount:
+        _refuse("write a positive quantity, such as 4 or 16Gi")
+    return amount
 
 
 def _requested(value: object) -> int:
@@ -97,7 +105,9 @@ def _keys(given: dict[str, Any]) -> dict[str, Any]:
 def _label_value(value: object) -> str:
     if not isinstance(value, str):
         _refuse("write a string, in quotes")
-    return value if is_label_value(value) else _refuse("write up to 63 letters, digits, '-', '_' or '.'")
+    if not is_label_value(value):
+        _refuse("write up to 63 letters, digits, '-', '_' or '.'")
+    return value
 
 
 def _dns_label(value: str) -> str:
@@ -107,7 +117,9 @@ def _dns_label(value: str) -> str:
 
 
 def _node_name(value: str) -> str:
-    return value if is_subdomain(value) else _refuse("write the name of a Node: a-z, 0-9, '-' and '.'")
+    if not is_subdomain(value):
+        _refuse("write the name of a Node: a-z, 0-9, '-' and '.'")
+    return value
 
 
 def _scalar(read: Callable[[object], object]) -> PlainValidator:

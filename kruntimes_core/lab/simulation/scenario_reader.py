@@ -73,12 +73,14 @@ class _Reader:
             problem = f"has more than {MOST_PODS:,} {plural(MOST_PODS, 'Pod')} in all: give fewer"
             raise self._origin.error(("fleet",), problem)
         pods = list(dump.pods)
-        usual = dump.pool
-        taken = {(one.pod.namespace, one.pod.name) for one in pods}
+        default_pool = dump.pool
+        taken = {(workload_pod.pod.namespace, workload_pod.pod.name) for workload_pod in pods}
         numbers: defaultdict[Pool, Iterator[int]] = defaultdict(count)
         for index, pod_set in enumerate(scenario.fleet):
             self._check_until(pod_set, ("fleet", index))
-            namespace, runtime = pool = pod_set.namespace or usual[0], pod_set.runtime or usual[1]
+            namespace = pod_set.namespace or default_pool[0]
+            runtime = pod_set.runtime or default_pool[1]
+            names = (f"{runtime}-{number}" for number in numbers[namespace, runtime])
             if pod_set.labels.get(RUNTIME_LABEL, runtime) != runtime:
                 problem = "names the Runtime: write it as the key runtime, beside labels"
                 raise self._origin.error(("fleet", index, "labels", RUNTIME_LABEL), problem)
@@ -86,8 +88,9 @@ class _Reader:
             capacity = Capacity({"runs": DEFAULT_RUNS, **pod_set.capacity})
             nodes = cycle(pod_set.nodes or [None])
             for _ in range(pod_set.pods):
-                while (namespace, name := f"{runtime}-{next(numbers[pool])}") in taken:
-                    pass
+                name = next(names)
+                while (namespace, name) in taken:
+                    name = next(names)
                 pod = RuntimePod(
                     namespace=namespace,
                     name=name,
@@ -100,7 +103,7 @@ class _Reader:
                 pods.append(WorkloadPod(pod, pod_set.start, pod_set.until))
         return replace(dump, pods=pods)
 
-    def streams(self, sections: Sequence[StreamSection], usual: Pool) -> list[Stream]:
+    def streams(self, sections: Sequence[StreamSection], default_pool: Pool) -> list[Stream]:
         """Build a stream for each section, and check that names are unique and the Runs not too many."""
         streams: dict[str, Stream] = {}
         runs = 0.0
@@ -108,7 +111,8 @@ class _Reader:
             path = ("streams", index)
             if section.name in streams:
                 raise self._origin.error((*path, "name"), f"{section.name} names two streams: rename one")
-            stream = streams[section.name] = self._stream(section, path, usual)
+            stream = self._stream(section, path, default_pool)
+            streams[section.name] = stream
             runs += stream.expected
             if runs > MOST_RUNS:
                 most = f"{MOST_RUNS:,} {plural(MOST_RUNS, 'Run')}"
@@ -116,7 +120,7 @@ class _Reader:
                 raise self._origin.error(path, problem)
         return list(streams.values())
 
-    def _stream(self, section: StreamSection, path: FieldPath, usual: Pool) -> Stream:
+    def _stream(self, section: StreamSection, path: FieldPath, default_pool: Pool) -> Stream:
         poisson = section.poisson
         bursts = section.bursts
         trace = section.trace
@@ -127,8 +131,8 @@ class _Reader:
         self._check_until(section, path)
         requested = {name: amount for name, amount in section.requests.items() if amount}
         template = RunTemplate(
-            namespace=section.namespace or usual[0],
-            runtime=section.runtime or usual[1],
+            namespace=section.namespace or default_pool[0],
+            runtime=section.runtime or default_pool[1],
             request=Request({"runs": 1, **requested}),
             labels=LabelSet(section.labels),
             affinity=self._affinity(section, path),

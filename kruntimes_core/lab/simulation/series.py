@@ -39,7 +39,7 @@ class Buckets(NamedTuple):
     def ends(self) -> list[float]:
         """The time at which each bucket ends."""
         number = max(1, ceil(round(self.seconds / self.width, _DIGITS)))
-        return [*(round(place * self.width, _DIGITS) for place in range(1, number)), self.seconds]
+        return [*(round(index * self.width, _DIGITS) for index in range(1, number)), self.seconds]
 
 
 class Series(NamedTuple):

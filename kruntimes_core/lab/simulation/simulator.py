@@ -112,14 +112,15 @@ class Simulator(VirtualTimeDriver):
         self.profiles = profiles
         self._latency = ticks(workload.start_latency)
         self._versions = count(1)
-        self._watch: deque[events.Event] = deque()
+        self._undelivered: deque[events.Event] = deque()
         self._draining: dict[str, RuntimePod] = {}
         self._settled = 0
         """How many Runs are placed or have failed."""
-        self._feed = feed = WatchFeed(self)
+        feed = WatchFeed(self)
+        self._feed = feed
         self._own_runs = OwnRuns(self, feed) if feed.wants(RUNS) else None
         self._own_pods = OwnPods(self, feed, workload) if feed.wants(PODS) else None
-        self._feeds = bool(self._own_runs or self._own_pods)
+        self._feeds_watches = bool(self._own_runs or self._own_pods)
 
     @property
     def seconds(self) -> float:
@@ -160,15 +161,15 @@ class Simulator(VirtualTimeDriver):
         self.engine.journal.error_listeners.append(_stop)
         self.tell(events.PodsListed(observations=()))
         self.tell(events.RunsListed(observations=()))
-        workspaces = tuple(WorkspaceObservation(workspace=one) for one in workload.workspaces)
+        workspaces = tuple(WorkspaceObservation(workspace=workspace) for workspace in workload.workspaces)
         self.tell(events.WorkspacesListed(observations=workspaces))
         for event in workload.watched.events(self.engine.profiles):
             self.tell(event)
         remove_unsimulated(self, workload)
         self.work()  # This lets `keep` see every object before the first decision.
         self.engine.lead(self.now)
-        for one in workload.pods:
-            self.at(ticks(one.joins), partial(self._join, one))
+        for workload_pod in workload.pods:
+            self.at(ticks(workload_pod.joins), partial(self._join, workload_pod))
         if workload.arrivals:
             self.at(ticks(workload.arrivals[0].at), self._arrive)
 
@@ -180,26 +181,27 @@ class Simulator(VirtualTimeDriver):
         timers cause. The cost is then logarithmic in time.
         """
         calls = self._current
-        since = self.now.ticks
-        first = calls.number
-        earliest = 0
+        last_event_at = self.now.ticks
+        calls_at_last_event = calls.number
+        earliest_timer = 0
         for number in count(1):
             due = self.next_moment
-            action = self.next_action
+            action_at = self.next_action
             if due is None or due >= _NEVER:
                 return
-            due = max(due, earliest) if action is None else max(due, min(earliest, action))
-            before = calls.number
+            due = max(due, earliest_timer) if action_at is None else max(due, min(earliest_timer, action_at))
+            calls_before = calls.number
             settled = self._settled
             self.go_to(due)
-            if (action is not None and action <= due) or self._settled != settled:
-                since = due
-                first = calls.number
-                earliest = 0
-            elif calls.number - first > _EXACT_RETRIES:
-                if action is None and due - since > _PATIENCE:
+            if (action_at is not None and action_at <= due) or self._settled != settled:
+                last_event_at = due
+                calls_at_last_event = calls.number
+                earliest_timer = 0
+            elif calls.number - calls_at_last_event > _EXACT_RETRIES:
+                if action_at is None and due - last_event_at > _PATIENCE:
                     return
-                earliest = due + (due - since) * min(calls.number - before, _EXACT_RETRIES) // _EXACT_RETRIES
+                new_calls = min(calls.number - calls_before, _EXACT_RETRIES)
+                earliest_timer = due + (due - last_event_at) * new_calls // _EXACT_RETRIES
             if number % _MOMENTS_IN_A_STEP == 0:
                 yield self._settled
 
@@ -207,7 +209,7 @@ class Simulator(VirtualTimeDriver):
         """Do a piece of work, and raise `InputError` for a failure outside a decision, as in `unreserve`."""
         result = super().finish(work)
         if isinstance(result, PluginFailure):
-            raise _broken(result.error)
+            raise _as_input_error(result.error)
         return result
 
     def _cut_off_endless_runs(self) -> None:
@@ -219,8 +221,13 @@ class Simulator(VirtualTimeDriver):
 
     def _note_unplaced(self, run: Run) -> None:
         entry = self.engine.find(run.namespace, run.name)
-        if entry is not None and (made := entry.decision) is not None:
-            self.runs[int(run.uid)].unplaced = Unplaced(made.plugin or HOST, made.reason, made.message)
+        if entry is None:
+            return
+        decision = entry.decision
+        if decision is not None:
+            self.runs[int(run.uid)].unplaced = Unplaced(
+                decision.plugin or HOST, decision.reason, decision.message
+            )
 
     # Runs
 
@@ -249,7 +256,7 @@ class Simulator(VirtualTimeDriver):
             timeout=timedelta(seconds=arrival.timeout) if arrival.timeout else None,
             function=arrival.duration == inf,
         )
-        seen = RunObservation(run=run, version=self._version(), uses=run.request)
+        seen = RunObservation(run=run, version=self._next_version(), uses=run.request)
         self.tell(events.RunObserved(seen))
         if self._own_runs:
             self._own_runs.arrived(seen)
@@ -258,7 +265,7 @@ class Simulator(VirtualTimeDriver):
 
     def serve_write(self, write: Write) -> Applied:
         """Start a Run that is bound, and remove one that a plugin finds invalid."""
-        version = self._version()
+        version = self._next_version()
         pending = write.pending
         record = self.runs[int(write.uid)]
         if self._own_runs:
@@ -267,21 +274,25 @@ class Simulator(VirtualTimeDriver):
             self._start(record, pending.assumption.run, pending.assumption.pod, version)
         elif isinstance(pending, PendingTerminal):
             record.unplaced = Unplaced(HOST, pending.reason, pending.message)
-            self._watch.append(events.RunGone(namespace=write.namespace, name=write.name, uid=write.uid))
+            self._undelivered.append(
+                events.RunGone(namespace=write.namespace, name=write.name, uid=write.uid)
+            )
         self._settled += 1
         return Applied(version)
 
     def deliver(self) -> bool:
         """Show the engine what became of its last write, and the plugins what became of their objects."""
-        if not self._watch:
-            return self._feeds and self._feed.keep_once()
-        self.tell(self._watch.popleft())
+        if not self._undelivered:
+            return self._feeds_watches and self._feed.keep_once()
+        self.tell(self._undelivered.popleft())
         return True
 
     def _start(self, record: SimulatedRun, run: Run, pod: RuntimePod, version: str) -> None:
         """Record a placement, queue the event that shows the Run as Running, and schedule its end."""
         start = self.now.ticks + self._latency
-        record.placed, record.start, record.pod = self.seconds, start / SECOND, pod.name
+        record.placed = self.seconds
+        record.start = start / SECOND
+        record.pod = pod.name
         running = RunObservation(
             run=run,
             version=version,
@@ -291,7 +302,7 @@ class Simulator(VirtualTimeDriver):
             uses=run.request,
             started_at=self.now.wall + timedelta(microseconds=self._latency),
         )
-        self._watch.append(events.RunObserved(running))
+        self._undelivered.append(events.RunObserved(running))
         if self._own_runs:
             self._own_runs.starts(run.uid, start)
         if record.arrival.lasts < inf:
@@ -308,17 +319,17 @@ class Simulator(VirtualTimeDriver):
 
     # Pods
 
-    def _join(self, one: WorkloadPod) -> None:
-        pod = as_hooks_get_it(one.pod, self.workload)
-        self._show(pod)
+    def _join(self, workload_pod: WorkloadPod) -> None:
+        pod = as_hooks_get_it(workload_pod.pod, self.workload)
+        self._show_pod(pod)
         if offers_capacity(pod):
             self.capacity_changes.append(CapacityChange(self.seconds, pod, 1))
-        if one.leaves is not None:
-            self.at(ticks(one.leaves), partial(self._drain, pod))
+        if workload_pod.leaves is not None:
+            self.at(ticks(workload_pod.leaves), partial(self._drain, pod))
 
     def _drain(self, pod: RuntimePod) -> None:
         self._draining[pod.uid] = pod
-        self._show(replace(pod, unavailable=Unavailability.TERMINATING))
+        self._show_pod(replace(pod, unavailable=Unavailability.TERMINATING))
         self._remove_if_idle(pod)
 
     def _remove_if_idle(self, pod: RuntimePod) -> None:
@@ -331,13 +342,13 @@ class Simulator(VirtualTimeDriver):
             if offers_capacity(pod):
                 self.capacity_changes.append(CapacityChange(self.seconds, pod, -1))
 
-    def _show(self, pod: RuntimePod) -> None:
-        seen = PodObservation(pod=pod, version=self._version(), probed_at=self.now.wall)
+    def _show_pod(self, pod: RuntimePod) -> None:
+        seen = PodObservation(pod=pod, version=self._next_version(), probed_at=self.now.wall)
         self.tell(events.PodObserved(seen))
         if self._own_pods:
             self._own_pods.observed(seen)
 
-    def _version(self) -> str:
+    def _next_version(self) -> str:
         return str(next(self._versions))
 
 
@@ -347,10 +358,10 @@ def _stop_at_error(decision: Decision) -> None:
 
 
 def _stop(error: PluginError) -> None:
-    raise _broken(error)
+    raise _as_input_error(error)
 
 
-def _broken(error: PluginError) -> InputError:
+def _as_input_error(error: PluginError) -> InputError:
     """Build the error that ends a simulation when a plugin fails.
 
     After a failure the Runs would be in backoff, so the result would say nothing about the plugin's rule.

@@ -49,11 +49,8 @@ def parse_target(written: str) -> Condition:
     text = quoted(condition.text)
     if condition.of_change:
         raise InputError(f"{text} is a change, but there is nothing to compare with: leave out the sign")
-    if condition.relation.startswith(">") or condition.figure.path in (
-        "runs.total",
-        "runs.placed",
-        SLOT_SHARE,
-    ):
+    unsuitable_figures = ("runs.total", "runs.placed", SLOT_SHARE)
+    if condition.relation.startswith(">") or condition.figure.path in unsuitable_figures:
         raise InputError(f"{text} is not an upper limit that Pods help with: write, say, waitSeconds.p99<=2")
     return condition
 
@@ -67,7 +64,7 @@ def size_runtimes(
     """
     searches = _searches(workload, conditions, simulate, tenant_label)
     found = {search.pool: search.fewest() for search in searches}
-    pods = [one for one in workload.pods if found.get(_pool(one.pod)) is None]
+    pods = [workload_pod for workload_pod in workload.pods if found.get(_pool(workload_pod.pod)) is None]
     for search in searches:
         pods += search.pods(found[search.pool] or 0)
     sized = replace(workload, pods=pods)
@@ -83,8 +80,8 @@ def _searches(
     pods: defaultdict[Pool, list[RuntimePod]] = defaultdict(list)
     for arrival in workload.arrivals:
         arrivals[arrival.template.pool].append(arrival)
-    for one in workload.pods:
-        pods[_pool(one.pod)].append(one.pod)
+    for workload_pod in workload.pods:
+        pods[_pool(workload_pod.pod)].append(workload_pod.pod)
     searches = []
     known = set()
     for pool in sorted(arrivals):
@@ -92,12 +89,13 @@ def _searches(
         alone = replace(workload, arrivals=arrivals[pool], pods=models)
         figures = figures_to_expect(alone, tenant_label)
         known |= figures
-        if own := [condition for condition in conditions if condition.figure in figures]:
+        applicable = [condition for condition in conditions if condition.figure in figures]
+        if applicable:
             if not alone.pods:
                 raise InputError(
                     f"the Runtime {quoted('/'.join(pool))} has Runs, but no Pod to copy: give it one"
                 )
-            searches.append(_Search(pool, alone, own, simulate))
+            searches.append(_Search(pool, alone, applicable, simulate))
     check_rows(conditions, known)
     return searches
 
@@ -134,8 +132,9 @@ class _Search:
         self._conditions = conditions
         self._simulate = simulate
         self._trials: dict[int, _Trial] = {}
-        self._models, rarest = _interleaved([one.pod for one in workload.pods], workload.watched.has_nodes)
-        self._plenty = min(ceil((_peak(workload) + _SPARE_PODS) * len(self._models) / rarest), MOST_PODS)
+        pods = [workload_pod.pod for workload_pod in workload.pods]
+        self._models, rarest = _interleaved(pods, workload.watched.has_nodes)
+        self._plenty = min(ceil((_peak_runs(workload) + _SPARE_PODS) * len(self._models) / rarest), MOST_PODS)
         """With so many Pods, each Run finds an idle one of each kind."""
 
     def fewest(self) -> int | None:
@@ -150,7 +149,10 @@ class _Search:
             high = min(2 * high, MOST_PODS)
         while high - low > 1:
             middle = (low + high) // 2
-            low, high = (low, middle) if self._trial(middle).met else (middle, high)
+            if self._trial(middle).met:
+                high = middle
+            else:
+                low = middle
         return high
 
     def _hopeless(self) -> bool:
@@ -160,14 +162,15 @@ class _Search:
         """
         trial = self._trial(self._plenty)
         return bool(trial.figures[UNPLACED]) or any(
-            one.figure.breakdown != UTILIZATION or not one.limit for one in trial.unmet
+            condition.figure.breakdown != UTILIZATION or not condition.limit for condition in trial.unmet
         )
 
     def pods(self, number: int) -> list[WorkloadPod]:
         """Return this many Pods, taking the given ones first and then copies of them."""
         namespace, runtime = self.pool
         taken = {pod.name for pod in self._models}
-        names = (name for place in count() if (name := f"{runtime}-{place}") not in taken)
+        numbered = (f"{runtime}-{index}" for index in count())
+        names = (name for name in numbered if name not in taken)
         copies = (
             replace(pod, name=name, uid=f"{namespace}/{name}")
             for pod, name in zip(cycle(self._models), names, strict=False)
@@ -179,10 +182,10 @@ class _Search:
         """Simulate the Runtime with this many Pods, unless the result is already known."""
         if number not in self._trials:
             workload = replace(self._workload, pods=self.pods(number))
-            self._trials[number] = self._judged(number, self._simulate(workload, counted(number, "Pod")))
+            self._trials[number] = self._evaluate(number, self._simulate(workload, counted(number, "Pod")))
         return self._trials[number]
 
-    def _judged(self, number: int, simulator: Simulator) -> _Trial:
+    def _evaluate(self, number: int, simulator: Simulator) -> _Trial:
         """Check the conditions against this Runtime's part of a simulation."""
         document = simulation_document(
             [run for run in simulator.runs if run.arrival.template.pool == self.pool],
@@ -190,13 +193,15 @@ class _Search:
             tenant_label_of([simulator.profiles]),
         )
         figures = figures_of(document)
-        unmet = [
-            one
-            for one in self._conditions
-            if (value := figures.get(one.figure)) is None or not one.is_true(value)
-        ]
-        shown = (*(one.figure for one in self._conditions), Figure(UNPLACED))
-        return _Trial(number, {str(one): figures.get(one) for one in shown}, unmet, document["unplaced"])
+        unmet = []
+        for condition in self._conditions:
+            value = figures.get(condition.figure)
+            if value is None or not condition.is_true(value):
+                unmet.append(condition)
+        shown = (*(condition.figure for condition in self._conditions), Figure(UNPLACED))
+        return _Trial(
+            number, {str(figure): figures.get(figure) for figure in shown}, unmet, document["unplaced"]
+        )
 
     def finding(self, number: int | None, together: Simulator) -> Sizing:
         """Return the entry of `podsFor` for this Runtime.
@@ -208,7 +213,7 @@ class _Search:
             "runtime": self.pool[1],
             "conditions": [condition.text for condition in self._conditions],
             "pods": number,
-            "met": number is not None and self._judged(number, together).met,
+            "met": number is not None and self._evaluate(number, together).met,
             "trials": [self._trials[pods].document() for pods in sorted(self._trials)],
         }
 
@@ -220,18 +225,18 @@ def _interleaved(pods: Sequence[RuntimePod], by_node: bool) -> tuple[list[Runtim
     """
     kinds: defaultdict[Hashable, list[RuntimePod]] = defaultdict(list)
     for pod in sorted(pods, key=nameless_order):
-        kinds[frozenset(pod.labels.items()), frozenset(pod.capacity.items()), by_node and pod.node].append(
-            pod
-        )
+        key = (frozenset(pod.labels.items()), frozenset(pod.capacity.items()), by_node and pod.node)
+        kinds[key].append(pod)
     commonest_first = sorted(kinds.values(), key=len, reverse=True)
-    placed = [(place / len(kind), pod) for kind in commonest_first for place, pod in enumerate(kind)]
-    return [pod for _, pod in sorted(placed, key=lambda one: one[0])], min(map(len, kinds.values()))
+    positions = [(index / len(kind), pod) for kind in commonest_first for index, pod in enumerate(kind)]
+    ordered = [pod for _, pod in sorted(positions, key=lambda item: item[0])]
+    return ordered, min(map(len, kinds.values()))
 
 
-def _peak(workload: Workload) -> int:
+def _peak_runs(workload: Workload) -> int:
     """Return the largest number of Runs that would use capacity at once if none waited."""
-    starts = [(one.at, -1) for one in workload.arrivals]
-    ends = [(one.at + workload.start_latency + one.lasts, 1) for one in workload.arrivals]
+    starts = [(arrival.at, -1) for arrival in workload.arrivals]
+    ends = [(arrival.at + workload.start_latency + arrival.lasts, 1) for arrival in workload.arrivals]
     return -min(accumulate(step for _, step in sorted(starts + ends)))
 
 
@@ -240,11 +245,12 @@ def _busy_pods(workload: Workload, models: Sequence[RuntimePod]) -> int:
 
     The search starts there, because with far fewer Pods it would only simulate a long queue.
     """
-    seconds = max(one.at + (one.lasts if one.lasts < inf else 0) for one in workload.arrivals) or 1.0
+    ends = (arrival.at + (arrival.lasts if arrival.lasts < inf else 0) for arrival in workload.arrivals)
+    seconds = max(ends) or 1.0
     used: defaultdict[str, float] = defaultdict(float)
-    for one in workload.arrivals:
-        for resource, amount in one.template.request.items():
-            used[resource] += amount * (one.lasts if one.lasts < inf else seconds - one.at)
+    for arrival in workload.arrivals:
+        for resource, amount in arrival.template.request.items():
+            used[resource] += amount * (arrival.lasts if arrival.lasts < inf else seconds - arrival.at)
     offered: Counter[str] = Counter()
     for pod in models:
         offered.update({resource: ceil(amount) for resource, amount in pod.capacity.items()})

@@ -63,12 +63,14 @@ def _delays(rows: Sequence[Arrival]) -> Iterable[float]:
     for run, row in enumerate(rows):
         if row.real_wait is None or isnan(row.duration):
             continue
-        delays[run], start, asked = row.real_wait, row.at + row.real_wait, row.template
-        for resource, amount in asked.request.items():
+        delays[run] = row.real_wait
+        start = row.at + row.real_wait
+        template = row.template
+        for resource, amount in template.request.items():
             use = _Use(start, run, start + row.duration, amount)
             # Runs share the Pods of their Runtime. Those with a common label may share a tenant's limit too.
-            for shared_by in (asked.runtime, *asked.labels.items()):
-                shared[asked.namespace, shared_by, resource].append(use)
+            for shared_by in (template.runtime, *template.labels.items()):
+                shared[template.namespace, shared_by, resource].append(use)
     for uses in shared.values():
         for use, freed in _freed(uses):
             delays[use.run] = min(delays[use.run], use.start - freed)
@@ -92,5 +94,6 @@ def _freed(uses: Sequence[_Use]) -> Iterator[tuple[_Use, float]]:
         # A Run that starts and ends within one second is never in use at a whole second, but it did fit.
         capacity[period] = max(capacity[period], in_use, use.amount)
     for use, so_far in zip(in_order, taken, strict=True):
-        if needed := bisect_left(returned, so_far - capacity[use.start // _PERIOD_SECONDS]):
+        needed = bisect_left(returned, so_far - capacity[use.start // _PERIOD_SECONDS])
+        if needed:
             yield use, times[needed - 1]

@@ -121,9 +121,10 @@ class Poisson(Stream):
 
     def _times(self, random: Random) -> Iterator[float]:
         gap = Exponential(1 / self.per_second)
-        passed = 0.0
-        while (passed := passed + gap.draw(random)) < self.until - self.start:
+        passed = gap.draw(random)
+        while passed < self.until - self.start:
             yield self.start + passed
+            passed += gap.draw(random)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -208,7 +209,7 @@ class TraceStream(Stream):
 
     def arrivals(self, seed: int) -> Iterator[Arrival]:
         """Yield the trace's Runs in order of time, shifted by `start` and cut off at `until`."""
-        completed = cache(self._completed)
+        with_defaults = cache(self._with_defaults)
         rows = self.trace.arrivals(self._drawn_duration(seed))
         if self.spread:
             rows = _spread(rows, self._generator(seed, "arrivals"))
@@ -216,18 +217,18 @@ class TraceStream(Stream):
             if self.start + at < self.until:
                 limit = self.timeout if timeout is None else timeout
                 yield Arrival(
-                    self.start + at, duration, name, completed(template), limit, real_wait, real_pod
+                    self.start + at, duration, name, with_defaults(template), limit, real_wait, real_pod
                 )
 
-    def _completed(self, row: RunTemplate) -> RunTemplate:
+    def _with_defaults(self, row: RunTemplate) -> RunTemplate:
         """Add the stream's affinity to a row's template, and the requests and labels that the row lacks."""
-        own = self.template
+        defaults = self.template
         requested = {name: amount for name, amount in row.request.items() if (name, amount) != ("runs", 1)}
         return replace(
             row,
-            request=Request({**own.request, **requested}),
-            labels=LabelSet({**own.labels, **row.labels}),
-            affinity=own.affinity,
+            request=Request({**defaults.request, **requested}),
+            labels=LabelSet({**defaults.labels, **row.labels}),
+            affinity=defaults.affinity,
         )
 
 
@@ -247,10 +248,10 @@ def _spread(rows: Sequence[Arrival], random: Random) -> list[Arrival]:
     end moves with its Run's start, so the ends are spread too. The durations stay as they are: their mean is
     right already, and a random part would only add to the error of each.
     """
-    spread = [
-        row._replace(at=second + fraction)
-        for second, same_second in groupby(rows, attrgetter("at"))
-        for together in [list(same_second)]
-        for row, fraction in zip(together, sorted(random.random() for _ in together), strict=True)
-    ]
+    spread = []
+    for second, group in groupby(rows, attrgetter("at")):
+        same_second = list(group)
+        fractions = sorted(random.random() for _ in same_second)
+        for row, fraction in zip(same_second, fractions, strict=True):
+            spread.append(row._replace(at=second + fraction))
     return [rows[0], *spread[1:]]

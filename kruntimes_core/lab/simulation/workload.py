@@ -94,7 +94,7 @@ class Workload:
 
     def templates(self) -> list[RunTemplate]:
         """Return each template of the arrivals once, in the order of its first use."""
-        return list({id(one.template): one.template for one in self.arrivals}.values())
+        return list({id(arrival.template): arrival.template for arrival in self.arrivals}.values())
 
 
 def equal_pods(pool: Pool, number: int, capacity: Mapping[str, int | Fraction]) -> list[WorkloadPod]:
@@ -106,12 +106,12 @@ def equal_pods(pool: Pool, number: int, capacity: Mapping[str, int | Fraction]) 
         WorkloadPod(
             RuntimePod(
                 namespace=namespace,
-                name=f"{runtime}-{place}",
-                uid=f"{namespace}/{runtime}-{place}",
+                name=f"{runtime}-{index}",
+                uid=f"{namespace}/{runtime}-{index}",
                 runtime=runtime,
                 labels=labels,
                 capacity=shared,
             )
         )
-        for place in range(number)
+        for index in range(number)
     ]

@@ -58,7 +58,7 @@ class Workloads:
         if self.start_latency is not None:
             return self
         estimate = estimate_start_latency(
-            one.recorded for one in self.streams if isinstance(one, TraceStream)
+            stream.recorded for stream in self.streams if isinstance(stream, TraceStream)
         )
         if estimate is None:
             return self
@@ -73,25 +73,26 @@ class Workloads:
 
         note: tells the user what is assumed, and which traces are replayed at other times than their own.
         """
-        if chosen := given or self.start_time:
+        chosen = given or self.start_time
+        if chosen:
             return replace(self, start_time=chosen)
-        dated = [
-            (one, time) for one in self.streams if isinstance(one, TraceStream) and (time := one.start_time)
-        ]
+        traces = [stream for stream in self.streams if isinstance(stream, TraceStream)]
+        dated = [(stream, stream.start_time) for stream in traces if stream.start_time is not None]
         if not dated:
             return self
         leading, start_time = dated[0]
         assert leading.trace.first_arrival is not None
-        if assumptions := leading.trace.first_arrival.assumptions:
+        assumptions = leading.trace.first_arrival.assumptions
+        if assumptions:
             note(
                 f"{', and '.join(assumptions)}; the simulation starts at {exact_time(start_time)}:"
                 " choose another time with --start-time"
             )
-        for stream, own in dated:
-            if own != start_time:
-                simulated, real = (
-                    exact_time(one + timedelta(seconds=stream.start)) for one in (start_time, own)
-                )
+        for stream, real_start in dated:
+            if real_start != start_time:
+                offset = timedelta(seconds=stream.start)
+                simulated = exact_time(start_time + offset)
+                real = exact_time(real_start + offset)
                 note(f"the stream {stream.name} begins at {simulated}, and not at {real} as its trace does")
         return replace(self, start_time=start_time)
 
@@ -108,7 +109,7 @@ class Workloads:
 
     def of(self, seed: int) -> Workload:
         """Generate the workload for a seed. Runs of one instant arrive in the order of their streams."""
-        arrivals = [one for stream in self.streams for one in stream.arrivals(seed)]
+        arrivals = [arrival for stream in self.streams for arrival in stream.arrivals(seed)]
         arrivals.sort(key=attrgetter("at"))
         return Workload(
             pods=self.cluster.pods,

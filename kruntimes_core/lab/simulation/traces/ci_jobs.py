@@ -27,33 +27,35 @@ class CiRows:
     """Judges the rows of one file by their outcome, and by their start and end if those are read."""
 
     def __init__(self, header: Header) -> None:
-        self._outcomes = [place for place, title in enumerate(header.titles) if title.lower() in _OUTCOMES]
-        self._start, self._end, self._duration = map(header.places.get, (START, END, DURATION))
+        self._outcomes = [index for index, title in enumerate(header.titles) if title.lower() in _OUTCOMES]
+        self._start = header.indexes.get(START)
+        self._end = header.indexes.get(END)
+        self._duration = header.indexes.get(DURATION)
         self.recognized = self._start is not None or (self._duration is not None and bool(self._outcomes))
         """Whether the header has the columns that `remark` needs. If not, the rows need no judging."""
-        places = {letters_of(title): place for place, title in enumerate(header.titles)}
+        indexes = {letters_of(title): index for index, title in enumerate(header.titles)}
         # Only GitHub has a conclusion. Other systems give no start to a job that never left the queue.
-        self._conclusion = places.get("conclusion")
-        self._runner = next((places[title] for title in _RUNNERS if title in places), None)
-        self._arrival = header.places[ARRIVAL]
-        self.may_repeat_jobs = self._conclusion is not None or places.get("createdat") == self._arrival
+        self._conclusion = indexes.get("conclusion")
+        self._runner = next((indexes[title] for title in _RUNNERS if title in indexes), None)
+        self._arrival = header.indexes[ARRIVAL]
+        self.may_repeat_jobs = self._conclusion is not None or indexes.get("createdat") == self._arrival
         """Whether the file may be GitHub's, in which a re-run lists the jobs that it did not run again."""
         self.guessed = False
         """Whether a cancelled job was left out only because its start equals its creation."""
 
     @property
-    def places(self) -> list[int]:
+    def indexes(self) -> list[int]:
         """The indexes of GitHub's columns that are read without being mapped."""
         if not self.recognized or self._conclusion is None:
             return []
-        return [place for place in (self._conclusion, self._runner) if place is not None]
+        return [index for index in (self._conclusion, self._runner) if index is not None]
 
     def remark(self, row: Sequence[str]) -> Remark | None:
         """Return why a row is not a Run, or None if it is one."""
         if self._never_ran(row):
             return Remark.NEVER_RAN
-        for place, remark in ((self._start, Remark.NO_START), (self._end, Remark.NO_END)):
-            if place is not None and _NO_MOMENT.fullmatch(row[place].strip()):
+        for index, remark in ((self._start, Remark.NO_START), (self._end, Remark.NO_END)):
+            if index is not None and _NO_MOMENT.fullmatch(row[index].strip()):
                 return remark
         return Remark.NEVER_RAN if self._ended_in_queue(row) else None
 
@@ -74,7 +76,7 @@ class CiRows:
 
     def _never_ran(self, row: Sequence[str]) -> bool:
         """Return whether a job's outcome and duration show that it was skipped, or cancelled early."""
-        outcomes = {row[place].strip().lower() for place in self._outcomes}
+        outcomes = {row[index].strip().lower() for index in self._outcomes}
         duration = "" if self._duration is None else row[self._duration].strip()
         # GitHub gives a job that never ran a start and an end, and the end is often the earlier one.
         if duration.startswith(_NEGATIVE):

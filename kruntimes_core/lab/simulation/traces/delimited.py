@@ -57,7 +57,7 @@ T = TypeVar("T")
 Cell = TypeVar("Cell")
 
 MOST_CELLS = 200_000_000
-_ROWS_IN_A_STEP = 256
+_BATCH_ROWS = 256
 _TOTALS = frozenset({"total", "totals", "grand total", "subtotal", "sum", "summe", "gesamt"})
 _NO_TIME = frozenset({"UNLIMITED", "INFINITE", "Partition_Limit", "INVALID", "NOT_SET"})
 """What Slurm writes instead of a time span."""
@@ -82,14 +82,14 @@ class _Table:
         self._file = file
         self._header = header
         self._rows = TraceRows(file, header)
-        places = {**header.places, **self._slurm_counts()}
-        self._cells: dict[str, list[str]] = {column: [] for column in places}
+        indexes = {**header.indexes, **self._slurm_counts()}
+        self._cells: dict[str, list[str]] = {column: [] for column in indexes}
         self._last_row: Sequence[str] = ()
         rows = self._rows.read()
-        while step := list(islice(rows, _ROWS_IN_A_STEP)):
-            self._last_row = step[-1]
-            for column, place in places.items():
-                self._cells[column] += [row[place].strip() for row in step]
+        while batch := list(islice(rows, _BATCH_ROWS)):
+            self._last_row = batch[-1]
+            for column, index in indexes.items():
+                self._cells[column] += [row[index].strip() for row in batch]
         self._rows.refuse_none()
         file.check_rows(len(self._rows.lines))
         numbers = [
@@ -100,7 +100,7 @@ class _Table:
         self._mark = DecimalMark(numbers, header.delimiter)
         self._restored: Sequence[float] = ()
         """For each row, by how many seconds it arrives earlier because it was restored; empty if none was."""
-        self._measured = self._measure() if START in header.places else {}
+        self._measured = self._measure_spans() if START in header.indexes else {}
         """The durations and real waits that follow from the start and the end."""
         self._note_what_is_ignored()
         self._note_what_may_be_misread()
@@ -116,17 +116,22 @@ class _Table:
         self._note_similar_runtimes(pool[1])
         given = self._cells.get(NAME) or repeat("", len(times))
         names = [unescaped(name) if name else str(number) for number, name in enumerate(given, 1)]
-        real = self._measured.get(REAL_WAIT) or self._spans(REAL_WAIT, None), self._texts(REAL_POD, None)
-        rows = map(Arrival, times, durations, names, self._templates(pool), timeouts, *real)
+        real_waits = self._measured.get(REAL_WAIT) or self._spans(REAL_WAIT, None)
+        real_pods = self._texts(REAL_POD, None)
+        rows = map(Arrival, times, durations, names, self._templates(pool), timeouts, real_waits, real_pods)
         return Trace(rows, list(dict.fromkeys(self._file.notes)), self._missing_durations(), first)
 
     def _slurm_counts(self) -> dict[str, int]:
         """Return the indexes of the columns by which Slurm's memory may have to be multiplied."""
-        titles = [title.lower() for title in self._header.titles] if self._memory_columns() else []
-        return {title: place for place, title in enumerate(titles) if title in slurm.COUNTS}
+        if not self._memory_columns():
+            return {}
+        titles = [title.lower() for title in self._header.titles]
+        return {title: index for index, title in enumerate(titles) if title in slurm.COUNTS}
 
     def _memory_columns(self) -> list[str]:
-        return [one for one in self._header.places if self._header.title(one).lower() == slurm.MEMORY]
+        return [
+            column for column in self._header.indexes if self._header.title(column).lower() == slurm.MEMORY
+        ]
 
     def _refuse_total(self, seconds: Sequence[float]) -> None:
         """Raise `InputError` if the last row is a spreadsheet's total, which would be the longest Run."""
@@ -140,15 +145,17 @@ class _Table:
 
     def _note_what_is_ignored(self) -> None:
         header = self._header
-        used = {*self._header.places.values(), *self._rows.ci_jobs.places}
+        used = {*self._header.indexes.values(), *self._rows.ci_jobs.indexes}
         self._rows.note_odd_lines()
-        if advice := header.note_on_early_arrivals():
+        advice = header.note_on_early_arrivals()
+        if advice:
             self._file.note(advice)
         if any(slurm.needs_count(cell) for column in self._memory_columns() for cell in self._cells[column]):
             used.update(self._slurm_counts().values())
         if header.recorded:
             used.add(header.titles.index(ESTIMATED))
-        if ignored := [title for place, title in enumerate(header.titles) if title and place not in used]:
+        ignored = [title for index, title in enumerate(header.titles) if title and index not in used]
+        if ignored:
             self._file.note(
                 f"ignored the {plural(len(ignored), 'column')} {listed(ignored)}{header.hint(ignored)}"
             )
@@ -165,19 +172,18 @@ class _Table:
         runtimes = set(self._cells.get(RUNTIME, ())) - {"", "None", "null"}
         # A few numbers beside real durations are names, such as 3.11 and 3.12.
         has_durations = DURATION in self._cells or DURATION in self._measured
-        if len(runtimes) > (_FEW_RUNTIMES if has_durations else 0) and all(
-            map(_BARE_NUMBER.fullmatch, runtimes)
-        ):
+        most_names = _FEW_RUNTIMES if has_durations else 0
+        if len(runtimes) > most_names and all(map(_BARE_NUMBER.fullmatch, runtimes)):
             self._file.note(header.note_on_numbers_as_runtimes())
 
     def _note_similar_runtimes(self, default: str) -> None:
         """Warn about Runtimes whose names differ only in case."""
-        first: dict[str, str] = {}
-        pairs = [
-            f"{quoted(other)} and {quoted(name)}"
-            for name in sorted({cell or default for cell in self._cells.get(RUNTIME, ())})
-            if (other := first.setdefault(name.lower(), name)) != name
-        ]
+        first_spellings: dict[str, str] = {}
+        pairs = []
+        for name in sorted({cell or default for cell in self._cells.get(RUNTIME, ())}):
+            first = first_spellings.setdefault(name.lower(), name)
+            if first != name:
+                pairs.append(f"{quoted(first)} and {quoted(name)}")
         if pairs:
             more = f", like {counted(len(pairs) - 1, 'more pair')}" if pairs[1:] else ""
             self._file.note(
@@ -185,23 +191,25 @@ class _Table:
                 " and do not share Pods: if they are the same, spell them alike"
             )
 
-    def _measure(self) -> dict[str, Sequence[float | None]]:
+    def _measure_spans(self) -> dict[str, Sequence[float | None]]:
         """Return the spans between arrival, start and end. Leave out the rows that did not run then."""
-        places = self._header.places
+        indexes = self._header.indexes
         spans = dict[str, Sequence[float | None]]()
         durations: list[float] = []
-        if END in places:
+        if END in indexes:
             durations = self._between(START, END)
             ran = [duration >= 0 for duration in durations]
-            self._keep(ran, Remark.ENDED_BEFORE_START)
-            spans[DURATION] = durations = list(compress(durations, ran))
+            self._keep_rows(ran, Remark.ENDED_BEFORE_START)
+            durations = list(compress(durations, ran))
+            spans[DURATION] = durations
             self._check_range(END, durations, 0)
-        if REAL_WAIT not in places and places[START] != places[ARRIVAL]:
+        if REAL_WAIT not in indexes and indexes[START] != indexes[ARRIVAL]:
             waits = self._between(ARRIVAL, START)
             if durations and self._rows.ci_jobs.may_repeat_jobs:
                 ran = [not repeated for repeated in map(is_repeated, waits, durations)]
-                self._keep(ran, Remark.REPEATED)
-                spans[DURATION], waits = list(compress(durations, ran)), list(compress(waits, ran))
+                self._keep_rows(ran, Remark.REPEATED)
+                spans[DURATION] = list(compress(durations, ran))
+                waits = list(compress(waits, ran))
             spans[REAL_WAIT] = [wait if wait >= 0 else None for wait in waits]
             # Without dates, a start after midnight would look like a restore.
             if min(waits) < -RESTORED_SECONDS and self._arrivals_have_dates():
@@ -216,7 +224,7 @@ class _Table:
         first, _ = self._times(ARRIVAL)
         return first is not None and not CLOCK.fullmatch(self._cells[ARRIVAL][0])
 
-    def _keep(self, rows: Sequence[bool], remark: Remark) -> None:
+    def _keep_rows(self, rows: Sequence[bool], remark: Remark) -> None:
         """Keep the rows that are marked as true, and leave out the others with this remark."""
         self._rows.remark(remark, rows)
         self._cells = {column: list(compress(cells, rows)) for column, cells in self._cells.items()}
@@ -234,7 +242,8 @@ class _Table:
         def as_seconds() -> list[float]:
             times: list[float] = []
             for column in columns:
-                self._check_range(column, seconds := self._seconds(column), -LONGEST_SECONDS)
+                seconds = self._seconds(column)
+                self._check_range(column, seconds, -LONGEST_SECONDS)
                 times += seconds
             return times
 
@@ -254,13 +263,14 @@ class _Table:
         """Return when the first Run arrived, if the file says so, and the seconds from then to each Run."""
         if self._header.arrival_from_start:
             first, times = self._times_minus(START, self._spans(REAL_WAIT, 0.0))
+        elif self._restored:
+            first, times = self._times_minus(ARRIVAL, self._restored)
         else:
-            first, times = (
-                self._times_minus(ARRIVAL, self._restored) if self._restored else self._times(ARRIVAL)
-            )
+            first, times = self._times(ARRIVAL)
         since_first = from_zero(times)
         self._check_range(ARRIVAL, since_first, 0)
-        if has_date(cell := self._cells[ARRIVAL][0]):
+        cell = self._cells[ARRIVAL][0]
+        if has_date(cell):
             return first, since_first
         if CLOCK.fullmatch(cell):
             self._file.note("arrivals have no date: a time after midnight counts as earlier, not later")
@@ -271,7 +281,7 @@ class _Table:
     def _times_minus(self, column: str, seconds: Sequence[float]) -> tuple[FirstArrival | None, list[float]]:
         """Read a column as `_times` does, and subtract each row's `seconds` from its time."""
         first, given = self._times(column)
-        times = [time - less for time, less in zip(given, seconds, strict=True)]
+        times = [time - offset for time, offset in zip(given, seconds, strict=True)]
         if first is not None:
             earlier = timedelta(seconds=min(given) - min(times))
             first = first._replace(since_epoch=first.since_epoch - earlier)
@@ -287,7 +297,8 @@ class _Table:
             earliest, seconds = read_timestamps([cells[row] for row in rows])
         except CellError as error:
             # This is no error, because earlier releases ignored the column and such traces must still open.
-            title, line = quoted(self._header.title(ARRIVAL_TIMESTAMP)), self._rows.lines[rows[error.row]]
+            title = quoted(self._header.title(ARRIVAL_TIMESTAMP))
+            line = self._rows.lines[rows[error.row]]
             self._file.note(f"ignored the column {title}, because on line {line} {error}")
             return None
         after_first = timedelta(seconds=since_first[rows[seconds.index(0)]])
@@ -329,13 +340,14 @@ class _Table:
             self._file.note(
                 f"a bare 1 in the column {quoted(self._header.title(column))} is {unit:g} seconds"
             )
-        if (numbers := self._mark.floats(self._cells[column])) is not None:
+        numbers = self._mark.floats(self._cells[column])
+        if numbers is not None:
             return numbers if unit == 1 else [number * unit for number in numbers]
-        return self._converted(column, lambda cell: self._mark.seconds(cell, unit) if cell else 0.0)
+        return self._convert_column(column, lambda cell: self._mark.seconds(cell, unit) if cell else 0.0)
 
     def _check_range(self, column: str, seconds: Sequence[float], least: float) -> None:
         if min(seconds) < least or max(seconds) > LONGEST_SECONDS:
-            row = next(row for row, one in enumerate(seconds) if not least <= one <= LONGEST_SECONDS)
+            row = next(row for row, value in enumerate(seconds) if not least <= value <= LONGEST_SECONDS)
             title = self._header.title(column)
             problem = (
                 "is negative: write 0 or more"
@@ -352,7 +364,9 @@ class _Table:
         @cache
         def request(*amounts: int) -> Request:
             given = zip(resources, amounts, strict=True)
-            return Request({"runs": 1} | {name.removeprefix(REQUEST): one for name, one in given if one})
+            return Request(
+                {"runs": 1} | {name.removeprefix(REQUEST): amount for name, amount in given if amount}
+            )
 
         @cache
         def labels(*cells: str) -> LabelSet:
@@ -374,7 +388,7 @@ class _Table:
             self._texts(NAMESPACE, pool[0]),
             self._texts(RUNTIME, pool[1]),
             *map(self._amounts, resources),
-            *(self._cells[one] for one in keys),
+            *(self._cells[key] for key in keys),
         )
 
     def _amounts(self, column: str) -> list[int]:
@@ -388,11 +402,12 @@ class _Table:
             return self._slurm_memory(column)
         if title.lower() in slurm.TRES and any("=" in cell for cell in self._cells[column]):
             return self._slurm_resource(column)
-        return self._converted(column, lambda cell: self._mark.amount(cell, unit) if cell else 0)
+        return self._convert_column(column, lambda cell: self._mark.amount(cell, unit) if cell else 0)
 
     def _slurm_resource(self, column: str) -> list[int]:
-        requests, resource = slurm.SlurmRequests(self._mark), column.removeprefix(REQUEST)
-        amounts = self._converted(column, lambda cell: requests.listed(cell, resource) if cell else 0)
+        requests = slurm.SlurmRequests(self._mark)
+        resource = column.removeprefix(REQUEST)
+        amounts = self._convert_column(column, lambda cell: requests.listed(cell, resource) if cell else 0)
         if not any(amounts):
             self._file.note(
                 f"no job has {quoted(resource)} in the column {quoted(self._header.title(column))}"
@@ -400,16 +415,16 @@ class _Table:
         return amounts
 
     def _slurm_memory(self, column: str) -> list[int]:
-        requests, unit = slurm.SlurmRequests(self._mark), self._header.amount_unit(column)
+        requests = slurm.SlurmRequests(self._mark)
+        unit = self._header.amount_unit(column)
         titles = list(self._slurm_counts())
         rows = list(zip(self._cells[column], *(self._cells[title] for title in titles), strict=True))
-        amounts = self._each_once(
-            column,
-            rows,
-            lambda row: (
-                requests.memory(row[0], unit, dict(zip(titles, row[1:], strict=True))) if row[0] else 0
-            ),
-        )
+
+        def memory_of(row: tuple[str, ...]) -> int:
+            cell, *counts = row
+            return requests.memory(cell, unit, dict(zip(titles, counts, strict=True))) if cell else 0
+
+        amounts = self._convert_distinct(column, rows, memory_of)
         if requests.assumed_one_node:
             self._file.note(
                 "memory for each node is counted once: add the column NNodes to the output of sacct"
@@ -419,12 +434,12 @@ class _Table:
     def _texts(self, column: str, empty: T) -> Sequence[str | T]:
         if column not in self._cells:
             return [empty] * len(self._rows.lines)
-        return self._converted(column, lambda cell: unescaped(cell) or empty)
+        return self._convert_column(column, lambda cell: unescaped(cell) or empty)
 
-    def _converted(self, column: str, convert: Callable[[str], T]) -> list[T]:
-        return self._each_once(column, self._cells[column], convert)
+    def _convert_column(self, column: str, convert: Callable[[str], T]) -> list[T]:
+        return self._convert_distinct(column, self._cells[column], convert)
 
-    def _each_once(self, column: str, cells: Sequence[Cell], convert: Callable[[Cell], T]) -> list[T]:
+    def _convert_distinct(self, column: str, cells: Sequence[Cell], convert: Callable[[Cell], T]) -> list[T]:
         """Convert each distinct cell once."""
         values: dict[Cell, T] = {}
         for cell in dict.fromkeys(cells):

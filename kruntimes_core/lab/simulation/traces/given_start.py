@@ -16,6 +16,9 @@ def parse_start_time(value: object) -> StartTime | None:
         first, _ = read_times([cell], lambda: [DecimalMark([[cell]], ",").seconds(cell, 1)])
     except ValueError:
         return None
-    if first is None or (moment := start_time_at(first.since_epoch)) is None:
+    if first is None:
+        return None
+    moment = start_time_at(first.since_epoch)
+    if moment is None:
         return None
     return StartTime(moment, first.assumptions)

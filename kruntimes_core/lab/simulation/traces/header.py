@@ -17,9 +17,19 @@ from kruntimes_core.lab.simulation.traces.trace_file import TraceFile
 from kruntimes_core.lab.simulation.workload import TENANT_LABEL
 from kruntimes_core.model.messages import InputError, did_you_mean, first_names, quoted
 
-ARRIVAL, DURATION, TIMEOUT, REAL_WAIT = TIMES = ("arrival", "duration", "timeout", "real_wait")
-NAME, NAMESPACE, RUNTIME, REAL_POD = _TEXTS = ("name", "namespace", "runtime", "real_pod")
-START, END = MOMENTS = ("start", "end")
+ARRIVAL = "arrival"
+DURATION = "duration"
+TIMEOUT = "timeout"
+REAL_WAIT = "real_wait"
+TIMES = (ARRIVAL, DURATION, TIMEOUT, REAL_WAIT)
+NAME = "name"
+NAMESPACE = "namespace"
+RUNTIME = "runtime"
+REAL_POD = "real_pod"
+_TEXTS = (NAME, NAMESPACE, RUNTIME, REAL_POD)
+START = "start"
+END = "end"
+MOMENTS = (START, END)
 """Columns that are read only if `--column` maps them.
 
 Earlier releases ignored them, and `--runs-out` writes them.
@@ -50,8 +60,10 @@ _ALIGNED = re.compile(r"[\w.-]+(?: {2,}[\w.-]+)+")
 """A header as kubectl prints it."""
 _DECLARED = re.compile(r'"?sep=(.)"?[,;\t]*\s*', re.IGNORECASE)
 _LOWER_CASE_KEYS = frozenset({"runs", "cpu", "memory", TENANT_LABEL})
-_CREATED, _COULD_RUN = ("createdat", "submit"), ("runnableat", "eligible")
-"""What Buildkite and Slurm call the creation of a job, and the end of its wait for earlier stages."""
+_CREATED = ("createdat", "submit")
+"""What Buildkite and Slurm call the creation of a job."""
+_COULD_RUN = ("runnableat", "eligible")
+"""What Buildkite and Slurm call the end of a job's wait for earlier stages."""
 _USUAL_TITLES = {
     ARRIVAL: (*_COULD_RUN, *_CREATED, "startedat", "start"),
     REAL_WAIT: ("queuedduration",),
@@ -96,7 +108,7 @@ class Header:
     line: int
     delimiter: str
     titles: Sequence[str]
-    places: Mapping[str, int]
+    indexes: Mapping[str, int]
     """The index of each column, by our name for it."""
     spellings: Mapping[str, str]
     """How `--column` spelled the name of each mapped column. That may give a unit, as a title does."""
@@ -105,7 +117,7 @@ class Header:
 
     def title(self, column: str) -> str:
         """Return the title that a column has in the file."""
-        return self.titles[self.places[column]]
+        return self.titles[self.indexes[column]]
 
     def unit(self, column: str) -> float:
         """Return a column's unit in seconds, such as 0.001 for `duration (ms)`."""
@@ -133,13 +145,13 @@ class Header:
 
     def hint(self, ignored: Sequence[str]) -> str:
         """Suggest `--column` options for ignored titles that look like our columns, to end a note with."""
-        return _hint(ignored, self.places)
+        return _hint(ignored, self.indexes)
 
     def note_on_missing_unit(self, column: str) -> str | None:
         """Return advice if a column has no unit, although another one counts in fractions of a second."""
         # A timeout is a setting, whose unit says nothing about the measured times.
         measured = (ARRIVAL, DURATION, REAL_WAIT, *MOMENTS)
-        finer = [one for one in measured if one in self.places and self.unit(one) < 1]
+        finer = [name for name in measured if name in self.indexes and self.unit(name) < 1]
         if not finer or self.unit(column) != 1 or self._unit_name(column, _WITH_TIME_UNIT):
             return None
         unit = self._unit_name(finer[0], _WITH_TIME_UNIT)
@@ -161,14 +173,14 @@ class Header:
         """Return advice if the arrival is a job's creation, although the file says when the job could run."""
         if letters_of(self.title(ARRIVAL)) not in _CREATED:
             return None
-        meant = _meant(self.titles, ())
-        if ARRIVAL not in meant:
-            better = [name for name in (START, REAL_WAIT) if name not in self.places]
-        elif letters_of(meant[ARRIVAL]) in _COULD_RUN:
+        suggested = _suggest_titles(self.titles, ())
+        if ARRIVAL not in suggested:
+            better = [name for name in (START, REAL_WAIT) if name not in self.indexes]
+        elif letters_of(suggested[ARRIVAL]) in _COULD_RUN:
             better = [ARRIVAL]
         else:
             return None
-        options = _options({name: meant[name] for name in better})
+        options = _options({name: suggested[name] for name in better})
         return (
             f"arrivals in the column {quoted(self.title(ARRIVAL))} include the wait for earlier stages: "
             + (f"replace its --column with {options}" if options else "remove its --column")
@@ -187,31 +199,39 @@ def find_header(file: TraceFile, columns: Mapping[str, str]) -> Header:
         raise InputError(f"{file.name} is empty: a trace has a header with {ARRIVAL}, and a row for each Run")
 
     def merit(candidate: tuple[int, str, list[str]]) -> tuple[bool, bool, int, int]:
-        found = _places(candidate[2], mapped)
-        comment = file.head[candidate[0] - 1].startswith("# ")
-        return ARRIVAL in found, not comment, len(found), len(candidate[2])
+        number, _, cells = candidate
+        found = _column_indexes(cells, mapped)
+        comment = file.head[number - 1].startswith("# ")
+        return ARRIVAL in found, not comment, len(found), len(cells)
 
     line, delimiter, titles = max(candidates, key=merit)
-    found, where = _places(titles, mapped), f"{file.name}:{line}"
+    found = _column_indexes(titles, mapped)
+    location = f"{file.name}:{line}"
     if ARRIVAL not in found and _ALIGNED.fullmatch(file.head[line - 1].strip()):
-        raise InputError(f"{where}: spaces separate no columns: replace them by commas, as tr -s ' ' , does")
-    if lacking := next((name for name in mapped if name not in found), None):
         raise InputError(
-            f"{where}: no column {quoted(mapped[lacking])} for {lacking}: the header has {listed(titles)}"
+            f"{location}: spaces separate no columns: replace them by commas, as tr -s ' ' , does"
         )
-    if from_start := ARRIVAL not in found and START in found and REAL_WAIT in found:
+    lacking = next((name for name in mapped if name not in found), None)
+    if lacking:
+        raise InputError(
+            f"{location}: no column {quoted(mapped[lacking])} for {lacking}: the header has {listed(titles)}"
+        )
+    from_start = ARRIVAL not in found and START in found and REAL_WAIT in found
+    if from_start:
         found[ARRIVAL] = found[START]
     if ARRIVAL not in found:
-        raise _no_arrival(file, where, titles, found)
+        raise _no_arrival(file, location, titles, found)
     if END in found:
-        _check_end(found, mapped, where)
+        _check_end(found, mapped, location)
         found.pop(DURATION, None)
     for name, (first, *others) in found.items():
         if others:
-            raise InputError(f"{where}: columns {first + 1} and {others[0] + 1} are both {name}: rename one")
+            raise InputError(
+                f"{location}: columns {first + 1} and {others[0] + 1} are both {name}: rename one"
+            )
     spellings = {_our_name(name): name.strip() for name in columns}
-    places = {name: first for name, (first,) in found.items()}
-    return Header(line, delimiter, titles, places, spellings, from_start)
+    indexes = {name: first for name, (first,) in found.items()}
+    return Header(line, delimiter, titles, indexes, spellings, from_start)
 
 
 def listed(titles: Sequence[str]) -> str:
@@ -234,44 +254,45 @@ def letters_of(title: str) -> str:
     return re.sub("[ _-]", "", title.lower())
 
 
-def _no_arrival(file: TraceFile, where: str, titles: Sequence[str], found: Collection[str]) -> InputError:
+def _no_arrival(file: TraceFile, location: str, titles: Sequence[str], found: Collection[str]) -> InputError:
     if file.head[0].lstrip().startswith(("{", "[", "apiVersion:")):
         return InputError(f"{file.name} is JSON or YAML: kruntimes trace -f makes a trace of Runs")
     return InputError(
-        f"{where}: no column {ARRIVAL} among {listed(titles)}:"
+        f"{location}: no column {ARRIVAL} among {listed(titles)}:"
         f" add a header row, or name the column with --column {ARRIVAL}=HEADER{_hint(titles, found)}"
     )
 
 
-def _check_end(found: Collection[str], mapped: Collection[str], where: str) -> None:
+def _check_end(found: Collection[str], mapped: Collection[str], location: str) -> None:
     if START not in found:
-        raise InputError(f"{where}: an end needs a start: name its column with --column {START}=HEADER")
+        raise InputError(f"{location}: an end needs a start: name its column with --column {START}=HEADER")
     if DURATION in mapped:
-        raise InputError(f"{where}: the columns for {END} and {DURATION} exclude each other: map only one")
+        raise InputError(f"{location}: the columns for {END} and {DURATION} exclude each other: map only one")
 
 
 def _hint(titles: Sequence[str], known: Collection[str]) -> str:
-    return f": did you mean {options}?" if (options := _options(_meant(titles, known))) else ""
+    options = _options(_suggest_titles(titles, known))
+    return f": did you mean {options}?" if options else ""
 
 
-def _meant(titles: Sequence[str], known: Collection[str]) -> dict[str, str]:
+def _suggest_titles(titles: Sequence[str], known: Collection[str]) -> dict[str, str]:
     """Return the titles that look like our columns, by our name for the column.
 
     known: the columns that need no title.
     """
     by_letters = {letters_of(title): title for title in titles}
-    meant = {
-        name: title
-        for name, usual in _USUAL_TITLES.items()
-        if name not in known and (title := next(filter(None, map(by_letters.get, usual)), None))
-    }
-    has_start = START in meant or START in known
+    suggested = {}
+    for name, usual in _USUAL_TITLES.items():
+        matches = [by_letters[letters] for letters in usual if letters in by_letters]
+        if matches and name not in known:
+            suggested[name] = matches[0]
+    has_start = START in suggested or START in known
     # GitLab has no column for the time from which a job could run, but its start and wait give that time.
-    from_start = ARRIVAL not in known and has_start and (REAL_WAIT in meant or REAL_WAIT in known)
+    from_start = ARRIVAL not in known and has_start and (REAL_WAIT in suggested or REAL_WAIT in known)
     needless = [ARRIVAL if from_start else REAL_WAIT]
-    if DURATION in known or END not in meant or not has_start:
+    if DURATION in known or END not in suggested or not has_start:
         needless += [END] if from_start else MOMENTS
-    return {name: title for name, title in meant.items() if name not in needless}
+    return {name: title for name, title in suggested.items() if name not in needless}
 
 
 def _options(titles: Mapping[str, str]) -> str:
@@ -281,10 +302,11 @@ def _options(titles: Mapping[str, str]) -> str:
 def _candidates(head: Sequence[str]) -> Iterator[tuple[int, str, list[str]]]:
     """Yield the line number, delimiter and titles for each way to read one of these lines as a header."""
     declared = _DECLARED.fullmatch(head[0]) if head else None
+    delimiters = declared[1] if declared and declared[1] not in '" \r' else _DELIMITERS
     for number, line in enumerate(head, 1):
         if not line.strip() or is_declaration(line):
             continue
-        for delimiter in declared[1] if declared and declared[1] not in '" \r' else _DELIMITERS:
+        for delimiter in delimiters:
             # NumPy writes the header as a comment.
             text = line.lstrip(INVISIBLE).removeprefix("# ")
             try:
@@ -298,22 +320,22 @@ def _is_recorded(titles: Sequence[str]) -> bool:
     return titles[: len(_RECORDED)] == _RECORDED
 
 
-def _places(titles: Sequence[str], mapped: Mapping[str, str]) -> dict[str, list[int]]:
+def _column_indexes(titles: Sequence[str], mapped: Mapping[str, str]) -> dict[str, list[int]]:
     """Return the indexes of the titles that match each of our columns. A mapping wins over a title."""
     found: dict[str, list[int]] = {}
     for name, given in mapped.items():
         wanted = title_in(given)
-        exact = [place for place, title in enumerate(titles) if title == wanted]
-        if places := exact or [
-            place for place, title in enumerate(titles) if title.lower() == wanted.lower()
-        ]:
-            found[name] = places
-    taken = {place for places in found.values() for place in places}
+        indexes = [index for index, title in enumerate(titles) if title == wanted]
+        if not indexes:
+            indexes = [index for index, title in enumerate(titles) if title.lower() == wanted.lower()]
+        if indexes:
+            found[name] = indexes
+    taken = {index for indexes in found.values() for index in indexes}
     recorded = _is_recorded(titles)
-    for place, title in enumerate(titles):
+    for index, title in enumerate(titles):
         meaning = _meaning(title, exact_keys=recorded)
-        if meaning is not None and meaning not in (*mapped, *MOMENTS) and place not in taken:
-            found.setdefault(meaning, []).append(place)
+        if meaning is not None and meaning not in (*mapped, *MOMENTS) and index not in taken:
+            found.setdefault(meaning, []).append(index)
     return found
 
 
@@ -327,7 +349,8 @@ def _meaning(title: str, *, exact_keys: bool = False) -> str | None:
     if match and title[match.end(1)] in " ([":
         title = match[1]
     lower = title.lower()
-    if column := _COLUMNS.get(lower):
+    column = _COLUMNS.get(lower)
+    if column:
         return column
     for prefix in (REQUEST, LABEL):
         if lower.startswith(prefix) and lower != prefix:
@@ -342,7 +365,8 @@ def _meaning(title: str, *, exact_keys: bool = False) -> str | None:
 
 
 def _our_name(name: str) -> str:
-    if (meaning := _meaning(name.strip())) is None:
+    meaning = _meaning(name.strip())
+    if meaning is None:
         hint = did_you_mean(name, (*TIMES, *MOMENTS, *_TEXTS, f"{REQUEST}RESOURCE", f"{LABEL}KEY"))
         raise InputError(f"a trace has no column {quoted(name)} (a mapping is NAME=HEADER){hint}")
     return meaning

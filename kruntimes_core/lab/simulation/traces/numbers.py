@@ -75,13 +75,15 @@ class DecimalMark:
 
         The cell may have a number that counts `unit` seconds, a duration as Go writes it, or `1:30:00`.
         """
-        if clock := CLOCK.fullmatch(cell):
+        clock = CLOCK.fullmatch(cell)
+        if clock:
             days, hours, minutes, rest = clock.groups("0")
             return ((int(days) * 24 + int(hours)) * 60 + int(minutes)) * 60 + float(rest.replace(",", "."))
         text = self.plain(cell)
         if _FLOAT.fullmatch(text):
             return float(text) * unit
-        if (seconds := parse_duration(text.replace(" ", "").replace("min", "m"))) is None:
+        seconds = parse_duration(text.replace(" ", "").replace("min", "m"))
+        if seconds is None:
             raise NotSecondsError(f"{quoted(cell)} is not a duration: write {SECONDS_EXAMPLES}")
         return seconds
 
@@ -91,8 +93,10 @@ class DecimalMark:
         The cell may have a quantity, or a bare number that is multiplied by `unit` and rounded up.
         """
         text = self.plain(cell)
-        if unit != 1 and _FLOAT.fullmatch(text) and (number := read_quantity(text)) > 0:
-            return request_amount(ceil(number * unit))
+        if unit != 1 and _FLOAT.fullmatch(text):
+            number = read_quantity(text)
+            if number > 0:
+                return request_amount(ceil(number * unit))
         return request_amount(text)
 
     @property
@@ -109,7 +113,7 @@ class DecimalMark:
             for sign in ".,":
                 # The first proof in a column is enough.
                 readings = (_readings(_split(cell)[0]) for cell in column if sign in cell)
-                marks.update(next((one for one in readings if len(one) == 1), ()))
+                marks.update(next((by_mark for by_mark in readings if len(by_mark) == 1), ()))
         return marks
 
 
@@ -120,4 +124,8 @@ def _split(cell: str) -> tuple[str, str]:
 
 def _readings(number: str) -> dict[str, str]:
     """Map each decimal mark with which a number can be read to the plain number that it gives."""
-    return {mark: number.translate(_PLAIN[mark]) for mark, one in _SPELLINGS.items() if one.fullmatch(number)}
+    return {
+        mark: number.translate(_PLAIN[mark])
+        for mark, pattern in _SPELLINGS.items()
+        if pattern.fullmatch(number)
+    }

@@ -28,6 +28,6 @@ class Remark(Enum):
 
     @property
     def skips_row(self) -> bool:
-        """Whether such a row is no Run."""
+        """Whether such a row is not a Run."""
         kept = (Remark.NOT_ENDED, Remark.MAYBE_NOT_STARTED, Remark.STARTED_BEFORE_ARRIVAL, Remark.RESTORED)
         return self not in kept

@@ -1,4 +1,4 @@
-"""Splits a CSV or TSV file into rows, and leaves out the lines that are no Runs."""
+"""Splits a CSV or TSV file into rows, and leaves out the lines that are not Runs."""
 
 from __future__ import annotations
 
@@ -32,18 +32,20 @@ class TraceRows:
         self.ci_jobs = CiRows(header)
         self.lines = array("I")
         """The line of each row that has been read and is a Run."""
-        self._odd: defaultdict[str, list[int]] = defaultdict(list)
+        self._odd_lines: defaultdict[str, list[int]] = defaultdict(list)
         """The lines that are not plain rows, by what a note says about them."""
 
     def read(self) -> Iterator[list[str]]:
         """Yield the cells of each row that is a Run. Call it once."""
-        return self._without_rows_that_are_no_runs(self._rows())
+        return self._only_runs(self._rows())
 
     def remark(self, remark: Remark, plain: Sequence[bool]) -> None:
         """Note the rows that are not plain, and remove them from `lines` if the remark skips its row."""
         if all(plain):
             return
-        self._odd[remark.value] += (line for line, fine in zip(self.lines, plain, strict=True) if not fine)
+        self._odd_lines[remark.value] += (
+            line for line, is_plain in zip(self.lines, plain, strict=True) if not is_plain
+        )
         if remark.skips_row:
             self.lines = array("I", compress(self.lines, plain))
 
@@ -52,11 +54,13 @@ class TraceRows:
         if self.lines:
             return
         name = self._file.name
-        reasons = [one for one in Remark if one.skips_row and one.value in self._odd]
+        reasons = [remark for remark in Remark if remark.skips_row and remark.value in self._odd_lines]
         if Remark.NOT_STARTED in reasons and set(reasons) <= {Remark.NOT_STARTED, Remark.STEP}:
             raise InputError(f"{name} has no job to simulate: none of its Slurm jobs has started")
         if reasons:
-            counts = (one.value.format(counted(len(self._odd[one.value]), "line")) for one in reasons)
+            counts = (
+                remark.value.format(counted(len(self._odd_lines[remark.value]), "line")) for remark in reasons
+            )
             raise InputError(f"{name} has no job to simulate: {'; '.join(counts)}")
         raise InputError(f"{name} has no row below its header: add a row for each Run")
 
@@ -65,8 +69,8 @@ class TraceRows:
         header = self._header
         for number, line in enumerate(self._file.head[: header.line - 1], 1):
             if line.replace(header.delimiter, "").strip() and not is_declaration(line):
-                self._odd["skipped {} above the header"].append(number)
-        for note, lines in self._odd.items():
+                self._odd_lines["skipped {} above the header"].append(number)
+        for note, lines in self._odd_lines.items():
             self._file.note_lines(note, sorted(lines))
         if self.ci_jobs.guessed:
             self._file.note(
@@ -80,7 +84,7 @@ class TraceRows:
         # Strict, or a stray quote would swallow the rows after it.
         reader = csv.reader(lines, delimiter=header.delimiter, skipinitialspace=True, strict=True)
         width = len(header.titles)
-        arrival = header.places[ARRIVAL]
+        arrival = header.indexes[ARRIVAL]
         line = header.line + 1
         try:
             for row in reader:
@@ -90,23 +94,25 @@ class TraceRows:
                 if plain or self._is_run(row, line):
                     self.lines.append(line)
                     yield row
-                if (last := header.line + reader.line_num) > line:
-                    self._odd["read {} with an open quote as going on below"].append(line)
+                last = header.line + reader.line_num
+                if last > line:
+                    self._odd_lines["read {} with an open quote as going on below"].append(line)
                 line = last + 1
         except csv.Error as error:
             problem = f"cannot read the row ({error}): close each quote, and double a quote inside quotes"
             raise InputError(f"{self._file.name}:{line}: {problem}") from error
 
-    def _without_rows_that_are_no_runs(self, rows: Iterator[list[str]]) -> Iterator[list[str]]:
-        """Leave out the rows of Slurm or a CI system that are no Runs, and note all that are special."""
-        judges = [one for one in (slurm.SlurmRows(self._header.titles), self.ci_jobs) if one.recognized]
+    def _only_runs(self, rows: Iterator[list[str]]) -> Iterator[list[str]]:
+        """Leave out the rows of Slurm or a CI system that are not Runs, and note all that are special."""
+        judges = [judge for judge in (slurm.SlurmRows(self._header.titles), self.ci_jobs) if judge.recognized]
         if not judges:
             yield from rows
             return
         for row in rows:
-            remarks = [one for judge in judges if (one := judge.remark(row))]
-            if remark := max(remarks, key=lambda one: one.skips_row, default=None):
-                self._odd[remark.value].append(self.lines[-1])
+            remarks = filter(None, [judge.remark(row) for judge in judges])
+            remark = max(remarks, key=lambda candidate: candidate.skips_row, default=None)
+            if remark:
+                self._odd_lines[remark.value].append(self.lines[-1])
             if remark and remark.skips_row:
                 self.lines.pop()
             else:
@@ -115,21 +121,21 @@ class TraceRows:
     def _is_run(self, row: list[str], line: int) -> bool:
         """Return whether an unusual row is a Run. If it is, pad it with empty cells to the full width."""
         titles = self._header.titles
-        arrival = self._header.places[ARRIVAL]
+        arrival = self._header.indexes[ARRIVAL]
         if not "".join(row).strip().strip(INVISIBLE + "\x1a"):  # Ctrl-Z ends a DOS file.
             return False
         if row[0].startswith(("#", "```")) and not (len(row) == len(titles) and row[arrival][:1].isdigit()):
-            self._odd["skipped {} with a comment"].append(line)
+            self._odd_lines["skipped {} with a comment"].append(line)
             return False
         if [title_in(cell).strip('"') for cell in row] == titles:
-            self._odd["skipped {} with the header again"].append(line)
+            self._odd_lines["skipped {} with the header again"].append(line)
             return False
         if "".join(row[len(titles) :]).strip():
             raise InputError(
                 f"{self._file.name}:{line}: the row has {len(row)} cells and the header {len(titles)}:"
                 f" put a cell that contains {self._header.delimiter!r} in quotes"
             )
-        if len(row) <= max(self._header.places.values()):
-            self._odd["read the missing cells of {} as empty"].append(line)
+        if len(row) <= max(self._header.indexes.values()):
+            self._odd_lines["read the missing cells of {} as empty"].append(line)
         row += [""] * (len(titles) - len(row))
         return True

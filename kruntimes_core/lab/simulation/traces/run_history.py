@@ -38,7 +38,7 @@ from kruntimes_core.model.times import parse_time
 from kruntimes_core.model.yaml_files import load_documents
 
 _LAST_RESORT_SECONDS = 1.0
-_ALWAYS = "the times of a cluster are whole seconds, and Runs that were deleted are missing"
+_GENERAL_NOTE = "the times of a cluster are whole seconds, and Runs that were deleted are missing"
 _LEFT_OUT = "left out {runs} "
 _KEY = re.compile(r"[-./\w]+")
 
@@ -60,9 +60,8 @@ class RecordedRun(NamedTuple):
         status = members(obj.get("status"))
         ended = seen.phase in TERMINAL_PHASES
         stay = seen.run.longest_stay
-        idle = members(members(members(obj.get("spec")).get("mode")).get("function")).get(
-            "idleTimeoutSeconds"
-        )
+        mode = members(members(obj.get("spec")).get("mode"))
+        idle = members(mode.get("function")).get("idleTimeoutSeconds")
         return cls(
             seen,
             # A Run that waits for a retry may still have the times of an earlier attempt.
@@ -135,10 +134,10 @@ def recorded_in(
         if manifest.kind != RUN or manifest.other is not None:
             others[manifest.other or manifest.kind] += 1
             continue
-        who = identify(manifest, namespace or DEFAULT_NAMESPACE)
-        if namespace in (None, who.namespace):
+        identity = identify(manifest, namespace or DEFAULT_NAMESPACE)
+        if namespace in (None, identity.namespace):
             run = RecordedRun.of(manifest.content, decoder)
-            key = (who.namespace, who.name, who.uid)
+            key = (identity.namespace, identity.name, identity.uid)
             found[key] = max(run, found.get(key, run), key=_progress)
     # A restore gives a Run a new UID, so only its name and its start show that it is the same one.
     distinct: dict[tuple[str, str, object], RecordedRun] = {}
@@ -170,16 +169,17 @@ def write_history(file: TextIO, recorded: Sequence[RecordedRun], now: datetime |
         elif run.never_ran:
             remarks[_LEFT_OUT + "that ended without a start"].append(run)
         else:
-            kept.append((run.started if run.started and run.restored else run.seen.run.created, run))
+            arrival = run.started if run.started and run.restored else run.seen.run.created
+            kept.append((arrival, run))
     if not kept:
         raise InputError(f"no Run is left for a trace: {'; '.join(_notes(remarks))}")
-    kept.sort(key=lambda one: _arrival_order(*one))
+    kept.sort(key=lambda item: _arrival_order(*item))
     for _, run in kept:
         for gap in _gaps(run):
             remarks[gap].append(run)
     marks = (["true" if run.duration is None else "false"] for _, run in kept)
     write_trace(file, _arrivals(kept, now), [ESTIMATED], marks, recorded=True, start_time=kept[0][0])
-    return [_ALWAYS, *_notes(remarks)]
+    return [_GENERAL_NOTE, *_notes(remarks)]
 
 
 def _arrival_order(created: datetime, recorded: RecordedRun) -> tuple[datetime, bool, datetime, str, str]:
@@ -218,11 +218,11 @@ def _fits_in_cells(run: Run) -> bool:
 
 
 def _notes(remarks: Mapping[str, Sequence[RecordedRun]]) -> list[str]:
-    return [
-        f"{text.format(runs=counted(len(runs), 'Run'))} (first: {first.namespace}/{first.name})"
-        for text, runs in remarks.items()
-        for first in [runs[0].seen.run]
-    ]
+    notes = []
+    for text, runs in remarks.items():
+        first = runs[0].seen.run
+        notes.append(f"{text.format(runs=counted(len(runs), 'Run'))} (first: {first.namespace}/{first.name})")
+    return notes
 
 
 def _arrivals(kept: Sequence[tuple[datetime, RecordedRun]], now: datetime | None) -> list[Arrival]:
@@ -237,15 +237,17 @@ def _arrivals(kept: Sequence[tuple[datetime, RecordedRun]], now: datetime | None
     durations = _Durations([run for _, run in kept], max(latest, now or latest))
     template = cache(RunTemplate)
     arrivals = []
-    for created, one in kept:
-        asked = one.seen.run
-        pod = one.seen.assigned_pod
+    for created, record in kept:
+        run = record.seen.run
+        pod = record.seen.assigned_pod
         shared = template(
-            namespace=asked.namespace, runtime=asked.runtime, request=asked.request, labels=asked.labels
+            namespace=run.namespace, runtime=run.runtime, request=run.request, labels=run.labels
         )
         at = (created - kept[0][0]).total_seconds()
         pod = pod if pod and _KEY.fullmatch(pod) else None
-        arrivals.append(Arrival(at, durations.of(one), asked.name, shared, one.timeout, one.real_wait, pod))
+        arrivals.append(
+            Arrival(at, durations.of(record), run.name, shared, record.timeout, record.real_wait, pod)
+        )
     return arrivals
 
 

@@ -30,8 +30,8 @@ class SlurmRows:
     """Judges the rows of one file, which it must be given in their order."""
 
     def __init__(self, titles: Sequence[str]) -> None:
-        self._places = {title.lower(): place for place, title in enumerate(titles)}
-        self.recognized = any(title in self._places for title in (*_JOB_ID, *_ELAPSED))
+        self._column_indexes = {title.lower(): index for index, title in enumerate(titles)}
+        self.recognized = any(title in self._column_indexes for title in (*_JOB_ID, *_ELAPSED))
         """Whether the header has a column that is typical of sacct. If not, the rows need no judging."""
         self._job: str | None = None
 
@@ -62,8 +62,8 @@ class SlurmRows:
     def _cell(self, row: Sequence[str], *titles: str) -> str:
         """Return the cell of the first of these columns that exists, in lower case, or an empty text."""
         for title in titles:
-            if title in self._places:
-                return row[self._places[title]].strip().lower()
+            if title in self._column_indexes:
+                return row[self._column_indexes[title]].strip().lower()
         return ""
 
 
@@ -92,7 +92,7 @@ class SlurmRequests:
             if key in amounts:
                 return self._scaled(amounts[key], _MEBIBYTE if key == "mem" else Fraction(1))
         # The entry gres/gpu already includes those for each type, such as gres/gpu:a100, but may be missing.
-        return sum(self._scaled(one) for key, one in amounts.items() if key.startswith(f"gres/{name}:"))
+        return sum(self._scaled(amount) for key, amount in amounts.items() if key.startswith(f"gres/{name}:"))
 
     def memory(self, cell: str, unit: Fraction, counts: Mapping[str, str]) -> int:
         """Return the bytes of a whole job from ReqMem.
@@ -101,12 +101,15 @@ class SlurmRequests:
 
         counts: the row's cells in the columns `COUNTS`.
         """
-        if (match := _PER_CPU_OR_NODE.fullmatch(cell)) is None:
+        match = _PER_CPU_OR_NODE.fullmatch(cell)
+        if match is None:
             return self._scaled(cell, unit)
-        if not (each := self._scaled(match[1], _MEBIBYTE)):
+        each = self._scaled(match[1], _MEBIBYTE)
+        if not each:
             return 0
         per_cpu = match[2] == "c"
-        if count := self._count(counts, _CPUS, "cpu") if per_cpu else self._count(counts, _NODES, "node"):
+        count = self._count(counts, _CPUS, "cpu") if per_cpu else self._count(counts, _NODES, "node")
+        if count:
             return request_amount(each * count)
         if per_cpu:
             raise ValueError(f"{quoted(cell)} is for each CPU: add the column NCPUS to the output of sacct")
@@ -116,7 +119,8 @@ class SlurmRequests:
     def _count(self, cells: Mapping[str, str], titles: Sequence[str], resource: str) -> int:
         """Return a job's number of CPUs or nodes from the first column that gives it, or else 0."""
         for title in (*titles, *TRES):
-            if not (cell := cells.get(title)):
+            cell = cells.get(title)
+            if not cell:
                 continue
             try:
                 count = self.listed(cell, resource) if title in TRES else self._scaled(cell)
@@ -128,6 +132,7 @@ class SlurmRequests:
 
     def _scaled(self, text: str, bare: Fraction = Fraction(1)) -> int:
         """Read a number whose suffix is binary, so that `4G` is 4Gi. Without one, its unit is `bare`."""
-        if (power := " KMGTP".find(text[-1])) > 0:
+        power = " KMGTP".find(text[-1])
+        if power > 0:
             return self._mark.amount(text[:-1], Fraction(1024**power))
         return self._mark.amount(text, bare)

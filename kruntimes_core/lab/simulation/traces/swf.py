@@ -88,7 +88,8 @@ def read_swf(file: TraceFile, pool: Pool) -> Trace:
 def _first_arrival(file: TraceFile, submitted: float) -> FirstArrival | None:
     """Return the moment of a submit time, if the file's header says from when these times count."""
     for line in file.head:
-        if start := _UNIX_START_TIME.fullmatch(line):
+        start = _UNIX_START_TIME.fullmatch(line)
+        if start:
             return FirstArrival(timedelta(seconds=int(start[1]) + submitted))
     return None
 
@@ -101,7 +102,8 @@ def _jobs(file: TraceFile) -> list[_Job]:
     jobs: list[_Job] = []
     parts: list[int] = []
     for number, line in enumerate(file.lines(), 1):
-        if not (fields := line.partition(";")[0].split()):
+        fields = line.partition(";")[0].split()
+        if not fields:
             continue
         try:
             job = _job(number, fields)
@@ -139,8 +141,10 @@ def _job(line: int, fields: Sequence[str]) -> _Job:
 
 def _number(fields: Sequence[str], field: int) -> float:
     text = fields[field - 1]
-    if _NUMBER.fullmatch(text) and (number := float(text)) <= LONGEST_SECONDS:
-        return number
+    if _NUMBER.fullmatch(text):
+        number = float(text)
+        if number <= LONGEST_SECONDS:
+            return number
     raise ValueError(
         f"field {field}: {quoted(text)} is not a number up to {LONGEST_SECONDS}: write -1 if it is unknown"
     )

@@ -86,7 +86,7 @@ def read_timestamps(cells: Sequence[str]) -> tuple[FirstArrival, list[float]]:
     earliest = min(micros)
     since_epoch = timedelta(days=-UNIX_EPOCH.toordinal(), microseconds=earliest)
     assumptions = tuple(text for text, known in ((_NO_ZONE, zoned), (_NO_ORDER, certain)) if not known)
-    return FirstArrival(since_epoch, assumptions), [(one - earliest) / _MICROS for one in micros]
+    return FirstArrival(since_epoch, assumptions), [(time - earliest) / _MICROS for time in micros]
 
 
 def _dates_and_clocks(cells: Sequence[str]) -> tuple[list[str], list[int], bool]:
@@ -97,7 +97,8 @@ def _dates_and_clocks(cells: Sequence[str]) -> tuple[list[str], list[int], bool]
     readings = cache(_readings)
     for row, cell in enumerate(cells):
         match = _TIMESTAMP.fullmatch(cell)
-        if match is None or not any(readings(match["date"])) or (clock := _clock(match)) is None:
+        clock = _clock(match) if match is not None and any(readings(match["date"])) else None
+        if match is None or clock is None:
             raise CellError(row, f"{quoted(cell)} is not a timestamp: write it as {_EXAMPLE}")
         has_zone = bool(match["utc"] or match["sign"])
         if zoned not in (None, has_zone):
@@ -152,7 +153,8 @@ def _readings(text: str) -> tuple[int, ...]:
     A reading that gives no valid date is 0.
     """
     fields = _BETWEEN_FIELDS.sub(" ", _WEEKDAY.sub("", text)).strip()
-    if day := _day(fields, _UNAMBIGUOUS):
+    day = _day(fields, _UNAMBIGUOUS)
+    if day:
         return day, day
     if _SHORT_DATE.fullmatch(text):
         return 0, 0
@@ -163,7 +165,7 @@ def _readings(text: str) -> tuple[int, ...]:
 
 def _day(fields: str, formats: Sequence[str]) -> int:
     """Return the ordinal of a date in the first format that fits, or 0 if none does."""
-    for one in formats:
+    for date_format in formats:
         with suppress(ValueError):
-            return datetime.strptime(fields, one).toordinal()
+            return datetime.strptime(fields, date_format).toordinal()
     return 0

@@ -18,7 +18,7 @@ from kruntimes_core.model.messages import InputError, counted
 MOST_BYTES = 1 << 30
 HEAD_LINES = 200
 """How many lines may stand above the first row."""
-_STEP_BYTES = 1 << 20
+_CHUNK_BYTES = 1 << 20
 _GZIP = b"\x1f\x8b"
 _NOT_TEXT = {
     (b"PK\x03\x04", b"\xd0\xcf\x11\xe0"): "a workbook or a zip archive: save the table as CSV",
@@ -46,7 +46,7 @@ class TraceFile:
             raise InputError(f"cannot read {path!r}: {why}: name a trace, or - for standard input") from error
         try:
             if self._content.startswith(_GZIP):
-                for _ in self._checked(_steps(self._unpacked())):
+                for _ in self._checked(_read_chunks(self._unpacked())):
                     pass
             self._encoding = self._find_encoding()
         except (OSError, EOFError, zlib.error) as error:
@@ -77,47 +77,48 @@ class TraceFile:
         return cast("BinaryIO", gzip.GzipFile(fileobj=stream)) if self._content.startswith(_GZIP) else stream
 
     def _read(self, stream: BinaryIO) -> bytes:
-        steps = _steps(stream)
-        first = next(steps)
+        chunks = _read_chunks(stream)
+        first = next(chunks)
         check = self._bounded if first.startswith(_GZIP) else self._checked
-        return b"".join(check(chain([first], steps)))
+        return b"".join(check(chain([first], chunks)))
 
-    def _bounded(self, steps: Iterable[bytes]) -> Iterator[bytes]:
+    def _bounded(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
         """Yield the chunks, and raise `InputError` once they exceed `MOST_BYTES`."""
         size = 0
-        for step in steps:
-            size += len(step)
+        for chunk in chunks:
+            size += len(chunk)
             if size > MOST_BYTES:
                 raise InputError(f"{self.name} has more than {MOST_BYTES >> 30} GiB: simulate a part of it")
-            yield step
+            yield chunk
 
-    def _checked(self, steps: Iterable[bytes]) -> Iterator[bytes]:
+    def _checked(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
         """Yield the chunks and count `line_ends`. Raise `InputError` unless they are text within limits."""
-        feeds = returns = 0
+        line_feeds = carriage_returns = 0
         wide = False
-        for number, step in enumerate(self._bounded(steps)):
+        for number, chunk in enumerate(self._bounded(chunks)):
             if number == 0:
-                wide = _wide_encoding(step) is not None
+                wide = _wide_encoding(chunk) is not None
                 for starts, what in _NOT_TEXT.items():
-                    if step.startswith(starts):
+                    if chunk.startswith(starts):
                         raise InputError(f"{self.name} is {what}")
-            if not wide and b"\0" in step:
-                line = 1 + feeds + step.count(b"\n", 0, step.index(b"\0"))
+            if not wide and b"\0" in chunk:
+                line = 1 + line_feeds + chunk.count(b"\n", 0, chunk.index(b"\0"))
                 raise InputError(f"{self.name}:{line}: this is not text: it has a null byte: name a trace")
-            if len(step) == _STEP_BYTES and b"\n" not in step and b"\r" not in step:
-                raise InputError(f"{self.name}:{feeds + 1}: the line is longer than 1 MiB: name a trace")
-            feeds += step.count(b"\n")
-            returns += 0 if feeds else step.count(b"\r")
-            self.line_ends = max(feeds, returns)
+            if len(chunk) == _CHUNK_BYTES and b"\n" not in chunk and b"\r" not in chunk:
+                raise InputError(f"{self.name}:{line_feeds + 1}: the line is longer than 1 MiB: name a trace")
+            line_feeds += chunk.count(b"\n")
+            carriage_returns += 0 if line_feeds else chunk.count(b"\r")
+            self.line_ends = max(line_feeds, carriage_returns)
             self.check_rows(self.line_ends - HEAD_LINES)
-            yield step
+            yield chunk
 
     def _find_encoding(self) -> str:
         """Return the encoding that the first bytes show, or else UTF-8, or else Windows-1252."""
         start = self._unpacked().read(4)
         declared = _wide_encoding(start) or ("utf-8-sig" if start.startswith(codecs.BOM_UTF8) else None)
         encoding = declared or "utf-8"
-        if (line := self._undecodable_line(encoding)) is None:
+        line = self._undecodable_line(encoding)
+        if line is None:
             return encoding
         if declared or self._undecodable_line("cp1252") is not None:
             name = encoding.removesuffix("-sig").upper()
@@ -128,19 +129,21 @@ class TraceFile:
     def _undecodable_line(self, encoding: str) -> int | None:
         decoder = codecs.getincrementaldecoder(encoding)()
         line = 1
-        for step in _steps(self._unpacked()):
+        for chunk in _read_chunks(self._unpacked()):
             try:
-                line += decoder.decode(step, final=len(step) < _STEP_BYTES).count("\n")
+                line += decoder.decode(chunk, final=len(chunk) < _CHUNK_BYTES).count("\n")
             except UnicodeDecodeError as error:
                 return line + error.object.count(b"\n", 0, error.start)
         return None
 
 
-def _steps(stream: BinaryIO) -> Iterator[bytes]:
+def _read_chunks(stream: BinaryIO) -> Iterator[bytes]:
     """Read a stream in chunks. Stop after the first short one, so that Ctrl-D ends a terminal's input."""
-    while len(step := stream.read(_STEP_BYTES)) == _STEP_BYTES:
-        yield step
-    yield step
+    chunk = stream.read(_CHUNK_BYTES)
+    while len(chunk) == _CHUNK_BYTES:
+        yield chunk
+        chunk = stream.read(_CHUNK_BYTES)
+    yield chunk
 
 
 def _wide_encoding(start: bytes) -> str | None:
@@ -149,5 +152,9 @@ def _wide_encoding(start: bytes) -> str | None:
         return "utf-32"
     if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return "utf-16"
-    nulls = [place for place, byte in enumerate(start[:4]) if byte == 0]
-    return "utf-16-le" if nulls == [1, 3] else "utf-16-be" if nulls == [0, 2] else None
+    nulls = [index for index, byte in enumerate(start[:4]) if byte == 0]
+    if nulls == [1, 3]:
+        return "utf-16-le"
+    if nulls == [0, 2]:
+        return "utf-16-be"
+    return None

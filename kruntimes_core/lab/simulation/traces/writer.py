@@ -72,23 +72,27 @@ def write_trace(
     recorded: whether to add the real waits and Pods.
     start_time: if given, each arrival also gets a timestamp.
     """
-    templates = {id(one.template): one.template for one in arrivals}
+    templates = {id(arrival.template): arrival.template for arrival in arrivals}
     resources = sorted(
         {
             name
-            for one in templates.values()
-            for name, amount in one.request.items()
+            for template in templates.values()
+            for name, amount in template.request.items()
             if (name, amount) != ("runs", 1)
         }
     )
-    keys = sorted({key for one in templates.values() for key in one.labels})
-    shared = {identity: _template_cells(one, resources, keys) for identity, one in templates.items()}
+    keys = sorted({key for template in templates.values() for key in template.labels})
+    shared = {
+        identity: _template_cells(template, resources, keys) for identity, template in templates.items()
+    }
     writer = csv.writer(_LineFeeds(file))
-    asked = [*(REQUEST + name for name in resources), *(LABEL + key for key in keys)]
-    last = [REAL_WAIT] if recorded else []
-    last += [ARRIVAL_TIMESTAMP] if start_time else []
-    last += [REAL_POD] if recorded else []
-    writer.writerow([NAME, ARRIVAL, *titles, DURATION, TIMEOUT, NAMESPACE, RUNTIME, *asked, *last])
+    template_titles = [*(REQUEST + name for name in resources), *(LABEL + key for key in keys)]
+    last_titles = [REAL_WAIT] if recorded else []
+    last_titles += [ARRIVAL_TIMESTAMP] if start_time else []
+    last_titles += [REAL_POD] if recorded else []
+    writer.writerow(
+        [NAME, ARRIVAL, *titles, DURATION, TIMEOUT, NAMESPACE, RUNTIME, *template_titles, *last_titles]
+    )
     for run, further in zip(arrivals, cells, strict=True):
         row = [escaped(run.name), _seconds(run.at), *further, _seconds(run.duration), _seconds(run.timeout)]
         row += shared[id(run.template)]
