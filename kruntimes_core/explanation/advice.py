@@ -173,9 +173,10 @@ _ENABLE_HOLDS = "ask an operator to enable the plugin Backfill{unless}, so that 
 def advice(answer: AnswerDocument, facts: Facts) -> list[ActionDocument]:
     """Return what to do, the best action first. Each has a `text`, and a `command` or None."""
     if facts.deleted_seconds is not None:
-        overdue = facts.deleted_seconds >= DELETION_DUE_SECONDS
-        return _documents(_for_overdue_deletion(answer, answer["run"], answer["uid"])) if overdue else []
-    return _documents(_FOR_OUTDATED if facts.outdated else _actions(answer, facts))
+        if facts.deleted_seconds < DELETION_DUE_SECONDS:
+            return []
+        return _action_documents(_for_overdue_deletion(answer, answer["run"], answer["uid"]))
+    return _action_documents(_FOR_OUTDATED if facts.outdated else _actions(answer, facts))
 
 
 def advice_for_reason(answer: AnswerDocument, *, limits_usage: bool, fits: bool) -> list[ActionDocument]:
@@ -185,7 +186,7 @@ def advice_for_reason(answer: AnswerDocument, *, limits_usage: bool, fits: bool)
     fits: whether a plan that could give the same reason would place the Run.
     """
     if answer["reason"] in FOR_OPERATOR:
-        return _documents([_for_operator(answer["reason"], answer["plugin"])])
+        return _action_documents([_for_operator(answer["reason"], answer["plugin"])])
     if fits:
         actions = [_CHECK_SCHEDULER]
         if answer["reason"] == Unavailability.HEARTBEAT_STALE:
@@ -201,16 +202,16 @@ def advice_for_reason(answer: AnswerDocument, *, limits_usage: bool, fits: bool)
         text = "if what it waits for does not come by itself, change the Run or the cluster to provide it"
         actions = [_Action(text)]
     text = "ask an operator for the details, which this shows with access to the scheduler"
-    return _documents([*actions, _Action(text, _command(answer, "kruntimes", "why", answer["run"]))])
+    return _action_documents([*actions, _Action(text, _command(answer, "kruntimes", "why", answer["run"]))])
 
 
-def _documents(actions: Iterable[_Action]) -> list[ActionDocument]:
+def _action_documents(actions: Iterable[_Action]) -> list[ActionDocument]:
     """Return the first few distinct actions as sentences. All but the first begin with "Or"."""
     documents: list[ActionDocument] = []
-    for place, (text, command, remark) in enumerate(list(dict.fromkeys(actions))[:_MOST_ACTIONS]):
-        start = f"Or {text}" if place else text[0].upper() + text[1:]
-        whole = f"{start}. {remark}" if remark else start
-        documents.append({"text": whole + (":" if command else "."), "command": command})
+    for index, (text, command, remark) in enumerate(list(dict.fromkeys(actions))[:_MOST_ACTIONS]):
+        start = f"Or {text}" if index else text[0].upper() + text[1:]
+        sentences = f"{start}. {remark}" if remark else start
+        documents.append({"text": sentences + (":" if command else "."), "command": command})
     return documents
 
 
@@ -234,11 +235,11 @@ def job_labels(suggestion: SuggestionDocument) -> list[str]:
 def _actions(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     """Yield the actions for the Run's kind of cause, the best one first. There may be duplicates."""
     if answer["tier"] == Tier.ERROR:
-        yield from _for_placed(answer, answer["pod"]) if answer["pod"] else _for_error(answer)
+        yield from _for_unavailable_pod(answer, answer["pod"]) if answer["pod"] else _for_error(answer)
     elif answer["outcome"] == "Failed" and answer["reason"] != Phase.FAILED:
         yield _Action("correct that, and create the Run again")
     elif answer["outcome"] not in WAITS:
-        yield from _for_good_pod(answer, answer["pod"]) if answer["pod"] else ()
+        yield from _for_available_pod(answer, answer["pod"])
     elif answer["reason"] in FOR_OPERATOR:
         yield _for_operator(answer["reason"], answer["plugin"])
     elif names := impossible_resources(answer):
@@ -265,8 +266,10 @@ def _for_outage(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
         yield _REPLACE_LEADER
 
 
-def _for_good_pod(answer: AnswerDocument, pod: str) -> Iterator[_Action]:
+def _for_available_pod(answer: AnswerDocument, pod: str | None) -> Iterator[_Action]:
     """Yield the action for a Run that has or would get an available Pod, if it needs one."""
+    if not pod:
+        return
     live = answer["basis"]["source"] == BasisSource.LIVE and not answer["whatIf"]
     if live and answer["phase"] == Phase.PENDING:
         yield _CHECK_SCHEDULER
@@ -274,7 +277,7 @@ def _for_good_pod(answer: AnswerDocument, pod: str) -> Iterator[_Action]:
         yield from _for_overdue_start(answer, pod, answer["run"])
 
 
-def _for_placed(answer: AnswerDocument, pod: str) -> Iterator[_Action]:
+def _for_unavailable_pod(answer: AnswerDocument, pod: str) -> Iterator[_Action]:
     """Yield the actions for a Scheduled Run whose Pod is unavailable or gone."""
     reason = answer["reason"]
     if reason in (POD_GONE, Unavailability.TERMINATING):
@@ -295,12 +298,12 @@ def _for_overdue_start(answer: AnswerDocument, pod: str, run: str) -> Iterator[_
         f"find out why {pod} does not start the Run {run}", _describe(answer, "pod", pod), _ABOUT_RUNTIMED
     )
     # `kruntimes drain` and the guard would wait for the Runs that never start.
-    look = _command(answer, "kubectl", "get", "runs.kruntimes.io")
+    list_runs = _command(answer, "kubectl", "get", "runs.kruntimes.io")
     delete = _command(answer, "kubectl", "delete", "pod", pod, "--force")
     yield _Action(
         f"replace {pod} if it is not just slow, because runtimed can lose its workers while a Pod is unready",
         _command(answer, "kubectl", "annotate", "pod", pod, f"{UNSCHEDULABLE}=true", "--overwrite"),
-        _ABOUT_REPLACING.format(look=look, delete=delete),
+        _ABOUT_REPLACING.format(look=list_runs, delete=delete),
     )
 
 
@@ -325,9 +328,11 @@ def _for_overdue_deletion(answer: AnswerDocument, run: str, uid: str | None) -> 
 def _for_stuck_runs(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     """Yield the actions for Runs that block the waiting Run, and should have gone or started by now."""
     obstacles = facts.obstacles
-    for run, _ in obstacles.deleted[:1]:
+    if obstacles.deleted:
+        run, _ = obstacles.deleted[0]
         yield from _for_overdue_deletion(answer, run, facts.deleted_uids.get(run))
-    for run, pod, _ in obstacles.unstarted[:1]:
+    if obstacles.unstarted:
+        run, pod, _ = obstacles.unstarted[0]
         yield from _for_overdue_start(answer, pod, run)
 
 
@@ -360,29 +365,30 @@ def _for_limit(answer: AnswerDocument, limit: LimitDocument | None, facts: Facts
     never = answer["tier"] == Tier.NEVER
     plugin = f"the plugin {limit['plugin'] if limit else answer['plugin']}"
     if limit and facts.limits_tenants:
-        whose = f"the tenant {limit['tenant']}" if limit["tenant"] else "its tenant"
-        ending = f"other Runs of {whose} end"
-        which = f"the limit of {whose}"
+        tenant = f"the tenant {limit['tenant']}" if limit["tenant"] else "its tenant"
+        ending = f"other Runs of {tenant} end"
+        limit_text = f"the limit of {tenant}"
     else:
         ending = f"other Runs end that count against the limit of {plugin}"
-        which = "the limit"
+        limit_text = "the limit"
     yield from _for_stuck_runs(answer, facts)
     if not never and not facts.obstacles.blocked:
         yield _Action(f"wait until {ending}; more Pods do not lift the limit")
-    yield _Action(f"ask an operator to raise {which} in {plugin}")
+    yield _Action(f"ask an operator to raise {limit_text} in {plugin}")
     if never:
-        smaller = (one for one in _mild(answer) if one["jobs"] == [Job.RUN])
-        yield from (_carry_out(answer, one["changes"], facts) for one in smaller)
+        for suggestion in _mild_suggestions(answer):
+            if suggestion["jobs"] == [Job.RUN]:
+                yield _action_for_changes(answer, suggestion["changes"], facts)
 
 
 def _rename(answer: AnswerDocument, resources: Sequence[str], facts: Facts) -> _Action:
     """Return the advice to request resources under names that a Pod can advertise."""
-    plain = {name: name.rpartition("/")[2] for name in resources}
+    short_names = {name: name.rpartition("/")[2] for name in resources}
     taken = ["runs", *answer["request"]]
     names = {}
-    for old, short in plain.items():
+    for old, short in short_names.items():
         # The vendor stays in the name if two resources would otherwise become one.
-        new = short if [*taken, *plain.values()].count(short) == 1 else old.replace("/", "-")
+        new = short if [*taken, *short_names.values()].count(short) == 1 else old.replace("/", "-")
         names[old] = new if can_be_advertised(new) and new not in taken else "another name"
         taken.append(new)
     edits = " and ".join(f"{new} instead of {old}" for old, new in names.items())
@@ -404,23 +410,23 @@ def _for_no_pods(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
 def _for_waiting(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     """Yield the advice to wait, and other ways as well if the wait is long."""
     wait = waiting_suggestion(answer)
-    found = answer["help"]
+    search = answer["help"]
     if answer["reason"] == QUEUED:
         yield _Action("wait until the scheduler gets to it")
-    elif answer["plugin"] in found["leftOut"]:
+    elif answer["plugin"] in search["leftOut"]:
         yield _Action(f"wait for the plugin {answer['plugin']}, which decides by its own state")
         if wait:
-            yield _carry_out(answer, wait["changes"], facts)
+            yield _action_for_changes(answer, wait["changes"], facts)
     elif wait and not lacks_capacity(answer):
-        yield _carry_out(answer, wait["changes"], facts)
+        yield _action_for_changes(answer, wait["changes"], facts)
     elif facts.obstacles.long_queue:
         yield _Action("wait until the Runs ahead of it have had their turn")
     else:
         yield _Action("wait, because your Run starts by itself when enough Runs have ended")
     expected = answer["expectedStartSeconds"]
     # The age counts too, because the estimate grows only slowly while a queue stands still.
-    long = max(age_seconds(answer), expected or 0) >= _LONG_WAIT_SECONDS
-    if long or facts.obstacles.long_queue or (expected is None and found["queueTooLong"]):
+    wait_is_long = max(age_seconds(answer), expected or 0) >= _LONG_WAIT_SECONDS
+    if wait_is_long or facts.obstacles.long_queue or (expected is None and search["queueTooLong"]):
         yield from _instead_of_waiting(answer, facts)
 
 
@@ -445,11 +451,16 @@ def _instead_of_waiting(answer: AnswerDocument, facts: Facts) -> Iterator[_Actio
     # `scale` refuses to work during a `drain`, and would overrule another `scale`.
     if facts.obstacles.drains:
         return
-    others = [one for one in _mild(answer) if Job.WAIT not in one["jobs"]]
-    others = [one for one in others if all(change["kind"] != "SetRequest" for change in one["changes"])]
-    yield from (_carry_out(answer, one["changes"], facts) for one in others)
+    alternatives = [
+        suggestion
+        for suggestion in _mild_suggestions(answer)
+        if Job.WAIT not in suggestion["jobs"]
+        and all(change["kind"] != "SetRequest" for change in suggestion["changes"])
+    ]
+    for suggestion in alternatives:
+        yield _action_for_changes(answer, suggestion["changes"], facts)
     missing = answer["missingPods"]
-    counted_already = any(Job.FLEET in one["jobs"] for one in others)
+    counted_already = any(Job.FLEET in suggestion["jobs"] for suggestion in alternatives)
     if facts.new_pod_fits and not counted_already and missing and missing["pods"]:
         effect = f"which would start {counted(missing['runs'], 'waiting Run')}"
         yield _more_pods(answer, facts, missing["pods"], effect)
@@ -458,26 +469,28 @@ def _instead_of_waiting(answer: AnswerDocument, facts: Facts) -> Iterator[_Actio
 def _for_blocked(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     """Yield the actions for a Run that does not start unless somebody changes something."""
     suggestions = answer["help"]["suggestions"]
-    mild = _mild(answer)
+    mild = _mild_suggestions(answer)
     if not mild and answer["help"]["queueTooLong"]:
         yield _Action("remove that cause; the queue is too long to work out what else the Run needs")
     elif not mild and answer["funnel"]:
         yield _Action(f"change the Run or the cluster to meet the rule of the plugin {answer['plugin']}")
     if facts.obstacles.drains:  # As in `_instead_of_waiting`, this is no time to add Pods.
-        mild = [one for one in mild if Job.FLEET not in one["jobs"]] or mild
+        mild = [suggestion for suggestion in mild if Job.FLEET not in suggestion["jobs"]] or mild
     # Each kind of change is offered once, so that there is only one number of Pods to add.
-    seen: set[str] = set()
+    seen_kinds: set[str] = set()
     # Larger Pods come last, because that change stops the whole Runtime for a while.
-    for one in sorted(mild, key=lambda one: bool(raised_capacity(one))) or suggestions[:1]:
-        changes = [change for change in one["changes"] if change["kind"] != "IdlePod"] or one["changes"]
+    ordered = sorted(mild, key=lambda suggestion: bool(raised_capacity(suggestion)))
+    for suggestion in ordered or suggestions[:1]:
+        besides_idling = [change for change in suggestion["changes"] if change["kind"] != "IdlePod"]
+        changes = besides_idling or suggestion["changes"]
         kinds = {change["kind"] for change in changes}
-        if kinds.isdisjoint(seen):
-            if amounts := raised_capacity(one):
-                yield from _other_runtime(answer, amounts, facts, only_way=not seen)
-            yield _carry_out(answer, changes, facts)
+        if kinds.isdisjoint(seen_kinds):
+            if amounts := raised_capacity(suggestion):
+                yield from _other_runtime(answer, amounts, facts, only_way=not seen_kinds)
+            yield _action_for_changes(answer, changes, facts)
             if "UndrainPod" in kinds:
                 yield from _undo_drain(answer, facts)
-        seen |= kinds
+        seen_kinds |= kinds
 
 
 def _other_runtime(
@@ -497,16 +510,16 @@ def _other_runtime(
         yield _Action(f"create {new}, and create the Run again there")
 
 
-def _carry_out(answer: AnswerDocument, changes: Sequence[ChangeDocument], facts: Facts) -> _Action:
+def _action_for_changes(answer: AnswerDocument, changes: Sequence[ChangeDocument], facts: Facts) -> _Action:
     """Return the changes of one suggestion as one instruction, with the first command that any has."""
-    steps = [_step(answer, change, facts) for change in changes if change["job"] != Job.RUN]
+    steps = [_action_for_change(answer, change, facts) for change in changes if change["job"] != Job.RUN]
     if edits := " and ".join(change["text"] for change in changes if change["job"] == Job.RUN):
         steps.insert(0, _Action(f"create the Run again so that {edits}"))
     with_command = next((step for step in steps if step.command), _Action(""))
     return with_command._replace(text=", and ".join(step.text for step in steps))
 
 
-def _step(answer: AnswerDocument, change: ChangeDocument, facts: Facts) -> _Action:
+def _action_for_change(answer: AnswerDocument, change: ChangeDocument, facts: Facts) -> _Action:
     """Return the instruction for one change. It is to wait, unless somebody has to make the change."""
     action = _Action(f"wait until {change['text']}")
     match change["kind"]:
@@ -553,7 +566,7 @@ def _raise_capacity(answer: AnswerDocument, amounts: Mapping[str, int]) -> _Acti
     A change of that field replaces all Pods of the Runtime, which ends their Runs unless they are drained.
     """
     runtime = answer["runtime"]
-    resources = {name: format_amount(n) for name, n in amounts.items()}
+    resources = {name: format_amount(amount) for name, amount in amounts.items()}
     # The field only says what a Pod advertises. It gives the containers no more memory or devices.
     condition = ", if its containers can get that much" if amounts.keys() - {"runs"} else ""
     text = f"raise spec.capacity of Runtime {runtime} to {amounts_text(amounts)}{condition}."
@@ -581,16 +594,18 @@ def _more_pods(answer: AnswerDocument, facts: Facts, needed: int, effect: str) -
     else:
         text = f"add {counted(needed, 'Pod')}, {effect}"
         added = needed
-    command = _scale(answer, added)
+    command = _scale_command(answer, added)
     return _Action(text, command, _ABOUT_SCALE if command else None)
 
 
-def _mild(answer: AnswerDocument) -> list[SuggestionDocument]:
+def _mild_suggestions(answer: AnswerDocument) -> list[SuggestionDocument]:
     """Return the suggestions that neither disable a plugin nor drop a request."""
     return [
-        one
-        for one in answer["help"]["suggestions"]
-        if not any(change["kind"] == "WithoutPlugin" or _drops_request(change) for change in one["changes"])
+        suggestion
+        for suggestion in answer["help"]["suggestions"]
+        if not any(
+            change["kind"] == "WithoutPlugin" or _drops_request(change) for change in suggestion["changes"]
+        )
     ]
 
 
@@ -598,7 +613,7 @@ def _drops_request(change: ChangeDocument) -> bool:
     return change["kind"] == "SetRequest" and not change["amount"]
 
 
-def _scale(answer: AnswerDocument, added: int) -> str | None:
+def _scale_command(answer: AnswerDocument, added: int) -> str | None:
     """Return the command that adds Pods, or None in a what-if, whose Pods may not be real.
 
     It names no size, because we do not know `spec.replicas`. Under a quota, that field can be higher than the

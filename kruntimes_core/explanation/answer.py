@@ -148,17 +148,20 @@ class Answer(Sliced[AnswerDocument]):
             check_known(options.pod, changed.snapshot.pods, f"the Runtime {changed.run.runtime} has no Pod")
         self._stateful = [name for name in stateful_plugins(question.profile) if name not in changed.without]
         self._watched = changed.snapshot.watched.without(changed.without)
-        self._lacking = list(dict.fromkeys(one.plugin for one in self._watched.all_missing))
+        self._plugins_lacking_objects = list(
+            dict.fromkeys(missing.plugin for missing in self._watched.all_missing)
+        )
         """The plugins whose watched objects are missing. Such a plugin blocks every Run of its profile."""
-        self._unasked = unasked_blockers(question.profile, self._stateful).difference(self._lacking)
+        blockers = unasked_blockers(question.profile, self._stateful)
+        self._unasked_blockers = blockers.difference(self._plugins_lacking_objects)
         changed = _with_watched(changed, self._watched)
         self._situation = changed.after(*map(WithoutPlugin, self._stateful))
         if self._changes and not self._asks_plugins:
             invalid = question.seen.invalid
-            why = (
+            problem = (
                 invalid.message if invalid else "an affinity this large is kept only while the Run is Pending"
             )
-            raise InputError(f"cannot try changes on the Run {changed.run.name}: {why}")
+            raise InputError(f"cannot try changes on the Run {changed.run.name}: {problem}")
 
     def without_plugins(self, problem: str) -> AnswerDocument:
         """Return a document made from the engine's records alone, ignoring the options.
@@ -173,269 +176,301 @@ class Answer(Sliced[AnswerDocument]):
     # Asking the plugins
 
     def _compute(self, instances: Profile) -> Pausing[AnswerDocument]:
-        found = _Findings(self._question.decision, self._situation)
+        findings = _Findings(self._question.decision, self._situation)
         if self._asks_plugins:
             replays = Replays(Surveyor(instances), lambda: self.hurried)
-            yield from self._line_up(replays, found)
-            errors = yield from self._survey(replays.surveyor, found)
-            found.decision = self._decide(found, errors)
-            if found.decision.outcome in WAITS:
-                yield from self._search(replays, found, errors)
+            yield from self._find_competitors(replays, findings)
+            errors = yield from self._survey(replays.surveyor, findings)
+            findings.decision = self._decide(findings, errors)
+            if findings.decision.outcome in WAITS:
+                yield from self._search(replays, findings, errors)
             if (
-                found.decision.outcome is Outcome.WAITING
-                and found.decision.reason != QUEUED
-                and not (self._lacking or found.outdated)
+                findings.decision.outcome is Outcome.WAITING
+                and findings.decision.reason != QUEUED
+                and not (self._plugins_lacking_objects or findings.outdated)
             ):
-                yield from self._find_obstacles(replays.surveyor, found)
-                yield from self._count_pods(Replays(replays.surveyor, replays.hurried), found)
-            chosen = found.decision.pod.name if found.decision.pod is not None else None
-            found.survey = with_errors(found.survey, chosen, errors)
-            found.candidates = yield from surveyed_candidates(found.survey, chosen)
-            found.groups = yield from candidate_groups(found.candidates)
-        return self._document(found)
+                yield from self._find_obstacles(replays.surveyor, findings)
+                yield from self._count_pods(Replays(replays.surveyor, replays.hurried), findings)
+            chosen = findings.decision.pod.name if findings.decision.pod is not None else None
+            findings.survey = with_errors(findings.survey, chosen, errors)
+            findings.candidates = yield from surveyed_candidates(findings.survey, chosen)
+            findings.groups = yield from candidate_groups(findings.candidates)
+        return self._document(findings)
 
     @property
     def _asks_plugins(self) -> bool:
         """Whether to call the plugins, rather than make the answer from the engine's records alone."""
         seen = self._question.seen
-        made = self._question.decision
+        decision = self._question.decision
         if seen.invalid is not None or self._situation.run.affinity is DISCARDED_AFFINITY:
             return False
         if self._changes or self._options.pod:
             return True
-        if made.outcome is Outcome.SCHEDULED:
-            return seen.active or made.snapshot is not None
-        return made.outcome not in (Outcome.CANCELLED, Outcome.IGNORED)
+        if decision.outcome is Outcome.SCHEDULED:
+            return seen.active or decision.snapshot is not None
+        return decision.outcome not in (Outcome.CANCELLED, Outcome.IGNORED)
 
     @property
-    def _on_record(self) -> bool:
+    def _record_applies(self) -> bool:
         """Whether there is no what-if, and the recorded decision was made with the present profile."""
         return not self._changes and self._question.decision.profile is self._question.profile
 
-    def _line_up(self, replays: Replays, found: _Findings) -> Pausing[None]:
-        """Store in `found` the Runs that compete with this one, and the holds that it must respect.
+    def _find_competitors(self, replays: Replays, findings: _Findings) -> Pausing[None]:
+        """Store in `findings` the Runs that compete with this one, and the holds that it must respect.
 
         In a what-if, the Runs that would start before this one are placed first.
         """
         question = self._question
-        run = found.situation.run
-        found.backlog = yield from backlog_of(question.waiters, question.standing, self._unasked, run.uid)
+        run = findings.situation.run
+        findings.backlog = yield from backlog_of(
+            question.waiters, question.standing, self._unasked_blockers, run.uid
+        )
         if self._options.what_if.without:
-            found.backlog = found.backlog.after_reload()
-        if self._changes and found.backlog.lines:
-            yield from self._let_others_go_first(replays, found)
-        group = ProfileDependencies.of(replays.surveyor.runner(found.situation.without).profile).group_of(run)
-        found.situation = replace(found.situation, holds=found.backlog.holds_against(run, group))
+            findings.backlog = findings.backlog.after_reload()
+        if self._changes and findings.backlog.lines:
+            yield from self._let_others_go_first(replays, findings)
+        profile = replays.surveyor.runner(findings.situation.without).profile
+        group = ProfileDependencies.of(profile).group_of(run)
+        findings.situation = replace(findings.situation, holds=findings.backlog.holds_against(run, group))
 
-    def _let_others_go_first(self, replays: Replays, found: _Findings) -> Pausing[None]:
+    def _let_others_go_first(self, replays: Replays, findings: _Findings) -> Pausing[None]:
         """Replay the queue under a what-if until this Run finds a Pod, or no other Run does.
 
-        Updates the snapshot and the backlog in `found`, and records the Runs that were placed.
+        Updates the snapshot and the backlog in `findings`, and records the Runs that were placed.
         """
-        replay = Replay.of(replays, found.situation, found.backlog)
+        replay = Replay.of(replays, findings.situation, findings.backlog)
         try:
             yield from replay.settle()
         except QueueTooLongError:
-            found.complete = False
-            found.crowded = True
+            findings.complete = False
+            findings.crowded = True
         except PluginError as error:  # The survey will get the same error, and report it.
             in_time(error)
-        found.situation = replace(found.situation, snapshot=replay.snapshot)
-        found.first, found.backlog = replay.placed, replay.rest()
+        findings.situation = replace(findings.situation, snapshot=replay.snapshot)
+        findings.first = replay.placed
+        findings.backlog = replay.rest()
 
-    def _find_obstacles(self, surveyor: Surveyor, found: _Findings) -> Pausing[None]:
-        """Store in `found` what can keep the Run waiting for long."""
-        waits = (one for one in found.suggestions if all(change.job is Job.WAIT for change in one.changes))
-        search = ObstacleSearch(self._question, surveyor, found.situation, found.survey, found.backlog)
-        found.obstacles = yield from search.obstacles(found.first, next((one.first for one in waits), None))
+    def _find_obstacles(self, surveyor: Surveyor, findings: _Findings) -> Pausing[None]:
+        """Store in `findings` what can keep the Run waiting for long."""
+        waits = (
+            suggestion
+            for suggestion in findings.suggestions
+            if all(change.job is Job.WAIT for change in suggestion.changes)
+        )
+        search = ObstacleSearch(
+            self._question, surveyor, findings.situation, findings.survey, findings.backlog
+        )
+        earlier_runs = next((suggestion.first for suggestion in waits), None)
+        findings.obstacles = yield from search.obstacles(findings.first, earlier_runs)
         if not self._assumed:  # A what-if may change the order of the queue.
-            found.obstacles.passed_because_of = self._question.passed_because_of
-            found.obstacles.queue_plugin = self._question.queue_plugin
+            findings.obstacles.passed_because_of = self._question.passed_because_of
+            findings.obstacles.queue_plugin = self._question.queue_plugin
 
-    def _count_pods(self, replays: Replays, found: _Findings) -> Pausing[None]:
-        """Store in `found` how many more Pods would place the Runtime's waiting Runs."""
-        now = found.situation
-        stays = found.decision.plugin in self._unasked
-        backlog = found.backlog if stays else found.backlog.including(now.run)
-        waiting = (yield from waiting_now(self._question.waiters, now.snapshot)) - len(found.first)
-        found.missing_pods = yield from count_missing_pods(
-            replays, now.snapshot, now.without, backlog, waiting
+    def _count_pods(self, replays: Replays, findings: _Findings) -> Pausing[None]:
+        """Store in `findings` how many more Pods would place the Runtime's waiting Runs."""
+        situation = findings.situation
+        keeps_waiting = findings.decision.plugin in self._unasked_blockers
+        backlog = findings.backlog if keeps_waiting else findings.backlog.including(situation.run)
+        waiting = yield from waiting_now(self._question.waiters, situation.snapshot)
+        waiting -= len(findings.first)
+        findings.missing_pods = yield from count_missing_pods(
+            replays, situation.snapshot, situation.without, backlog, waiting
         )
 
-    def _survey(self, surveyor: Surveyor, found: _Findings) -> Pausing[list[PluginError]]:
-        """Store a survey of the Pods in `found`, and return the errors of the plugins that failed.
+    def _survey(self, surveyor: Surveyor, findings: _Findings) -> Pausing[list[PluginError]]:
+        """Store a survey of the Pods in `findings`, and return the errors of the plugins that failed.
 
         Plugins whose watched objects are missing are left out. When a plugin fails, the survey starts again
         without it.
         """
-        error = found.decision.error
-        errors = [error] if error and error.plugin not in self._options.what_if.without else []
+        recorded_error = findings.decision.error
+        errors = []
+        if recorded_error and recorded_error.plugin not in self._options.what_if.without:
+            errors.append(recorded_error)
         recorded = {} if self._changes else self._question.recorded
-        start = _with_watched(found.situation, self._watched.without(self._lacking))
-        start = start.after(*map(WithoutPlugin, self._lacking))
+        start = _with_watched(findings.situation, self._watched.without(self._plugins_lacking_objects))
+        start = start.after(*map(WithoutPlugin, self._plugins_lacking_objects))
         for _ in range(len(surveyor.profile.plugins) + 1):
-            found.situation = start.after(*(WithoutPlugin(one.plugin) for one in errors))
+            findings.situation = start.after(*(WithoutPlugin(error.plugin) for error in errors))
             try:
-                found.survey = yield from surveyor.survey(found.situation, recorded)
+                findings.survey = yield from surveyor.survey(findings.situation, recorded)
                 break
             except PluginError as failure:
                 errors.append(in_time(failure))
-        if self._on_record:
-            found.survey.complete_from(found.decision)
+        if self._record_applies:
+            findings.survey.complete_from(findings.decision)
         return errors
 
-    def _decide(self, found: _Findings, errors: list[PluginError]) -> Decision:
+    def _decide(self, findings: _Findings, errors: list[PluginError]) -> Decision:
         """Return the decision that the document shows.
 
         For a waiting Run or a what-if, this is derived from the survey, as a cycle would decide now.
         Otherwise it is the recorded decision. The recorded decision also stays if the survey finds a Pod but
         cannot repeat what a stateful plugin or `reserve` did.
         """
-        made = self._question.decision
-        run = found.situation.run
-        snapshot = found.situation.snapshot
-        survey = found.survey
-        open_now = bool(self._changes) or made.outcome is Outcome.WAITING
+        recorded = self._question.decision
+        run = findings.situation.run
+        snapshot = findings.situation.snapshot
+        survey = findings.survey
+        decide_again = bool(self._changes) or recorded.outcome is Outcome.WAITING
         new = Decision(run=run, snapshot=snapshot, outcome=Outcome.WAITING, reason=QUEUED)
-        if open_now and (missing := self._watched.missing):
+        missing = self._watched.missing if decide_again else None
+        if missing:
             text = waiting_text(missing.completion, run.runtime)
             snapshot = replace(snapshot, watched=self._watched)
             return replace(new, snapshot=snapshot, reason=missing.reason, message=text, plugin=missing.plugin)
-        if (no := survey.invalid) and (open_now or made.outcome is Outcome.FAILED):
+        invalid = survey.invalid
+        if invalid and (decide_again or recorded.outcome is Outcome.FAILED):
             return replace(
-                new, outcome=Outcome.FAILED, reason=no.reason, message=no.message, plugin=no.plugin
+                new,
+                outcome=Outcome.FAILED,
+                reason=invalid.reason,
+                message=invalid.message,
+                plugin=invalid.plugin,
             )
-        if not open_now:
-            return made
+        if not decide_again:
+            return recorded
         if errors:
             first = errors[0]
             return replace(
                 new, outcome=Outcome.BACKOFF, reason=PLUGIN_ERROR, error=first, plugin=first.plugin
             )
         if message := survey.waiting_message(run.runtime):
-            said = replace(new, reason=message.reason, message=message.text, plugin=message.plugin)
-            return replace(said, permanent=message.permanent)
-        if not self._changes and (self._stateful or made.turned_down):
-            return made
+            waiting = replace(new, reason=message.reason, message=message.text, plugin=message.plugin)
+            return replace(waiting, permanent=message.permanent)
+        if not self._changes and (self._stateful or recorded.turned_down):
+            return recorded
         if survey.best is None:
             return replace(
                 new, reason=INSUFFICIENT_CAPACITY, message=waiting_text(BASE_COMPLETION, run.runtime)
             )
-        if not self._changes or found.crowded:
-            return new if self._changes else self._queued_or_outdated(found, new)
+        if not self._changes:
+            return self._queued_or_outdated(findings, new)
+        if findings.crowded:
+            return new
         return replace(new, outcome=Outcome.SCHEDULED, reason="Assigned", pod=snapshot.pods[survey.best])
 
-    def _queued_or_outdated(self, found: _Findings, queued: Decision) -> Decision:
+    def _queued_or_outdated(self, findings: _Findings, queued: Decision) -> Decision:
         """Return `queued`, unless the Run still waits for a rejection that its plugin no longer gives."""
-        now = Counter((no.plugin, no.reject.reason) for no in found.survey.rejected.values())
-        for (name, reason), number in self._question.rejections.items():
-            if number > now[name, reason]:
-                plugin = next(one for one in self._question.profile.plugins if one.name == name)
-                found.outdated, text = True, waiting_text(plugin.reasons[reason], queued.run.runtime)
+        current_counts = Counter(
+            (rejection.plugin, rejection.reject.reason) for rejection in findings.survey.rejected.values()
+        )
+        for (name, reason), recorded_count in self._question.rejections.items():
+            if recorded_count > current_counts[name, reason]:
+                plugin = next(active for active in self._question.profile.plugins if active.name == name)
+                findings.outdated = True
+                text = waiting_text(plugin.reasons[reason], queued.run.runtime)
                 return replace(queued, reason=reason, message=text, plugin=name)
         return queued
 
-    def _search(self, replays: Replays, found: _Findings, errors: list[PluginError]) -> Pausing[None]:
-        """Store in `found` the sets of changes that would place the Run.
+    def _search(self, replays: Replays, findings: _Findings, errors: list[PluginError]) -> Pausing[None]:
+        """Store in `findings` the sets of changes that would place the Run.
 
         Each set begins by disabling the plugins that fail or lack objects, and by waiting out a retry delay.
         Nothing is searched if the Run waits because of a failed write, or if a broken plugin checks capacity
         and so cannot be disabled.
         """
-        made = found.decision
+        decision = findings.decision
         plugins = replays.surveyor.profile.plugins
         dispensable = {plugin.name for plugin in plugins if CAPACITY not in plugin.provides}
-        broken = dict.fromkeys([*self._lacking, *(error.plugin for error in errors)])
-        if made.reason == WRITE_FAILED.reason or not dispensable.issuperset(broken):
+        broken = dict.fromkeys([*self._plugins_lacking_objects, *(error.plugin for error in errors)])
+        if decision.reason == WRITE_FAILED.reason or not dispensable.issuperset(broken):
             return
-        first: list[Change] = [*map(WithoutPlugin, broken)]
-        if made.until is not None and made.error is None:
-            first.append(WaitUntil(made.until))
+        prerequisites: list[Change] = [*map(WithoutPlugin, broken)]
+        if decision.until is not None and decision.error is None:
+            prerequisites.append(WaitUntil(decision.until))
         question = self._question
         recorded = {} if self._changes else question.recorded
         # Runs that end can lift a rejection for capacity, but nothing is known to lift the others.
-        refused = {pod: no.reject.retry_at for pod, no in recorded.items() if no.plugin in dispensable}
-        situation = replace(found.situation, refused=refused).after(*first)
-        allocations = (*question.allocations, *found.first)
-        backlog = found.backlog.after_reload() if broken else found.backlog
-        search = HelpSearch(replays, backlog, situation, found.survey, allocations, question.ended)
+        refused = {
+            pod: rejection.reject.retry_at
+            for pod, rejection in recorded.items()
+            if rejection.plugin in dispensable
+        }
+        situation = replace(findings.situation, refused=refused).after(*prerequisites)
+        allocations = (*question.allocations, *findings.first)
+        backlog = findings.backlog.after_reload() if broken else findings.backlog
+        search = HelpSearch(replays, backlog, situation, findings.survey, allocations, question.ended)
         suggestions = yield from search.suggestions()
-        whole = (replace(one, changes=(*first, *one.changes)) for one in suggestions)
-        found.suggestions = [one for one in whole if one.changes]
-        found.complete &= search.complete
-        found.crowded |= search.crowded
-        found.new_pod_fits = search.gave_up_on_new_pods
+        combined = (
+            replace(suggestion, changes=(*prerequisites, *suggestion.changes)) for suggestion in suggestions
+        )
+        findings.suggestions = [suggestion for suggestion in combined if suggestion.changes]
+        findings.complete &= search.complete
+        findings.crowded |= search.crowded
+        findings.new_pod_fits = search.gave_up_on_new_pods
 
     # The document
 
-    def _document(self, found: _Findings) -> AnswerDocument:
+    def _document(self, findings: _Findings) -> AnswerDocument:
         """Build the document from the findings. The sentences come last, because they read the other keys."""
         question = self._question
-        made = found.decision
-        tier = {QUEUED: None, WRITE_FAILED.reason: Tier.ERROR}.get(made.reason, tier_of(made))
+        decision = findings.decision
+        tier = {QUEUED: None, WRITE_FAILED.reason: Tier.ERROR}.get(decision.reason, tier_of(decision))
         document: AnswerDocument = {
             "apiVersion": ANSWER_API_VERSION,
             "now": format_time(question.now),
             "summary": "",
             "explanation": {"sentences": [], "actions": []},
-            **decision_document(made, lambda uid: self._uid(uid) or None, tier is Tier.NEVER),
+            **decision_document(decision, lambda uid: self._uid(uid) or None, tier is Tier.NEVER),
             "phase": question.seen.phase.name.title(),
             "tier": tier.value if tier else None,
-            "plugin": made.plugin or (HOST if tier or made.until else None),
-            "error": made.error.with_place if made.error else None,
+            "plugin": decision.plugin or (HOST if tier or decision.until else None),
+            "error": decision.error.with_place if decision.error else None,
             "since": format_time(question.since) if question.since else None,
             "ahead": None if self._changes else question.ahead,
             "expectedStartSeconds": None,
-            "request": dict(sorted(found.situation.run.request.items())),
+            "request": dict(sorted(findings.situation.run.request.items())),
             "whatIf": [change.document() for change in self._assumed],
-            "help": self._help(found),
-            "missingPods": found.missing_pods,
+            "help": self._help(findings),
+            "missingPods": findings.missing_pods,
             **(RunStandings() if self._changes else question.competition).document(question.now),
-            "pods": len(found.situation.snapshot.pods),
-            "funnel": list(found.survey.funnel()),
-            "groups": found.groups,
-            "candidates": self._listed(found.candidates),
+            "pods": len(findings.situation.snapshot.pods),
+            "funnel": list(findings.survey.funnel()),
+            "groups": findings.groups,
+            "candidates": self._listed_candidates(findings.candidates),
             "history": list(self._history()),
-            "basis": self._basis(found),
+            "basis": self._basis(findings),
         }
         if question.pod_problem and not self._changes:
-            document["reason"], document["tier"] = question.pod_problem, Tier.ERROR.value
+            document["reason"] = question.pod_problem
+            document["tier"] = Tier.ERROR.value
             document["plugin"] = HOST
-        if not self._assumed and waiting_helps(document) and not found.obstacles.blocked:
+        if not self._assumed and waiting_helps(document) and not findings.obstacles.blocked:
             document["expectedStartSeconds"] = question.expected_start_seconds
         for suggestion in document["help"]["suggestions"]:
             suggestion["action"] = action_label(document, suggestion)
-        document["explanation"] = explanation(document, self._facts(found))
+        document["explanation"] = explanation(document, self._facts(findings))
         document["summary"] = summary(document["explanation"])
         document["help"]["notes"] = [
-            *self._foreign_pods(),
-            *self._missing(found),
-            *self._first(found),
+            *self._foreign_pod_notes(),
+            *self._missing_object_notes(findings),
+            *self._earlier_runs_notes(findings),
             *help_notes(document),
         ]
         return document
 
-    def _help(self, found: _Findings) -> HelpDocument:
+    def _help(self, findings: _Findings) -> HelpDocument:
         """Return the key `help`, still without its notes and the suggestions' actions."""
         reserving = {plugin.name for plugin in self._question.profile.implementing("reserve")}
         left_out = {*self._stateful, *reserving} - set(self._options.what_if.without)
         # The record of a placement has the results of all plugins.
-        all_shown = self._on_record and found.decision.outcome is Outcome.SCHEDULED
+        all_shown = self._record_applies and findings.decision.outcome is Outcome.SCHEDULED
         return {
-            "suggestions": [one.document() for one in found.suggestions],
+            "suggestions": [suggestion.document() for suggestion in findings.suggestions],
             "leftOut": [] if all_shown else sorted(left_out),
-            "complete": found.complete,
-            "queueTooLong": found.crowded,
+            "complete": findings.complete,
+            "queueTooLong": findings.crowded,
             "notes": [],
         }
 
-    def _first(self, found: _Findings) -> Iterator[str]:
+    def _earlier_runs_notes(self, findings: _Findings) -> Iterator[str]:
         """Yield a note about the Runs that would start before this one in a what-if, if there are any."""
-        if found.first:
-            others = f" and {counted(len(found.first) - 1, 'other Run')}" if found.first[1:] else ""
-            yield f"{found.first[0].run_name}{others} would start before it"
+        if findings.first:
+            others = f" and {counted(len(findings.first) - 1, 'other Run')}" if findings.first[1:] else ""
+            yield f"{findings.first[0].run_name}{others} would start before it"
 
-    def _foreign_pods(self) -> Iterator[str]:
+    def _foreign_pod_notes(self) -> Iterator[str]:
         """Return a note for each added Pod that copies a Pod of another Runtime than the Run's.
 
         This is no error, because a whole plan may add Pods to any Runtime.
@@ -443,37 +478,38 @@ class Answer(Sliced[AnswerDocument]):
         models = dict.fromkeys(change.like for change in self._assumed if isinstance(change, AddPod))
         return filter(None, map(self._question.runtime_mismatch, models))
 
-    def _facts(self, found: _Findings) -> Facts:
+    def _facts(self, findings: _Findings) -> Facts:
         """Return what the sentences need besides the document."""
         question = self._question
-        runtime = found.situation.run.runtime
-        pods = found.situation.snapshot.pods
+        runtime = findings.situation.run.runtime
+        pods = findings.situation.snapshot.pods
         staying = (pod for pod in pods.values() if pod.unavailable is not Unavailability.TERMINATING)
         replicas = sum(pod.name not in question.ended and not is_retired(pod.labels) for pod in staying)
-        changes = (change for suggestion in found.suggestions for change in suggestion.changes)
+        changes = (change for suggestion in findings.suggestions for change in suggestion.changes)
         targets = next((change.selectors for change in changes if isinstance(change, StartTargets)), ())
-        if found.decision.outcome is not Outcome.WAITING or found.outdated:
+        if findings.decision.outcome is not Outcome.WAITING or findings.outdated:
+            deleted_seconds = None if self._changes else seconds_since_deletion(question.seen, question.now)
             return Facts(
                 replicas,
                 stale_heartbeats=question.stale_heartbeats,
-                outdated=found.outdated,
+                outdated=findings.outdated,
                 missing_targets=targets,
-                deleted_seconds=None
-                if self._changes
-                else seconds_since_deletion(question.seen, question.now),
+                deleted_seconds=deleted_seconds,
             )
-        rejecting = next((one for one in question.profile.plugins if one.name == found.decision.plugin), None)
+        rejecting = next(
+            (plugin for plugin in question.profile.plugins if plugin.name == findings.decision.plugin), None
+        )
         admit = rejecting.hooks.get("admit") if rejecting else None
-        never = tier_of(found.decision) is Tier.NEVER
+        never = tier_of(findings.decision) is Tier.NEVER
         return Facts(
             replicas,
-            None if pods else similar_object(runtime, question.runtimes),
-            watched_cause(rejecting, found.survey.watch_reads) if rejecting else None,
-            admit is not None and "usage" in admit.names,
-            found.new_pod_fits,
+            similar_runtime=None if pods else similar_object(runtime, question.runtimes),
+            watched=watched_cause(rejecting, findings.survey.watch_reads) if rejecting else None,
+            limits_usage=admit is not None and "usage" in admit.names,
+            new_pod_fits=findings.new_pod_fits,
             limits_tenants=rejecting is not None and rejecting.group_label is not None,
-            larger_runtimes=question.larger_runtimes(found.situation.run) if never else None,
-            obstacles=found.obstacles,
+            larger_runtimes=question.larger_runtimes(findings.situation.run) if never else None,
+            obstacles=findings.obstacles,
             deleted_uids={name: self._uid(uid) for name, uid in question.deleted_uids.items()},
             stale_heartbeats=question.stale_heartbeats,
             missing_targets=targets,
@@ -481,12 +517,12 @@ class Answer(Sliced[AnswerDocument]):
             advertised=frozenset().union(*{pod.capacity for pod in pods.values()}),
         )
 
-    def _missing(self, found: _Findings) -> Iterator[str]:
+    def _missing_object_notes(self, findings: _Findings) -> Iterator[str]:
         """Yield notes about a Runtime without Pods, and about affinity targets that do not exist."""
-        run = found.situation.run
-        snapshot = found.situation.snapshot
+        run = findings.situation.run
+        snapshot = findings.situation.snapshot
         runtimes = self._question.runtimes
-        if found.decision.outcome is not Outcome.WAITING:
+        if findings.decision.outcome is not Outcome.WAITING:
             return
         if runtimes and not snapshot.pods:
             yield f"no Pod has the Runtime {run.runtime}{object_hint(run.runtime, sorted(runtimes))}"
@@ -494,10 +530,12 @@ class Answer(Sliced[AnswerDocument]):
             if not snapshot.targets.matching(selector) and not run.labels.satisfies(selector):
                 yield f"no active Run matches {selector_text(selector)}: start one, or check the labels"
 
-    def _listed(self, candidates: list[SurveyedCandidateDocument]) -> list[SurveyedCandidateDocument]:
+    def _listed_candidates(
+        self, candidates: list[SurveyedCandidateDocument]
+    ) -> list[SurveyedCandidateDocument]:
         """Return the candidates that the options ask for: one Pod, all Pods, or the best ones."""
         if self._options.pod is not None:
-            return [one for one in candidates if one["pod"] == self._options.pod]
+            return [candidate for candidate in candidates if candidate["pod"] == self._options.pod]
         return candidates if self._options.all_pods else candidates[:MOST_CANDIDATES]
 
     def _history(self) -> Iterator[PastDecisionDocument]:
@@ -516,37 +554,36 @@ class Answer(Sliced[AnswerDocument]):
                 "seconds": max(round((until - at).total_seconds(), 3), 0.0) if until else None,
             }
 
-    def _basis(self, found: _Findings) -> BasisDocument:
+    def _basis(self, findings: _Findings) -> BasisDocument:
         question = self._question
         return {
             "source": question.source.value,
-            "at": format_time(found.situation.snapshot.now),
+            "at": format_time(findings.situation.snapshot.now),
             "profile": question.profile.name,
             "plugins": [plugin_document(plugin) for plugin in question.profile.plugins],
-            "notes": list(self._basis_notes(found)),
+            "notes": list(self._basis_notes(findings)),
         }
 
-    def _basis_notes(self, found: _Findings) -> Iterator[str]:
+    def _basis_notes(self, findings: _Findings) -> Iterator[str]:
         """Yield notes about what the answer cannot show, and about failed writes and missing permissions."""
         question = self._question
-        made = self._question.decision
-        if made.outcome is Outcome.SCHEDULED and made.snapshot is None:
+        decision = self._question.decision
+        if decision.outcome is Outcome.SCHEDULED and decision.snapshot is None:
             why = "its record is no longer kept" if question.tried else "placed before this scheduler began"
-            shown = ": the Pods are shown as they are now, without this Run" if found.candidates else ""
+            shown = ": the Pods are shown as they are now, without this Run" if findings.candidates else ""
             yield (why if question.source is BasisSource.HOST else "placed before this plan") + shown
-        elif made.outcome is Outcome.SCHEDULED and made.profile is not question.profile:
+        elif decision.outcome is Outcome.SCHEDULED and decision.profile is not question.profile:
             yield "placed before the configuration was reloaded: filters and scores are the present ones"
-        if made.outcome is Outcome.SCHEDULED and (
-            failing := found.situation.without - self._situation.without - set(self._lacking)
-        ):
+        failing = findings.situation.without - self._situation.without - set(self._plugins_lacking_objects)
+        if failing and decision.outcome is Outcome.SCHEDULED:
             yield f"not shown, because of an error in this explanation: {', '.join(sorted(failing))}"
-        if found.candidates:
+        if findings.candidates:
             for missing in self._watched.all_missing:
-                if missing.plugin != made.plugin or missing is not self._watched.missing:
+                if missing.plugin != decision.plugin or missing is not self._watched.missing:
                     yield f"one plugin was not asked, because the scheduler waits for {missing.completion}"
-        if question.write_failure and made.reason != WRITE_FAILED.reason:
+        if question.write_failure and decision.reason != WRITE_FAILED.reason:
             yield f"the last write of its status failed: {question.write_failure}"
-        if found.situation.run.workspace and found.situation.snapshot.workspaces_forbidden:
+        if findings.situation.run.workspace and findings.situation.snapshot.workspaces_forbidden:
             yield "an operator must let the scheduler list and watch persistentworkspaces"
         if self._situation.run.affinity is DISCARDED_AFFINITY:
             yield "no plugin was asked: an affinity this large is kept only while the Run is Pending"

@@ -31,15 +31,17 @@ def waiting_helps(answer: AnswerDocument) -> bool:
     """Return whether the Run is expected to start although nobody changes anything."""
     if answer["outcome"] not in WAITS or answer["tier"] in (Tier.NEVER, Tier.ERROR):
         return False
-    found = answer["help"]
-    if answer["reason"] == QUEUED or answer["plugin"] in found["leftOut"] or waiting_suggestion(answer):
+    search = answer["help"]
+    if answer["reason"] == QUEUED or answer["plugin"] in search["leftOut"] or waiting_suggestion(answer):
         return True
-    return bool(found["queueTooLong"] and (lacks_capacity(answer) or answer["limit"]))
+    return bool(search["queueTooLong"] and (lacks_capacity(answer) or answer["limit"]))
 
 
 def waiting_suggestion(answer: AnswerDocument) -> SuggestionDocument | None:
     """Return the best suggestion that needs nothing but waiting, or None if there is none."""
-    return next((one for one in answer["help"]["suggestions"] if one["jobs"] == [Job.WAIT]), None)
+    return next(
+        (suggestion for suggestion in answer["help"]["suggestions"] if suggestion["jobs"] == [Job.WAIT]), None
+    )
 
 
 def lacks_capacity(answer: AnswerDocument) -> bool:
@@ -82,13 +84,13 @@ def amounts_text(amounts: Mapping[str, int]) -> str:
 
 def age_seconds(answer: AnswerDocument) -> float:
     """Return the seconds since the document's `since`, or 0 if it has none."""
-    return _seconds(answer["since"] or answer["now"], answer["now"])
+    return _seconds_between(answer["since"] or answer["now"], answer["now"])
 
 
 def time_until(answer: AnswerDocument, time: str) -> str:
     """Return the duration from the document's `now` until `time`, as text. It is never negative."""
-    return format_duration(_seconds(answer["now"], time))
+    return format_duration(_seconds_between(answer["now"], time))
 
 
-def _seconds(start: str, end: str) -> float:
+def _seconds_between(start: str, end: str) -> float:
     return max((datetime.fromisoformat(end) - datetime.fromisoformat(start)).total_seconds(), 0)

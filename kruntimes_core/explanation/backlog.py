@@ -54,7 +54,7 @@ class Standing:
 
     def pod_held_for(self, run: Run) -> str | None:
         """Return the name of the Pod that is held for a Run, or None if the Run has no hold."""
-        return next((one.hold.pod.name for one in self.holds if one.hold.run.uid == run.uid), None)
+        return next((held.hold.pod.name for held in self.holds if held.hold.run.uid == run.uid), None)
 
 
 def waiters_of(
@@ -68,10 +68,10 @@ def waiters_of(
     meanwhile still counts as waiting, as it does in a snapshot of that time.
     holds: whether a plugin makes holds.
     """
-    found = []
+    waiters = []
     clock = EngineClock(now)
     cause_of = cache(attrgetter("cause"))
-    shared: dict[tuple[Hashable, ...], tuple[Hashable, ...]] = {}
+    interned: dict[tuple[Hashable, ...], tuple[Hashable, ...]] = {}
     for number, member in enumerate(members):
         if not number % RUNS_A_STEP:
             yield
@@ -90,14 +90,15 @@ def waiters_of(
             # Two `prefilter` states that are equal now can differ after the affinity targets change,
             # unless they were made from the same arguments.
             made_from = id(state) if any(state.reads_by_plugin) else 0
-            alike = id(bucket), made_from, (seen.run.longest_stay, seen.run.function) if holds else None
-            alike = shared.setdefault(alike, alike)  # Fewer objects make garbage collection quicker.
+            hold_inputs = (seen.run.longest_stay, seen.run.function) if holds else None
+            alike = id(bucket), made_from, hold_inputs
+            alike = interned.setdefault(alike, alike)  # Fewer objects make garbage collection quicker.
         due = None if member.until is None or failing else clock.wall_at(member.until)
         # A Run that has no queue key yet sorts after all Runs that have one.
         order = (2, entry.arrival) if entry.stage is Stage.AWAITING_QUEUE_KEY else entry.order
         level = entry.level_at_arrival if member.until is None else None
-        found.append(Waiter(order, entry.arrival, seen.run, alike, cause.plugin, due, failing, level))
-    return found
+        waiters.append(Waiter(order, entry.arrival, seen.run, alike, cause.plugin, due, failing, level))
+    return waiters
 
 
 Line = list[tuple[int, Waiter]]
@@ -126,25 +127,29 @@ class Backlog:
 
         again: the Run is deleted and created again, so it goes to the end of the queue.
         """
-        place = maxsize
+        position = maxsize
         waiter = Waiter((3,), maxsize, run, (None,))
         if self.own is not None and not again:
-            place, was = self.own
-            waiter = was._replace(run=run, blocked_by=None, due=None, failing=False)
-        holds = [one for one in self.standing.holds if one.hold.run.uid != run.uid or one.hold.run == run]
+            position, original = self.own
+            waiter = original._replace(run=run, blocked_by=None, due=None, failing=False)
+        holds = [held for held in self.standing.holds if held.hold.run.uid != run.uid or held.hold.run == run]
         standing = replace(self.standing, holds=tuple(holds))
-        return Backlog([*self.lines, [(place, waiter)]], self.own, _least(self.least, run), standing)
+        return Backlog(
+            [*self.lines, [(position, waiter)]], self.own, _smallest_amounts(self.least, run), standing
+        )
 
     def after_reload(self) -> Backlog:
         """Return the backlog as a reload of the configuration leaves it: without holds and charges."""
-        groups = {name: GroupRecord(0.0, used=one.used) for name, one in self.standing.shares.groups.items()}
+        groups = {
+            name: GroupRecord(0.0, used=group.used) for name, group in self.standing.shares.groups.items()
+        }
         return replace(self, standing=Standing(shares=SharesRecord(groups=groups)))
 
     def holds_against(self, run: Run, group: str | None, again: bool = False) -> tuple[Hold, ...]:
         """Return the holds of other Runs that `run` must respect. For `again`, see `including`."""
         own = self.own[1] if self.own is not None and not again else None
-        others = (one for one in self.standing.holds if one.hold.run.uid != run.uid)
-        return tuple(one.hold for one in others if own is None or one.binds(group, own.order))
+        others = (held for held in self.standing.holds if held.hold.run.uid != run.uid)
+        return tuple(held.hold for held in others if own is None or held.binds(group, own.order))
 
 
 def backlog_of(
@@ -158,34 +163,36 @@ def backlog_of(
     heap: list[tuple[Any, ...]] = []
     own_due = None
     if own:
-        for one in waiters:
-            if one.run.uid == own:
-                own_due = one.due
+        for waiter in waiters:
+            if waiter.run.uid == own:
+                own_due = waiter.due
             yield
-    for number, one in enumerate(waiters):
-        if one.run.uid == own or one.blocked_by not in unasked:
+    for index, waiter in enumerate(waiters):
+        if waiter.run.uid == own or waiter.blocked_by not in unasked:
             # A Run in backoff competes only after a change that lets time pass. By then it has had its try
             # before the Run of the question, unless that Run's own backoff ends earlier.
-            early = one.due is not None and (own_due is None or one.due < own_due)
-            heapq.heappush(heap, (0, one.due, one.order, number) if early else (1, one.order, number))
+            if waiter.due is not None and (own_due is None or waiter.due < own_due):
+                heapq.heappush(heap, (0, waiter.due, waiter.order, index))
+            else:
+                heapq.heappush(heap, (1, waiter.order, index))
         yield
     lines: dict[Hashable, Line] = {}
-    asked = None
+    own_entry = None
     least = None
-    for place in range(len(heap)):
+    for position in range(len(heap)):
         waiter = waiters[heapq.heappop(heap)[-1]]
         if waiter.run.uid == own:
-            asked = place, waiter
+            own_entry = position, waiter
         else:
-            lines.setdefault(waiter.alike, []).append((place, waiter))
-            least = _least(least, waiter.run)
+            lines.setdefault(waiter.alike, []).append((position, waiter))
+            least = _smallest_amounts(least, waiter.run)
         yield
-    return Backlog(list(lines.values()), asked, least, standing)
+    return Backlog(list(lines.values()), own_entry, least, standing)
 
 
-def _least(amounts: Mapping[str, int] | None, run: Run) -> Mapping[str, int]:
+def _smallest_amounts(amounts: Mapping[str, int] | None, run: Run) -> Mapping[str, int]:
     """Return `Backlog.least` after one more Run is added. `amounts` is None for the first Run."""
-    asked = run.request
+    request = run.request
     if amounts is None:
-        return asked
-    return {name: min(amount, asked[name]) for name, amount in amounts.items() if name in asked}
+        return request
+    return {name: min(amount, request[name]) for name, amount in amounts.items() if name in request}

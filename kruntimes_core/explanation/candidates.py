@@ -32,19 +32,20 @@ def surveyed_candidates(survey: Survey, chosen: str | None) -> Pausing[list[Surv
     """
     candidates: list[SurveyedCandidateDocument] = []
     for pod in survey.results:
-        made = candidate_document(
+        document = candidate_document(
             pod, chosen, survey.rejected.get(pod), survey.scores.get(pod), survey.scoring
         )
-        candidates.append({**made, "filters": [_filter(survey, pod, one.name) for one in survey.steps]})
+        filters = [_filter_document(survey, pod, step.name) for step in survey.steps]
+        candidates.append({**document, "filters": filters})
         yield
-    places = {plugin.name: place for place, plugin in enumerate(survey.steps)}
+    step_indexes = {plugin.name: index for index, plugin in enumerate(survey.steps)}
 
-    def rank(one: CandidateDocument) -> tuple[int, ...]:
+    def rank(candidate: CandidateDocument) -> tuple[int, ...]:
         return (
-            one["pod"] != chosen,
-            bool(one["reason"]),
-            -(one["total"] or 0),
-            -places.get(one["plugin"] or "", len(places)),
+            candidate["pod"] != chosen,
+            bool(candidate["reason"]),
+            -(candidate["total"] or 0),
+            -step_indexes.get(candidate["plugin"] or "", len(step_indexes)),
         )
 
     return sorted(candidates, key=rank)
@@ -69,7 +70,7 @@ def with_errors(survey: Survey, chosen: str | None, errors: Sequence[PluginError
     return survey
 
 
-def _filter(survey: Survey, pod: str, plugin: str) -> FilterDocument:
+def _filter_document(survey: Survey, pod: str, plugin: str) -> FilterDocument:
     result = survey.results[pod].get(plugin)
     if isinstance(result, PluginError):
         return {"plugin": plugin, "verdict": "failed", "reason": PLUGIN_ERROR, "detail": result.problem}
@@ -102,16 +103,16 @@ def alike(candidates: Iterable[CandidateDocument]) -> list[list[CandidateDocumen
 def _alike_in_steps(candidates: Iterable[CandidateDocument]) -> Pausing[list[list[CandidateDocument]]]:
     groups: dict[object, list[CandidateDocument]] = {}
     for candidate in candidates:
-        groups.setdefault(_what_was_said(candidate), []).append(candidate)
+        groups.setdefault(_results_key(candidate), []).append(candidate)
         yield
     return list(groups.values())
 
 
-def _what_was_said(candidate: CandidateDocument) -> object:
+def _results_key(candidate: CandidateDocument) -> object:
     """Return a key that is equal for Pods with equal results, ignoring the numbers in a rejection."""
     if candidate["reason"]:
         return candidate["plugin"], candidate["reason"], tuple(_NUMBER.split(candidate["detail"] or ""))
-    return candidate["verdict"], candidate["total"], _why([candidate])
+    return candidate["verdict"], candidate["total"], _results_text([candidate])
 
 
 def group_of(group: Sequence[CandidateDocument]) -> PodGroupDocument:
@@ -121,27 +122,31 @@ def group_of(group: Sequence[CandidateDocument]) -> PodGroupDocument:
         "pods": [candidate["pod"] for candidate in group[:_NAMED_PODS]],
         "verdict": group[0]["verdict"],
         "total": group[0]["total"],
-        "text": _why(group),
+        "text": _results_text(group),
     }
 
 
-def _why(group: Sequence[CandidateDocument]) -> str:
+def _results_text(group: Sequence[CandidateDocument]) -> str:
     """Return the scores or the rejection that a group of Pods shares, in words."""
     first = group[0]
     if not first["reason"]:
-        return "; ".join(_score(plugin, score) for plugin, score in first["scores"].items())
+        return "; ".join(_score_text(plugin, score) for plugin, score in first["scores"].items())
     detail = _with_ranges([candidate["detail"] or "" for candidate in group]) if first["detail"] else ""
     return f"{first['plugin'] or HOST}: {first['reason']}" + (f" ({detail})" if detail else "")
 
 
 def _with_ranges(details: Sequence[str]) -> str:
     """Merge details that differ only in their numbers; a number that differs becomes `least..most`."""
-    figures = zip(*(_NUMBER.findall(detail) for detail in set(details)), strict=True)
-    ranges = (sorted(set(each), key=Fraction) for each in figures)
-    return _NUMBER.sub(lambda _: "..".join(dict.fromkeys((each := next(ranges))[:1] + each[-1:])), details[0])
+    columns = zip(*(_NUMBER.findall(detail) for detail in set(details)), strict=True)
+
+    def next_range(_: re.Match[str]) -> str:
+        numbers = sorted(set(next(columns)), key=Fraction)
+        return numbers[0] if len(numbers) == 1 else f"{numbers[0]}..{numbers[-1]}"
+
+    return _NUMBER.sub(next_range, details[0])
 
 
-def _score(plugin: str, score: ScoreDocument) -> str:
+def _score_text(plugin: str, score: ScoreDocument) -> str:
     """Return `plugin normalized*weight (raw)`, without the raw score if it equals the normalized one."""
     normalized = str(score["normalized"])
     raw = score["raw"]

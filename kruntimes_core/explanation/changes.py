@@ -116,7 +116,8 @@ def carried(snapshot: Snapshot, allocation: Allocation, sign: int) -> Snapshot:
     The Pods of `snapshot` must be `detached`.
     """
     pods = snapshot.pods
-    if (pod := pods.get(allocation.pod_name)) is not None and allocation.is_on(pod):
+    pod = pods.get(allocation.pod_name)
+    if pod is not None and allocation.is_on(pod):
         on_pod = PodAllocations(pod.usage, pod.targets, stays_on(pod)).changed_by(allocation, sign)
         pods = pods.replacing(pod.name, carrying(pod, on_pod))
     usage = snapshot.usage.changed_by(allocation.labels, allocation.request, sign)
@@ -193,7 +194,7 @@ class IdlePod(EndRuns):
     @property
     def text(self) -> str:
         """See `Change`."""
-        kept = ", ".join(one.run_name for one in self.keep)
+        kept = ", ".join(allocation.run_name for allocation in self.keep)
         return self._text(f"on {self.pod} other than {kept}" if kept else f"on {self.pod}")
 
     def document(self) -> IdlePodDocument:
@@ -202,7 +203,7 @@ class IdlePod(EndRuns):
             "kind": "IdlePod",
             **self._common_keys(),
             "pod": self.pod,
-            "keep": [one.run_name for one in self.keep],
+            "keep": [allocation.run_name for allocation in self.keep],
             "later": self.later,
         }
 
@@ -255,11 +256,9 @@ class EndTargets(Change):
         """See `Change`."""
         first = f"the Run {self.ending[0].run_name}"
         others = len(self.ending) - 1
-        return (
-            f"{first} and {counted(others, 'other target')} of its affinity end"
-            if others
-            else f"{first} ends"
-        )
+        if others:
+            return f"{first} and {counted(others, 'other target')} of its affinity end"
+        return f"{first} ends"
 
     def document(self) -> EndTargetsDocument:
         """See `Change`."""
@@ -325,7 +324,7 @@ class StartTargets(Change):
             "kind": "StartTargets",
             **self._common_keys(),
             "pod": self.pod,
-            "labels": [dict(sorted(one.items())) for one in self.labels],
+            "labels": [dict(sorted(labels.items())) for labels in self.labels],
         }
 
 
@@ -339,10 +338,13 @@ def labels_for(selector: LabelSelector) -> LabelSet:
     """Return the fewest labels that match a selector. If no labels can match it, the result does not."""
     labels: dict[str, str] = {}
     requirements = selector.requirements
-    for key in {one.key for one in requirements if one.operator in (Operator.IN, Operator.EXISTS)}:
-        of_key = [one for one in requirements if one.key == key]
-        allowed = [one.values for one in of_key if one.operator is Operator.IN] or [frozenset({"", "true"})]
-        refused = [one.values for one in of_key if one.operator is Operator.NOT_IN]
+    need_label = (Operator.IN, Operator.EXISTS)
+    for key in {requirement.key for requirement in requirements if requirement.operator in need_label}:
+        of_key = [requirement for requirement in requirements if requirement.key == key]
+        allowed = [requirement.values for requirement in of_key if requirement.operator is Operator.IN]
+        if not allowed:
+            allowed = [frozenset({"", "true"})]
+        refused = [requirement.values for requirement in of_key if requirement.operator is Operator.NOT_IN]
         labels[key] = min(allowed[0].intersection(*allowed).difference(*refused), default="")
     return LabelSet(labels)
 
@@ -563,7 +565,10 @@ class ReplacePod(AddPod):
 
 def new_pod_names(runtime: str, taken: Container[str]) -> Iterator[str]:
     """Yield the names for new Pods in order: each `RUNTIME-new-N` that is not in `taken`."""
-    return (name for number in count(1) if (name := f"{runtime}-new-{number}") not in taken)
+    for number in count(1):
+        name = f"{runtime}-new-{number}"
+        if name not in taken:
+            yield name
 
 
 # An operator

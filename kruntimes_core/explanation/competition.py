@@ -37,8 +37,8 @@ from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.snapshot import named_workspace
 from kruntimes_core.model.times import format_time
 
-_TOLD_HOLDS = 5
-_TENANTS_A_STEP = 20
+_MOST_HOLDS_SHOWN = 5
+_TENANTS_PER_STEP = 20
 _NO_STANDING = "Tenants get free capacity by what they have used, not in order of arrival"
 _STANDINGS: Mapping[str | None, str] = {
     "ahead": "It has had more than its share, so tenants that have had less go first",
@@ -66,7 +66,7 @@ class _Share(NamedTuple):
         ] or ["nothing"]
 
 
-class _Limited(NamedTuple):
+class _LimitedRuns(NamedTuple):
     """Runs that `admit` rejects with the same message. These tuples sort by the age of the oldest Run."""
 
     since: datetime
@@ -83,14 +83,14 @@ class Standings:
 
     holds: Sequence[Hold] = ()
     shares: Sequence[_Share] = ()
-    limited: Sequence[_Limited] = ()
+    limited: Sequence[_LimitedRuns] = ()
     passable: frozenset[tuple[str, str]] = frozenset()
     """The namespace and Pod of each hold whose `start` is no promise, because a waiting Run may pass it."""
 
     def document(self, now: datetime) -> StandingsDocument:
         """Return the keys `holds`, `shares` and `limits` of the queue document."""
-        holds = sorted(self.holds, key=lambda one: (one.run.namespace, one.run.runtime, one.pod.name))
-        shares = sorted(self.shares, key=lambda one: (one.tenant[:2], -one.share, one.tenant[2]))
+        holds = sorted(self.holds, key=lambda hold: (hold.run.namespace, hold.run.runtime, hold.pod.name))
+        shares = sorted(self.shares, key=lambda share: (share.tenant[:2], -share.share, share.tenant[2]))
         return {
             "holds": [_hold_document(hold, _pod_key(hold) in self.passable, now) for hold in holds],
             "shares": [_share_document(share) for share in shares],
@@ -116,15 +116,15 @@ class RunStandings:
 
         The Run's own hold comes first, then the holds that keep it off a Pod.
         """
-        found = self.standings.document(now)
+        document = self.standings.document(now)
         own = {hold.pod.name for hold in self.standings.holds if hold.run.uid == self.uid}
         holds: list[RunHoldDocument] = [
-            {**hold, "bars": hold["pod"] in self.barred} for hold in found["holds"]
+            {**hold, "bars": hold["pod"] in self.barred} for hold in document["holds"]
         ]
         return {
             "holds": sorted(holds, key=lambda hold: (hold["pod"] not in own, not hold["bars"])),
-            "share": next(iter(found["shares"]), None),
-            "limit": next(iter(found["limits"]), None),
+            "share": next(iter(document["shares"]), None),
+            "limit": next(iter(document["limits"]), None),
         }
 
 
@@ -163,12 +163,17 @@ class Competition:
         limited = []
         for bucket in list(self._queue.index.buckets()):
             if bucket.size and wanted(bucket.key.namespace, bucket.key.runtime):
-                limited += _limited(bucket)
+                limited += _limited_runs(bucket)
             yield
-        for one in [one for one in self._queue.groups if wanted(one.namespace, one.runtime)]:
-            groups = list(one.groups.values())
-            for start in range(0, len(groups), _TENANTS_A_STEP):
-                shares += self._shares(one, groups[start : start + _TENANTS_A_STEP])
+        selected = [
+            runtime_shares
+            for runtime_shares in self._queue.groups
+            if wanted(runtime_shares.namespace, runtime_shares.runtime)
+        ]
+        for runtime_shares in selected:
+            groups = list(runtime_shares.groups.values())
+            for start in range(0, len(groups), _TENANTS_PER_STEP):
+                shares += self._shares(runtime_shares, groups[start : start + _TENANTS_PER_STEP])
                 yield
         return Standings(holds, shares, limited, passable)
 
@@ -181,8 +186,10 @@ class Competition:
         runtime = self._queue.groups.of_runtime(run.namespace, run.runtime)
         group = runtime.groups.get(name or "") if runtime is not None else None
         shares = self._shares(runtime, [group]) if runtime is not None and group is not None else ()
-        holds = [*view.others, *([view.own] if view.own else [])]
-        limited = _limited(bucket) if bucket is not None else []
+        holds = list(view.others)
+        if view.own:
+            holds.append(view.own)
+        limited = _limited_runs(bucket) if bucket is not None else []
         barred = view.barred(self._engine.cache.snapshot(run.namespace, run.runtime, self._engine.now.wall))
         standings = Standings(holds, shares, limited, finished(self._passable(holds)))
         return RunStandings(standings, run.uid, frozenset(barred))
@@ -244,17 +251,17 @@ def competition_sentences(answer: AnswerDocument) -> Iterator[tuple[str, str]]:
     if limit := answer["limit"]:
         yield "Limit", f"{limit['plugin']} does not admit the Run ({limit['detail'] or limit['reason']})"
     holds = answer["holds"]
-    for hold in holds[:_TOLD_HOLDS]:
+    for hold in holds[:_MOST_HOLDS_SHOWN]:
         bars = f". This Run could delay {hold['run']}, so it does not go there" if hold["bars"] else ""
         yield "Hold", hold["text"] + bars
-    if len(holds) > _TOLD_HOLDS:
-        yield "Hold", f"capacity is held on {counted(len(holds) - _TOLD_HOLDS, 'other Pod')}"
+    if len(holds) > _MOST_HOLDS_SHOWN:
+        yield "Hold", f"capacity is held on {counted(len(holds) - _MOST_HOLDS_SHOWN, 'other Pod')}"
     if share := answer["share"]:
         tenant = f"its tenant {share['tenant']}"
-        who = tenant if share["tenant"] else f"its tenant, the Runs without the label {share['label']},"
+        subject = tenant if share["tenant"] else f"its tenant, the Runs without the label {share['label']},"
         uses = f"{share['share']:.0%} of the Runtime" + (f" ({share['uses']})" if share["used"] else "")
-        has = f"{who} uses {uses} and has {counted(share['waiting'], 'waiting Run')}"
-        yield "Share", f"{has}. {_STANDINGS.get(share['standing'], _NO_STANDING)}"
+        sentence = f"{subject} uses {uses} and has {counted(share['waiting'], 'waiting Run')}"
+        yield "Share", f"{sentence}. {_STANDINGS.get(share['standing'], _NO_STANDING)}"
 
 
 def tenant_text(tenant: str | None) -> str:
@@ -262,7 +269,7 @@ def tenant_text(tenant: str | None) -> str:
     return tenant or "<none>"
 
 
-def _limited(bucket: Bucket) -> list[_Limited]:
+def _limited_runs(bucket: Bucket) -> list[_LimitedRuns]:
     """Return one entry for the bucket's Runs if `admit` rejects them, and otherwise an empty list."""
     waiting = bucket.key.blocked_by
     oldest = bucket.heap[0]
@@ -270,7 +277,7 @@ def _limited(bucket: Bucket) -> list[_Limited]:
         return []
     tenant = (*waiting.key.runtime_key, waiting.group)
     name = oldest.entry.run.name
-    return [_Limited(oldest.since, oldest.arrival, name, tenant, waiting.message, bucket.size)]
+    return [_LimitedRuns(oldest.since, oldest.arrival, name, tenant, waiting.message, bucket.size)]
 
 
 def _pod_key(hold: Hold) -> tuple[str, str]:
@@ -317,20 +324,26 @@ def _share_document(share: _Share) -> ShareDocument:
     }
 
 
-def _limit_documents(limited: Iterable[_Limited]) -> list[LimitDocument]:
+def _limit_documents(limited: Iterable[_LimitedRuns]) -> list[LimitDocument]:
     """Return one document for each tenant, plugin and reason, beginning with the oldest Run's.
 
     Each document has the figures of its oldest Run.
     """
-    alike: dict[tuple[_Tenant, str | None, str], list[_Limited]] = {}
-    for one in sorted(limited, key=lambda one: one[:2]):
-        alike.setdefault((one.tenant, one.message.plugin, one.message.reason), []).append(one)
-    return [_limit_document(each[0], sum(one.runs for one in each)) for each in alike.values()]
+    alike: dict[tuple[_Tenant, str | None, str], list[_LimitedRuns]] = {}
+    for entry in sorted(limited, key=lambda entry: (entry.since, entry.arrival)):
+        alike.setdefault((entry.tenant, entry.message.plugin, entry.message.reason), []).append(entry)
+    return [_limit_document(entries[0], sum(entry.runs for entry in entries)) for entries in alike.values()]
 
 
-def _limit_document(first: _Limited, runs: int) -> LimitDocument:
-    (namespace, runtime, tenant), message = first.tenant, first.message
-    whose = "" if tenant is None else f" of the tenant {tenant}" if tenant else " without a tenant"
+def _limit_document(first: _LimitedRuns, runs: int) -> LimitDocument:
+    namespace, runtime, tenant = first.tenant
+    message = first.message
+    if tenant is None:
+        whose = ""
+    elif tenant:
+        whose = f" of the tenant {tenant}"
+    else:
+        whose = " without a tenant"
     detail = f" ({message.limit})" if message.limit else ""
     return {
         "namespace": namespace,

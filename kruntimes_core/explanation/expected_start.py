@@ -17,12 +17,12 @@ from kruntimes_core.engine.pending_runs import QueuePlace
 FEWEST_PLACEMENTS = 5
 
 
-def expected_start(place: QueuePlace | None) -> float | None:
+def expected_start(position: QueuePlace | None) -> float | None:
     """Return in how many seconds a Run will probably start, or None if too little is known."""
     # In a plan no time passes, so its placements say nothing about a pace.
-    if place is None or place.passed or place.placements < FEWEST_PLACEMENTS or not place.ticks:
+    if position is None or position.passed or position.placements < FEWEST_PLACEMENTS or not position.ticks:
         return None
-    return round((place.ahead + 1) * place.ticks / place.placements / SECOND, 1)
+    return round((position.ahead + 1) * position.ticks / position.placements / SECOND, 1)
 
 
 def latest(starts: Iterable[float | None]) -> float | None:

@@ -56,23 +56,23 @@ class MissingPods(Sliced[MissingPodsDocument]):
     def _compute(self, instances: Profile) -> Pausing[MissingPodsDocument]:
         stateful = frozenset(stateful_plugins(instances))
         backlog = yield from backlog_of(self.waiters, self.standing, unasked_blockers(instances, stateful))
-        shared = Replays(Surveyor(instances), lambda: self.hurried)
+        replays = Replays(Surveyor(instances), lambda: self.hurried)
         waiting = yield from waiting_now(self.waiters, self.snapshot)
-        return (yield from count_missing_pods(shared, self.snapshot, stateful, backlog, waiting))
+        return (yield from count_missing_pods(replays, self.snapshot, stateful, backlog, waiting))
 
 
 def waiting_now(waiters: Sequence[Waiter], snapshot: Snapshot) -> Pausing[int]:
     """Return how many of the Runs are not in a retry delay at the time of the snapshot."""
     waiting = 0
     for start in range(0, len(waiters), RUNS_A_STEP):
-        some = waiters[start : start + RUNS_A_STEP]
-        waiting += sum([one.due is None or one.due <= snapshot.now for one in some])
+        batch = waiters[start : start + RUNS_A_STEP]
+        waiting += sum([waiter.due is None or waiter.due <= snapshot.now for waiter in batch])
         yield
     return waiting
 
 
 def count_missing_pods(
-    shared: Replays, snapshot: Snapshot, without: frozenset[str], backlog: Backlog, waiting: int
+    replays: Replays, snapshot: Snapshot, without: frozenset[str], backlog: Backlog, waiting: int
 ) -> Pausing[MissingPodsDocument]:
     """Add Pods to a replay until a new Pod places no Run, and return the document of the count.
 
@@ -82,7 +82,7 @@ def count_missing_pods(
     without: the plugins that are not called.
     waiting: how many Runs wait, including those that are not in the backlog.
     """
-    like = yield from pod_to_copy(shared.surveyor, snapshot, without, backlog)
+    like = yield from pod_to_copy(replays.surveyor, snapshot, without, backlog)
     if all_heartbeats_stale(snapshot.pods.values()):
         return {
             "namespace": snapshot.namespace,
@@ -99,21 +99,24 @@ def count_missing_pods(
     largest: dict[str, int] = {}
     if not like:
         for line in backlog.lines:
-            largest |= {name: n for name, n in line[0][1].run.request.items() if n > largest.get(name, 0)}
-    model = AddPod(like, {name: n for name, n in largest.items() if can_be_advertised(name)}).pod_for(
-        snapshot
-    )
-    replay = Replay(shared, snapshot, without, backlog)
-    complete = yield from _start_pods(replay, model, like is None)
+            _, waiter = line[0]
+            for name, amount in waiter.run.request.items():
+                if amount > largest.get(name, 0):
+                    largest[name] = amount
+    capacity = {name: amount for name, amount in largest.items() if can_be_advertised(name)}
+    model = AddPod(like, capacity).pod_for(snapshot)
+    replay = Replay(replays, snapshot, without, backlog)
+    complete = yield from _start_pods(replay, model, only_one=like is None)
     placed = replay.placed
-    holding = {plugin.name for plugin in shared.surveyor.profile.implementing("postfilter")} - without
+    holding = {plugin.name for plugin in replays.surveyor.profile.implementing("postfilter")} - without
     if like and holding and not complete:
         # With holds, each new Pod costs a plan for each class. They change the count little, so drop them.
-        replay = Replay(shared, replay.snapshot, without | holding, replay.rest())
-        yield from _start_pods(replay, model, False)
+        replay = Replay(replays, replay.snapshot, without | holding, replay.rest())
+        yield from _start_pods(replay, model, only_one=False)
         placed = placed + replay.placed
     # Runs that are placed before any new Pod is used were only waiting for their turn, so they do not count.
-    helped = [one.pod_name for one in dropwhile(lambda one: one.pod_name in snapshot.pods, placed)]
+    since_first_new_pod = dropwhile(lambda allocation: allocation.pod_name in snapshot.pods, placed)
+    helped = [allocation.pod_name for allocation in since_first_new_pod]
     pods = len(set(helped).difference(snapshot.pods))
     runs = len(helped)
     document: MissingPodsDocument = {
@@ -127,7 +130,7 @@ def count_missing_pods(
         "complete": complete,
         "text": "",
     }
-    document["text"] = _text(document)
+    document["text"] = _count_text(document)
     return document
 
 
@@ -146,16 +149,22 @@ def _start_pods(replay: Replay, model: RuntimePod, only_one: bool) -> Pausing[bo
     return True
 
 
-def _text(found: MissingPodsDocument) -> str:
+def _count_text(document: MissingPodsDocument) -> str:
     """Return the count in words, to follow the name of the Runtime."""
-    pods = found["pods"]
-    like = found["like"]
-    left = found["notHelped"]
+    pods = document["pods"]
+    like = document["like"]
+    not_helped = document["notHelped"]
     if like is None:
         return "it has no Pods, " + ("and needs at least 1" if pods else "and a Pod alone would start no Run")
-    more = f"{counted(pods, 'more Pod')} like {like} would start {counted(found['runs'], 'waiting Run')}"
-    if not found["complete"]:
+    more = f"{counted(pods, 'more Pod')} like {like} would start {counted(document['runs'], 'waiting Run')}"
+    if not document["complete"]:
         return f"{more}; this is an estimate, because the queue is very long"
     if not pods:
-        return f"adding Pods like {like} does not help the waiting Runs" if left else "it needs no more Pods"
-    return more + (f"; {counted(left, 'other Run')} would still wait for something else" if left else "")
+        return (
+            f"adding Pods like {like} does not help the waiting Runs"
+            if not_helped
+            else "it needs no more Pods"
+        )
+    return more + (
+        f"; {counted(not_helped, 'other Run')} would still wait for something else" if not_helped else ""
+    )

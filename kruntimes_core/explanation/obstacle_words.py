@@ -24,10 +24,11 @@ def during_drains(obstacles: Obstacles) -> str:
 
 def tied_cause(obstacles: Obstacles) -> str | None:
     """Return the cause of a Run that is tied to full Pods, or None for another Run."""
-    if not (pods := obstacles.tied_to):
+    pods = obstacles.tied_to
+    if not pods:
         return None
-    what = lacking_words([obstacles.lacking[pod] for pod in pods]) or "capacity"
-    return f"it is waiting for {what} on {_names(pods)}, to which its affinity or its workspace ties it"
+    resources = lacking_words([obstacles.lacking[pod] for pod in pods]) or "capacity"
+    return f"it is waiting for {resources} on {_names(pods)}, to which its affinity or its workspace ties it"
 
 
 def lacking_words(lacking: Collection[frozenset[str]]) -> str | None:
@@ -35,7 +36,7 @@ def lacking_words(lacking: Collection[frozenset[str]]) -> str | None:
 
     lacking: the resources that each Pod lacks. If the Pods have none in common, the result is `cpu or gpu`.
     """
-    if all("runs" in one for one in lacking):
+    if all("runs" in resources for resources in lacking):
         return None
     common = frozenset.intersection(*lacking)
     names = sorted(common or frozenset.union(*lacking))
@@ -56,7 +57,8 @@ def elsewhere_sentences(obstacles: Obstacles) -> Iterator[str]:
 
 def retired_sentence(obstacles: Obstacles) -> str | None:
     """Return the sentence about the Pods that the guard has retired, or None if there are none."""
-    if not (pods := obstacles.retired):
+    pods = obstacles.retired
+    if not pods:
         return None
     when = "it when its Runs have ended" if len(pods) == 1 else "each when its Runs have ended"
     return f"The guard has retired the {plural(len(pods), 'Pod')} {_names(pods)}, and will delete {when}"
@@ -64,22 +66,10 @@ def retired_sentence(obstacles: Obstacles) -> str | None:
 
 def obstacle_sentences(answer: AnswerDocument, obstacles: Obstacles) -> Iterator[str]:
     """Yield the sentences about the Runs that are in the way, and about a missing hold."""
-    if conflicts := sorted(f"{one.run_name} on {one.pod_name}" for one in obstacles.conflicts):
+    conflicts = sorted(f"{conflict.run_name} on {conflict.pod_name}" for conflict in obstacles.conflicts)
+    if conflicts:
         yield f"Its anti-affinity excludes the {plural(len(conflicts), 'Run')} {_names(conflicts)}"
-    for run, seconds in obstacles.deleted[:1]:
-        deleted = f"which was deleted {format_duration(seconds)} ago, but is kept by a finalizer"
-        yield f"It waits behind the Run {run}, {deleted}{_more_such(obstacles.deleted)}"
-    for run, pod, seconds in obstacles.unstarted[:1]:
-        placed = f"which was placed on {pod} {format_duration(seconds)} ago, but has not started"
-        yield f"It waits behind the Run {run}, {placed}{_more_such(obstacles.unstarted)}"
-    if functions := obstacles.functions:
-        they = "has no timeout and does not end by itself"
-        they = they if len(functions) == 1 else "have no timeout and do not end by themselves"
-        yield f"It waits behind the {plural(len(functions), 'function')} {_names(functions)}, which {they}"
-    if runs := obstacles.long_runs:
-        they = "is" if len(runs) == 1 else "are"
-        named = f"the long-running {plural(len(runs), 'Run')} {_names(runs)}"
-        yield f"It waits behind {named}, which {they} not expected to end soon"
+    yield from _staying_sentences(obstacles)
     if plugin := obstacles.passed_because_of:
         yield f"Later Runs keep passing it, because the plugin {plugin} orders the queue and puts them first"
     elif obstacles.queue_plugin and obstacles.later_ahead:
@@ -92,7 +82,29 @@ def obstacle_sentences(answer: AnswerDocument, obstacles: Obstacles) -> Iterator
         later = "Unless the scheduler holds a Pod for it, later" if unseen else "Later"
         yield f"{later}, smaller Runs keep passing it, because they start as soon as {what} for them"
     if missing := obstacles.missing_hold:
-        yield _no_hold(answer, missing, obstacles.staying)
+        yield _missing_hold_sentence(answer, missing, obstacles.staying)
+
+
+def _staying_sentences(obstacles: Obstacles) -> Iterator[str]:
+    """Yield a sentence for each kind of Run that is in the way and is not expected to end soon."""
+    if obstacles.deleted:
+        run, seconds = obstacles.deleted[0]
+        deleted = f"which was deleted {format_duration(seconds)} ago, but is kept by a finalizer"
+        yield f"It waits behind the Run {run}, {deleted}{_more_such(obstacles.deleted)}"
+    if obstacles.unstarted:
+        run, pod, seconds = obstacles.unstarted[0]
+        placed = f"which was placed on {pod} {format_duration(seconds)} ago, but has not started"
+        yield f"It waits behind the Run {run}, {placed}{_more_such(obstacles.unstarted)}"
+    if functions := obstacles.functions:
+        if len(functions) == 1:
+            clause = "has no timeout and does not end by itself"
+        else:
+            clause = "have no timeout and do not end by themselves"
+        yield f"It waits behind the {plural(len(functions), 'function')} {_names(functions)}, which {clause}"
+    if runs := obstacles.long_runs:
+        verb = "is" if len(runs) == 1 else "are"
+        named = f"the long-running {plural(len(runs), 'Run')} {_names(runs)}"
+        yield f"It waits behind {named}, which {verb} not expected to end soon"
 
 
 def _more_such(runs: Sized) -> str:
@@ -101,7 +113,7 @@ def _more_such(runs: Sized) -> str:
     return f", and behind {counted(others, 'more such Run')}" if others else ""
 
 
-def _no_hold(answer: AnswerDocument, missing: MissingHold, staying: bool) -> str:
+def _missing_hold_sentence(answer: AnswerDocument, missing: MissingHold, staying: bool) -> str:
     """Return the sentence that says why no Pod is held for the Run.
 
     staying: whether Runs that stay on their Pods are in its way.

@@ -42,7 +42,7 @@ _PATIENCE_SECONDS = 60
 """Being passed is normal for this long, because a lull soon lets most large Runs start."""
 _MANY_PASSING = 20
 """If so many later Runs have passed or are about to, no lull is in sight."""
-_COMMANDS = {SCALE_MARK: "scale", DRAIN_MARK: "drain"}
+_COMMAND_BY_MARK = {SCALE_MARK: "scale", DRAIN_MARK: "drain"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,17 +133,18 @@ class ObstacleSearch:
         self._situation = situation
         self._survey = survey
         self._backlog = backlog
-        self._run, self._now = situation.run, situation.snapshot.now
+        self._run = situation.run
+        self._now = situation.snapshot.now
         longest = max(situation.snapshot.durations, default=0)
         self._long_run_seconds = max(_LONG_RUN_SECONDS, 2 * longest)
-        self._found = Obstacles(holds_enabled=bool(surveyor.profile.implementing("postfilter")))
+        self._obstacles = Obstacles(holds_enabled=bool(surveyor.profile.implementing("postfilter")))
         self._allocations: Sequence[Allocation] = ()
         self._runs_on: dict[str, list[Allocation]] = {}
-        self._pods: list[RuntimePod] = []
+        self._possible_pods: list[RuntimePod] = []
         """The Pods on which the Run could start if the Runs there ended."""
-        self._refusing: list[RuntimePod] = []
+        self._refusing_pods: list[RuntimePod] = []
         """The Pods with Runs that another rule rejects. That rule may depend on those Runs."""
-        self._rejected = False
+        self._rejected_by_other_rule = False
         """Whether a rule other than capacity rejects a Pod."""
 
     def obstacles(self, started: Sequence[Allocation], first: Sequence[str] | None) -> Pausing[Obstacles]:
@@ -153,87 +154,96 @@ class ObstacleSearch:
         first: the Runs that start before this one if it only waits, as a replay found them, or else None.
         """
         self._allocations = (*self._question.allocations, *started)
-        for one in on_pods(self._allocations, self._run.namespace, self._survey.results):
-            self._runs_on.setdefault(one.pod_name, []).append(one)
+        for allocation in on_pods(self._allocations, self._run.namespace, self._survey.results):
+            self._runs_on.setdefault(allocation.pod_name, []).append(allocation)
         yield
         for name in self._survey.results:
-            self._look_at(self._situation.snapshot.pods[name])
+            self._examine_pod(self._situation.snapshot.pods[name])
             yield
-        if self._rejected:
-            self._found.elsewhere = yield from targets_elsewhere(self._situation, self._allocations)
-        earlier, later = yield from self._by_place(set(first or ()))
+        if self._rejected_by_other_rule:
+            self._obstacles.elsewhere = yield from targets_elsewhere(self._situation, self._allocations)
+        earlier, later = yield from self._split_by_position(set(first or ()))
         yield from self._count_later_ahead(None if first is None else set(first))
-        self._found.later_first = len(later)
+        self._obstacles.later_first = len(later)
         try:
-            if self._pods or self._refusing or self._found.elsewhere:
+            if self._possible_pods or self._refusing_pods or self._obstacles.elsewhere:
                 yield from self._find_staying(earlier)
-            if self._pods:
+            if self._possible_pods:
                 yield from self._find_passing(later)
-                self._found.long_queue = self._queue_is_long(len(earlier))
+                self._obstacles.long_queue = self._queue_is_long(len(earlier))
         except PluginError as error:
             in_time(error)
-        return self._found
+        return self._obstacles
 
     def _note_drain(self, pod: RuntimePod) -> None:
         """Record whether a Pod is retired, which command drained it, and whether that can be undone."""
         if pod.unavailable is not Unavailability.TERMINATING:
             if is_retired(pod.labels):
-                self._found.retired.append(pod.name)
+                self._obstacles.retired.append(pod.name)
             elif pod.drained and DRAIN_MARK in pod.annotations:
-                self._found.undoable.append(pod.name)
-        for mark, command in _COMMANDS.items():
+                self._obstacles.undoable.append(pod.name)
+        for mark, command in _COMMAND_BY_MARK.items():
             if pod.drained and mark in pod.annotations:
-                self._found.drains.setdefault(command, []).append(pod.name)
+                self._obstacles.drains.setdefault(command, []).append(pod.name)
 
-    def _look_at(self, pod: RuntimePod) -> None:
+    def _examine_pod(self, pod: RuntimePod) -> None:
         """Record a Pod's drain and its conflicting Runs, and whether the Run could start there."""
         self._note_drain(pod)
         results = self._survey.results[pod.name]
         limit = self._survey.admission.rejection
-        rules = (one for one in self._survey.filters if CAPACITY not in one.provides)
-        rejected = any(results.get(one.name) and not (limit and limit[0].name == one.name) for one in rules)
-        self._rejected |= rejected
+        rules = (plugin for plugin in self._survey.filters if CAPACITY not in plugin.provides)
+        rejected = any(
+            results.get(plugin.name) and not (limit and limit[0].name == plugin.name) for plugin in rules
+        )
+        self._rejected_by_other_rule |= rejected
         if not self._is_open(pod) or not fits(pod.capacity, {}, self._run.request):
             return
-        if lacking := frozenset(name for name, asked in self._run.request.items() if asked > pod.free(name)):
-            self._found.lacking[pod.name] = lacking
+        lacking = frozenset(name for name, amount in self._run.request.items() if amount > pod.free(name))
+        if lacking:
+            self._obstacles.lacking[pod.name] = lacking
         conflicts = list(filter(self._excludes, self._runs_on.get(pod.name, ()))) if rejected else []
-        self._found.conflicts += conflicts
+        self._obstacles.conflicts += conflicts
         if conflicts or not rejected:
-            self._pods.append(pod)
+            self._possible_pods.append(pod)
         elif pod.name in self._runs_on:
-            self._refusing.append(pod)
+            self._refusing_pods.append(pod)
         if not (rejected or limit or pod.fits(self._run.request)):
             workspace = named_workspace(self._situation.snapshot, self._run.workspace)
             bound = workspace is not None and workspace.bound_pod == pod.name
             if is_tied(self._run, pod.targets, has_workspace=bound):
-                self._found.tied_to.append(pod.name)
+                self._obstacles.tied_to.append(pod.name)
 
     def _is_open(self, pod: RuntimePod) -> bool:
         """Return whether the Pod takes such a Run at all. For a retired Pod, only the filter knows that."""
         if not is_retired(pod.labels):
             return offers_capacity(pod)
         results = self._survey.results[pod.name]
-        found = (results.get(one.name) for one in self._survey.filters if CAPACITY in one.provides)
-        return all(no.reason == INSUFFICIENT_CAPACITY for no in found if isinstance(no, Reject))
+        verdicts = (
+            results.get(plugin.name) for plugin in self._survey.filters if CAPACITY in plugin.provides
+        )
+        return all(
+            verdict.reason == INSUFFICIENT_CAPACITY for verdict in verdicts if isinstance(verdict, Reject)
+        )
 
     def _excludes(self, other: Allocation | Run) -> bool:
         """Return whether the waiting Run's required anti-affinity excludes the other Run."""
         return any(other.labels.satisfies(term.selector) for term in self._run.affinity.required_anti)
 
-    def _by_place(self, names: set[str]) -> Pausing[tuple[list[Run], list[Run]]]:
+    def _split_by_position(self, names: set[str]) -> Pausing[tuple[list[Run], list[Run]]]:
         """Return the waiting Runs with these names: those ahead of the Run or with a hold, and the others."""
         own = self._backlog.own
-        holders = {one.hold.run.uid for one in self._backlog.standing.holds}
+        holders = {held.hold.run.uid for held in self._backlog.standing.holds}
         earlier: list[Run] = []
         later: list[Run] = []
         if not names:
             return earlier, later
         for line in self._backlog.lines:
-            for place, waiter in line:
+            for position, waiter in line:
                 if waiter.run.name in names:
-                    ahead = own is None or place < own[0] or waiter.run.uid in holders
-                    (earlier if ahead else later).append(waiter.run)
+                    if own is None or position < own[0] or waiter.run.uid in holders:
+                        earlier.append(waiter.run)
+                    else:
+                        later.append(waiter.run)
                 yield
         return earlier, later
 
@@ -244,9 +254,9 @@ class ObstacleSearch:
         """
         if self._question.queue_plugin is None or self._backlog.own is None:
             return
-        own_place, own = self._backlog.own
+        own_position, own = self._backlog.own
         tenant_of = ProfileDependencies.of(self._surveyor.profile).group_of
-        capacities = {pod.capacity for pod in self._pods}
+        capacities = {pod.capacity for pod in self._possible_pods}
         for line in self._backlog.lines:
             yield
             _, head = line[0]
@@ -255,38 +265,46 @@ class ObstacleSearch:
             # Without a replay, assume that Runs compete if they wait for one plugin and fit the same Pods.
             fits_same_pods = any(fits(capacity, {}, head.run.request) for capacity in capacities)
             line_competes = head.blocked_by == own.blocked_by and fits_same_pods
-            for place, other in line:
+            for position, other in line:
                 competes = line_competes if first is None else other.run.name in first
                 in_backoff = other.due is not None
-                if competes and place < own_place and other.arrival > own.arrival and not in_backoff:
-                    self._found.later_ahead += 1
+                if competes and position < own_position and other.arrival > own.arrival and not in_backoff:
+                    self._obstacles.later_ahead += 1
                 yield
 
     # Runs that stay
 
     def _find_staying(self, earlier: Sequence[Run]) -> Pausing[None]:
         """Record the Runs that stay, if they keep the Run off every Pod or use up its limit."""
-        staying = (yield from self._staying_on_pods(earlier)) or (yield from self._staying_at_limit())
+        staying = yield from self._staying_on_pods(earlier)
+        if not staying:
+            staying = yield from self._staying_at_limit()
         unstarted = self._question.unstarted
-        found = self._found
-        targets = awaited(found.elsewhere)
-        staying |= {name: one.stay for name, one in targets.items() if one.stay and self._stays(one)}
+        obstacles = self._obstacles
+        targets = awaited(obstacles.elsewhere)
+        staying |= {
+            name: target.stay for name, target in targets.items() if target.stay and self._stays(target)
+        }
         # Whatever else is true of a deleted Run, only its finalizer matters now.
         for name in staying.keys() & self._question.deleted.keys():
-            found.deleted.append((name, self._question.deleted[name]))
+            obstacles.deleted.append((name, self._question.deleted[name]))
             del staying[name]
-        found.deleted.sort(key=lambda deletion: (-deletion[1], deletion[0]))
+        obstacles.deleted.sort(key=lambda deletion: (-deletion[1], deletion[0]))
         for name in sorted(staying.keys() - unstarted.keys()):
-            (found.functions if never_ends(staying[name]) else found.long_runs).append(name)
+            if never_ends(staying[name]):
+                obstacles.functions.append(name)
+            else:
+                obstacles.long_runs.append(name)
         if staying and unstarted:
             for pod, runs in self._runs_on.items():
-                names = {one.run_name for one in runs} & staying.keys() & unstarted.keys()
-                found.unstarted += [(name, pod, unstarted[name]) for name in names]
-        found.unstarted.sort(key=lambda one: (-one[2], one[0]))
+                names = {allocation.run_name for allocation in runs} & staying.keys() & unstarted.keys()
+                obstacles.unstarted += [(name, pod, unstarted[name]) for name in names]
+        obstacles.unstarted.sort(key=lambda overdue: (-overdue[2], overdue[0]))
 
     def _stays(self, allocation: Allocation) -> bool:
         """Return whether an active Run is not expected to end soon."""
-        if (stay := allocation.stay) is None:
+        stay = allocation.stay
+        if stay is None:
             return False
         if allocation.run_name in self._question.deleted:  # No timeout ends it, because runtimed ignores it.
             return self._question.deleted[allocation.run_name] >= DELETION_DUE_SECONDS
@@ -303,41 +321,51 @@ class ObstacleSearch:
 
         The functions among the `earlier` Runs count too, each on the first Pod where it fits.
         """
-        coming = list(filter(never_ends, earlier))
-        found: dict[str, Stay | Run] = {}
-        for pod in self._pods:
+        queued_functions = list(filter(never_ends, earlier))
+        blockers: dict[str, Stay | Run] = {}
+        for pod in self._possible_pods:
             staying = list(filter(self._stays, self._runs_on.get(pod.name, ())))
             usage: Mapping[str, int] = {}
-            for one in staying:
-                usage = added(usage, one.request)
-            while coming and fits(pod.capacity, usage, coming[-1].request):
-                function = coming.pop()
-                found[function.name], usage = function, added(usage, function.request)
-            asked = self._run.request
-            lacking = {name for name in asked if usage.get(name, 0) + asked[name] > pod.capacity[name]}
-            in_way = [one for one in staying if self._excludes(one) or not lacking.isdisjoint(one.request)]
+            for allocation in staying:
+                usage = added(usage, allocation.request)
+            while queued_functions and fits(pod.capacity, usage, queued_functions[-1].request):
+                function = queued_functions.pop()
+                blockers[function.name] = function
+                usage = added(usage, function.request)
+            request = self._run.request
+            lacking = {name for name in request if usage.get(name, 0) + request[name] > pod.capacity[name]}
+            in_way = [
+                allocation
+                for allocation in staying
+                if self._excludes(allocation) or not lacking.isdisjoint(allocation.request)
+            ]
             if not in_way and not lacking:
                 return {}
-            found.update({one.run_name: one.stay for one in in_way if one.stay})
+            blockers.update(
+                {allocation.run_name: allocation.stay for allocation in in_way if allocation.stay}
+            )
             yield
-        runs = [one for pod in self._refusing for one in self._runs_on[pod.name]]
-        if not found and not any(map(self._stays, runs)):
-            return found
-        if (yield from self._accepting_after([one for one in runs if not self._stays(one)])):
+        runs = [allocation for pod in self._refusing_pods for allocation in self._runs_on[pod.name]]
+        if not blockers and not any(map(self._stays, runs)):
+            return blockers
+        ending = [allocation for allocation in runs if not self._stays(allocation)]
+        if (yield from self._accepting_after(ending)):
             return {}
         freed = yield from self._accepting_after(runs)
-        return found | {
-            one.run_name: one.stay for one in runs if one.pod_name in freed and one.stay and self._stays(one)
+        return blockers | {
+            allocation.run_name: allocation.stay
+            for allocation in runs
+            if allocation.pod_name in freed and allocation.stay and self._stays(allocation)
         }
 
     def _accepting_after(self, ending: Sequence[Allocation]) -> Pausing[set[str]]:
         """Return the names of the refusing Pods that would take the Run if these Runs ended."""
         snapshot = replace(self._situation.snapshot, pods=self._situation.snapshot.pods.detached())
         names = set()
-        for one in ending:
-            snapshot = carried(snapshot, one, -1)
+        for allocation in ending:
+            snapshot = carried(snapshot, allocation, -1)
             yield
-        for pod in self._refusing:
+        for pod in self._refusing_pods:
             if self._surveyor.runner(self._situation.without).check(self._run, snapshot, pod.name):
                 names.add(pod.name)
             yield
@@ -346,19 +374,23 @@ class ObstacleSearch:
     def _staying_at_limit(self) -> Pausing[dict[str, Stay | Run]]:
         """Return the staying Runs that count against the limit, or none if they leave enough of it."""
         counting = self._counting_against_limit()
-        found: dict[str, Stay | Run] = {
-            one.run_name: one.stay for one in counting if one.stay and self._stays(one)
+        staying: dict[str, Stay | Run] = {
+            allocation.run_name: allocation.stay
+            for allocation in counting
+            if allocation.stay and self._stays(allocation)
         }
-        if not found:
+        if not staying:
             return {}
         snapshot = replace(self._situation.snapshot, pods=self._situation.snapshot.pods.detached())
-        for one in counting:
-            snapshot = snapshot if one.run_name in found else carried(snapshot, one, -1)
+        for allocation in counting:
+            if allocation.run_name not in staying:
+                snapshot = carried(snapshot, allocation, -1)
             yield
         after = replace(self._situation, snapshot=snapshot)
-        if isinstance(state := self._surveyor.prefilter(after), InvalidRunResult):
+        state = self._surveyor.prefilter(after)
+        if isinstance(state, InvalidRunResult):
             return {}
-        return found if self._surveyor.admission(after, state).rejection else {}
+        return staying if self._surveyor.admission(after, state).rejection else {}
 
     def _counting_against_limit(self) -> list[Allocation]:
         """Return the active Runs that count against the limit, if a limit blocks the waiting Run."""
@@ -367,7 +399,11 @@ class ObstacleSearch:
             return []
         limit = FreeLimit((), tuple(admission.reads))
         namespace = self._run.namespace
-        return [one for one in self._allocations if one.namespace == namespace and limit.covers(one)]
+        return [
+            allocation
+            for allocation in self._allocations
+            if allocation.namespace == namespace and limit.covers(allocation)
+        ]
 
     # Runs that pass
 
@@ -378,32 +414,34 @@ class ObstacleSearch:
         if self._backlog.standing.pod_held_for(run):
             return
         if not at_limit:
-            for pod in self._pods:
+            for pod in self._possible_pods:
                 if pod.fits(run.request) or queued_resources(pod, run.request):
                     return
                 yield
-        if self._found.holds_enabled and not at_limit:
-            self._found.missing_hold = missing = yield from self._missing_hold()
+        if self._obstacles.holds_enabled and not at_limit:
+            missing = yield from self._missing_hold()
+            self._obstacles.missing_hold = missing
             if missing is None or missing.until or missing.holders or missing.behind:
                 return  # The Run will get a hold in its turn.
         # What has passed an equal Run ahead of this one will pass this one too.
         oldest = age_order(run, self._backlog.own[1].arrival if self._backlog.own else 0)
         for line in self._backlog.lines:
-            if (first := line[0][1]).run.request == run.request:
+            _, first = line[0]
+            if first.run.request == run.request:
                 oldest = min(oldest, age_order(first.run, first.arrival))
             yield
         rivals = self._counting_against_limit() if at_limit else self._runs_on_pods()
-        passed = [one for one in rivals if self._question.age_orders.get(one.run_name, oldest) > oldest]
+        passed = [rival for rival in rivals if self._question.age_orders.get(rival.run_name, oldest) > oldest]
         others: list[Allocation | Run] = [*passed, *later]
-        passing = sum(not fits(one.request, {}, run.request) for one in others)
+        passing = sum(not fits(rival.request, {}, run.request) for rival in others)
         waited = (self._now - oldest[0]).total_seconds()
         # A lull is seldom long enough for a Run that needs most of a Pod.
-        most_of_pod = not at_limit and all(self._how_many_fit(pod) == 1 for pod in self._pods)
+        most_of_pod = not at_limit and all(self._how_many_fit(pod) == 1 for pod in self._possible_pods)
         if most_of_pod or passing >= _MANY_PASSING or waited >= _PATIENCE_SECONDS:
-            self._found.passing = passing
+            self._obstacles.passing = passing
 
     def _runs_on_pods(self) -> list[Allocation]:
-        return [one for pod in self._pods for one in self._runs_on.get(pod.name, ())]
+        return [allocation for pod in self._possible_pods for allocation in self._runs_on.get(pod.name, ())]
 
     def _missing_hold(self) -> Pausing[MissingHold | None]:
         """Return why the Run has no hold, or None if no reason is found.
@@ -412,16 +450,19 @@ class ObstacleSearch:
         then with them.
         """
         plugin = self._surveyor.profile.implementing("postfilter")[0].name
-        if plugin in self._situation.without or (alone := self._plan({})) is None:
+        if plugin in self._situation.without:
+            return None
+        alone = self._plan({})
+        if alone is None:
             return None
         if not (alone.postfilter and alone.postfilter.hold):
             return MissingHold(plugin, until=None if alone.retry_by else alone.retry_at)
         yield
-        held = {one.hold.pod.name: one for one in self._backlog.standing.holds}
-        beside = self._plan(held) if held else alone
-        if beside and beside.postfilter and beside.postfilter.hold:
+        holds = {held.hold.pod.name: held for held in self._backlog.standing.holds}
+        with_holds = self._plan(holds) if holds else alone
+        if with_holds and with_holds.postfilter and with_holds.postfilter.hold:
             return MissingHold(plugin, behind=True) if self._backlog.lines else None
-        return MissingHold(plugin, holders=tuple((pod, held[pod].hold.run.name) for pod in sorted(held)))
+        return MissingHold(plugin, holders=tuple((pod, holds[pod].hold.run.name) for pod in sorted(holds)))
 
     def _plan(self, held: Mapping[str, Held]) -> Unschedulable | None:
         """Plan the Run with these holds. Return the result if it is unschedulable, and otherwise None."""
@@ -436,11 +477,15 @@ class ObstacleSearch:
         """Return whether there is no estimate, and the Runs ahead will probably take several minutes."""
         if self._question.expected_start_seconds is not None:
             return False
-        equal = [one.stay for one in self._runs_on_pods() if one.stay and one.request == self._run.request]
+        equal = [
+            allocation.stay
+            for allocation in self._runs_on_pods()
+            if allocation.stay and allocation.request == self._run.request
+        ]
         ages = [(self._now - stay.started).total_seconds() for stay in equal]
         # Runs of this size may be longer than the others. On average, a running Run is half way through.
         duration = max(fmean(self._situation.snapshot.durations or [0]), 2 * fmean(ages or [0]))
-        rounds = max(earlier, self._question.ahead or 0) // sum(map(self._how_many_fit, self._pods))
+        rounds = max(earlier, self._question.ahead or 0) // sum(map(self._how_many_fit, self._possible_pods))
         # This guess is rough, so it has a margin.
         return rounds * duration > _SOON.total_seconds() / 2
 

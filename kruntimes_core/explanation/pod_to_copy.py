@@ -20,7 +20,7 @@ _MOST_LINES = 20
 """The filters are called for at most this many lines of the backlog, beginning with the longest."""
 
 
-class _Asked(NamedTuple):
+class _LineHead(NamedTuple):
     """The first Run of a line of the backlog, its `prefilter` state, and the number of Runs in the line."""
 
     situation: Situation
@@ -41,21 +41,22 @@ def pod_to_copy(
     models = yield from _one_of_each_kind(snapshot.pods)
     if len(models) <= 1:
         return models[0].name if models else None
-    asked = yield from _longest_lines(surveyor, snapshot, without, backlog)
+    heads = yield from _longest_lines(surveyor, snapshot, without, backlog)
     best = models[0]
-    fewest = sum(one.runs for one in asked)
+    fewest_rejected = sum(head.runs for head in heads)
     for model in models:
         copy = AddPod(model.name).pod_for(snapshot)
         rejected = 0
-        for situation, state, runs in asked:
-            if rejected >= fewest:
+        for situation, state, runs in heads:
+            if rejected >= fewest_rejected:
                 break
-            rejected += 0 if surveyor.passes(situation, state, copy) else runs
+            if not surveyor.passes(situation, state, copy):
+                rejected += runs
             yield
-        if rejected < fewest:
+        if rejected < fewest_rejected:
             best = model
-            fewest = rejected
-        if not fewest:
+            fewest_rejected = rejected
+        if not fewest_rejected:
             break
     return best.name
 
@@ -75,28 +76,31 @@ def _one_of_each_kind(pods: Pods) -> Pausing[list[RuntimePod]]:
         if sizes[pod.capacity] == most:
             kinds.setdefault(nameless_order(pod), []).append(pod)
         yield
-    models = [(_shown(kinds[kind]), len(kinds[kind])) for kind in sorted(kinds)]
+    models = [(_pod_to_mention(kinds[kind]), len(kinds[kind])) for kind in sorted(kinds)]
     # Of sizes that are equally common the larger goes first, as in the suggestions.
-    models.sort(key=lambda one: (one[1], one[0].available, sorted(one[0].capacity.items())), reverse=True)
+    models.sort(
+        key=lambda model: (model[1], model[0].available, sorted(model[0].capacity.items())), reverse=True
+    )
     return [pod for pod, _ in models]
 
 
-def _shown(alike: Sequence[RuntimePod]) -> RuntimePod:
+def _pod_to_mention(alike: Sequence[RuntimePod]) -> RuntimePod:
     """Return the Pod to mention in the message. All give the same count, so here the name may decide."""
     return min(alike, key=lambda pod: (not pod.available, pod.name))
 
 
 def _longest_lines(
     surveyor: Surveyor, snapshot: Snapshot, without: frozenset[str], backlog: Backlog
-) -> Pausing[list[_Asked]]:
+) -> Pausing[list[_LineHead]]:
     """Call `prefilter` for the first Run of each of the longest lines, and return those that pass."""
-    asked = []
+    heads = []
     for line in heapq.nlargest(_MOST_LINES, backlog.lines, key=len):
         situation = Situation(line[0][1].run, snapshot, without)
         try:
-            if isinstance(state := surveyor.prefilter(situation), PreFilterState):
-                asked.append(_Asked(situation, state, len(line)))
+            state = surveyor.prefilter(situation)
+            if isinstance(state, PreFilterState):
+                heads.append(_LineHead(situation, state, len(line)))
         except PluginError as error:  # Such a Run gets no Pod, whichever Pod is copied.
             in_time(error)
         yield
-    return asked
+    return heads

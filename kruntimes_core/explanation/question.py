@@ -125,15 +125,23 @@ class Question:
         These hooks are `reserve` and stateful filters. For a placed Run, the rejections by holds count too.
         The result is empty if the configuration was reloaded after the decision.
         """
-        made = self.decision
-        if made.profile is not self.profile:
+        decision = self.decision
+        if decision.profile is not self.profile:
             return {}
         filters = self.profile.implementing("filter")
-        verdicts = ((pod, filters[no[0]], no[1]) for pod, no in (made.verdicts or {}).items() if no)
-        stateful = {pod: PodRejection(by.name, reject) for pod, by, reject in verdicts if by.stateful}
+        stateful = {}
+        for pod, verdict in (decision.verdicts or {}).items():
+            if verdict:
+                plugin = filters[verdict[0]]
+                if plugin.stateful:
+                    stateful[pod] = PodRejection(plugin.name, verdict[1])
         # For a Run that waits, the present holds count, and not those of its last cycle.
-        past = None if made.outcome is Outcome.SCHEDULED else ROOM_HELD
-        others = {pod: no for pod, no in made.turned_down.items() if no.plugin and no.reject.reason != past}
+        outdated_reason = None if decision.outcome is Outcome.SCHEDULED else ROOM_HELD
+        others = {
+            pod: rejection
+            for pod, rejection in decision.turned_down.items()
+            if rejection.plugin and rejection.reject.reason != outdated_reason
+        }
         return stateful | others
 
     def larger_runtimes(self, run: Run) -> tuple[str, ...] | None:
@@ -209,7 +217,7 @@ class Questions:
         question = yield from self._with_deleted_runs(question)
         if pace is None:
             return replace(question, waiters=waiters)
-        ahead = yield from _ahead(members, pace, order)
+        ahead = yield from _count_ahead(members, pace, order)
         start = expected_start(first._replace(ahead=ahead) if first else None)
         return replace(question, waiters=waiters, ahead=ahead, expected_start_seconds=start)
 
@@ -217,17 +225,21 @@ class Questions:
         """Return the question with its `age_orders` and `unstarted`."""
         pods = question.situation.snapshot.pods
         unstarted = {}
-        found = {}
+        age_orders = {}
         rivals = on_pods(question.allocations, question.seen.run.namespace, pods)
         for start in range(0, len(rivals), RUNS_A_STEP):
-            for one in rivals[start : start + RUNS_A_STEP]:
-                if entry := self._runs.named(one.namespace, one.run_name):
-                    found[one.run_name] = age_order(entry.run, entry.arrival)
-                    bound = self._scheduled_since(entry, question.now)
-                    if bound and (seconds := (question.now - bound).total_seconds()) >= START_DUE_SECONDS:
-                        unstarted[one.run_name] = seconds
+            for rival in rivals[start : start + RUNS_A_STEP]:
+                entry = self._runs.named(rival.namespace, rival.run_name)
+                if not entry:
+                    continue
+                age_orders[rival.run_name] = age_order(entry.run, entry.arrival)
+                bound_at = self._scheduled_since(entry, question.now)
+                if bound_at:
+                    seconds = (question.now - bound_at).total_seconds()
+                    if seconds >= START_DUE_SECONDS:
+                        unstarted[rival.run_name] = seconds
             yield
-        return replace(question, age_orders=found, unstarted=unstarted)
+        return replace(question, age_orders=age_orders, unstarted=unstarted)
 
     def _with_deleted_runs(self, question: Question) -> Pausing[Question]:
         """Return the question with its `deleted` and `deleted_uids`."""
@@ -266,9 +278,13 @@ class Questions:
         seen = entry.observation
         failure = entry.write_failure
         pending = seen.phase is Phase.PENDING
-        last, kept = (None, ()) if pending else self._journal.last_of(seen.run)
-        history = entry.history or kept
-        decision = self._of_pending(entry, now) if pending else _of_others(seen, entry.decision or last)
+        if pending:
+            history = entry.history or ()
+            decision = self._decision_of_pending(entry, now)
+        else:
+            last_decision, kept_history = self._journal.last_of(seen.run)
+            history = entry.history or kept_history
+            decision = _decision_of_non_pending(seen, entry.decision or last_decision)
         decided_at = history[-1][0] if history and history[-1][1] is decision.outcome else None
         placed_at = decided_at or self._scheduled_since(entry, now.wall)
         waits = decision.outcome in WAITS
@@ -301,10 +317,12 @@ class Questions:
     def _stale_heartbeats(self, run: Run, now: Now) -> dict[str, datetime]:
         """Return the time of the last heartbeat for each Pod of the Runtime whose heartbeat is stale."""
         pods = self._cache.pods_of(run.namespace, run.runtime).values()
-        if not (stale := [pod.name for pod in pods if pod.unavailable is Unavailability.HEARTBEAT_STALE]):
+        stale = [pod.name for pod in pods if pod.unavailable is Unavailability.HEARTBEAT_STALE]
+        if not stale:
             return {}
         find = self._cache.pods.lookup(now)
-        return {name: date for name in stale if (date := find(run.namespace, name).observation.probed_at)}
+        dates = {name: find(run.namespace, name).observation.probed_at for name in stale}
+        return {name: date for name, date in dates.items() if date}
 
     def _pod_problem(self, seen: RunObservation) -> str | None:
         """Return why the Pod of a Scheduled Run is of no use, or None if it is available."""
@@ -341,13 +359,15 @@ class Questions:
         """
         if decision.outcome is Outcome.SCHEDULED and decision.snapshot is not None:
             return ()
-        every = self._cache.all_allocations()
+        allocations = self._cache.all_allocations()
         own = self._cache.allocation(entry.key)
-        return every if own is None else tuple([one for one in every if one is not own])
+        if own is None:
+            return allocations
+        return tuple([allocation for allocation in allocations if allocation is not own])
 
-    def _of_pending(self, entry: RunEntry, now: Now) -> Decision:
+    def _decision_of_pending(self, entry: RunEntry, now: Now) -> Decision:
         """Return the decision that describes a Pending Run now, making one up if no recorded one is valid."""
-        made = entry.decision
+        recorded = entry.decision
         run = entry.run
         invalid = entry.observation.invalid
         cause, next_try = self._pending.cause_of(entry, now)
@@ -360,8 +380,8 @@ class Questions:
                 message=f"{cause.message}: {failure.text}" if failure else cause.message,
                 until=next_try,
             )
-        if made is not None and _stands(made, entry):
-            return made
+        if recorded is not None and _is_still_valid(recorded, entry):
+            return recorded
         if invalid is not None:
             return Decision(run=run, outcome=Outcome.FAILED, reason=invalid.reason, message=invalid.message)
         return Decision(run=run, outcome=Outcome.WAITING, reason=QUEUED)
@@ -377,7 +397,7 @@ class Questions:
         return Situation(run, snapshot).carrying([own] if own else [], -1)
 
 
-def _stands(decision: Decision, entry: RunEntry) -> bool:
+def _is_still_valid(decision: Decision, entry: RunEntry) -> bool:
     """Return whether the last decision for a Pending Run is still valid."""
     if decision.outcome is Outcome.SCHEDULED:
         return entry.assumption is not None
@@ -386,7 +406,7 @@ def _stands(decision: Decision, entry: RunEntry) -> bool:
     return True
 
 
-def _of_others(seen: RunObservation, last: Decision | None) -> Decision:
+def _decision_of_non_pending(seen: RunObservation, last: Decision | None) -> Decision:
     """Return the decision for a Run that is not Pending.
 
     This is `last` if the Run's status agrees with it, and otherwise a decision derived from the status.
@@ -407,12 +427,12 @@ def _of_others(seen: RunObservation, last: Decision | None) -> Decision:
     return Decision(run=run, outcome=outcome, reason=reason, message=seen.message)
 
 
-def _ahead(members: Sequence[BucketMember], pace: Pace, order: Order) -> Pausing[int]:
+def _count_ahead(members: Sequence[BucketMember], pace: Pace, order: Order) -> Pausing[int]:
     """Count the Runs that share this `pace` and sort before `order`."""
     ahead = 0
     for start in range(0, len(members), RUNS_A_STEP):
-        some = members[start : start + RUNS_A_STEP]
-        ahead += sum([one.entry.order < order for one in some if one.bucket.pace is pace])
+        batch = members[start : start + RUNS_A_STEP]
+        ahead += sum([member.entry.order < order for member in batch if member.bucket.pace is pace])
         yield
     return ahead
 
@@ -423,4 +443,4 @@ def on_pods(allocations: Sequence[Allocation], namespace: str, names: Iterable[s
     A large cluster has tens of thousands of others. `compress` skips them without running Python for each.
     """
     named = map(frozenset(names).__contains__, map(attrgetter("pod_name"), allocations))
-    return [one for one in compress(allocations, named) if one.namespace == namespace]
+    return [allocation for allocation in compress(allocations, named) if allocation.namespace == namespace]

@@ -27,9 +27,9 @@ QUEUE_API_VERSION = "kruntimes.io/queue/v1"
 AnyGroup = TypeVar("AnyGroup", PendingGroup, GroupDocument)
 TIER_LABELS: Mapping[str, str] = {Tier.ERROR: "error", Tier.NEVER: "never fits", Tier.NOW: "not now"}
 """The tiers as tables and pages show them. A bare `now` would read as "is placed now"."""
-_BETWEEN_PARTS = "; "
-# This size is in bytes. A selector may have a megabyte, which no row can show.
-_LONGEST_SELECTOR = 512
+_SUMMARY_SEPARATOR = "; "
+# A selector may have a megabyte, which no row can show.
+_LONGEST_SELECTOR_BYTES = 512
 _TIER_WORDS = {Tier.ERROR: "blocked by an error", Tier.NEVER: "too large for any Pod", Tier.NOW: "waiting"}
 
 
@@ -68,9 +68,12 @@ def queue_document(
         "apiVersion": QUEUE_API_VERSION,
         "now": format_time(now),
         "basis": {"source": source, "notes": []},
-        "summary": _BETWEEN_PARTS.join(filter(None, [outage_text(groups), _counts_text(groups)])),
-        "states": {state.value: sum(g.count for g in groups if g.state is state) for state in PendingState},
-        "tiers": {tier.value: sum(g.count for g in groups if g.tier is tier) for tier in Tier},
+        "summary": _SUMMARY_SEPARATOR.join(filter(None, [outage_text(groups), _counts_text(groups)])),
+        "states": {
+            state.value: sum(group.count for group in groups if group.state is state)
+            for state in PendingState
+        },
+        "tiers": {tier.value: sum(group.count for group in groups if group.tier is tier) for tier in Tier},
         "groups": [group_document(group, now) for group in groups],
         "missingPods": list(missing_pods),
         **(standings or Standings()).document(now),
@@ -80,9 +83,9 @@ def queue_document(
                 "group": group,
                 "nextTry": format_time(next_try) if next_try else None,
                 "tenant": tenant,
-                "expectedStartSeconds": expected_start(place),
+                "expectedStartSeconds": expected_start(position),
             }
-            for name, group, next_try, tenant, place in runs
+            for name, group, next_try, tenant, position in runs
         ],
     }
 
@@ -92,7 +95,7 @@ def summary_parts(document: QueueDocument) -> list[str]:
 
     The document may come from the scheduler of an earlier release, and no other key has these parts.
     """
-    return document["summary"].split(_BETWEEN_PARTS)
+    return document["summary"].split(_SUMMARY_SEPARATOR)
 
 
 def group_document(group: PendingGroup, now: datetime) -> GroupDocument:
@@ -127,10 +130,10 @@ def outage_text(groups: Sequence[PendingGroup]) -> str:
 
     Only Runtimes with waiting Runs are reported. The result is empty if there are none.
     """
-    down = [one for one in groups if one.outage]
+    down = [group for group in groups if group.outage]
     return outage_of(
-        stale=[(one.namespace, one.runtime) for one in down if not one.pods_ended],
-        ended=[(one.namespace, one.runtime) for one in down if one.pods_ended],
+        stale=[(group.namespace, group.runtime) for group in down if not group.pods_ended],
+        ended=[(group.namespace, group.runtime) for group in down if group.pods_ended],
     )
 
 
@@ -153,26 +156,32 @@ def by_reason(groups: Iterable[AnyGroup]) -> list[list[AnyGroup]]:
     """
     rows: dict[tuple[str | None, ...], list[tuple[_Traits, AnyGroup]]] = {}
     for group in groups:
-        its = _traits(group)
-        rows.setdefault((its.namespace, its.runtime, its.tier, its.cause), []).append((its, group))
-    ordered = [sorted(row, key=lambda one: one[0].since) for row in rows.values()]
+        traits = _traits(group)
+        rows.setdefault((traits.namespace, traits.runtime, traits.tier, traits.cause), []).append(
+            (traits, group)
+        )
+    ordered = [sorted(row, key=lambda pair: pair[0].since) for row in rows.values()]
     ordered.sort(key=lambda row: _rank([traits for traits, _ in row]))
     return [[group for _, group in row] for row in ordered]
 
 
-def _traits(one: PendingGroup | GroupDocument) -> _Traits:
-    if isinstance(one, PendingGroup):
-        cause: str = one.reason or one.state
-        return _Traits(one.namespace, one.runtime, one.tier, cause, one.outage, one.count, one.since)
-    cause = one["reason"] or one["state"]
-    since = datetime.fromisoformat(one["since"])
-    return _Traits(one["namespace"], one["runtime"], one["tier"], cause, one["outage"], one["count"], since)
+def _traits(group: PendingGroup | GroupDocument) -> _Traits:
+    if isinstance(group, PendingGroup):
+        cause: str = group.reason or group.state
+        return _Traits(
+            group.namespace, group.runtime, group.tier, cause, group.outage, group.count, group.since
+        )
+    cause = group["reason"] or group["state"]
+    since = datetime.fromisoformat(group["since"])
+    return _Traits(
+        group["namespace"], group["runtime"], group["tier"], cause, group["outage"], group["count"], since
+    )
 
 
 def _rank(row: Sequence[_Traits]) -> tuple[bool, int, int, datetime]:
     """Return the sort key of a row, whose oldest group must come first."""
     oldest = row[0]
-    return not oldest.outage, URGENCY[oldest.tier], -sum(one.runs for one in row), oldest.since
+    return not oldest.outage, URGENCY[oldest.tier], -sum(traits.runs for traits in row), oldest.since
 
 
 def row_document(
@@ -223,6 +232,6 @@ def needs_text(run: Run) -> str:
 
 def selector_text(selector: LabelSelector) -> str:
     """Return a selector as `kubectl --selector` takes it, or only its size if it is very long."""
-    if selector_size(selector) > _LONGEST_SELECTOR:
+    if selector_size(selector) > _LONGEST_SELECTOR_BYTES:
         return f"<a selector of {selector_size(selector)} bytes>"
     return str(selector)

@@ -32,10 +32,10 @@ from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.snapshot import Pods, Snapshot
 
 MOST_PLANS = 25_000
-"""How many plans one replay may make. Other work is converted into plans by `_LOOKS_A_PLAN`."""
+"""How many plans one replay may make. Other work is converted into plans by `_VISITS_PER_PLAN`."""
 _FREE_PLANS = 100
 """A replay may make this many plans even if the budget is used up."""
-_LOOKS_A_PLAN = 50
+_VISITS_PER_PLAN = 50
 """Visiting this many Pods or lines, or calling this many filters, counts as one plan."""
 
 
@@ -60,7 +60,7 @@ class Replay:
 
     def __init__(
         self,
-        shared: Replays,
+        replays: Replays,
         snapshot: Snapshot,
         without: frozenset[str],
         backlog: Backlog,
@@ -75,41 +75,44 @@ class Replay:
         started: Runs that are in the snapshot, but are not yet counted in the usage of their groups.
         closed: the names of the Pods that `own` cannot get.
         """
-        self._closed = closed
-        self._shared = shared
+        self._closed_pods = closed
+        self._replays = replays
         self._backlog = backlog
-        self._own = own
-        self._plans = self._steps = 0
-        self._runner = shared.surveyor.runner(without)
+        self._own_run = own
+        self._plans = 0
+        self._steps = 0
+        self._runner = replays.surveyor.runner(without)
         self.snapshot = replace(snapshot, pods=snapshot.pods.detached())
         self.placed: list[Allocation] = []
         """The other Runs that got a Pod, in order."""
         self.own_pod: str | None = None
-        self._later = [line for line in backlog.lines if not _competes(line[0][1], snapshot, without)]
+        self._deferred_lines = [
+            line for line in backlog.lines if not _competes(line[0][1], snapshot, without)
+        ]
         lines = [line for line in backlog.lines if _competes(line[0][1], snapshot, without)]
         self._queue = ReplayQueue(self._runner.profile, snapshot)
         self._filling = self._queue.fill(lines, backlog.standing, snapshot.pods, started)
-        self._least = Request(backlog.least or {})
-        self._open = Pods({name: pod for name, pod in snapshot.pods.items() if self._is_open(pod)})
+        self._smallest_request = Request(backlog.least or {})
+        self._open_pods = Pods({name: pod for name, pod in snapshot.pods.items() if self._is_open(pod)})
         """The Pods that could fit some waiting Run. Plans see only these, unless `_sees_all` is set."""
         hooks = (hook for plugin in self._runner.profile.plugins for hook in plugin.hooks.values())
         self._sees_all = self._queue.needs.holds or any("snapshot" in hook.names for hook in hooks)
-        self._names = new_pod_names(snapshot.runtime, snapshot.pods)
-        self._queue.looks += len(snapshot.pods)
+        self._new_pod_names = new_pod_names(snapshot.runtime, snapshot.pods)
+        self._queue.visits += len(snapshot.pods)
 
     @classmethod
-    def of(cls, shared: Replays, situation: Situation, backlog: Backlog, again: bool = False) -> Replay:
+    def of(cls, replays: Replays, situation: Situation, backlog: Backlog, again: bool = False) -> Replay:
         """Return a replay that includes the Run of a situation. For `again`, see `Backlog.including`."""
         run = situation.run
         backlog = backlog.including(situation.run, again)
         return cls(
-            shared, situation.snapshot, situation.without, backlog, run, situation.started, situation.closed
+            replays, situation.snapshot, situation.without, backlog, run, situation.started, situation.closed
         )
 
     def rest(self) -> Backlog:
         """Return the backlog of the Runs that still wait, without the Run of the question."""
-        lines, standing = self._queue.rest(self._own.uid if self._own else "")
-        return replace(self._backlog, lines=[*lines, *self._later], standing=standing)
+        lines, standing = self._queue.rest(self._own_run.uid if self._own_run else "")
+        return replace(self._backlog, lines=[*lines, *self._deferred_lines], standing=standing)
 
     def settle(self) -> Pausing[None]:
         """Place Runs in order until the Run of the question finds a Pod, or no Run does.
@@ -119,19 +122,20 @@ class Replay:
         """
         queue = self._queue
         yield from self._filling
-        while self.own_pod is None and (self._open or queue.needs.holds):
-            self._spend()
+        while self.own_pod is None and (self._open_pods or queue.needs.holds):
+            self._charge_budget()
             yield from queue.rank_groups()
-            if (turn := queue.pop()) is None:
+            turn = queue.pop()
+            if turn is None:
                 break
-            calls = self._runner.calls
+            calls_before = self._runner.calls
             result = self._plan(turn) if queue.has_rank(turn) else None
-            queue.looks += self._runner.calls - calls
+            queue.visits += self._runner.calls - calls_before
             if isinstance(result, Unschedulable):
                 queue.sleep(turn, result)
             elif result is None:
                 queue.leave(turn, None)
-            elif turn.entry.run is self._own:
+            elif turn.entry.run is self._own_run:
                 self.own_pod = result.pod.name
             else:
                 self._place(turn.entry.run, result.pod)
@@ -140,17 +144,17 @@ class Replay:
 
     def start(self, model: RuntimePod) -> Pausing[int]:
         """Add a copy of an idle Pod, and call `settle`. Return how many other Runs that places."""
-        name = next(self._names)
+        name = next(self._new_pod_names)
         before = len(self.placed)
         pod = replace(model, name=name, uid=name)
-        self._changed(replace(self.snapshot, pods=self.snapshot.pods.replacing(name, pod)), name)
+        self._update_snapshot(replace(self.snapshot, pods=self.snapshot.pods.replacing(name, pod)), name)
         self._queue.pod_started(pod, self.snapshot)
         yield from self.settle()
         return len(self.placed) - before
 
     def end(self, allocation: Allocation) -> Pausing[None]:
         """End an active Run, and call `settle`."""
-        self._carry(allocation, -1)
+        self._apply_allocation(allocation, -1)
         yield
         yield from self.settle()
 
@@ -162,18 +166,22 @@ class Replay:
         """
         run = turn.entry.run
         holds = turn.holds
-        excluded = set(self._closed if run is self._own else ())
-        snapshot = self.snapshot if self._sees_all else replace(self.snapshot, pods=self._open)
+        excluded = set(self._closed_pods if run is self._own_run else ())
+        snapshot = self.snapshot if self._sees_all else replace(self.snapshot, pods=self._open_pods)
         while True:
             try:
                 result = self._runner.plan(run, snapshot, excluded, holds=holds)
             except PluginError as error:
-                if run is self._own:
+                if run is self._own_run:
                     raise
                 in_time(error)
                 return None
-            if not isinstance(result, ScheduleResult) or result.pod.fits(run.request):
-                return result if isinstance(result, (ScheduleResult, Unschedulable)) else None
+            if isinstance(result, Unschedulable):
+                return result
+            if not isinstance(result, ScheduleResult):
+                return None
+            if result.pod.fits(run.request):
+                return result
             excluded |= {name for name, pod in snapshot.pods.items() if not pod.fits(run.request)}
 
     def _place(self, run: Run, pod: RuntimePod) -> None:
@@ -181,35 +189,36 @@ class Replay:
         self.placed.append(
             Allocation(run.namespace, pod.name, pod.uid, run.request, run.labels, run.name, run.runtime, stay)
         )
-        self._carry(self.placed[-1], 1)
+        self._apply_allocation(self.placed[-1], 1)
 
-    def _carry(self, allocation: Allocation, sign: int) -> None:
+    def _apply_allocation(self, allocation: Allocation, sign: int) -> None:
         """Update the snapshot and the queue for a Run that starts (`sign` 1) or ends (-1)."""
         before = self.snapshot
-        self._changed(carried(before, allocation, sign), allocation.pod_name)
+        self._update_snapshot(carried(before, allocation, sign), allocation.pod_name)
         self._queue.allocated(allocation, sign, before, self.snapshot)
 
-    def _changed(self, snapshot: Snapshot, name: str) -> None:
+    def _update_snapshot(self, snapshot: Snapshot, name: str) -> None:
         """Replace the snapshot with one in which the Pod `name` differs, and update the open Pods."""
-        self.snapshot, pod = snapshot, snapshot.pods.get(name)
+        self.snapshot = snapshot
+        pod = snapshot.pods.get(name)
         is_open = pod is not None and self._is_open(pod)
-        if is_open or name in self._open:
-            self._open = self._open.replacing(name, pod if is_open else None)
+        if is_open or name in self._open_pods:
+            self._open_pods = self._open_pods.replacing(name, pod if is_open else None)
 
     def _is_open(self, pod: RuntimePod) -> bool:
         # A retired Pod offers no capacity, but the filters may still let some Runs onto it.
-        return (offers_capacity(pod) or is_retired(pod.labels)) and pod.fits(self._least)
+        return (offers_capacity(pod) or is_retired(pod.labels)) and pod.fits(self._smallest_request)
 
-    def _spend(self) -> None:
+    def _charge_budget(self) -> None:
         """Charge the budget for one plan, and for the visits since the last charge.
 
         Raises `QueueTooLongError` if the budget is used up or the driver is short of time, but not during the
         first `_FREE_PLANS` steps.
         """
-        plans, self._queue.looks = divmod(self._queue.looks + _LOOKS_A_PLAN, _LOOKS_A_PLAN)
+        plans, self._queue.visits = divmod(self._queue.visits + _VISITS_PER_PLAN, _VISITS_PER_PLAN)
         self._plans += plans
-        self._shared.plans_left -= plans
-        spent = self._plans > MOST_PLANS or self._shared.plans_left < 0 or self._shared.hurried()
+        self._replays.plans_left -= plans
+        spent = self._plans > MOST_PLANS or self._replays.plans_left < 0 or self._replays.hurried()
         self._steps += 1
         if spent and self._steps > _FREE_PLANS:
             raise QueueTooLongError

@@ -29,7 +29,7 @@ from kruntimes_core.model.run import RunObservation
 from kruntimes_core.model.snapshot import Pods, Snapshot
 from kruntimes_core.model.usage import added
 
-_CAUSE = WakeupSource.CAPACITY_RELEASED
+_WAKEUP_SOURCE = WakeupSource.CAPACITY_RELEASED
 
 
 class Turn(NamedTuple):
@@ -64,7 +64,7 @@ class ReplayQueue:
         profiles = CurrentProfiles(Profiles((profile,)))
         clock = EngineClock(Now(snapshot.now, 0))
         self.needs = profiles.dependencies(profile)
-        self.looks = 0
+        self.visits = 0
         """How many Runs, groups and Pods were visited since the replay last charged its budget."""
         self._profile = profile
         self._watched = snapshot.watched
@@ -81,7 +81,7 @@ class ReplayQueue:
             keeps_reasons_current=False,
         )
         self._level = 0.0
-        self._places: dict[RunEntry, tuple[Line, int]] = {}
+        self._positions: dict[RunEntry, tuple[Line, int]] = {}
         """For each Run in the queue, its line and its position there."""
 
     def __del__(self) -> None:
@@ -97,19 +97,20 @@ class ReplayQueue:
         """
         self._level = standing.shares.level
         for line in lines:
-            self._join(line, 0)
+            self._add_entry(line, 0)
             yield
         # Restore the shares before the Runs are queued, because
         # each new charge would move a group in the queue.
         if self.needs.group_label is not None:
             yield from self._restore_shares(standing, pods, started)
-        for first in self._places:
+        for first in self._positions:
             self._queue.requeue(first)
             yield
-        entries = {entry.run.uid: entry for entry in self._places} if standing.holds else {}
+        entries = {entry.run.uid: entry for entry in self._positions} if standing.holds else {}
         if self.needs.holds:
             for held in standing.holds:
-                if (entry := entries.get(held.hold.run.uid)) is not None:
+                entry = entries.get(held.hold.run.uid)
+                if entry is not None:
                     self._queue.give_hold(entry, held.hold)
                     self._wait_alone(entry)
 
@@ -118,17 +119,21 @@ class ReplayQueue:
 
         The line of the Run with the UID `own` is left out.
         """
-        lines = [line[position:] for entry, (line, position) in self._places.items() if entry.run.uid != own]
-        orders = {entry.run.uid: self.waiter(entry).order for entry in self._places if entry.holder}
+        lines = [
+            line[position:] for entry, (line, position) in self._positions.items() if entry.run.uid != own
+        ]
+        orders = {entry.run.uid: self.waiter(entry).order for entry in self._positions if entry.holder}
         holds = self._queue.holds.of_runtime(*self._runtime).values()
         shares = self._queue.groups.of_runtime(*self._runtime)
         standing = Standing(tuple([held._replace(order=orders[held.hold.run.uid]) for held in holds]))
-        self.looks += len(lines)
-        return lines, replace(standing, shares=shares.record(0)) if shares is not None else standing
+        self.visits += len(lines)
+        if shares is not None:
+            standing = replace(standing, shares=shares.record(0))
+        return lines, standing
 
     def waiter(self, entry: RunEntry) -> Waiter:
         """Return the `Waiter` from which an entry was made."""
-        line, position = self._places[entry]
+        line, position = self._positions[entry]
         return line[position][1]
 
     # Turns
@@ -141,16 +146,19 @@ class ReplayQueue:
         while (due := self._queue.groups.take_due(NO_PROFILES)) is not None:
             work = GroupWork.of(due, self._watched)
             work.finish(self._queue.groups, work.call(self._profile))
-            self.looks += 5 * len(due.groups)
+            self.visits += 5 * len(due.groups)
             yield
 
     def pop(self) -> Turn | None:
         """Return the next turn, or None if no Run is ready for one. End a turn with `sleep` or `leave`."""
         target = self._queue.pop(NO_PROFILES)
-        waiting = target if isinstance(target, EquivalenceClass) else None
-        entry = (
-            self._queue.unschedulable.begin_cycle(target) if isinstance(target, EquivalenceClass) else target
-        )
+        waiting = None
+        entry: RunEntry | None
+        if isinstance(target, EquivalenceClass):
+            waiting = target
+            entry = self._queue.unschedulable.begin_cycle(target)
+        else:
+            entry = target
         if entry is None:
             return None
         entry.enter(Stage.SCHEDULING)
@@ -163,7 +171,7 @@ class ReplayQueue:
     def sleep(self, turn: Turn, outcome: Unschedulable) -> None:
         """End the turn of a Run that found no Pod. It waits for a change, and may get a hold."""
         self._queue.add_unschedulable(turn.entry, self._profile, outcome, True, turn.holds)
-        self._end(turn)
+        self._end_turn(turn)
         if turn.entry.holder:
             self._wait_alone(turn.entry)
 
@@ -172,19 +180,20 @@ class ReplayQueue:
 
         pod: where the Run was placed, or None if it gets no further try.
         """
-        line, position = self._places.pop(turn.entry)
-        self._enter(line, position + 1)
+        line, position = self._positions.pop(turn.entry)
+        self._enqueue(line, position + 1)
         if pod is not None:
             self._queue.placed(turn.entry, pod)
         self._queue.enter(turn.entry, Stage.IDLE)
-        self._end(turn)
+        self._end_turn(turn)
 
     # Changes
 
     def pod_started(self, pod: RuntimePod, after: Snapshot) -> None:
         """Add a new Pod's capacity to the Runtime's total, and wake the Runs that it may help."""
         self._current.pods = after.pods
-        if (capacity := offered_capacity(pod)) is not None:
+        capacity = offered_capacity(pod)
+        if capacity is not None:
             self._queue.groups.offered(*self._runtime, capacity, 1)
         self._queue.unschedulable.pod_changed(*self._runtime, pod.name, pod, WakeupSource.RUNTIME_POD)
 
@@ -200,9 +209,9 @@ class ReplayQueue:
         if allocation.runtime == after.runtime:
             self._queue.groups.allocated(allocation, sign)
         if name in after.pods:
-            waiting.pod_changed(*self._runtime, name, after.pods[name], _CAUSE)
-        waiting.usage_changed(namespace, allocation.labels, after.usage, _CAUSE)
-        waiting.targets_changed(namespace, allocation.labels, before.targets, after.targets, _CAUSE)
+            waiting.pod_changed(*self._runtime, name, after.pods[name], _WAKEUP_SOURCE)
+        waiting.usage_changed(namespace, allocation.labels, after.usage, _WAKEUP_SOURCE)
+        waiting.targets_changed(namespace, allocation.labels, before.targets, after.targets, _WAKEUP_SOURCE)
 
     # Helpers
 
@@ -220,43 +229,45 @@ class ReplayQueue:
             total = added(total, offered_capacity(pod) or {})
         groups.offered(*self._runtime, Capacity(total), 1)
         # A group whose only Run is created again, or comes out of its backoff, begins to wait anew.
-        waiters = map(self.waiter, self._places)
-        waited = {self.needs.group_of(one.run) for one in waiters if one.level_at_arrival is not None}
+        waiters = map(self.waiter, self._positions)
+        waited = {
+            self.needs.group_of(waiter.run) for waiter in waiters if waiter.level_at_arrival is not None
+        }
         records = {
-            name: one if name in waited else one._replace(since=None)
-            for name, one in standing.shares.groups.items()
+            name: record if name in waited else record._replace(since=None)
+            for name, record in standing.shares.groups.items()
         }
         groups.restore(*self._runtime, standing.shares._replace(groups=records))
-        self.looks += len(pods) + len(standing.shares.groups)
+        self.visits += len(pods) + len(standing.shares.groups)
 
-    def _enter(self, line: Line, position: int) -> None:
+    def _enqueue(self, line: Line, position: int) -> None:
         """Queue the Run at this position of a line, unless the line ends before it."""
         if position < len(line):
-            self._queue.requeue(self._join(line, position))
+            self._queue.requeue(self._add_entry(line, position))
 
-    def _join(self, line: Line, position: int) -> RunEntry:
+    def _add_entry(self, line: Line, position: int) -> RunEntry:
         """Make an entry for a Run of a line, and count it as waiting in its group. It is not queued yet."""
-        place, waiter = line[position]
+        queue_position, waiter = line[position]
         entry = RunEntry(
             RunObservation(run=waiter.run, uses=waiter.run.request),
             arrival=waiter.arrival,
-            order=by_arrival(place),
+            order=by_arrival(queue_position),
         )
-        self._places[entry] = line, position
+        self._positions[entry] = line, position
         self._queue.groups.join(entry)
         # A Run that is created again, or that comes out of its backoff, arrives now. See
         # `RunEntry.level_at_arrival`.
         level = waiter.level_at_arrival
         entry.note_level(self._level if level is None else min(level, self._level))
-        self.looks += 5
+        self.visits += 5
         return entry
 
     def _wait_alone(self, holder: RunEntry) -> None:
         """Give a Run with a hold a line of its own, and queue the next Run of its former line."""
-        line, position = self._places[holder]
-        self._places[holder] = [line[position]], 0
-        self._enter(line, position + 1)
+        line, position = self._positions[holder]
+        self._positions[holder] = [line[position]], 0
+        self._enqueue(line, position + 1)
 
-    def _end(self, turn: Turn) -> None:
+    def _end_turn(self, turn: Turn) -> None:
         if turn.waiting is not None:
             self._queue.unschedulable.end_cycle(turn.waiting)

@@ -17,7 +17,7 @@ class Sliced(ABC, Generic[Document_co]):
 
     hurried = False
     """A driver sets this when it is short of time. From then on, long replays are given up."""
-    _begun: tuple[Profile, Pausing[Document_co]] | None = None
+    _computation: tuple[Profile, Pausing[Document_co]] | None = None
 
     def advance(self, instances: Profile, pause: Callable[[], bool]) -> Document_co | None:
         """Compute until `pause` returns True.
@@ -27,11 +27,11 @@ class Sliced(ABC, Generic[Document_co]):
         instances: the question's profile as this thread built it. If the instances differ from those of the
         last call, the computation starts over. Raises `PluginError` for a call that was interrupted.
         """
-        if self._begun is None or self._begun[0] is not instances:
-            self._begun = instances, self._compute(instances)
+        if self._computation is None or self._computation[0] is not instances:
+            self._computation = instances, self._compute(instances)
         try:
             while True:
-                next(self._begun[1])
+                next(self._computation[1])
                 if pause():
                     return None
         except StopIteration as end:

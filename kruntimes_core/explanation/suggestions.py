@@ -145,10 +145,13 @@ class HelpSearch:
         ended: the names of the Pods that have Failed or Succeeded.
         """
         self._ended = ended
-        self._replays, self._surveyor, self._backlog = replays, replays.surveyor, backlog
+        self._replays = replays
+        self._surveyor = replays.surveyor
+        self._backlog = backlog
         self._situation = situation
         self._survey = survey
-        self._run, self._pods = situation.run, situation.snapshot.pods
+        self._run = situation.run
+        self._pods = situation.snapshot.pods
         self._new_pod = next(new_pod_names(self._run.runtime, self._pods))
         self._typical = {pod.name for pod in typical_pods(self._pods.values())}
         self._all_stale = all_heartbeats_stale(self._pods.values())
@@ -157,17 +160,17 @@ class HelpSearch:
         self._limit: FreeLimit | None = None
         self._trials = 0
         self.complete = len(self._pods) <= MOST_PODS
-        self._too_long: list[frozenset[_Move]] = []
+        self._abandoned_moves: list[frozenset[_Move]] = []
 
     @property
     def crowded(self) -> bool:
         """Whether a replay was given up, because too many Runs go first."""
-        return bool(self._too_long)
+        return bool(self._abandoned_moves)
 
     @property
     def gave_up_on_new_pods(self) -> bool:
         """Whether one of those replays was for a new Pod alone, which the Run would fit as it is."""
-        return any([move.kind for move in moves] == [AddPod] for moves in self._too_long)
+        return any([move.kind for move in moves] == [AddPod] for moves in self._abandoned_moves)
 
     def suggestions(self) -> Pausing[list[Suggestion]]:
         """Return the suggestions, the best one first.
@@ -179,12 +182,14 @@ class HelpSearch:
         elsewhere = yield from targets_elsewhere(self._situation, self._allocations)
         targets = awaited(elsewhere)
         near = on_pods(self._allocations, self._situation.snapshot.namespace, self._nearest)
-        self._allocations = sorted(near, key=lambda one: one.run_name)
-        if unchanged := (yield from self._try(())):
+        self._allocations = sorted(near, key=lambda allocation: allocation.run_name)
+        unchanged = yield from self._try_moves(())
+        if unchanged:
             self.complete = True
             return [unchanged]
         moves = [*self._pod_moves({term.selector for term in elsewhere if term.matches_itself})]
-        moves += [_Move.always(EndTargets(tuple(targets.values())))] if targets else []
+        if targets:
+            moves.append(_Move.always(EndTargets(tuple(targets.values()))))
         moves += map(_Move.always, self._other_changes())
         found: list[Suggestion] = []
         # A limit that is not reached matters only once other Runs have started.
@@ -196,37 +201,33 @@ class HelpSearch:
             if self._trials > MOST_TRIALS:
                 self.complete = False
                 break
-            needless = [move.kind for move in chosen] == unreached or any(
-                _outdoes(one, chosen) for one in found
-            )
-            if not needless and (new := (yield from self._try(chosen))):
+            if [move.kind for move in chosen] == unreached:
+                continue
+            if any(_makes_needless(known, chosen) for known in found):
+                continue
+            new = yield from self._try_moves(chosen)
+            if new:
                 found.append(new)
-        # A target that is yet to start or to end is no reason to disable a plugin for all Runs.
-        harmless = [one for one in found if WithoutPlugin not in map(type, one.changes)]
-        if any(isinstance(change, StartTargets | EndTargets) for one in harmless for change in one.changes):
-            found = harmless
-        # Of the two ways to free capacity on a Pod, keep the later one, because it ends fewer Runs.
-        distinct = {
-            str([c.job if isinstance(c, IdlePod) else c.document() for c in one.changes]): one
-            for one in found
-        }
-        return sorted(distinct.values(), key=lambda one: one.rank)[:MOST_SUGGESTIONS]
+        return _best_suggestions(found)
 
     # Trials
 
-    def _try(self, moves: Sequence[_Move]) -> Pausing[Suggestion | None]:
+    def _try_moves(self, moves: Sequence[_Move]) -> Pausing[Suggestion | None]:
         """Return the suggestion that these moves make on the best Pod, or None if they help on none."""
         passing: list[Changes] = []
         names = deque(self._nearest or [""])
         while names or passing:
             # No later Pod can do better than one on which nothing is given up.
-            if names and (not passing or _given_up(passing[0])):
+            if names and (not passing or _sacrifice(passing[0])):
                 pod, changes = self._changes(moves, names.popleft())
                 if len(changes) == len(moves) and (yield from self._passes(changes, pod)):
-                    insort(passing, (yield from self._with_largest_requests(changes, pod)), key=_given_up)
-            elif suggestion := (yield from self._confirmed(passing.pop(0), frozenset(moves))):
+                    changes = yield from self._with_largest_requests(changes, pod)
+                    insort(passing, changes, key=_sacrifice)
+                continue
+            suggestion = yield from self._confirmed(passing.pop(0), frozenset(moves))
+            if suggestion:
                 return suggestion
-            elif self._trials > MOST_TRIALS:
+            if self._trials > MOST_TRIALS:
                 self.complete = False
                 break
         return None
@@ -239,16 +240,17 @@ class HelpSearch:
         changes: list[Change] = []
         for move in moves:
             change = move.on(pod)
-            if change is not None and not any(_excludes(one, change) for one in changes):
+            if change is not None and not any(_excludes(earlier, change) for earlier in changes):
                 changes.append(change)
             if isinstance(change, AddPod):
                 pod = self._new_pod
         return pod, tuple(changes)
 
     def _passes(self, changes: Changes, name: str, holds: tuple[Hold, ...] = ()) -> Pausing[bool]:
-        """Return whether the Run passes on one of `_takers` after the changes, ignoring other waiting Runs.
+        """Return whether the Run passes on one of `_candidate_pods` after the changes.
 
-        Only the given holds count, because a change may end the present ones. This uses up one trial.
+        Other waiting Runs are ignored. Only the given holds count, because a change may end the present ones.
+        This uses up one trial.
         """
         self._trials += 1
         yield
@@ -263,39 +265,39 @@ class HelpSearch:
         closed = situation.closed
         if not name:
             return False
-        for pod in self._takers(situation, name):
+        for pod in self._candidate_pods(situation, name):
             passes = pod.name not in closed and self._surveyor.passes(situation, state, pod)
             yield
             if passes:
                 return True
         return False
 
-    def _takers(self, changed: Situation, name: str) -> list[RuntimePod]:
+    def _candidate_pods(self, changed: Situation, name: str) -> list[RuntimePod]:
         """Return the Pods that may take the Run after a change to the Pod `name`.
 
         Usually this is that Pod alone. If the change affects the Run's affinity targets, all nearest Pods are
         included, because affinity may allow any Pod once no target is left.
         """
-        other_targets = changed.snapshot.targets is not self._situation.snapshot.targets
-        others = self._nearest if other_targets and changed.run.affinity.required else []
-        return [changed.snapshot.pods[one] for one in dict.fromkeys([name, *others])]
+        targets_changed = changed.snapshot.targets is not self._situation.snapshot.targets
+        others = self._nearest if targets_changed and changed.run.affinity.required else []
+        return [changed.snapshot.pods[pod] for pod in dict.fromkeys([name, *others])]
 
     def _with_largest_requests(self, changes: Changes, pod: str) -> Pausing[Changes]:
         """Return the changes with each lowered request raised as far as the Run still passes.
 
         The amount is found by bisection, starting from the free capacity.
         """
-        takers = self._takers(self._situation.after(*changes), pod)
+        candidates = self._candidate_pods(self._situation.after(*changes), pod)
         holds = self._backlog.holds_against(self._run, None, again=True)
-        for place, change in enumerate(changes):
+        for index, change in enumerate(changes):
             if not isinstance(change, SetRequest):
                 continue
-            free = int(max(taker.free(change.resource) for taker in takers))
+            free = int(max(candidate.free(change.resource) for candidate in candidates))
             low = change.amount
             high = min(free, self._run.request[change.resource] - 1)
             amount = high
             while low < high:
-                tried = (*changes[:place], replace(change, amount=amount), *changes[place + 1 :])
+                tried = (*changes[:index], replace(change, amount=amount), *changes[index + 1 :])
                 if (yield from self._passes(tried, pod, holds)):
                     low = amount
                     changes = tried
@@ -310,7 +312,7 @@ class HelpSearch:
         In the replay, other Runs may take the capacity, a plugin may fail, or the queue may be too long.
         """
         # Replaying the same long queue for Pod after Pod would leave no budget for other suggestions.
-        short = any(known <= moves for known in self._too_long if known)
+        short = any(known <= moves for known in self._abandoned_moves if known)
         replays = replace(self._replays, plans_left=0) if short else self._replays
         try:
             return (yield from self._replayed(changes, replays))
@@ -320,7 +322,7 @@ class HelpSearch:
         except QueueTooLongError:
             self._trials += MOST_TRIALS // (_MOST_SHORT_REPLAYS if short else _MOST_LONG_REPLAYS)
             self.complete = False
-            self._too_long.append(moves)
+            self._abandoned_moves.append(moves)
         return None
 
     def _replayed(self, changes: Changes, replays: Replays) -> Pausing[Suggestion | None]:
@@ -331,16 +333,19 @@ class HelpSearch:
         to end Runs but no Run had to end.
         """
         kinds = set(map(type, changes))
-        again = any(isinstance(one, RunChange) for one in changes)
-        situation, backlog, first = (
-            (yield from self._deleted(replays)) if again else (self._situation, self._backlog, [])
-        )
-        changed = situation.after(*(one for one in changes if not isinstance(one, EndRuns)))
-        backlog = backlog.after_reload() if WithoutPlugin in kinds else backlog
+        again = any(isinstance(change, RunChange) for change in changes)
+        first: list[Allocation] = []
+        situation = self._situation
+        backlog = self._backlog
+        if again:
+            situation, backlog, first = yield from self._after_deletion(replays)
+        changed = situation.after(*(change for change in changes if not isinstance(change, EndRuns)))
+        if WithoutPlugin in kinds:
+            backlog = backlog.after_reload()
         replay = Replay.of(replays, changed, backlog, again)
         replay.placed += first
         yield from replay.settle()
-        made: list[Change] = []
+        applied: list[Change] = []
         for change in changes:
             # A workspace or a target ties the Run to the first new Pod.
             if isinstance(change, AddPod) and not kinds & {BindWorkspace, StartTargets}:
@@ -348,30 +353,34 @@ class HelpSearch:
                 placed = len(replay.placed) - len(first)
                 model = change.pod_for(situation.snapshot)
                 while placed and replay.own_pod is None:
-                    pods = pods + 1
+                    pods += 1
                     placed = yield from replay.start(model)
-                made.append(replace(change, count=pods))
+                applied.append(replace(change, count=pods))
             elif isinstance(change, EndRuns):
-                made.append(replace(change, later=(yield from _end_runs(replay, change))))
+                later = yield from _end_runs(replay, change)
+                applied.append(replace(change, later=later))
             else:
-                made.append(change)
-        needless = any(isinstance(one, EndRuns) and not (one.ending or one.later) for one in made)
+                applied.append(change)
+        needless = any(
+            isinstance(change, EndRuns) and not (change.ending or change.later) for change in applied
+        )
         if replay.own_pod is None or needless:
             return None
-        made.sort(key=lambda one: isinstance(one, EndRuns))  # As in the replay, Runs end last.
-        return Suggestion(tuple(made), replay.own_pod, tuple(one.run_name for one in replay.placed))
+        applied.sort(key=lambda change: isinstance(change, EndRuns))  # As in the replay, Runs end last.
+        earlier_runs = tuple(allocation.run_name for allocation in replay.placed)
+        return Suggestion(tuple(applied), replay.own_pod, earlier_runs)
 
-    def _deleted(self, replays: Replays) -> Pausing[tuple[Situation, Backlog, list[Allocation]]]:
+    def _after_deletion(self, replays: Replays) -> Pausing[tuple[Situation, Backlog, list[Allocation]]]:
         """Return the situation, the backlog and the newly placed Runs after the Run is deleted.
 
         Deleting it makes a difference only if it has a hold, because other Runs may then take that capacity.
         """
-        now = self._situation
+        situation = self._situation
         if not self._backlog.standing.pod_held_for(self._run):
-            return now, self._backlog, []
-        replay = Replay(replays, now.snapshot, now.without, self._backlog)
+            return situation, self._backlog, []
+        replay = Replay(replays, situation.snapshot, situation.without, self._backlog)
         yield from replay.settle()
-        return replace(now, snapshot=replay.snapshot), replay.rest(), replay.placed
+        return replace(situation, snapshot=replay.snapshot), replay.rest(), replay.placed
 
     # What is tried
 
@@ -382,40 +391,45 @@ class HelpSearch:
         lacks the least is taken, then the second of each such set, and so on.
         """
         held = self._backlog.standing.pod_held_for(self._run)
-        lacks = {}
+        shortfalls = {}
         for name in self._survey.results:
-            lacks[name] = self._lacks(self._pods[name])
+            shortfalls[name] = self._shortfall(self._pods[name])
             yield
         seen: Counter[object] = Counter()
         ranks = {}
         # Among Pods that lack as much, the larger goes first, because fewer copies of it are needed.
-        sizes = {one: sorted(one.items()) for one in {pod.capacity for pod in self._pods.values()}}
-        by_size = sorted(lacks, key=lambda name: sizes[self._pods[name].capacity], reverse=True)
-        for name in sorted(by_size, key=lambda name: sum(lacks[name].values())):
-            reasons = [no.reason for no in self._survey.results[name].values() if isinstance(no, Reject)]
-            alike = (self._pods[name].capacity, self._pods[name].unavailable, *reasons, *lacks[name])
+        sizes = {
+            capacity: sorted(capacity.items()) for capacity in {pod.capacity for pod in self._pods.values()}
+        }
+        by_size = sorted(shortfalls, key=lambda name: sizes[self._pods[name].capacity], reverse=True)
+        for name in sorted(by_size, key=lambda name: sum(shortfalls[name].values())):
+            reasons = [
+                result.reason for result in self._survey.results[name].values() if isinstance(result, Reject)
+            ]
+            alike = (self._pods[name].capacity, self._pods[name].unavailable, *reasons, *shortfalls[name])
             seen[alike] += 1
             ranks[name] = (name != held, seen[alike], len(reasons))
             yield
         return sorted(ranks, key=ranks.__getitem__)[:MOST_PODS]
 
-    def _lacks(self, pod: RuntimePod) -> dict[str, float]:
+    def _shortfall(self, pod: RuntimePod) -> dict[str, float]:
         """Return the fraction of each request that a Pod lacks. Resources that fit are left out.
 
         The capacity is rounded down, because requests are whole numbers.
         """
-        return {
-            name: lack / asked
-            for name, asked in self._run.request.items()
-            if (lack := pod.usage.get(name, 0) + asked - int(pod.capacity.get(name, 0))) > 0
-        }
+        fractions = {}
+        for name, amount in self._run.request.items():
+            lacking = pod.usage.get(name, 0) + amount - int(pod.capacity.get(name, 0))
+            if lacking > 0:
+                fractions[name] = lacking / amount
+        return fractions
 
     def _pod_moves(self, met_by_waiting: Container[LabelSelector]) -> Iterator[_Move]:
         """Yield the move that adds a Pod, and each other move that affects a nearest or a new Pod.
 
         met_by_waiting: see `_start_targets`.
         """
-        yield _Move(AddPod, self._add)
+        yield _Move(AddPod, self._add_pod)
         # For a Run at its limit it does not matter on which Pod Runs end. It does if the Run is admitted at
         # a later time, and then needs capacity.
         rejection = self._survey.admission.rejection
@@ -427,8 +441,8 @@ class HelpSearch:
             _Move(StartTargets, self._unless_retired(self._start_targets(met_by_waiting))),
             _Move(RepairPod, self._repair),
             _Move(UndrainPod, self._unless_retired(self._undrain)),
-            _Move(BindWorkspace, self._unless_retired(self._bind)),
-            _Move(WaitUntil, self._wait),
+            _Move(BindWorkspace, self._unless_retired(self._bind_workspace)),
+            _Move(WaitUntil, self._wait_for_retry),
         ):
             if any(map(move.on, [*self._nearest, self._new_pod])):
                 yield move
@@ -457,7 +471,7 @@ class HelpSearch:
             if CAPACITY not in plugin.provides and plugin.name not in self._situation.without:
                 yield WithoutPlugin(plugin.name)
 
-    def _add(self, like: str) -> Change | None:
+    def _add_pod(self, like: str) -> Change | None:
         """Return the change that adds a Pod large enough for the Run, or None if that is not worth trying.
 
         like: the name of the Pod to copy, or "" if the Runtime has no Pods.
@@ -465,15 +479,20 @@ class HelpSearch:
         # A hook that cannot be called may reject the copy of a Pod as well.
         if like and (like not in self._typical or like in self._situation.refused):
             return None
-        has = self._pods[like].capacity if like else {"runs": 1}
-        more = {name: asked for name, asked in sorted(self._run.request.items()) if asked > has.get(name, 0)}
+        capacity = self._pods[like].capacity if like else {"runs": 1}
+        more = {
+            name: amount
+            for name, amount in sorted(self._run.request.items())
+            if amount > capacity.get(name, 0)
+        }
         if not all(map(can_be_advertised, more)):
             return None
         if self._all_stale and not more:  # A Run that is too large needs a larger Pod in any case.
             return None
         if not like and self._backlog.lines:  # The number of Pods depends on their slots, so state these.
             more["runs"] = max(self._run.request.get("runs", 1), DEFAULT_RUNS)
-        return (ReplacePod if like in self._ended else AddPod)(like or None, more)
+        kind = ReplacePod if like in self._ended else AddPod
+        return kind(like or None, more)
 
     def _idle(self, name: str) -> Change | None:
         """Return the change that ends all Runs on a Pod, or None if it would have no effect.
@@ -488,16 +507,21 @@ class HelpSearch:
 
         The result is None if no `admit` read any usage.
         """
-        if not (reads := self._survey.admission.reads):
+        reads = self._survey.admission.reads
+        if not reads:
             return None
         limit = FreeLimit((), tuple(sorted(reads)))
         namespace = self._run.namespace
-        counting = [one for one in self._allocations if one.namespace == namespace and limit.covers(one)]
-        return replace(limit, ending=tuple(sorted(counting, key=lambda one: one.run_name)))
+        counting = [
+            allocation
+            for allocation in self._allocations
+            if allocation.namespace == namespace and limit.covers(allocation)
+        ]
+        return replace(limit, ending=tuple(sorted(counting, key=lambda allocation: allocation.run_name)))
 
     def _runs_on(self, name: str) -> list[Allocation]:
         pod = self._pods.get(name)
-        return [one for one in self._allocations if pod is not None and one.is_on(pod)]
+        return [allocation for allocation in self._allocations if pod is not None and allocation.is_on(pod)]
 
     def _idle_but_for_targets(self, name: str) -> Change | None:
         """Return a change like `_idle` that keeps the smallest target of each required affinity term.
@@ -507,18 +531,24 @@ class HelpSearch:
         """
         active = self._runs_on(name)
         active.sort(
-            key=lambda one: (
-                sum(one.request.get(r, 0) / n for r, n in self._run.request.items()),
-                one.run_name,
+            key=lambda allocation: (
+                sum(
+                    allocation.request.get(resource, 0) / amount
+                    for resource, amount in self._run.request.items()
+                ),
+                allocation.run_name,
             )
         )
         keep: list[Allocation] = []
         for term in self._run.affinity.required:
-            if not any(one.labels.satisfies(term.selector) for one in keep):
-                keep += [one for one in active if one.labels.satisfies(term.selector)][:1]
+            if not any(allocation.labels.satisfies(term.selector) for allocation in keep):
+                targets = [allocation for allocation in active if allocation.labels.satisfies(term.selector)]
+                keep += targets[:1]
         if not keep and self._is_retired(name):
             keep = active[:1]
-        ending = tuple(one for one in self._runs_on(name) if not any(one is kept for kept in keep))
+        ending = tuple(
+            allocation for allocation in self._runs_on(name) if not any(allocation is kept for kept in keep)
+        )
         return IdlePod(ending, name, tuple(keep)) if keep and (ending or self._backlog.lines) else None
 
     def _start_targets(self, met_by_waiting: Container[LabelSelector]) -> Callable[[str], Change | None]:
@@ -529,9 +559,12 @@ class HelpSearch:
         """
         selectors = dict.fromkeys(term.selector for term in self._run.affinity.required)
         missing = {
-            one: labels_for(one) for one in selectors if one not in met_by_waiting and self._is_unmet(one)
+            selector: labels_for(selector)
+            for selector in selectors
+            if selector not in met_by_waiting and self._is_unmet(selector)
         }
-        labels, texts = tuple(missing.values()), tuple(map(selector_text, missing))
+        labels = tuple(missing.values())
+        texts = tuple(map(selector_text, missing))
         return lambda name: StartTargets(name, labels, texts) if name and missing else None
 
     def _is_unmet(self, selector: LabelSelector) -> bool:
@@ -548,10 +581,10 @@ class HelpSearch:
 
     def _repair(self, name: str) -> Change | None:
         """Return the change that makes a Pod available, or None if it is available, ended or terminating."""
-        why = self._pods[name].unavailable if name in self._pods and name not in self._ended else None
-        return RepairPod(name, why.value) if why and why is not Unavailability.TERMINATING else None
+        reason = self._pods[name].unavailable if name in self._pods and name not in self._ended else None
+        return RepairPod(name, reason.value) if reason and reason is not Unavailability.TERMINATING else None
 
-    def _bind(self, name: str) -> Change | None:
+    def _bind_workspace(self, name: str) -> Change | None:
         """Return the change that binds the Run's workspace to this Pod.
 
         The result is None if the Run has no workspace, if workspaces may not be read, or if the workspace is
@@ -563,26 +596,46 @@ class HelpSearch:
         bound = known is not None and known.phase is WorkspacePhase.BOUND and known.bound_pod in self._pods
         return None if bound else BindWorkspace(self._run.workspace, name)
 
-    def _wait(self, name: str) -> Change | None:
+    def _wait_for_retry(self, name: str) -> Change | None:
         """Return the change that waits for the latest `retry_at` of a Pod's rejections, if any has one."""
         results = self._survey.results.get(name, {}).values()
-        times = [no.retry_at for no in results if isinstance(no, Reject) and no.retry_at]
+        times = [result.retry_at for result in results if isinstance(result, Reject) and result.retry_at]
         return WaitUntil(max(times)) if times else None
 
 
-def _end_runs(replay: Replay, idle: EndRuns) -> Pausing[int]:
+def _best_suggestions(found: Sequence[Suggestion]) -> list[Suggestion]:
+    """Return the suggestions that are worth showing, without duplicates, the best one first."""
+    # A target that is yet to start or to end is no reason to disable a plugin for all Runs.
+    harmless = [suggestion for suggestion in found if WithoutPlugin not in map(type, suggestion.changes)]
+    if any(
+        isinstance(change, StartTargets | EndTargets)
+        for suggestion in harmless
+        for change in suggestion.changes
+    ):
+        found = harmless
+    # Of the two ways to free capacity on a Pod, keep the later one, because it ends fewer Runs.
+    distinct = {}
+    for suggestion in found:
+        key = [
+            change.job if isinstance(change, IdlePod) else change.document() for change in suggestion.changes
+        ]
+        distinct[str(key)] = suggestion
+    return sorted(distinct.values(), key=lambda suggestion: suggestion.rank)[:MOST_SUGGESTIONS]
+
+
+def _end_runs(replay: Replay, change: EndRuns) -> Pausing[int]:
     """End Runs one by one until the Run is placed or none is left. Return how many were not in `ending`."""
-    ending = deque(idle.ending)
+    ending = deque(change.ending)
     looked_at = 0
     ended = 0
     while replay.own_pod is None:
-        ending.extend(filter(idle.covers, replay.placed[looked_at:]))
+        ending.extend(filter(change.covers, replay.placed[looked_at:]))
         if not ending:
             break
         looked_at = len(replay.placed)
-        ended = ended + 1
+        ended += 1
         yield from replay.end(ending.popleft())
-    return max(ended - len(idle.ending), 0)
+    return max(ended - len(change.ending), 0)
 
 
 def _excludes(earlier: Change, later: Change) -> bool:
@@ -594,7 +647,7 @@ def _excludes(earlier: Change, later: Change) -> bool:
     )
 
 
-def _outdoes(known: Suggestion, moves: Sequence[_Move]) -> bool:
+def _makes_needless(known: Suggestion, moves: Sequence[_Move]) -> bool:
     """Return whether a known suggestion makes these moves needless.
 
     It does if it has fewer changes and needs no other `Job`. Disabling a plugin affects all Runs, so any
@@ -608,11 +661,16 @@ def _outdoes(known: Suggestion, moves: Sequence[_Move]) -> bool:
     return all(change.job in jobs and not isinstance(change, WithoutPlugin) for change in known.changes)
 
 
-def _given_up(changes: Changes) -> float:
+def _sacrifice(changes: Changes) -> float:
     """Return how much the changes ask for, where less is better.
 
     This is the sum of the fractions by which requests shrink, plus 1 for each resource that a new Pod needs
     more of.
     """
-    less = [1 - one.amount / one.before for one in changes if isinstance(one, SetRequest) and one.before]
-    return sum(less) + sum(len(one.capacity) for one in changes if isinstance(one, AddPod))
+    reductions = [
+        1 - change.amount / change.before
+        for change in changes
+        if isinstance(change, SetRequest) and change.before
+    ]
+    raised_resources = sum(len(change.capacity) for change in changes if isinstance(change, AddPod))
+    return sum(reductions) + raised_resources

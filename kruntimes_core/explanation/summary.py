@@ -61,13 +61,19 @@ _NAME_RULE = (
 def explanation(answer: AnswerDocument, facts: Facts) -> ExplanationDocument:
     """Return the key `explanation`: the `sentences` about the Run, and the `actions`, the best one first."""
     obstacles = facts.obstacles
-    sentences = [_opening(answer, obstacles), retired_sentence(obstacles), facts.watched]
-    sentences += [_deletion(facts.deleted_seconds)]
-    sentences += [_OUTDATED.format(plugin=answer["plugin"]) if facts.outdated else None]
-    sentences += [_NAME_RULE if impossible_resources(answer) else None, *elsewhere_sentences(obstacles)]
-    sentences += [_heartbeat(answer, facts.stale_heartbeats), *_outlook(answer, obstacles)]
+    sentences = [
+        _opening(answer, obstacles),
+        retired_sentence(obstacles),
+        facts.watched,
+        _deletion_sentence(facts.deleted_seconds),
+        _OUTDATED.format(plugin=answer["plugin"]) if facts.outdated else None,
+        _NAME_RULE if impossible_resources(answer) else None,
+        *elsewhere_sentences(obstacles),
+        _heartbeat_sentences(answer, facts.stale_heartbeats),
+        *_outlook(answer, obstacles),
+    ]
     return {
-        "sentences": [f"{one.removesuffix('.')}." for one in sentences if one],
+        "sentences": [f"{sentence.removesuffix('.')}." for sentence in sentences if sentence],
         "actions": advice(answer, facts),
     }
 
@@ -75,39 +81,42 @@ def explanation(answer: AnswerDocument, facts: Facts) -> ExplanationDocument:
 def summary(explained: ExplanationDocument) -> str:
     """Return the sentences and the best action of an `explanation` as one line."""
     parts: list[str | None] = list(explained["sentences"])
-    for best in explained["actions"][:1]:
+    if explained["actions"]:
+        best = explained["actions"][0]
         parts += ["What to do:", best["text"], best["command"]]
     return " ".join(filter(None, parts))
 
 
 def watched_cause(plugin: ActivePlugin, reads: WatchReads) -> str | None:
     """Return a sentence about the objects that a plugin read for its rejection, or None if it read none."""
-    named = []
+    descriptions = []
     for name, watch in plugin.watches.items():
         keys = sorted(
-            key for by, of, key in reads if (by, of) == (plugin.name, name) and isinstance(key, str)
+            key
+            for reader, watch_name, key in reads
+            if (reader, watch_name) == (plugin.name, name) and isinstance(key, str)
         )
         if (plugin.name, name, None) in reads:
-            named.append(f"all {source_of(watch).title}")
+            descriptions.append(f"all {source_of(watch).title}")
         elif keys:
             having = "" if watch.index is None else f"with {watch.index} "
-            named.append(f"{watch.resource} ({having}{some_names(keys)})")
-    if not named:
+            descriptions.append(f"{watch.resource} ({having}{some_names(keys)})")
+    if not descriptions:
         return None
-    objects = " and ".join(dict.fromkeys(named))
+    objects = " and ".join(dict.fromkeys(descriptions))
     return f"The plugin {plugin.name} decides by {objects}, so a change there may start the Run"
 
 
 def help_notes(answer: AnswerDocument) -> Iterator[str]:
     """Yield notes about what limits the suggestions."""
-    found = answer["help"]
-    if any(one["action"] and Job.RUN in one["jobs"] for one in found["suggestions"]):
+    search = answer["help"]
+    if any(suggestion["action"] and Job.RUN in suggestion["jobs"] for suggestion in search["suggestions"]):
         yield "to change the Run, create it again: its spec is immutable"
-    if found["leftOut"] and answer["funnel"]:
-        yield f"not asked, because a question could change the plugin's state: {', '.join(found['leftOut'])}"
-    if found["queueTooLong"]:
+    if search["leftOut"] and answer["funnel"]:
+        yield f"not asked, because a question could change the plugin's state: {', '.join(search['leftOut'])}"
+    if search["queueTooLong"]:
         yield "the queue is too long to try every change, so some suggestions may be missing"
-    elif not found["complete"]:
+    elif not search["complete"]:
         yield "the search was limited to the nearest Pods and the fewest changes"
 
 
@@ -128,7 +137,7 @@ def _state(answer: AnswerDocument, obstacles: Obstacles) -> str:
     during = during_drains(obstacles)
     match answer["outcome"]:
         case "Scheduled":
-            return _placed(answer)
+            return _placed_state(answer)
         case "Failed" if reason != Phase.FAILED:
             return f"is invalid ({reason}): {message}"
         case "Waiting" | "Backoff" if answer["whatIf"] or not answer["since"]:
@@ -143,7 +152,7 @@ def _state(answer: AnswerDocument, obstacles: Obstacles) -> str:
     return f"has no Pod, and its phase is {answer['phase']}" + (f": {message}" if message else "")
 
 
-def _placed(answer: AnswerDocument) -> str:
+def _placed_state(answer: AnswerDocument) -> str:
     """Return the state of a Run that has or would get a Pod, in words that follow its name."""
     pod = answer["pod"]
     pending = answer["phase"] == Phase.PENDING
@@ -162,23 +171,25 @@ def _placed(answer: AnswerDocument) -> str:
     return f"was placed on {pod}{ago}; its phase is {answer['phase']}"
 
 
-def _deletion(seconds: float | None) -> str | None:
+def _deletion_sentence(seconds: float | None) -> str | None:
     if seconds is None:
         return None
     kept = "but a finalizer keeps it, and its request counts against its Pod until it is gone"
     return f"It was deleted {format_duration(seconds)} ago, {kept}"
 
 
-def _heartbeat(answer: AnswerDocument, dates: Mapping[str, datetime]) -> str | None:
+def _heartbeat_sentences(answer: AnswerDocument, dates: Mapping[str, datetime]) -> str | None:
     """Return the sentences about a stale heartbeat that keeps the Run from starting, or None.
 
     A stale heartbeat need not have stopped: one from a node with a slow clock is stale when it arrives, and
     an API server that has lost its etcd passes none on.
     """
-    changes = (change for one in answer["help"]["suggestions"] for change in one["changes"])
+    changes = (change for suggestion in answer["help"]["suggestions"] for change in suggestion["changes"])
     blamed = [answer["pod"], *(change["pod"] for change in changes if change["kind"] == "RepairPod")]
-    blamed += sorted(dates) if answer["reason"] == Unavailability.HEARTBEAT_STALE else []
-    if (pod := next((one for one in blamed if one in dates), None)) is None:
+    if answer["reason"] == Unavailability.HEARTBEAT_STALE:
+        blamed += sorted(dates)
+    pod = next((name for name in blamed if name in dates), None)
+    if pod is None:
         return None
     age = (datetime.fromisoformat(answer["now"]) - dates[pod]).total_seconds()
     dated = f"{format_duration(abs(age))} {'in the future' if age < 0 else 'ago'}"
@@ -229,12 +240,12 @@ def _pods_are(answer: AnswerDocument, state: str) -> str:
     runtime = f"Runtime {answer['runtime']}"
     # No filter has the reason if the scheduler's own check of capacity rejects the Pods.
     count = max((step["reasons"].get(answer["reason"], 0) for step in answer["funnel"]), default=0) or pods
-    every = counted(pods, "Pod")
+    total = counted(pods, "Pod")
     if count == pods:
-        subject = {1: "the only Pod", 2: "both Pods"}.get(pods, f"all {every}")
+        subject = {1: "the only Pod", 2: "both Pods"}.get(pods, f"all {total}")
         return f"{subject} of {runtime} {'is' if pods == 1 else 'are'} {state}"
     verb = "is" if count == 1 else "are"
-    return f"{count} of the {every} of {runtime} {verb} {state}, and the rest cannot take it either"
+    return f"{count} of the {total} of {runtime} {verb} {state}, and the rest cannot take it either"
 
 
 # What will happen
@@ -247,17 +258,19 @@ def _outlook(answer: AnswerDocument, obstacles: Obstacles) -> Iterator[str]:
     if answer["outcome"] != "Waiting" or not waiting_helps(answer):
         return
     yield from obstacle_sentences(answer, obstacles)
-    for hold in answer["holds"][:1]:
+    if answer["holds"]:
+        hold = answer["holds"][0]
         if hold["run"] == answer["run"] or answer["reason"] == ROOM_HELD:
             yield hold["text"]
-    if (share := answer["share"]) and share["standing"] == "ahead" and not answer["limit"]:
+    share = answer["share"]
+    if share and share["standing"] == "ahead" and not answer["limit"]:
         tenant = f"Its tenant {share['tenant']}".strip()
         yield f"{tenant} has had more than its share of the Runtime, so other tenants go first"
     start = LONG_WAIT if obstacles.long_wait else _estimate(answer["expectedStartSeconds"])
-    yield ". ".join(filter(None, (_place(answer, obstacles), start)))
+    yield ". ".join(filter(None, (_position_sentence(answer, obstacles), start)))
 
 
-def _place(answer: AnswerDocument, obstacles: Obstacles) -> str | None:
+def _position_sentence(answer: AnswerDocument, obstacles: Obstacles) -> str | None:
     """Return the sentence about how many Runs are ahead of this one, or None if that is unknown."""
     ahead = answer["ahead"]
     wait = waiting_suggestion(answer)

@@ -76,36 +76,42 @@ class Survey:
         """The name of the Pod that a plan would choose, or None if no Pod passes."""
         return best_pod(self.scores)
 
-    def complete_from(self, made: Decision) -> None:
+    def complete_from(self, decision: Decision) -> None:
         """Add from a recorded decision the Pods that stateful filters accepted, and the scores."""
-        stateful = [(place, plugin.name) for place, plugin in enumerate(self.filters) if plugin.stateful]
+        stateful = [(index, plugin.name) for index, plugin in enumerate(self.filters) if plugin.stateful]
         if stateful:
-            for pod, no in (made.verdicts or {}).items():
+            for pod, verdict in (decision.verdicts or {}).items():
                 if pod in self.results:
                     self.results[pod].update(
-                        {name: None for place, name in stateful if not no or place < no[0]}
+                        {name: None for index, name in stateful if not verdict or index < verdict[0]}
                     )
-        if made.scores is not None and made.profile is not None:
-            self.scoring, self.scores = made.profile, made.scores
+        if decision.scores is not None and decision.profile is not None:
+            self.scoring = decision.profile
+            self.scores = decision.scores
 
     def waiting_message(self, runtime: str) -> WaitingMessage | None:
         """Return why the Run waits, or None if it is admitted and some Pod passes all steps."""
         if self.admission.rejection is not None:
-            by, no = self.admission.rejection
+            limiter, rejection = self.admission.rejection
             return WaitingMessage(
-                no.reason, waiting_text(by.reasons[no.reason], runtime), by.name, permanent=no.permanent
+                rejection.reason,
+                waiting_text(limiter.reasons[rejection.reason], runtime),
+                limiter.name,
+                permanent=rejection.permanent,
             )
-        places = {plugin.name: place for place, plugin in enumerate(self.filters)}
+        filter_indexes = {plugin.name: index for index, plugin in enumerate(self.filters)}
         kinds = []
         holding = None
         for results in self.results.values():
-            plugin, reject = _first_no(results.items())
+            plugin, reject = _first_rejection(results.items())
             if not isinstance(reject, Reject):
                 return None
             if reject.reason == ROOM_HELD and plugin == self.steps[-1].name:
                 holding = WaitingMessage(ROOM_HELD, waiting_text(HELD_COMPLETION, runtime), plugin)
-            elif plugin in places:
-                kinds.append((places[plugin], (reject.reason, reject.pinned_elsewhere, reject.retry_at)))
+            elif plugin in filter_indexes:
+                kinds.append(
+                    (filter_indexes[plugin], (reject.reason, reject.pinned_elsewhere, reject.retry_at))
+                )
         return holding or choose_waiting_message(self.filters, kinds, runtime)
 
     def funnel(self) -> Iterator[FunnelStepDocument]:
@@ -114,15 +120,22 @@ class Survey:
         `PluginError` counts the Pods for which a filter raises, even if an earlier filter would have
         rejected them first in a real cycle.
         """
-        left = set(self.results)
+        passing = set(self.results)
         for plugin in self.steps:
-            noes = {pod: no for pod, said in self.results.items() if (no := said.get(plugin.name))}
-            left -= noes.keys()
-            reasons = Counter(no.reason if isinstance(no, Reject) else PLUGIN_ERROR for no in noes.values())
+            rejections = {}
+            for pod, results in self.results.items():
+                result = results.get(plugin.name)
+                if result:
+                    rejections[pod] = result
+            passing -= rejections.keys()
+            reasons = Counter(
+                rejection.reason if isinstance(rejection, Reject) else PLUGIN_ERROR
+                for rejection in rejections.values()
+            )
             yield {
                 "plugin": plugin.name,
-                "alone": None if plugin.name in self.without else len(self.results) - len(noes),
-                "after": len(left),
+                "alone": None if plugin.name in self.without else len(self.results) - len(rejections),
+                "after": len(passing),
                 "reasons": dict(reasons.most_common()),
             }
 
@@ -143,8 +156,8 @@ class Surveyor:
         self._scorers: dict[frozenset[str], Explainer] = {}
         self._runners: dict[frozenset[str], Runner] = {}
         self._filters = [
-            (place, plugin, plugin_calls.positional(plugin.hooks["filter"], plugin_calls.FILTER))
-            for place, plugin in enumerate(profile.plugins)
+            (index, plugin, plugin_calls.positional(plugin.hooks["filter"], plugin_calls.FILTER))
+            for index, plugin in enumerate(profile.plugins)
             if "filter" in plugin.hooks
         ]
 
@@ -162,37 +175,43 @@ class Surveyor:
         if isinstance(state, InvalidRunResult):
             return Survey(invalid=state)
         admission = self.admission(situation, state)
-        found = Survey(self.profile.implementing("filter"), self._steps, admission, situation.without)
-        found.watch_reads.update({**(state.watch_reads or {}), **(admission.watch_reads or {})})
-        admitted = dict(self._admitted(situation, admission))
+        survey = Survey(self.profile.implementing("filter"), self._steps, admission, situation.without)
+        survey.watch_reads.update({**(state.watch_reads or {}), **(admission.watch_reads or {})})
+        admitted = dict(self._admit_results(situation, admission))
         for name in sorted(situation.snapshot.pods):
             pod = situation.snapshot.pods[name]
-            kept = recorded.get(name)
-            found.results[name] = results = admitted.copy()
+            recorded_rejection = recorded.get(name)
+            results = admitted.copy()
+            survey.results[name] = results
             reads = WatchReads()
-            for plugin, no in chain(
-                self._filter_results(situation, state, pod, kept, reads),
-                self._hold_results(situation, pod, kept),
+            for plugin, result in chain(
+                self._filter_results(situation, state, pod, recorded_rejection, reads),
+                self._hold_results(situation, pod, recorded_rejection),
             ):
-                results[plugin] = results.get(plugin) or no
-            plugin, no = _first_no(results.items())
-            if isinstance(no, PluginError):
-                raise no
-            found.watch_reads.update({read: value for read, value in reads.items() if read[0] == plugin})
-            if rejection := (PodRejection(plugin, no) if no else kept or _capacity_rejection(situation, pod)):
-                found.rejected[name] = rejection
+                results[plugin] = results.get(plugin) or result
+            plugin, result = _first_rejection(results.items())
+            if isinstance(result, PluginError):
+                raise result
+            survey.watch_reads.update({read: value for read, value in reads.items() if read[0] == plugin})
+            rejection: PodRejection | None
+            if result:
+                rejection = PodRejection(plugin, result)
+            else:
+                rejection = recorded_rejection or _capacity_rejection(situation, pod)
+            if rejection:
+                survey.rejected[name] = rejection
             yield
         scorer = self._scorer(situation)
-        found.scoring = scorer.profile
-        if len(found.rejected) < len(found.results):
-            _, found.scores = scorer.explain(situation.run, situation.snapshot, found.rejected.keys())
-        return found
+        survey.scoring = scorer.profile
+        if len(survey.rejected) < len(survey.results):
+            _, survey.scores = scorer.explain(situation.run, situation.snapshot, survey.rejected.keys())
+        return survey
 
     def runner(self, without: frozenset[str]) -> Runner:
         """Return a runner that makes plans without these plugins. It has a result cache of its own."""
         if without not in self._runners:
             self._runners[without] = Runner(
-                self._only(
+                self._reduced_profile(
                     without, "group_key", "group_cost", "admit", "filter", "postfilter", "score", "normalize"
                 )
             )
@@ -205,22 +224,22 @@ class Surveyor:
         """
         if situation.without not in self._prefilters:
             self._prefilters[situation.without] = PreFilters(
-                self._only(situation.without, "admit", "filter", "reserve")
+                self._reduced_profile(situation.without, "admit", "filter", "reserve")
             )
         return self._prefilters[situation.without].run(situation.run, situation.snapshot)
 
     def admission(self, situation: Situation, state: PreFilterState) -> AdmissionResult:
         """Call the `admit` hooks, and return their result. May raise `PluginError`."""
         if situation.without not in self._admissions:
-            self._admissions[situation.without] = Admission(self._only(situation.without, "admit"))
+            self._admissions[situation.without] = Admission(self._reduced_profile(situation.without, "admit"))
         return self._admissions[situation.without].run(state, situation.snapshot)
 
     def passes(self, situation: Situation, state: PreFilterState, pod: RuntimePod) -> bool:
         """Return whether the Run fits on a Pod, no hold keeps it off, and all filters accept it."""
-        noes = chain(self._hold_results(situation, pod), self._filter_results(situation, state, pod))
-        return pod.fits(situation.run.request) and not any(no for _, no in noes)
+        results = chain(self._hold_results(situation, pod), self._filter_results(situation, state, pod))
+        return pod.fits(situation.run.request) and not any(rejection for _, rejection in results)
 
-    def _admitted(
+    def _admit_results(
         self, situation: Situation, admission: AdmissionResult
     ) -> Iterator[tuple[str, FilterResult]]:
         """Yield each plugin's result of `admit`, up to the first rejection. These apply to all Pods."""
@@ -232,12 +251,12 @@ class Surveyor:
                 yield plugin.name, None
 
     def _hold_results(
-        self, situation: Situation, pod: RuntimePod, kept: PodRejection | None = None
+        self, situation: Situation, pod: RuntimePod, recorded: PodRejection | None = None
     ) -> Iterator[tuple[str, FilterResult]]:
         """Yield each plugin that makes holds, with a rejection if a hold keeps the Run off the Pod."""
         for plugin in self._holding:
-            if kept is not None and (kept.plugin, kept.reject.reason) == (plugin.name, ROOM_HELD):
-                yield plugin.name, kept.reject
+            if recorded is not None and (recorded.plugin, recorded.reject.reason) == (plugin.name, ROOM_HELD):
+                yield plugin.name, recorded.reject
             elif plugin.name not in situation.without:
                 hold = situation.barring(pod)
                 yield plugin.name, held_rejection(hold) if hold else None
@@ -247,17 +266,17 @@ class Surveyor:
         situation: Situation,
         state: PreFilterState,
         pod: RuntimePod,
-        kept: PodRejection | None = None,
+        recorded: PodRejection | None = None,
         reads: WatchReads | None = None,
     ) -> Iterator[tuple[str, FilterResult]]:
         """Call each filter for one Pod, and yield its name with its rejection, its error or None.
 
         A filter that must not be called appears only if the Pod's recorded rejection came from it.
         """
-        for place, plugin, call in self._filters:
+        for index, plugin, call in self._filters:
             if plugin.name in situation.without:
-                if kept is not None and kept.plugin == plugin.name:
-                    yield plugin.name, kept.reject
+                if recorded is not None and recorded.plugin == plugin.name:
+                    yield plugin.name, recorded.reject
                 continue
             result: FilterResult
             watched = (
@@ -266,19 +285,19 @@ class Surveyor:
                 else NO_WATCHES
             )
             try:
-                given = call(pod, state.states[place], situation.run, situation.snapshot, watched)
-                result = plugin_calls.check_rejection(plugin, given)
+                returned = call(pod, state.states[index], situation.run, situation.snapshot, watched)
+                result = plugin_calls.check_rejection(plugin, returned)
             except BaseException as error:  # noqa: BLE001 - a filter may rely on those before it
                 result = in_time(plugin_calls.plugin_error(plugin, "filter", error, pod.name))
             yield plugin.name, result
 
     def _scorer(self, situation: Situation) -> Explainer:
         if situation.without not in self._scorers:
-            profile = self._only(situation.without, "score", "normalize")
+            profile = self._reduced_profile(situation.without, "score", "normalize")
             self._scorers[situation.without] = Explainer(profile)
         return self._scorers[situation.without]
 
-    def _only(self, without: frozenset[str], *hooks: str) -> Profile:
+    def _reduced_profile(self, without: frozenset[str], *hooks: str) -> Profile:
         """Return the profile reduced to `prefilter` and these hooks.
 
         The plugins in `without` lose all their hooks, but stay in the profile so that no index changes.
@@ -299,9 +318,9 @@ def stateful_plugins(profile: Profile) -> list[str]:
     A call could change that state. And a replay calls no `reserve`, so a rate limit would admit all its Runs.
     """
     return [
-        one.name
-        for one in profile.plugins
-        if one.counts_starts or (one.stateful and one.hooks.keys() - {"queue_key"})
+        plugin.name
+        for plugin in profile.plugins
+        if plugin.counts_starts or (plugin.stateful and plugin.hooks.keys() - {"queue_key"})
     ]
 
 
@@ -310,7 +329,7 @@ def unasked_blockers(profile: Profile, stateful: Iterable[str]) -> set[str]:
 
     A new or freed Pod may not satisfy such a plugin, so the Runs that it rejects are assumed to keep waiting.
     """
-    return set(stateful) - {one.name for one in profile.plugins if CAPACITY in one.provides}
+    return set(stateful) - {plugin.name for plugin in profile.plugins if CAPACITY in plugin.provides}
 
 
 def in_time(error: PluginError) -> PluginError:
@@ -320,11 +339,11 @@ def in_time(error: PluginError) -> PluginError:
     return error
 
 
-def _first_no(results: Iterable[tuple[str, FilterResult]]) -> tuple[str, FilterResult]:
+def _first_rejection(results: Iterable[tuple[str, FilterResult]]) -> tuple[str, FilterResult]:
     """Return the first plugin that rejected or failed, with its result, or `("", None)` if all passed."""
-    for plugin, no in results:
-        if no is not None:
-            return plugin, no
+    for plugin, result in results:
+        if result is not None:
+            return plugin, result
     return "", None
 
 

@@ -31,26 +31,28 @@ def targets_elsewhere(
     """
     run = situation.run
     snapshot = situation.snapshot
-    found = []
+    terms = []
     for selector in dict.fromkeys(term.selector for term in run.affinity.required):
         yield
-        if not snapshot.targets.any(selector) or any(
-            pod.targets.any(selector) for pod in snapshot.pods.values()
-        ):
+        if not snapshot.targets.any(selector):
+            continue
+        if any(pod.targets.any(selector) for pod in snapshot.pods.values()):
             continue
         targets: list[Allocation] = []
         for start in range(0, len(allocations), RUNS_A_STEP):
-            some = allocations[start : start + RUNS_A_STEP]
+            batch = allocations[start : start + RUNS_A_STEP]
             targets += [
-                one for one in some if one.namespace == run.namespace and one.labels.satisfies(selector)
+                allocation
+                for allocation in batch
+                if allocation.namespace == run.namespace and allocation.labels.satisfies(selector)
             ]
             yield
-        if targets and all(one.runtime != run.runtime for one in targets):
+        if targets and all(allocation.runtime != run.runtime for allocation in targets):
             targets.sort(key=attrgetter("run_name"))
-            found.append(TargetsElsewhere(selector, targets, run.labels.satisfies(selector)))
-    return found
+            terms.append(TargetsElsewhere(selector, targets, run.labels.satisfies(selector)))
+    return terms
 
 
 def awaited(terms: Sequence[TargetsElsewhere]) -> dict[str, Allocation]:
     """Return the targets whose end meets one of these terms, by name."""
-    return {one.run_name: one for term in terms if term.matches_itself for one in term.targets}
+    return {target.run_name: target for term in terms if term.matches_itself for target in term.targets}

@@ -28,7 +28,14 @@ def some_names(names: Iterable[str]) -> str:
 
 def about(seconds: float) -> str:
     """Return an estimated wait, as in `about 50s`. A longer wait is rounded more coarsely."""
-    step = 1 if seconds < 20 else 5 if seconds < 90 else 60 if seconds < 7200 else 3600
+    if seconds < 20:
+        step = 1
+    elif seconds < 90:
+        step = 5
+    elif seconds < 7200:
+        step = 60
+    else:
+        step = 3600
     return f"about {format_duration(max(round(seconds / step), 1) * step)}"
 
 

@@ -47,10 +47,12 @@ class WhatIf:
         for name in self.without:
             check_known(name, active, "--without: there is no active plugin")
         for profile in profiles:
-            knowing = {plugin.name for plugin in profile.plugins if CAPACITY in plugin.provides}
-            if knowing and knowing <= set(self.without):
+            capacity_filters = {plugin.name for plugin in profile.plugins if CAPACITY in plugin.provides}
+            if capacity_filters and capacity_filters <= set(self.without):
                 problem = "no other plugin would keep Runs off Pods that are full or not ready"
-                raise InputError(f"--without {min(knowing)}: {problem}: try --add-pod or --if instead")
+                raise InputError(
+                    f"--without {min(capacity_filters)}: {problem}: try --add-pod or --if instead"
+                )
         for added in self.pods:
             check_known(added.like or "", pods, "--add-pod: there is no candidate Pod")
 
