@@ -1,6 +1,6 @@
-"""An API server in memory: what `kruntimes dev` and tests use in place of a cluster.
+"""An API server in memory, which `kruntimes dev` and tests use instead of a cluster.
 
-`ApiServer` (server) has the verbs, on objects and without I/O: a simulator may drive it in virtual time.
+`ApiServer` (server) implements the API's verbs without I/O, so a simulator can drive it in virtual time.
 `EmbeddedServer` (http.embedded) serves it over HTTP on loopback, behind an optional `Authorizer`.
 
 Codes, reasons, paths of fields, objects and events were compared with kube-apiserver 1.37 request by request.
@@ -19,6 +19,6 @@ These differences are deliberate:
   be deleted. Only the kinds listed here are served, so there are no SubjectAccessReviews.
 - Rules of a schema are not evaluated for unchanged fields.
 - With `controllers` a deleted namespace is emptied at once, with no grace period for Pods, and disappears
-  when its objects have no finalizers left; nothing waits for a garbage collector. Without, as on a bare
+  when its objects have no finalizers left; nothing waits for a garbage collector. Otherwise, as on a bare
   kube-apiserver, a namespace waits until a client finalizes it.
 """

@@ -22,7 +22,7 @@ from kruntimes_core.model.fields import ObjectDict
 
 
 def read(resource: Resource, body: Any, old: ObjectDict | None, options: WriteOptions) -> Decoded:
-    """The object of a request. Raises `ApiError` (400) when it cannot be one of this resource."""
+    """Decode the body of a create or an update. Raises `ApiError` (400) if it does not fit the resource."""
     body = _recognized(resource, body)
     try:
         shown = resource.strategy.from_storage(old) if old is not None else None
@@ -36,9 +36,9 @@ def read(resource: Resource, body: Any, old: ObjectDict | None, options: WriteOp
 
 
 def _recognized(resource: Resource, body: Any) -> ObjectDict:
-    """The object with its kind and apiVersion: a built-in kind may leave them to the path.
+    """Check the body's kind and apiVersion, and return the body with both. Raises `ApiError` (400).
 
-    Raises `ApiError` (400).
+    The body of a built-in kind may omit them, because the path of the request implies them.
     """
     if not isinstance(body, dict | None):
         raise bad_request(f"the body must be an object of the kind {resource.kind}, not {body!r}")
@@ -83,12 +83,12 @@ def _complaints(decoded: Decoded, options: WriteOptions) -> tuple[str, ...]:
 
 
 def warnings_of(decoded: Decoded, options: WriteOptions) -> tuple[str, ...]:
-    """Warnings for the client about duplicate and unknown fields."""
+    """Return the warnings about duplicate and unknown fields, unless the client asked to ignore them."""
     return () if options.field_validation == IGNORE else _complaints(decoded, options)
 
 
 def repeated_fields(body: bytes) -> tuple[str, ...]:
-    """The paths of the fields that a JSON text repeats, in order. Raises `ValueError`."""
+    """Return the paths of the duplicate fields in a JSON text. Raises `ValueError` for invalid JSON."""
     found: dict[int, list[str]] = {}
 
     def read_pairs(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
@@ -104,6 +104,7 @@ def repeated_fields(body: bytes) -> tuple[str, ...]:
 
 
 def _paths(value: Any, path: str, found: Mapping[int, list[str]]) -> Iterator[str]:
+    """Yield the paths of the duplicate fields in a value, given their names by the `id` of each object."""
     if isinstance(value, dict):
         yield from (child(path, name) for name in found.get(id(value), ()))
         for name, below in value.items():

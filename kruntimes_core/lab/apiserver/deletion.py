@@ -1,4 +1,8 @@
-"""Deletion of objects that do not disappear at once, because of a grace period or finalizers."""
+"""Deletion of objects that do not disappear at once, because of a grace period or finalizers.
+
+A deletion has two steps. `with_mark` sets the object's `deletionTimestamp` and grace period. The server then
+removes the object as soon as `is_over` is true, which may be after a later request.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +30,10 @@ def check_preconditions(resource: Resource, obj: ObjectDict, options: DeleteOpti
 
 
 def with_mark(resource: Resource, obj: ObjectDict, options: DeleteOptions, now: datetime) -> ObjectDict:
-    """The object marked for deletion. It is removed once `is_over` is true."""
+    """Return the object marked for deletion. The server removes it once `is_over` is true.
+
+    If the object is marked already, another deletion can only shorten its grace period.
+    """
     obj = _with_policy(obj, options)
     grace = resource.strategy.grace_seconds(obj, options.grace_period_seconds)
     metadata = metadata_of(obj)
@@ -42,7 +49,7 @@ def with_mark(resource: Resource, obj: ObjectDict, options: DeleteOptions, now: 
 
 
 def is_over(resource: Resource, obj: ObjectDict) -> bool:
-    """Whether a marked object has neither grace nor finalizers left."""
+    """Return whether an object is marked for deletion, and has no grace period or finalizer left."""
     metadata = metadata_of(obj)
     return (
         "deletionTimestamp" in metadata
@@ -63,14 +70,17 @@ def _begun(obj: ObjectDict, grace: int, now: datetime) -> ObjectDict:
 
 
 def _with_policy(obj: ObjectDict, options: DeleteOptions) -> ObjectDict:
-    """The object with the finalizer of the requested propagation policy, and no other policy's."""
+    """Return the object with the finalizer of the requested propagation policy, if it is not marked yet."""
     if options.propagation_policy is None or "deletionTimestamp" in metadata_of(obj):
         return obj
     return with_finalizer(obj, _POLICY_FINALIZERS.get(options.propagation_policy))
 
 
 def with_finalizer(obj: ObjectDict, wanted: str | None) -> ObjectDict:
-    """The object with only this policy finalizer. None removes both, as the garbage collector would."""
+    """Return the object with `wanted` as its only finalizer of a propagation policy.
+
+    None removes the finalizers of both policies, as the garbage collector would. Other finalizers stay.
+    """
     standing = metadata_of(obj).get("finalizers", [])
     kept = [name for name in standing if name not in _POLICY_FINALIZERS.values() or name == wanted]
     if wanted is not None and wanted not in kept:

@@ -1,6 +1,6 @@
-"""JSON and YAML as bytes, and the forms in which clients get objects: whole, metadata, or rows of a table.
+"""Encodes responses as JSON or YAML, in the form that the client asks for: objects, metadata or a table.
 
-The JSON of each stored object is written once.
+The JSON of a stored object is cached with the object, so that it is encoded once for all clients.
 """
 
 from __future__ import annotations
@@ -29,24 +29,24 @@ except ImportError:  # pragma: no cover - depends on how PyYAML was built
 
 
 def encode(value: Any) -> bytes:
-    """A value as compact JSON."""
+    """Encode a value as compact JSON."""
     return pydantic_core.to_json(value)
 
 
 def decode(body: bytes) -> Any:
-    """The value of a JSON text. Raises `ValueError`."""
+    """Parse a JSON text. Raises `ValueError` if it is invalid."""
     return pydantic_core.from_json(body, allow_inf_nan=False)
 
 
-# Text that other readers of YAML, Go's among them, take for a number or a truth value where PyYAML does not.
+# These strings need quotes, because other YAML parsers, such as Go's, read them as numbers or booleans.
 _MISREAD = re.compile(r"[-+]?\.?[0-9][0-9_.]*([eE][-+]?[0-9]+)?|0[xob][0-9a-fA-F_]+|[yYnN]")
 
 
 class _Dumper(BaseDumper):
-    """PyYAML's safe dumper; text stays text for every reader, and nothing becomes an alias."""
+    """PyYAML's safe dumper, changed to quote ambiguous strings and to write no aliases."""
 
     def ignore_aliases(self, data: Any) -> bool:
-        """A value that occurs twice is written twice."""
+        """Return True, so that a value that occurs twice is written twice."""
         return True
 
 
@@ -59,18 +59,18 @@ _Dumper.add_representer(str, _text)
 
 
 def encode_yaml(value: Any) -> bytes:
-    """A value as YAML, keys in the order of the alphabet, as a kube-apiserver writes it."""
+    """Encode a value as YAML with sorted keys, as a kube-apiserver does."""
     text: str = yaml.dump(value, Dumper=_Dumper, allow_unicode=True)
     return text.encode()
 
 
 def encode_stored(resource: Resource, stored: Stored) -> bytes:
-    """A stored object as this resource shows it."""
+    """Encode a stored object as JSON, in the API version of this resource."""
     return _remembered(stored, resource.api_version, lambda: resource.strategy.from_storage(stored.object))
 
 
 def encode_item(resource: Resource, stored: Stored) -> bytes:
-    """A stored object as an item of a list: a Go type leaves its kind to the list."""
+    """Encode a stored object as an item of a list, where built-in kinds omit `kind` and `apiVersion`."""
     if not resource.typed:
         return encode_stored(resource, stored)
     shown = resource.strategy.from_storage
@@ -79,17 +79,18 @@ def encode_item(resource: Resource, stored: Stored) -> bytes:
 
 
 def encode_list(kind: str, api_version: str, metadata: ObjectDict, items: Iterable[bytes]) -> bytes:
-    """A list of what is encoded already."""
+    """Build the JSON of a list from items that are encoded already."""
     head = encode({"kind": kind, "apiVersion": api_version, "metadata": metadata})
     return b'%b,"items":[%b]}' % (head[:-1], b",".join(items))
 
 
 def encode_event(kind: str, obj: bytes) -> bytes:
-    """One line of a watch."""
+    """Build one line of a watch from the type of the event and the encoded object."""
     return b'{"type":"%b","object":%b}\n' % (kind.encode(), obj)
 
 
 def _remembered(stored: Stored, name: str, make: Any) -> bytes:
+    """Return the JSON that is cached under `name`. On the first call, encode the result of `make`."""
     found = stored.encoded.get(name)
     if found is None:
         found = stored.encoded[name] = encode(make())
@@ -100,7 +101,7 @@ META = "meta.k8s.io/v1"
 
 
 class Form(Enum):
-    """How objects are shown."""
+    """The form in which a response presents objects."""
 
     OBJECT = "Object"
     TABLE = "Table"
@@ -110,7 +111,10 @@ class Form(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Renderer:
-    """Renders for one request. include: how much of the object a table row contains."""
+    """Encodes the objects of one response in the form that the client asked for.
+
+    include: how much of the object a table row contains: `Object`, `Metadata` or `None`.
+    """
 
     resource: Resource
     form: Form
@@ -118,7 +122,7 @@ class Renderer:
     include: str = "Metadata"
 
     def one(self, stored: Stored) -> bytes:
-        """One object. Raises `ApiError` (500) for the form of a list."""
+        """Encode a single object. Raises `ApiError` (500) if the client asked for a list of metadata."""
         if self.form is Form.OBJECT:
             return encode_stored(self.resource, stored)
         if self.form is Form.METADATA_LIST:
@@ -126,7 +130,7 @@ class Renderer:
         return encode(self._metadata(stored.object) if self.form is Form.METADATA else self._table_of(stored))
 
     def page(self, page: Page) -> bytes:
-        """A list or a page of one. Raises `ApiError` (406) for the form of a single object."""
+        """Encode a page of a list. Raises `ApiError` (406) if the client asked for one object's metadata."""
         metadata = self._list_metadata(page)
         if self.form is Form.METADATA:
             raise not_acceptable("a list has no PartialObjectMetadata: accept a PartialObjectMetadataList")
@@ -142,7 +146,7 @@ class Renderer:
         return encode_list(f"{self.resource.kind}List", self.resource.api_version, metadata, items)
 
     def event(self, event: Event, *, first: bool) -> bytes:
-        """One line of a watch; first: whether it is the first, which carries a table's columns."""
+        """Encode an event as a line of a watch. Only the `first` line of a table defines its columns."""
         if self.form is not Form.TABLE:
             return encode_event(event.type, self.one(event.stored))
         metadata = {"resourceVersion": version_of(event.stored.object)}
@@ -150,7 +154,7 @@ class Renderer:
         return encode_event(event.type, encode(table))
 
     def bookmark(self, version: int, *, initial_end: bool = False) -> bytes:
-        """A bookmark line. initial_end: whether it marks the end of the initial events."""
+        """Encode a bookmark as a line of a watch. With `initial_end`, it ends the initial events."""
         metadata: ObjectDict = {"resourceVersion": str(version)}
         if initial_end:
             metadata["annotations"] = {"k8s.io/initial-events-end": "true"}
@@ -159,7 +163,7 @@ class Renderer:
         if self.form is Form.METADATA:
             bare = self._metadata(bare)
         elif self.form is Form.TABLE:
-            # An empty row, which clients skip.
+            # The bookmark of a table is an empty row, which clients skip.
             bare = self._table(metadata, [self._row(Stored(bare, version))], heads=False)
         return encode_event("BOOKMARK", encode(bare))
 

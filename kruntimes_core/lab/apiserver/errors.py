@@ -1,4 +1,4 @@
-"""What is wrong with a request or with single fields, as the Status objects that clients get.
+"""The errors of requests and of single fields, and the Status objects that report them to clients.
 
 Codes, reasons, paths of fields and types of causes are a kube-apiserver's; the messages are our own.
 """
@@ -18,7 +18,7 @@ OMITTED: Final = object()
 
 
 class StatusCause(Enum):
-    """The type of a cause in `Status.details.causes`, and the words that it begins with."""
+    """The type of a cause in `Status.details.causes`, and the words with which its message begins."""
 
     REQUIRED = ("FieldValueRequired", "Required value")
     INVALID = ("FieldValueInvalid", "Invalid value")
@@ -70,53 +70,53 @@ class FieldError:
         return f"{self.shown_field}: {self.body}"
 
     def as_cause(self) -> dict[str, str]:
-        """The problem as an entry of `Status.details.causes`."""
+        """Convert the error to an entry of `Status.details.causes`."""
         return {"reason": self.cause.value[0], "message": self.body, "field": self.shown_field}
 
 
 def required(field: str, detail: str = "") -> FieldError:
-    """A field that must be there is not."""
+    """Return the error for a required field that is missing."""
     return FieldError(StatusCause.REQUIRED, field, OMITTED, detail)
 
 
 def invalid(field: str, value: Any, detail: str) -> FieldError:
-    """A value breaks a rule."""
+    """Return the error for a value that breaks a rule."""
     return FieldError(StatusCause.INVALID, field, value, detail)
 
 
 def type_invalid(field: str, value: Any, detail: str) -> FieldError:
-    """A value is of another type than the schema wants."""
+    """Return the error for a value whose type differs from the schema's."""
     return FieldError(StatusCause.TYPE_INVALID, field, value, detail)
 
 
 def not_supported(field: str, value: Any, supported: Iterable[str]) -> FieldError:
-    """A value is not one of those allowed."""
+    """Return the error for a value that is not among the supported ones."""
     listed = ", ".join(f'"{one}"' for one in supported)
     return FieldError(StatusCause.NOT_SUPPORTED, field, value, f"supported values: {listed}")
 
 
 def duplicate(field: str, value: Any) -> FieldError:
-    """A value that must be unique occurs more than once."""
+    """Return the error for a value that must be unique but occurs more than once."""
     return FieldError(StatusCause.DUPLICATE, field, value)
 
 
 def forbidden(field: str, detail: str) -> FieldError:
-    """A field must not be set now."""
+    """Return the error for a field that this request may not set or change."""
     return FieldError(StatusCause.FORBIDDEN, field, OMITTED, detail)
 
 
 def too_long(field: str, limit: int) -> FieldError:
-    """A text is longer than `limit`."""
+    """Return the error for a value that is longer than `limit`."""
     return FieldError(StatusCause.TOO_LONG, field, OMITTED, f"may not be more than {limit} bytes")
 
 
 def too_many(field: str, actual: int, limit: int) -> FieldError:
-    """A list or a map has more than `limit` entries."""
+    """Return the error for a list or a map that has more than `limit` entries."""
     return FieldError(StatusCause.TOO_MANY, field, actual, f"must have at most {limit} items")
 
 
 class ApiError(Exception):
-    """A request that fails: `code` is the HTTP status, the rest is for the Status object."""
+    """The failure of a request. `code` is the HTTP status, and `as_object` returns the response's body."""
 
     def __init__(
         self,
@@ -127,7 +127,7 @@ class ApiError(Exception):
         metadata: ObjectDict | None = None,
         warnings: tuple[str, ...] = (),
     ) -> None:
-        """warnings: what the client is warned of beside the error."""
+        """Create the error. The client gets the `warnings` in headers, beside the Status object."""
         super().__init__(message)
         self.code = code
         self.reason = reason
@@ -137,7 +137,7 @@ class ApiError(Exception):
         self.warnings = warnings
 
     def as_object(self) -> ObjectDict:
-        """The error as a v1 Status."""
+        """Convert the error to a v1 Status object."""
         status: ObjectDict = {
             "kind": "Status",
             "apiVersion": "v1",
@@ -158,59 +158,59 @@ def success(details: ObjectDict) -> ObjectDict:
 
 
 def details_of(group: str, kind: str, name: str = "", **more: Any) -> ObjectDict:
-    """`Status.details`; what is empty is left out, as the API does."""
+    """Build `Status.details`, omitting empty fields as a kube-apiserver does."""
     found: ObjectDict = {"name": name, "group": group, "kind": kind, **more}
     return {key: value for key, value in found.items() if value not in ("", None)}
 
 
 def qualified(group: str, resource: str) -> str:
-    """A resource or kind with its group, as it appears in messages."""
+    """Join a resource or a kind with its API group, as in `runs.kruntimes.io`."""
     return f"{resource}.{group}" if group else resource
 
 
 def bad_request(message: str) -> ApiError:
-    """400: the request itself is wrong."""
+    """Return a 400 error for a malformed request."""
     return ApiError(400, "BadRequest", message)
 
 
 def unauthorized() -> ApiError:
-    """401: the user is unknown."""
+    """Return a 401 error for a request from an unknown user."""
     return ApiError(401, "Unauthorized", "Unauthorized")
 
 
 def forbidden_request(
     group: str, plural: str, name: str, why: str, causes: Sequence[ObjectDict] | None = None
 ) -> ApiError:
-    """403: the user is known, and may not do it."""
+    """Return a 403 error for a request that a known user may not make."""
     subject = f'{qualified(group, plural)} "{name}"' if name else qualified(group, plural)
     details = details_of(group, plural, name, causes=causes)
     return ApiError(403, "Forbidden", f"{subject} is forbidden: {why}", details)
 
 
 def not_found(group: str, plural: str, name: str) -> ApiError:
-    """404: there is no such object."""
+    """Return a 404 error for an object that does not exist."""
     message = f'{qualified(group, plural)} "{name}" not found'
     return ApiError(404, "NotFound", message, details_of(group, plural, name))
 
 
 def no_such_path() -> ApiError:
-    """404: the path leads nowhere."""
+    """Return a 404 error for a path that is not served."""
     return ApiError(404, "NotFound", "the server could not find the requested resource", {})
 
 
 def method_not_allowed() -> ApiError:
-    """405: the resource has no such verb."""
+    """Return a 405 error for a verb that the resource does not support."""
     message = "the server does not allow this method on the requested resource"
     return ApiError(405, "MethodNotAllowed", message, {})
 
 
 def not_acceptable(message: str) -> ApiError:
-    """406: the response does not exist in the form that the client asks for."""
+    """Return a 406 error for a response that is not available in any form that the client accepts."""
     return ApiError(406, "NotAcceptable", message)
 
 
 def already_exists(group: str, plural: str, name: str) -> ApiError:
-    """409: an object of that name is there."""
+    """Return a 409 error for a new object whose name is taken."""
     message = f'{qualified(group, plural)} "{name}" already exists'
     return ApiError(409, "AlreadyExists", message, details_of(group, plural, name))
 
@@ -219,24 +219,27 @@ STALE = "the object has been modified; please apply your changes to the latest v
 
 
 def conflict(group: str, plural: str, name: str, why: str = STALE) -> ApiError:
-    """409: the stored object is not the one that the request expects."""
+    """Return a 409 error for a request that expects another version or UID than the stored object has."""
     message = f'Operation cannot be fulfilled on {qualified(group, plural)} "{name}": {why}'
     return ApiError(409, "Conflict", message, details_of(group, plural, name))
 
 
 def expired(message: str, token: str | None = None) -> ApiError:
-    """410: the version asked for is out of reach; token: how a list could go on, inconsistently."""
+    """Return a 410 error for a version that is no longer in the history.
+
+    token: a continue token with which the client can get the rest of its list, from a newer version.
+    """
     metadata = {"continue": token} if token is not None else {}
     return ApiError(410, "Expired", message, metadata=metadata)
 
 
 def too_large(message: str) -> ApiError:
-    """413: the body is longer than the server takes."""
+    """Return a 413 error for a body that exceeds a limit of the server."""
     return ApiError(413, "RequestEntityTooLarge", message)
 
 
 def unsupported_media_type(accepted: Sequence[str]) -> ApiError:
-    """415: the body is in a form that is not taken here."""
+    """Return a 415 error for a body whose media type is not among the accepted ones."""
     message = f"the body must be of one of these media types: {', '.join(accepted)}"
     return ApiError(415, "UnsupportedMediaType", message)
 
@@ -244,7 +247,7 @@ def unsupported_media_type(accepted: Sequence[str]) -> ApiError:
 def invalid_object(
     group: str, kind: str, name: str, errors: Sequence[FieldError], warnings: tuple[str, ...] = ()
 ) -> ApiError:
-    """422: fields are wrong; each is one cause."""
+    """Return a 422 error for an invalid object, with one cause for each field error."""
     texts = list(dict.fromkeys(map(str, errors)))
     listed = texts[0] if len(texts) == 1 else "[" + ", ".join(texts) + "]"
     details = details_of(group, kind, name, causes=[error.as_cause() for error in errors])
@@ -253,23 +256,23 @@ def invalid_object(
 
 
 def cannot_apply(problem: str) -> ApiError:
-    """422 of a patch that does not fit the object."""
+    """Return a 422 error for a patch that does not fit the object."""
     return ApiError(422, "Invalid", f"the patch cannot be applied: {problem}", {})
 
 
 def internal(message: str) -> ApiError:
-    """500: the request led to an invalid result."""
+    """Return a 500 error for a request that led to an invalid result."""
     details = {"causes": [{"message": message}]}
     return ApiError(500, "InternalError", f"Internal error occurred: {message}", details)
 
 
 def timeout(message: str) -> ApiError:
-    """504: it may have been done, or not."""
+    """Return a 504 error, which leaves open whether the request took effect."""
     return ApiError(504, "Timeout", f"Timeout: {message}", {})
 
 
 def too_large_version(wanted: int, current: int) -> ApiError:
-    """504: the version asked for is not reached yet."""
+    """Return a 504 error for a version that the server has not reached yet."""
     message = f"Timeout: Too large resource version: {wanted}, current: {current}"
     cause = {"reason": "ResourceVersionTooLarge", "message": "Too large resource version"}
     return ApiError(504, "Timeout", message, {"causes": [cause], "retryAfterSeconds": 1})

@@ -1,4 +1,4 @@
-"""The metadata of every object: valid names and labels, what only the server sets, what may change."""
+"""Cleans and validates the metadata of objects, and sets the fields that only the server may set."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ _OWNER_FIELDS = ("apiVersion", "kind", "name", "uid")
 
 
 def problems_of_subdomain(name: str) -> Iterator[str]:
-    """Why `name` is not a DNS-1123 subdomain; nothing when it is one."""
+    """Yield each reason why `name` is not a valid DNS-1123 subdomain."""
     if len(name) > 253:
         yield "must be no more than 253 characters"
     if not DNS_SUBDOMAIN.fullmatch(name):
@@ -55,7 +55,7 @@ def problems_of_subdomain(name: str) -> Iterator[str]:
 
 
 def problems_of_label(name: str) -> Iterator[str]:
-    """Why `name` is not a DNS-1123 label; nothing when it is one."""
+    """Yield each reason why `name` is not a valid DNS-1123 label."""
     if len(name) > 63:
         yield "must be no more than 63 characters"
     if not DNS_LABEL.fullmatch(name):
@@ -66,7 +66,7 @@ def problems_of_label(name: str) -> Iterator[str]:
 
 
 def problems_of_key(key: str) -> Iterator[str]:
-    """Why `key` is not a qualified name: a name with an optional DNS prefix before a slash."""
+    """Yield each reason why `key` is not a qualified name, such as `my-name` or `example.com/my-name`."""
     prefix, separator, name = key.rpartition("/")
     if "/" in prefix:
         yield "must be a name with at most one prefix before a '/', such as 'example.com/my-name'"
@@ -84,7 +84,7 @@ def problems_of_key(key: str) -> Iterator[str]:
 
 
 def problems_of_value(value: str) -> Iterator[str]:
-    """Why `value` is not a value of a label; nothing when it is one."""
+    """Yield each reason why `value` is not a valid label value."""
     if len(value) > 63:
         yield "must be no more than 63 bytes"
     if value and not LABEL_NAME.fullmatch(value):
@@ -92,7 +92,7 @@ def problems_of_value(value: str) -> Iterator[str]:
 
 
 def generated(base: str, source: random.Random) -> str:
-    """A name for `generateName`: the base, cut so that it fits, and five random characters."""
+    """Generate a name from `generateName`: shorten the base if needed, and append five random characters."""
     ending = "".join(source.choices(_RANDOM_CHARACTERS, k=5))
     return base[: _GENERATED_LENGTH - len(ending)] + ending
 
@@ -105,9 +105,9 @@ class Misshapen(Exception):  # noqa: N818 - the name says what the object is, no
 
 
 def clean_metadata(metadata: object, unknown: list[str]) -> ObjectDict:
-    """The metadata with the fields that every object may have, nulls and empty ones left out.
+    """Return the metadata without unknown, null and empty fields, `managedFields` and `selfLink`.
 
-    `managedFields` are never kept. unknown: takes the paths of unknown fields. Raises `Misshapen`.
+    The paths of unknown fields are appended to `unknown`. Raises `Misshapen` for a field of the wrong type.
     """
     if metadata is None:
         return {}
@@ -131,7 +131,7 @@ def _check_type(name: str, value: Any) -> None:
 
 
 def metadata_of_new(metadata: Mapping[str, Any], namespace: str, uid: str, now: str, name: str) -> ObjectDict:
-    """What a new object gets. Raises `ApiError` when a resourceVersion is set."""
+    """Build the metadata of a new object. Raises `ApiError` (500) if the client set a resourceVersion."""
     if metadata.get("resourceVersion") not in (None, "", "0"):
         raise ApiError(500, "", "resourceVersion should not be set on objects to be created")
     dropped = ("resourceVersion", "deletionTimestamp", "deletionGracePeriodSeconds", "generation")
@@ -141,7 +141,7 @@ def metadata_of_new(metadata: Mapping[str, Any], namespace: str, uid: str, now: 
 
 
 def metadata_of_changed(metadata: Mapping[str, Any], old: Mapping[str, Any]) -> ObjectDict:
-    """The metadata of an update, with what only the server sets taken from the stored object."""
+    """Build the metadata of an update, taking the fields that only the server sets from `old`."""
     kept = {key: value for key, value in metadata.items() if key not in ("creationTimestamp", "generation")}
     kept.setdefault("uid", old.get("uid"))
     if "namespace" in old:
@@ -151,9 +151,9 @@ def metadata_of_changed(metadata: Mapping[str, Any], old: Mapping[str, Any]) -> 
 
 
 def check_place(obj: Mapping[str, Any], namespace: str, name: str | None) -> None:
-    """Check that an object has the name and namespace of the path. name: None if there is none.
+    """Check that an object has the name and namespace of the request's path. Raises `ApiError` (400).
 
-    Raises `ApiError` (400).
+    name: None if the path has no name, as in a create.
     """
     metadata = metadata_of(obj)
     said = metadata.get("name", "")
@@ -169,7 +169,7 @@ def check_place(obj: Mapping[str, Any], namespace: str, name: str | None) -> Non
 
 
 def problems_of_new(metadata: Mapping[str, Any], name_problems: NameProblems) -> Iterator[FieldError]:
-    """What is wrong with the metadata of an object that is to be created."""
+    """Yield the errors in the metadata of a new object."""
     base = metadata.get("generateName", "")
     # Most prefixes end with a dash, which is fine because a suffix follows.
     masked = base[:-1] + "a" if len(base) > 1 and base.endswith("-") else base
@@ -186,7 +186,7 @@ def problems_of_new(metadata: Mapping[str, Any], name_problems: NameProblems) ->
 
 
 def problems_of_changed(metadata: Mapping[str, Any], old: Mapping[str, Any]) -> Iterator[FieldError]:
-    """What is wrong with the metadata of an update."""
+    """Yield the errors in the metadata of an update, including changes that are not allowed."""
     yield from _problems_of_any(metadata)
     added = set(metadata.get("finalizers", ())) - set(old.get("finalizers", ()))
     if "deletionTimestamp" in old and added:
@@ -199,6 +199,7 @@ def problems_of_changed(metadata: Mapping[str, Any], old: Mapping[str, Any]) -> 
 
 
 def _problems_of_any(metadata: Mapping[str, Any]) -> Iterator[FieldError]:
+    """Yield the errors in labels, annotations and owner references, for new and updated objects alike."""
     for key, value in metadata.get("labels", {}).items():
         yield from (invalid("metadata.labels", key, problem) for problem in problems_of_key(key))
         yield from (invalid("metadata.labels", value, problem) for problem in problems_of_value(value))

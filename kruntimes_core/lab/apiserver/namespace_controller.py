@@ -16,13 +16,13 @@ from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.times import format_time
 
 Remaining = Iterable[tuple[Resource, ObjectDict]]
-"""What is still in a namespace: each object with its resource."""
+"""The objects that are still in a namespace, each with its resource."""
 
 
 def waiting(namespace: ObjectDict, remaining: Remaining, now: datetime) -> ObjectDict:
-    """The namespace with conditions that say what its deletion waits for.
+    """Return the namespace with conditions that say what its deletion waits for.
 
-    A condition that says what it said before stays as it is, with its time.
+    An unchanged condition keeps its `lastTransitionTime`.
     """
     before = {condition.get("type"): condition for condition in status_of(namespace).get("conditions", ())}
     wanted = [
@@ -41,6 +41,7 @@ def waiting(namespace: ObjectDict, remaining: Remaining, now: datetime) -> Objec
 
 
 def _remains(remaining: Remaining) -> Iterable[ObjectDict]:
+    """Yield the two conditions that count the remaining objects and their finalizers."""
     objects: Counter[str] = Counter()
     finalizers: Counter[str] = Counter()
     for resource, obj in remaining:
@@ -64,5 +65,6 @@ def _condition(kind: str, reason: str, message: str, status: str = "False") -> O
 
 
 def _since(before: ObjectDict, condition: ObjectDict, now: datetime) -> ObjectDict:
+    """Return the former condition if nothing has changed, or else the new one with the current time."""
     same = all(before.get(name) == value for name, value in condition.items())
     return before if same else {**condition, "lastTransitionTime": format_time(now)}

@@ -1,4 +1,4 @@
-"""An object of the API: plain JSON that is never changed.
+"""Functions that read and copy API objects, which are plain JSON values that are never changed.
 
 Every write makes a new object and shares with the old one whatever did not change. So what the store
 gives out is the object itself, not a copy: copy it before you change it.
@@ -15,49 +15,49 @@ from typing import Any
 from kruntimes_core.model.fields import ObjectDict
 
 Key = tuple[str, str]
-"""(namespace, name); the namespace is empty where the kind has none. The order in which lists go."""
+"""An object's namespace and name, by which lists are sorted. The namespace is empty if the kind has none."""
 
 
 def metadata_of(obj: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The metadata, empty when there is none or when it is not an object."""
+    """Return the object's metadata, or an empty mapping if it is missing or malformed."""
     metadata = obj.get("metadata")
     return metadata if isinstance(metadata, dict) else {}
 
 
 def key_of(obj: Mapping[str, Any]) -> Key:
-    """Under which key the object is kept."""
+    """Return the namespace and name under which the object is stored."""
     metadata = metadata_of(obj)
     return metadata.get("namespace") or "", metadata.get("name") or ""
 
 
 def version_of(obj: Mapping[str, Any]) -> str:
-    """The resourceVersion, empty when there is none."""
+    """Return the object's resourceVersion, or an empty string if it has none."""
     return str(metadata_of(obj).get("resourceVersion") or "")
 
 
 def with_metadata(obj: ObjectDict, **changes: Any) -> ObjectDict:
-    """The object with other metadata; None takes a field away."""
+    """Return a copy of the object with these changes to its metadata. A value of None removes a field."""
     metadata = {**metadata_of(obj), **changes}
     return {**obj, "metadata": {name: value for name, value in metadata.items() if value is not None}}
 
 
 def without(obj: Mapping[str, Any], *names: str) -> ObjectDict:
-    """The object without some of its top-level fields."""
+    """Return a copy of the object that lacks the given top-level fields."""
     return {name: value for name, value in obj.items() if name not in names}
 
 
 def micro_time(moment: datetime) -> str:
-    """An aware time as a MicroTime: UTC, six digits of a second, `Z`."""
+    """Format an aware time as a MicroTime, such as `2006-01-02T15:04:05.000000Z`."""
     return moment.astimezone(UTC).replace(tzinfo=None).isoformat(timespec="microseconds") + "Z"
 
 
 def status_of(obj: ObjectDict) -> ObjectDict:
-    """Its status; empty where it has none."""
+    """Return the object's status, or an empty mapping if it is missing or malformed."""
     status = obj.get("status")
     return status if isinstance(status, dict) else {}
 
 
 def spec_of(obj: ObjectDict) -> ObjectDict:
-    """Its spec; empty where it has none."""
+    """Return the object's spec, or an empty mapping if it is missing or malformed."""
     spec = obj.get("spec")
     return spec if isinstance(spec, dict) else {}

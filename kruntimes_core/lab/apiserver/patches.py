@@ -1,9 +1,11 @@
-"""The three forms of patches: JSON (RFC 6902), merge (RFC 7386), and strategic merge for built-in kinds.
+"""Applies JSON patches (RFC 6902), merge patches (RFC 7386), and strategic merge patches.
 
-None of them changes what it is given. A strategic merge patch merges some lists by a key of their items:
-which lists these are is part of the Go types; here it is a table of those that matter to this system. Its
-directives are `$patch: delete|replace|merge`, `$deleteFromPrimitiveList/...`, `$setElementOrder/...` and
-`$retainKeys`.
+A patch yields a new object, and leaves its target unchanged.
+
+Only built-in kinds accept a strategic merge patch. It merges some lists item by item, and matches the items
+by a key such as `name`. Kubernetes declares these keys in its Go types, and `_MERGE_KEYS` has those that
+matter to this system. The directives are `$patch: delete|replace|merge`, `$deleteFromPrimitiveList/...`,
+`$setElementOrder/...` and `$retainKeys`.
 """
 
 from __future__ import annotations
@@ -67,7 +69,7 @@ def check_patch(patch: Patch, accepted: Sequence[str]) -> None:
 
 
 def patched(patch: Patch, target: ObjectDict) -> ObjectDict:
-    """The target after the patch. Raises `ApiError`: 422 or 500 for what cannot be applied."""
+    """Apply a patch of any type, and return the result. Raises `ApiError` (422, 500) if it does not fit."""
     if patch.media_type == STRATEGIC:
         return strategic_merged(target, patch.document)
     if patch.media_type != JSON_PATCH:
@@ -82,7 +84,7 @@ def patched(patch: Patch, target: ObjectDict) -> ObjectDict:
 
 
 def merge_patched(target: Any, patch: Mapping[str, Any]) -> ObjectDict:
-    """`target` after the patch: null takes a field away, an object goes deeper, anything else replaces."""
+    """Apply a merge patch, in which null removes a field, objects are merged, and other values replace."""
     result = dict(target) if isinstance(target, dict) else {}
     for name, value in patch.items():
         if value is None:
@@ -95,7 +97,7 @@ def merge_patched(target: Any, patch: Mapping[str, Any]) -> ObjectDict:
 
 
 def strategic_merged(target: Any, patch: Mapping[str, Any]) -> dict[str, Any]:
-    """`target` after the patch. Raises `ApiError` (500) for a directive or a list that makes no sense."""
+    """Apply a strategic merge patch. Raises `ApiError` (500) for a bad directive or a missing merge key."""
     directive = patch.get(_PATCH)
     if directive == "replace":
         return {name: value for name, value in patch.items() if name != _PATCH}
@@ -121,6 +123,7 @@ def strategic_merged(target: Any, patch: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _merge_field(result: dict[str, Any], name: str, value: Any) -> None:
+    """Apply one field of a strategic merge patch, by changing `result`."""
     if value is None:
         result.pop(name, None)
     elif isinstance(value, dict):
@@ -141,6 +144,7 @@ def _merge_field(result: dict[str, Any], name: str, value: Any) -> None:
 
 
 def _merged_list(standing: list[Any], patch: list[Any], key: str) -> list[Any]:
+    """Return the merge of a list with its patch, matching their items by the field `key`."""
     if any(isinstance(item, dict) and item.get(_PATCH) == "replace" for item in patch):
         return [item for item in patch if not (isinstance(item, dict) and _PATCH in item)]
     result = list(standing)

@@ -1,4 +1,4 @@
-"""What a request wants: the verb and object of its path, and the options of reads, writes and deletions."""
+"""Describes a request: the verb and object that its path addresses, its options, and its result."""
 
 from __future__ import annotations
 
@@ -29,9 +29,10 @@ _MATCH = "resourceVersionMatch"
 
 @dataclass(frozen=True, slots=True)
 class WriteOptions:
-    """field_validation: what happens to unknown and repeated fields, `Strict`, `Warn` or `Ignore`.
+    """The options of a create, an update or a patch.
 
-    repeated: the paths of fields that the body repeats.
+    field_validation: how to treat unknown and duplicate fields: `Strict`, `Warn` or `Ignore`.
+    repeated: the paths of the duplicate fields in the body.
     """
 
     field_validation: str = WARN
@@ -40,7 +41,7 @@ class WriteOptions:
 
 @dataclass(frozen=True, slots=True)
 class Patch:
-    """A patch: its media type, and the document, an object or a list of operations."""
+    """A patch with its media type. The document is an object, or a list of operations for a JSON patch."""
 
     media_type: str
     document: Any
@@ -57,7 +58,7 @@ class ApiResponse:
 
 @dataclass(frozen=True, slots=True)
 class ListOptions:
-    """What a list or watch asks for; the names are those of the query."""
+    """The options of a list or a watch, named after the query parameters."""
 
     label_selector: str = ""
     field_selector: str = ""
@@ -97,7 +98,10 @@ class ListOptions:
             raise ApiError(500, "", f"resourceVersion must be a number, not {self.resource_version!r}")
 
     def _check(self, matches: Sequence[str], *forbidding: tuple[bool, str, str]) -> None:
-        """matches: what resourceVersionMatch may be; forbidding: (whether it applies, the field, why)."""
+        """Raise `ApiError` (422) if `resourceVersionMatch` is not in `matches`, or if a rule is broken.
+
+        Each further argument describes a rule: whether it is broken, its field, and the message.
+        """
         errors = [forbidden(field, f"{field} {why}") for applies, field, why in forbidding if applies]
         if self.resource_version_match not in matches:
             errors.append(not_supported(_MATCH, self.resource_version_match, matches))
@@ -105,20 +109,20 @@ class ListOptions:
             raise invalid_object("meta.k8s.io", "ListOptions", "", errors)
 
     def version_number(self) -> int:
-        """The version as a number, 0 when none is given. Raises `ApiError` (400)."""
+        """Return the requested version, or 0 for none. Raises `ApiError` (400) if it is not a number."""
         if self.resource_version and not is_version(self.resource_version):
             raise bad_request(f"resourceVersion must be a number, not {self.resource_version!r}")
         return int(self.resource_version or 0)
 
 
 def is_version(text: str) -> bool:
-    """Whether a text is a resourceVersion of this server: a number."""
+    """Return whether a string is a number, as every resourceVersion of this server is."""
     return text.isascii() and text.isdigit()
 
 
 @dataclass(frozen=True, slots=True)
 class DeleteOptions:
-    """How something is deleted; see the DeleteOptions of the API."""
+    """The options of a deletion, as in the DeleteOptions of the Kubernetes API."""
 
     grace_period_seconds: int | None = None
     propagation_policy: str | None = None
@@ -127,7 +131,7 @@ class DeleteOptions:
 
     @classmethod
     def from_object(cls, options: Mapping[str, Any]) -> DeleteOptions:
-        """From the body of a DELETE. Raises `ApiError` for an unknown policy or a dry run."""
+        """Read the options from a DELETE's body. Raises `ApiError` for an unknown policy or a dry run."""
         if options.get("dryRun"):
             raise no_dry_run()
         conditions = options.get("preconditions") or {}
@@ -148,7 +152,7 @@ class DeleteOptions:
 
 
 def no_dry_run() -> ApiError:
-    """400: dry runs are refused, so that no client believes that its request was validated."""
+    """Return the 400 error that refuses a dry run, so that no client believes its request was validated."""
     return bad_request("dry run is not supported by the embedded server: send the request without it")
 
 
@@ -156,7 +160,8 @@ def no_dry_run() -> ApiError:
 class AcceptedWrite:
     """One accepted write, for the observers of a server: the object before and after.
 
-    before is None for a creation, after for a deletion; `subresource` is `status` or empty.
+    `before` is None for a creation, and `after` is None for a deletion. `subresource` is `status`, `finalize`
+    or empty.
     """
 
     plural: str
@@ -184,23 +189,24 @@ class RequestInfo:
 
     @property
     def place(self) -> str | None:
-        """The namespace, None for all or for what has none."""
+        """The namespace, or None for all namespaces and for a cluster-scoped resource."""
         return self.namespace or None
 
 
 class PlainNotFound(Exception):  # noqa: N818 - a response, not a fault of ours
-    """404 as a text: the path belongs to no group that is served."""
+    """A 404 that is sent as plain text instead of a Status, as for an API group that is not served."""
 
 
 def request_info(
     resources: Resources, method: str, segments: list[str], *, watch: bool, continued: bool
 ) -> RequestInfo:
-    """What a path below a group and version means: `segments` begin with `api` or `apis`.
+    """Find the verb, the resource and the object that a request addresses.
 
-    Raises `PlainNotFound`, or `ApiError`: 404, 405, 400.
+    segments: the parts of a path that begins with `api` or `apis` and goes beyond the API version.
+    Raises `PlainNotFound`, or `ApiError` (400, 404, 405).
     """
     group, version, rest = _split(segments)
-    # The old form of a watch, of a collection or of one object.
+    # The old way to watch a collection or an object is to put `watch` into the path.
     by_path = rest[:1] == ["watch"] and len(rest) > 1
     if by_path:
         watch = True
@@ -228,6 +234,7 @@ def request_info(
 
 
 def _split(segments: list[str]) -> tuple[str, str, list[str]]:
+    """Split a path into its API group, its version and the remaining segments."""
     if segments[0] == "api":
         return "", segments[1], segments[2:]
     return segments[1], segments[2], segments[3:]
@@ -236,6 +243,7 @@ def _split(segments: list[str]) -> tuple[str, str, list[str]]:
 def _verb(
     resource: Resource, method: str, namespace: str, name: str, subresource: str, *, watch: bool
 ) -> str:
+    """Translate an HTTP method into an API verb. Raises `ApiError` or `PlainNotFound` if none fits."""
     if method == "HEAD" and not resource.typed:
         # HEAD is a GET without the body, so it never starts a watch.
         method = "GET"
@@ -251,7 +259,7 @@ def _verb(
     else:
         verb = _ON_OBJECT.get(method)
         if method == "POST" and not resource.typed and not subresource:
-            # Odd, but a kube-apiserver does the same: the name comes from the body.
+            # A kube-apiserver also accepts this, and takes the name from the body.
             verb = "create"
         if subresource and verb not in resource.subresources[subresource]:
             verb = None

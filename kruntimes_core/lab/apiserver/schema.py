@@ -1,4 +1,4 @@
-"""A structural schema, read once into nodes, and the passes that prune an object and fill in its defaults.
+"""Reads a structural schema into a tree of nodes, and uses it to prune objects and fill in defaults.
 
 Only what a CustomResourceDefinition may contain is read; `anyOf` is understood as the API server's own
 int-or-string form, the only use that a structural schema of ours makes of it.
@@ -16,12 +16,12 @@ from kruntimes_core.model.fields import ObjectDict
 
 
 def child(path: str, name: str) -> str:
-    """The path of a field below `path`."""
+    """Return the path of the field `name` in the object at `path`."""
     return f"{path}.{name}" if path else name
 
 
 def index(path: str, place: int) -> str:
-    """The path of an item of the list at `path`."""
+    """Return the path of an item in the list at `path`."""
     return f"{path}[{place}]"
 
 
@@ -36,7 +36,7 @@ _CLASS_OR_ESCAPE_OR_END = re.compile(r"\\.|\[\^?\]?(?:\\.|[^\]\\])*\]|\$")
 
 @dataclass(frozen=True, slots=True)
 class ValidationRule:
-    """One entry of `x-kubernetes-validations`; field_path: where its problem is reported, `.a.b`."""
+    """An entry of `x-kubernetes-validations`. Its error is reported at `field_path`, such as `.a.b`."""
 
     text: str
     message: str
@@ -46,7 +46,7 @@ class ValidationRule:
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """What the schema says about one place of an object."""
+    """The schema of one value in an object, with the nodes of the value's fields or items."""
 
     types: frozenset[str]
     nullable: bool = False
@@ -69,14 +69,14 @@ class Node:
     has_default: bool = False
     default: Any = None
     defaults_below: bool = False
-    """Whether any place below has a default, so that the pass for defaults can skip what has none."""
+    """Whether any node below this one has a default. If none has, `fill` skips the value."""
     rules: tuple[ValidationRule, ...] = ()
     has_rules: bool = False
-    """Whether this place or any below it has rules, so that evaluating them can skip what has none."""
+    """Whether this node or any below it has rules. If none has, `broken_rules` skips the value."""
 
 
 def read_schema(schema: Mapping[str, Any]) -> Node:
-    """The node of an `openAPIV3Schema` and all nodes below it."""
+    """Convert an `openAPIV3Schema` to a tree of nodes, and return its root."""
     properties = {name: read_schema(below) for name, below in schema.get("properties", {}).items()}
     additional = schema.get("additionalProperties")
     values = read_schema(additional) if isinstance(additional, dict) else None
@@ -119,7 +119,7 @@ def _types(schema: Mapping[str, Any]) -> frozenset[str]:
 
 
 def _as_python(pattern: str) -> str:
-    """A pattern in RE2's syntax with its `$` spelt as Python spells "only at the very end"."""
+    """Translate an RE2 pattern for Python, whose `$` would also match before a final newline."""
     return _CLASS_OR_ESCAPE_OR_END.sub(
         lambda match: r"\Z" if match.group() == "$" else match.group(), pattern
     )
@@ -132,7 +132,7 @@ def _validation_rule(entry: Mapping[str, Any]) -> ValidationRule:
 
 
 def json_type(value: Any) -> str:
-    """The JSON type of a value, as schemas spell it."""
+    """Return the name that schemas use for the JSON type of a value."""
     if value is None:
         return "null"
     if isinstance(value, bool):
@@ -152,10 +152,10 @@ _NOTHING = Node(types=frozenset())
 
 
 def prune(node: Node, value: Any, old: Any, path: str, unknown: list[str]) -> Any:
-    """`value` without unknown fields and needless nulls; itself where nothing is to be dropped.
+    """Return `value` without unknown fields and needless nulls, or the same object if it has none.
 
-    old: the previous value; if it is the same object, it is already pruned. unknown: takes the paths of the
-    unknown fields, in order.
+    old: the previous value. A part that `value` shares with it is pruned already, and is skipped.
+    unknown: a list to which the paths of unknown fields are appended.
     """
     if value is old:
         return value
@@ -196,7 +196,10 @@ def _object(node: Node, value: ObjectDict, old: ObjectDict, path: str, unknown: 
 
 
 def fill(node: Node, value: Any, old: Any) -> Any:
-    """`value` with defaults; itself where nothing is missing. old: as in `prune`."""
+    """Return `value` with the schema's defaults, or the same object if none is missing.
+
+    old: the previous value. A part that `value` shares with it has its defaults already, and is skipped.
+    """
     if value is old or not node.defaults_below:
         return value
     if isinstance(value, dict):

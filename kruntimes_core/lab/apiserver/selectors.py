@@ -1,4 +1,7 @@
-"""Label selectors (`app=web,tier in (a,b),!old`) and field selectors (`status.phase!=Running`) as texts."""
+"""Parses label selectors (`app=web,tier in (a,b),!old`) and field selectors (`status.phase!=Running`).
+
+A selector becomes a series of predicates. It selects an object if all of them are true.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ Requirement = Callable[[Labels], bool]
 
 
 def label_requirements(text: str) -> Iterator[Requirement]:
-    """What a label selector requires, all at once. Raises `ApiError` (400) for another text."""
+    """Parse a label selector into predicates on labels. Raises `ApiError` (400) if it is invalid."""
     try:
         written = list(written_requirements(text))
     except ValueError as error:
@@ -55,6 +58,7 @@ def _number_comparison(key: str, value: str, *, greater: bool) -> Requirement:
 
 
 def _check(shown: str, problems: Iterable[str]) -> None:
+    """Raise `ApiError` (400) for the first of the problems, if there is any."""
     for problem in problems:
         raise bad_request(f"invalid label selector: {shown!r}: {problem}")
 
@@ -69,7 +73,7 @@ _TERM = re.compile(r"(.*?)(!=|==|=)(.*)", re.DOTALL)
 
 
 def at(*path: str) -> ReadField:
-    """Reads one text of an object; what is missing is empty."""
+    """Return a function that reads the field at `path` as a string, which is empty for a missing field."""
 
     def read(obj: ObjectDict) -> str:
         value: object = obj
@@ -84,13 +88,13 @@ METADATA: Readers = {
     "metadata.name": lambda obj: metadata_of(obj).get("name", ""),
     "metadata.namespace": lambda obj: metadata_of(obj).get("namespace", ""),
 }
-"""What every kind offers."""
+"""The fields by which objects can be selected, unless their kind lists others."""
 
 
 def field_requirements(text: str, readers: Readers) -> Iterator[Callable[[ObjectDict], bool]]:
-    """What a field selector requires, all at once. readers: the fields that the kind offers.
+    """Parse a field selector into predicates on objects. Raises `ApiError` (400) if it is invalid.
 
-    Raises `ApiError` (400).
+    readers: a function for each field by which objects of the kind can be selected.
     """
     for part in filter(None, _SPLIT.split(text)):
         match = _TERM.fullmatch(part)

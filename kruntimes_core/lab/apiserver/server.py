@@ -80,9 +80,9 @@ class ApiServer:
         history_limit: int = HISTORY_LIMIT,
         controllers: bool = False,
     ) -> None:
-        """Contains only the namespaces `default` and `kube-system` and the CustomResourceDefinitions.
+        """Create a server with the namespaces `default` and `kube-system` and the given definitions.
 
-        now: returns the time, with a time zone. uid: returns a new UID. source: for generated names.
+        now: returns the time, with a time zone. uid: returns a new UID. source: the randomness for names.
         definitions_served: CustomResourceDefinitions, by default those of this package.
         controllers: whether to do at once what kube-controller-manager does: delete the objects of a
         Terminating namespace, then the namespace itself unless finalizers keep some of them, and collect
@@ -95,7 +95,7 @@ class ApiServer:
         self.store = Store(history_limit)
         self.resources = Resources(builtin_resources())
         self.observers: list[Observer] = []
-        """Called with each accepted write, before the client gets the response."""
+        """The functions that are called with each accepted write, before the client gets the response."""
         self.validating = True
         """Whether objects are validated. A test sets False to store objects that no API server would accept.
         """
@@ -107,37 +107,40 @@ class ApiServer:
         for definition in served:
             self.create(self.resources.named("customresourcedefinitions"), None, definition)
 
-    # What is there
+    # Reading
 
     def table(self, resource: Resource) -> Table:
-        """The table with the objects of a resource."""
+        """Return the table that stores the objects of a resource."""
         return self.store.table(resource.strategy.table)
 
     def stored(self, resource: Resource, namespace: str | None, name: str) -> Stored:
-        """One object as it is stored. Raises `ApiError` (404)."""
+        """Return an object in its stored form. Raises `ApiError` (404) if it does not exist."""
         found = self.table(resource).get((namespace or "", name))
         if found is None:
             raise not_found(resource.group, resource.plural, name)
         return found
 
     def page(self, resource: Resource, namespace: str | None, options: ListOptions) -> Page:
-        """A list, or one page of it, as stored. namespace: None for all. Raises `ApiError`."""
+        """List stored objects, in all namespaces if `namespace` is None. See `list_page` for the errors."""
         selection = Selection(resource, namespace, options)
         return list_page(self.table(resource), self.store.version, selection, options)
 
     def get(self, resource: Resource, namespace: str | None, name: str) -> ObjectDict:
-        """One object. Raises `ApiError` (404)."""
+        """Return an object as a client would get it. Raises `ApiError` (404) if it does not exist."""
         return resource.strategy.from_storage(self.stored(resource, namespace, name).object)
 
     def list(self, resource: Resource, namespace: str | None = None) -> Sequence[ObjectDict]:
-        """All objects, whole and current."""
+        """Return the current objects of a resource, in one namespace or in all."""
         items = self.page(resource, namespace, ListOptions()).items
         return [resource.strategy.from_storage(stored.object) for stored in items]
 
     def watch(
         self, resource: Resource, namespace: str | None, options: ListOptions, wake: Callable[[], None]
     ) -> CacheWatcher:
-        """wake: see `CacheWatcher`. Raises `ApiError`: 400 and 422 for options, 410 for an old version."""
+        """Start a watch, which calls `wake` whenever it may have new events.
+
+        Raises `ApiError`: 400 or 422 for invalid options, and 410 for a version that is too old.
+        """
         options.check_watch()
         selection = Selection(resource, namespace, options)
         version = options.version_number()
@@ -145,7 +148,7 @@ class ApiServer:
         since = None if from_now else version
         return CacheWatcher(self.table(resource), selection, since, lambda: self.store.version, wake)
 
-    # What changes
+    # Steps that all writes share
 
     def accept(
         self, resource: Resource, subresource: str, before: ObjectDict | None, after: ObjectDict
@@ -165,7 +168,7 @@ class ApiServer:
         return gone
 
     def identity(self, resource: Resource, namespace: str, metadata: ObjectDict) -> tuple[str, str]:
-        """(uid, name) for a new object; the name is generated if only `generateName` is given."""
+        """Return a UID and a name for a new object. Generate the name if only `generateName` is given."""
         name = metadata.get("name") or ""
         if not name and metadata.get("generateName"):
             # With 4,500 generated names, a collision has even odds. A kube-apiserver also tries 8 times.
@@ -211,6 +214,7 @@ class ApiServer:
     def _create(
         self, resource: Resource, namespace: str, decoded: Decoded, options: WriteOptions
     ) -> ApiResponse:
+        """Complete a decoded object with the fields that the server sets, validate it, and store it."""
         strategy = resource.strategy
         sent = metadata_of(decoded.object)
         uid, name = self.identity(resource, namespace, dict(sent))
@@ -277,6 +281,7 @@ class ApiServer:
     def _replace(
         self, resource: Resource, subresource: str, old: ObjectDict, decoded: Decoded, options: WriteOptions
     ) -> ApiResponse:
+        """Validate and store the result of an update or a patch. If nothing changes, store nothing."""
         strategy = resource.strategy
         _check_version(resource, decoded.object, old)
         metadata = metadata_of_changed(metadata_of(decoded.object), metadata_of(old))
@@ -297,6 +302,7 @@ class ApiServer:
         return ApiResponse(self._keep(resource, subresource, old, obj), 200, warnings)
 
     def _keep(self, resource: Resource, subresource: str, old: ObjectDict, obj: ObjectDict) -> ObjectDict:
+        """Store an updated object, or remove it if the update completes its deletion. Return the object."""
         if subresource != "status" and is_over(resource, obj):
             self.remove(resource, old)
             kept = obj
@@ -309,6 +315,7 @@ class ApiServer:
     def _judge(
         self, resource: Resource, obj: ObjectDict, problems: Iterable[FieldError], warnings: tuple[str, ...]
     ) -> None:
+        """Raise `ApiError` (422) if there are problems, unless validation is turned off."""
         if not self.validating:
             return
         errors = list(problems)
@@ -353,7 +360,7 @@ class ApiServer:
         selected: ListOptions,
         options: DeleteOptions | None = None,
     ) -> Page:
-        """Delete every object of a selection; returns them as they were. Raises `ApiError`."""
+        """Delete the selected objects, and return them as they were before. Raises `ApiError`."""
         if "deletecollection" not in resource.verbs:
             raise method_not_allowed()
         found = self.page(resource, namespace, selected)
@@ -362,7 +369,7 @@ class ApiServer:
         return found
 
     def _marked(self, resource: Resource, obj: ObjectDict, options: DeleteOptions) -> ObjectDict:
-        """The object marked for deletion; it is stored that way unless it is removed in the same step."""
+        """Mark an object for deletion, and return it. Store the mark if watches are to see it."""
         after = with_mark(resource, obj, options, self.now())
         if self._controllers:
             after = with_finalizer(after, None)
@@ -373,6 +380,7 @@ class ApiServer:
         return after
 
     def _delete_namespace(self, resource: Resource, obj: ObjectDict, options: DeleteOptions) -> ObjectDict:
+        """Mark a namespace as Terminating, and return it. With controllers, delete its objects too."""
         name = metadata_of(obj)["name"]
         if name in IMMORTAL:
             raise forbidden_request("", "namespaces", name, "this namespace may not be deleted")
@@ -395,13 +403,16 @@ class ApiServer:
     def _empty(self, namespace: str) -> None:
         """Delete all objects in a namespace. Objects with finalizers stay, marked for deletion."""
         for resource, obj in self._content(namespace):
-            # Without a grace period, because there is no kubelet that would end the Pod.
+            # The grace period is skipped, because there is no kubelet that would end the Pod.
             after = self._marked(resource, obj, DeleteOptions(grace_period_seconds=0))
             if is_over(resource, after):
                 self.remove(resource, after)
 
     def _finish_namespace(self, namespace: str | None) -> None:
-        """With controllers: remove a Terminating namespace if it is empty, else note in it what remains."""
+        """Remove a Terminating namespace if it is empty, or else report in its conditions what remains.
+
+        This does nothing on a server without controllers.
+        """
         found = self.store.table("namespaces").get(("", namespace or ""))
         if not self._controllers or found is None or not is_terminating(found.object):
             return
@@ -418,7 +429,7 @@ class ApiServer:
             self.accept(resource, "", obj, after)
 
     def _content(self, namespace: str) -> Sequence[tuple[Resource, ObjectDict]]:
-        """All objects in a namespace, each once."""
+        """Return all objects in a namespace. An object that several resources serve is listed once."""
         tables = {one.strategy.table: one for one in self.resources if one.namespaced}
         return [
             (resource, stored.object)
@@ -427,7 +438,7 @@ class ApiServer:
         ]
 
 
-# Guards
+# Preconditions of an update
 
 
 def _check_uid(resource: Resource, obj: ObjectDict, old: ObjectDict) -> None:

@@ -15,7 +15,7 @@ from kruntimes_core.model.fields import ObjectDict
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Stored:
-    """One version of one object. `encoded` keeps its texts, so that each is written once."""
+    """One version of one object. `encoded` caches its JSON, so that each form is encoded only once."""
 
     object: ObjectDict
     version: int
@@ -24,9 +24,9 @@ class Stored:
 
 @dataclass(frozen=True, slots=True)
 class StorageEvent:
-    """One accepted write: the object before (None: created) and after it (None: deleted).
+    """A change of one object. `before` is None for a creation, and `after` is None for a deletion.
 
-    told: the object that watches receive; for a deletion the last state with the version of the deletion.
+    told: the object that watches receive. For a deletion it is the last state, with the deletion's version.
     """
 
     version: int
@@ -37,7 +37,7 @@ class StorageEvent:
 
 
 class History:
-    """The last `limit` changes. Older ones are gone: a client gets a 410."""
+    """The last `limit` changes of a table. A client that needs older ones gets a 410."""
 
     def __init__(self, limit: int) -> None:
         self._limit = limit
@@ -47,10 +47,10 @@ class History:
         """Changes up to this version are no longer available; later ones are."""
         self._cut = 0
         self.listeners: set[Callable[[], None]] = set()
-        """Called after each change."""
+        """The functions that are called after each change."""
 
     def add(self, change: StorageEvent) -> None:
-        """Take one change, and forget the oldest beyond the limit."""
+        """Record a change, forget the oldest one beyond the limit, and call the listeners."""
         self._changes.append(change)
         self._versions.append(change.version)
         if len(self._changes) > self._limit:
@@ -64,12 +64,12 @@ class History:
             listener()
 
     def missed(self, version: int) -> bool:
-        """Whether a change later than `version` is forgotten."""
+        """Return whether any change after `version` has been forgotten."""
         seen = bisect_right(self._versions, version)
         return version < self._cut or seen < bisect_right(self._versions, self.forgotten)
 
     def after(self, version: int) -> Sequence[StorageEvent]:
-        """The changes later than `version`, which must not be below `forgotten`."""
+        """Return the changes after `version`, which must not be below `forgotten`."""
         return self._changes[bisect_right(self._versions, version) :]
 
     def forget(self, version: int) -> None:
@@ -78,7 +78,7 @@ class History:
 
 
 HISTORY_LIMIT = 10_000
-"""Changes kept for each kind unless said otherwise; a kube-apiserver keeps minutes of them."""
+"""How many changes of each kind are kept by default. A kube-apiserver keeps a few minutes of them."""
 
 
 class Table:
@@ -91,7 +91,7 @@ class Table:
         self.history = History(history_limit)
 
     def get(self, key: Key) -> Stored | None:
-        """The object of this key, None when there is none."""
+        """Return the object with this key, or None."""
         return self._objects.get(key)
 
     def put(self, obj: ObjectDict) -> Stored:
@@ -104,18 +104,18 @@ class Table:
         return stored
 
     def remove(self, key: Key) -> Stored:
-        """Take an object away; returns what watches are told. Raises `KeyError` when there is none."""
+        """Remove an object, and return it with the deletion's version. Raises `KeyError` if it is absent."""
         before = self._objects.pop(key)
         told = self._versioned(before.object)
         self.history.add(StorageEvent(told.version, key, before, None, told))
         return told
 
     def now(self) -> list[Stored]:
-        """All objects in the order of their keys."""
+        """Return the current objects, sorted by their keys."""
         return _in_order(self._objects)
 
     def at(self, version: int) -> list[Stored]:
-        """All objects as they were at `version`, which must not be below `history.forgotten`."""
+        """Return the objects as they were at `version`, which must not be below `history.forgotten`."""
         objects = dict(self._objects)
         for change in reversed(self.history.after(version)):
             if change.before is None:
@@ -139,7 +139,7 @@ class Store:
         self._tables: dict[str, Table] = {}
 
     def table(self, name: str) -> Table:
-        """The table of this name."""
+        """Return the table with this name, creating it on first use."""
         found = self._tables.get(name)
         if found is None:
             found = self._tables[name] = Table(self._next_version, self._history_limit)
@@ -156,5 +156,5 @@ class Store:
 
 
 def _in_order(objects: Mapping[Key, Stored]) -> list[Stored]:
-    """By the path of the key, as etcd orders them: `a-b/x` before `a/x`."""
+    """Sort the objects by `namespace/name` as etcd does, so that `a-b/x` comes before `a/x`."""
     return [objects[key] for key in sorted(objects, key="/".join)]

@@ -1,6 +1,6 @@
 """Server-side tables: the columns that `kubectl get` shows of built-in kinds, and of custom resources.
 
-A cell is made of the object as it is stored and the time now.
+Each column has a function that computes its cell from a stored object and the current time.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from kruntimes_core.model.times import format_duration, parse_time
 
 
 def age(text: object, now: datetime) -> str:
-    """The age of an RFC 3339 time at `now`; `<unknown>` when there is none."""
+    """Format the time from an RFC 3339 timestamp until `now`. Return `<unknown>` if it is no timestamp."""
     moment = parse_time(text)
     return "<unknown>" if moment is None else format_duration((now - moment).total_seconds())
 
@@ -32,7 +32,7 @@ _STEP = re.compile(r"\.([^.\[\]]+)|\[([0-9]+)\]|\['([^']+)'\]")
 
 @dataclass(frozen=True, slots=True)
 class PrinterColumn:
-    """One column: its head, and how an object (and the time now) makes a cell of it."""
+    """A column of a table. `cell` computes its value from an object and the current time."""
 
     name: str
     cell: Cell
@@ -42,7 +42,7 @@ class PrinterColumn:
     priority: int = 0
 
     def as_object(self) -> ObjectDict:
-        """The head as a TableColumnDefinition."""
+        """Describe the column as a TableColumnDefinition."""
         return {
             "name": self.name,
             "type": self.type,
@@ -63,7 +63,7 @@ _CUSTOM_AGE = {"name": "Age", "type": "date", "jsonPath": ".metadata.creationTim
 
 
 def custom_columns(entries: Iterable[Mapping[str, Any]]) -> tuple[PrinterColumn, ...]:
-    """The columns of a custom resource, from `additionalPrinterColumns`."""
+    """Build the columns of a custom resource from its `additionalPrinterColumns`."""
     return (_NAME, *map(_custom, entries or [_CUSTOM_AGE]))
 
 
@@ -83,6 +83,7 @@ def _custom(entry: Mapping[str, Any]) -> PrinterColumn:
 
 
 def _at(obj: Any, steps: list[str | int]) -> Any:
+    """Follow a path of field names and list indexes, and return the value at its end, or None."""
     for step in steps:
         if isinstance(step, int):
             obj = obj[step] if isinstance(obj, list) and step < len(obj) else None
@@ -149,6 +150,7 @@ def _ready(obj: ObjectDict, _: datetime) -> str:
 
 
 def _phase(obj: ObjectDict, _: datetime) -> str:
+    """Return a Pod's STATUS: `Terminating`, or else a container's reason, the Pod's reason, or its phase."""
     status = status_of(obj)
     shown: str = status.get("reason") or status.get("phase", "")
     for container in reversed(_containers(obj)):

@@ -43,9 +43,9 @@ _TIME = re.compile(r"([0-9]{2}):([0-9]{2}):([0-9]{2})(.[0-9]+)?(z|[+-][0-9]{2}:[
 
 
 class Checker:
-    """One pass over one object; `errors` takes what is found.
+    """Validates one object against its schema, and collects the errors in `errors`.
 
-    root: the path of the validated part in its object: `status` for a write to that subresource.
+    root: the path of the validated part in its object, such as `status` for a write to that subresource.
     """
 
     def __init__(self, root: str = "") -> None:
@@ -53,7 +53,7 @@ class Checker:
         self._root = root
 
     def check(self, node: Node, value: Any, old: Any, path: str) -> None:
-        """Check `value` against `node`; old: what stood here before, `ABSENT` when there was nothing."""
+        """Validate `value` against `node`, unless it equals `old`, its previous value or `ABSENT`."""
         if value is old or value == old:
             return
         if value is None:
@@ -93,7 +93,7 @@ class Checker:
                 self.errors.append(invalid("", "", f"{path} must be an integer or a string"))
 
     def _check_limits(self, node: Node, name: str, size: float, value: Any, path: str) -> bool:
-        """Whether a number, a length or a count is within its limits."""
+        """Return whether a number, a length or a count is within its limits, and record an error if not."""
         least, greatest = node.limits.get(name, (None, None))
         if greatest is not None and size > greatest:
             if name == "number":
@@ -120,7 +120,7 @@ class Checker:
     def _number(self, node: Node, value: int | float, path: str) -> None:
         low, high = _RANGES.get(node.format, _RANGES["int64"])
         if "integer" in node.types and not (value == int(value) and low <= value <= high):
-            # A kube-apiserver reports this problem alone at the root of what it judges.
+            # A kube-apiserver reports this error at the root of the validated part, and not at the field.
             self.errors.append(invalid(self._root, "", f"{path} must be an {node.format or 'int64'}"))
         self._check_limits(node, "number", value, value, path)
 
@@ -145,7 +145,7 @@ class Checker:
 
 
 def _has_format(format_name: str, text: str) -> bool:
-    """Whether `text` has the format; formats that are not known here are not judged."""
+    """Return whether a string has the given format. An unknown format accepts every string."""
     if format_name in ("date-time", "datetime"):
         return _is_date_time(text)
     return format_name != "byte" or _is_base64(text)
@@ -179,7 +179,10 @@ def _is_base64(text: str) -> bool:
 
 
 def partner_finder(node: Node, old: Any) -> Callable[[Any], Any]:
-    """Finds the old item that corresponds to a new one. Only lists of type map have such pairs."""
+    """Return a function that finds the previous version of a list item in `old`, or returns None.
+
+    Only the items of a list of type `map` have keys by which they can be found.
+    """
     if not node.list_keys or not isinstance(old, list):
         return lambda _: None
     known = {_key(node, item): item for item in old if isinstance(item, dict)}
@@ -195,7 +198,7 @@ def _identity(value: Any) -> str:
 
 
 def repeated(node: Node, value: Any, old: Any, path: str) -> Iterator[FieldError]:
-    """One problem for each key or item that a list has more than once; unchanged parts are skipped."""
+    """Yield an error for each duplicate in the lists of type `map` or `set`, skipping unchanged parts."""
     if value is old:
         return
     before = old if isinstance(old, dict) else {}
@@ -240,8 +243,9 @@ def can_check_rules() -> bool:
 
 
 def broken_rules(node: Node, value: Any, old: Any, path: str = "") -> Iterator[FieldError]:
-    """What the rules refuse in a value; old: None for a new one.
+    """Yield an error for each validation rule that a value, or any value inside it, breaks.
 
+    old: the previous value, or None if there was none.
     Raises `ValueError` for a rule that cannot be compiled.
     """
     if not node.has_rules or value is None:
@@ -275,6 +279,7 @@ def _broken_here(node: Node, value: Any, old: Any, path: str) -> Iterator[FieldE
 
 
 def _evaluate(rule: ValidationRule, context: dict[str, Any]) -> str | None:
+    """Evaluate a rule. Return None if it is met, or else the message of the error."""
     program = _program(rule.text)
     try:
         return None if program.execute(context) is True else rule.message
@@ -284,7 +289,7 @@ def _evaluate(rule: ValidationRule, context: dict[str, Any]) -> str | None:
 
 @cache
 def _program(text: str) -> Program:
-    # Here, because the library loads its command line too, which takes a quarter of a second.
+    # The import is deferred, because the library loads its command line too, in a quarter of a second.
     import cel
 
     # Kubernetes escapes a field whose name is a reserved word; the library takes it as it is.

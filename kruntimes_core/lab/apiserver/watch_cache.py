@@ -1,7 +1,7 @@
 """Lists and watches of the stored objects: whole lists, pages of one version, and changes since a version.
 
-A version that is out of reach is a 410. A watch does not wait by itself: it is polled for what is new, and
-its listener is called when there may be something. So it works in virtual time as well as in an event loop.
+A request for a version that has left the history gets a 410. A watch never blocks: it calls its listener when
+there may be new events, and its owner then polls it. So it works in virtual time as well as in an event loop.
 """
 
 from __future__ import annotations
@@ -34,21 +34,21 @@ _INCONSISTENT = -1
 
 
 class Selection:
-    """Which objects are meant: a namespace, labels and fields."""
+    """The filter of a list or a watch: a namespace, a label selector and a field selector."""
 
     def __init__(self, resource: Resource, namespace: str | None, options: ListOptions) -> None:
-        """namespace: None for all. Raises `ApiError` (400) for selectors that cannot be read."""
+        """Parse the selectors, or raise `ApiError` (400). A `namespace` of None selects all namespaces."""
         self._namespace = namespace
         self._labels = list(label_requirements(options.label_selector))
         self._fields = list(field_requirements(options.field_selector, resource.fields))
 
     @property
     def selective(self) -> bool:
-        """Whether labels or fields leave something out."""
+        """Whether there is a label selector or a field selector."""
         return bool(self._labels or self._fields)
 
     def matches(self, obj: ObjectDict) -> bool:
-        """Whether a stored object is selected."""
+        """Return whether a stored object is in the namespace and matches both selectors."""
         metadata = metadata_of(obj)
         if self._namespace is not None and metadata.get("namespace", "") != self._namespace:
             return False
@@ -58,7 +58,7 @@ class Selection:
 
 @dataclass(frozen=True, slots=True)
 class Page:
-    """A list, or a part of one: the objects as stored, their version, and how to go on."""
+    """A list, or a part of one: the stored objects, the list's version, and the token for the next page."""
 
     items: Sequence[Stored]
     version: int
@@ -67,10 +67,11 @@ class Page:
 
 
 def list_page(table: Table, current: int, selection: Selection, options: ListOptions) -> Page:
-    """The page that the options describe; current: the version of the server's last write.
+    """Return the page of selected objects that the options ask for.
 
-    Raises `ApiError`: 400 for options that make no sense, 410 for a version that is out of reach, 504 for
-    one that is not reached yet.
+    current: the version of the server's last write.
+    Raises `ApiError`: 400 or 422 for invalid options, 410 for a version that has left the history, and 504
+    for a version that the server has not reached yet.
     """
     options.check_list()
     start = ""
@@ -84,12 +85,13 @@ def list_page(table: Table, current: int, selection: Selection, options: ListOpt
         version = _version(table, current, options)
     everything = table.now() if version >= current else table.at(version)
     meant = [one for one in everything if _path(one) >= start and selection.matches(one.object)]
-    # Version 0 is served from memory on a real server too, which has no pages.
+    # A real server serves version 0 from its cache, which ignores the limit.
     limit = 0 if options.resource_version == "0" and not options.continue_token else options.limit
     return _cut(meant, version, limit, selection.selective)
 
 
 def _version(table: Table, current: int, options: ListOptions) -> int:
+    """Choose the version of a new list: the requested one if it must be exact, or else the current one."""
     wanted = options.version_number()
     if wanted > current:
         raise too_large_version(wanted, current)
@@ -103,6 +105,7 @@ def _version(table: Table, current: int, options: ListOptions) -> int:
 
 
 def _cut(meant: Sequence[Stored], version: int, limit: int, selective: bool) -> Page:
+    """Return the first `limit` objects as a page, with a continue token if more remain."""
     if not limit or len(meant) <= limit:
         return Page(meant, version)
     token = write_token(version, _path(meant[limit - 1]) + "\0")
@@ -114,13 +117,13 @@ def _path(stored: Stored) -> str:
 
 
 def write_token(version: int, start: str) -> str:
-    """A continue token: go on at the key `start`, in the state of `version`."""
+    """Encode a continue token that resumes the list of `version` at the key `start`."""
     text = json.dumps({"v": _TOKEN_VERSION, "rv": version, "start": start}, separators=(",", ":"))
     return base64.urlsafe_b64encode(text.encode()).decode().rstrip("=")
 
 
 def read_token(token: str) -> tuple[int, str]:
-    """(version, start) of a continue token. Raises `ApiError` (400)."""
+    """Decode a continue token into its version and start key. Raises `ApiError` (400) if it is invalid."""
     try:
         text = base64.b64decode(token + "=" * (-len(token) % 4), altchars=b"-_", validate=True)
         found = json.loads(text)
@@ -151,10 +154,11 @@ class CacheWatcher:
         current: Callable[[], int],
         wake: Callable[[], None],
     ) -> None:
-        """since: send changes after this version; None: first send all current objects as ADDED.
+        """Start to watch a table. Raises `ApiError` (410) if `since` has left the history.
 
-        current: the version of the server's last write. wake: called when there may be something new.
-        Raises `ApiError` (410) when `since` is out of reach.
+        since: the version after which changes are sent. With None, all current objects come first, as ADDED.
+        current: returns the version of the server's last write.
+        wake: is called when there may be new events.
         """
         self._current = current
         self._table = table
@@ -174,7 +178,7 @@ class CacheWatcher:
         self._table.history.listeners.discard(self._wake)
 
     def pending(self) -> list[Event]:
-        """What is new since the last call, in order. Raises `ApiError` (410) when some of it is lost."""
+        """Return the events since the last call. Raises `ApiError` (410) if some have left the history."""
         if self._table.history.missed(self.version):
             raise self._lost()
         events = self._initial
@@ -198,7 +202,10 @@ class CacheWatcher:
                 yield Event("ADDED", stored, stored.version)
 
     def _event(self, change: StorageEvent) -> Event | None:
-        """What a change means to this watch: an object may come into its selection, or leave it."""
+        """Convert a change to an event, or return None if it does not concern this watch.
+
+        An object that enters the selection is ADDED, and one that leaves it is DELETED.
+        """
         was = change.before is not None and self._selection.matches(change.before.object)
         now = change.after is not None and self._selection.matches(change.after.object)
         if now and change.after is not None:
@@ -210,6 +217,6 @@ class CacheWatcher:
 
 
 def _left(before: Stored, version: int) -> Stored:
-    """An object that left the selection: as it was when it still belonged, at the version of the change."""
+    """Return the last selected state of an object that left the selection, with the change's version."""
     metadata = {**before.object["metadata"], "resourceVersion": str(version)}
     return Stored({**before.object, "metadata": metadata}, version)

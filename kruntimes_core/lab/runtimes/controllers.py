@@ -1,4 +1,8 @@
-"""Pods, Runtimes and workspaces, as kubelet and the controllers of a cluster would keep them."""
+"""Imitates what the kubelet and the controllers of a cluster do with Pods, Runtimes and workspaces.
+
+Each kind has a `*_stage` function and a `*_step` function. The module `simulation` explains how they are
+used.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +39,7 @@ _ENDED = frozenset({"Succeeded", "Failed"})
 
 
 def condition(obj: Object, kind: str) -> Object:
-    """A condition of an object, empty when there is none."""
+    """Return a copy of the object's condition of this type, or an empty mapping if it has none."""
     for standing in obj.get("status", {}).get("conditions", ()):
         if standing["type"] == kind:
             return dict(standing)
@@ -43,7 +47,7 @@ def condition(obj: Object, kind: str) -> Object:
 
 
 def is_ready(pod: Object) -> bool:
-    """Whether a Pod takes Runs, if its heartbeat is fresh."""
+    """Return whether a Pod can take Runs, without checking the age of its heartbeat."""
     return (
         "deletionTimestamp" not in pod["metadata"]
         and pod.get("status", {}).get("phase") == "Running"
@@ -52,7 +56,7 @@ def is_ready(pod: Object) -> bool:
 
 
 def pod_stage(pod: Object) -> Hashable:
-    """Each heartbeat is a stage, from which the time to the next one counts."""
+    """Return a Pod's stage. Each heartbeat begins a new stage, so that the next is timed from it."""
     metadata = pod["metadata"]
     probed = condition(pod, HEARTBEAT).get("lastProbeTime")
     retired = is_retired(metadata.get("labels", {}))
@@ -60,7 +64,7 @@ def pod_stage(pod: Object) -> Hashable:
 
 
 def pod_step(behaviour: Behaviour, seen: KnownObject, world: ObjectIndex) -> NextRequest | None:
-    """End it, start it, or let it send its next heartbeat."""
+    """Return the request that deletes a Pod, starts it or sends its heartbeat, or None if it has ended."""
     pod = seen.object
     if "deletionTimestamp" in pod["metadata"]:
         return NextRequest(
@@ -75,37 +79,38 @@ def pod_step(behaviour: Behaviour, seen: KnownObject, world: ObjectIndex) -> Nex
 
 
 def _orphaned(pod: Object, world: ObjectIndex) -> bool:
-    """Whether the Runtime that the Pod belongs to is gone."""
+    """Return whether the Runtime that owns the Pod is gone."""
     uid = pod_life.owning_runtime_uid(pod)
     runtimes = world.objects(RUNTIMES, pod["metadata"]["namespace"])
     return uid is not None and all(one["metadata"]["uid"] != uid for _, one in runtimes)
 
 
 def _alive(pod: Object, now: datetime) -> WriteRequest:
-    """The Pod runs, is ready, and was heard just now."""
+    """Build the status patch that makes a Pod Running and ready, with a fresh heartbeat."""
     return patch_status(PODS, pod, pod_life.run(pod, now)["status"])
 
 
 NODES = ("worker-0", "worker-1", "worker-2")
-"""The Pods of each Runtime go to them in turn."""
+"""The nodes to which the Pods of each Runtime are assigned in turn."""
 
 _ROLLOUT_SHARE = 0.25
 """The share of extra Pods and of unavailable Pods that a Deployment allows by default during a rollout."""
 
 
 def runtime_stage(runtime: Object) -> Hashable:
-    """A Runtime has a single stage, because its steps need no delay."""
+    """Return a Runtime's stage, which never changes, because its steps need no delay."""
     return (runtime["metadata"]["uid"],)
 
 
 def runtime_step(seen: KnownObject, world: ObjectIndex) -> NextRequest | None:
-    """Create a missing Pod, delete a surplus or outdated one, or report how many are ready."""
+    """Return the request that creates a missing Pod, deletes a surplus or old one, or updates the status."""
     runtime = seen.object
     request = _next_request(runtime, world)
     return None if request is None else NextRequest(seen.since, lambda _: request)
 
 
 def _next_request(runtime: Object, world: ObjectIndex) -> WriteRequest | None:
+    """Return the next write that scales or rolls out a Runtime as a Deployment would, or None."""
     metadata = runtime["metadata"]
     pods = {pod["metadata"]["name"]: pod for pod in world.pods(metadata["namespace"], metadata["name"])}
     owned = {name: pod for name, pod in pods.items() if _owns(runtime, pod)}
@@ -143,7 +148,11 @@ def _template_hash(runtime: Object) -> str:
 
 
 def _deletion_priority(pod: Object) -> tuple[bool, int, int, str]:
-    """As in a ReplicaSet, unready Pods go first, then those of the lowest cost, then the highest numbers."""
+    """Return a sort key that is greatest for the Pod to delete first.
+
+    As in a ReplicaSet, unready Pods go first, and then those with the lowest deletion cost. Among equals, the
+    Pod with the highest number goes first.
+    """
     name = pod["metadata"]["name"]
     cost = pod["metadata"].get("annotations", {}).get(DELETION_COST, "")
     unready = condition(pod, "Ready").get("status") != "True"
@@ -177,7 +186,7 @@ def _capacity_annotations(runtime: Object) -> dict[str, str]:
 
 
 def _with_images(spec: Mapping[str, Any]) -> dict[str, Any]:
-    """A Runtime may leave the image to its controller, a Pod may not."""
+    """Return the spec with an image in each container. A Runtime may omit the image, but a Pod may not."""
     containers = [{"image": "simulated", **container} for container in spec["containers"]]
     return {**spec, "containers": containers}
 
@@ -187,12 +196,12 @@ _BEHIND = 1 * SECOND
 
 
 def workspace_stage(workspace: Object) -> Hashable:
-    """Its phase."""
+    """Return a workspace's stage, which changes with its phase."""
     return workspace["metadata"]["uid"], _phase(workspace)
 
 
 def workspace_step(seen: KnownObject, world: ObjectIndex) -> NextRequest | None:
-    """Bind it to a ready Pod of its Runtime, or say that its Pod is gone."""
+    """Return the request that binds a workspace to a ready Pod, or marks it Lost if its Pod is gone."""
     workspace = seen.object
     namespace = workspace["metadata"]["namespace"]
     if _phase(workspace) == "Pending":
@@ -211,7 +220,7 @@ def _phase(workspace: Object) -> str:
 
 
 def _quietest(workspace: Object, world: ObjectIndex) -> str | None:
-    """The ready Pod with the fewest workspaces, then the first by name."""
+    """Return the name of the ready Pod with the fewest workspaces, or None. Names break a tie."""
     namespace = workspace["metadata"]["namespace"]
     bound = Counter(
         other["status"]["boundPod"]

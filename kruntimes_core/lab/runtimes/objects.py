@@ -12,11 +12,11 @@ from kruntimes_core.model.fields import Object
 from kruntimes_core.model.pod import RUNTIME_LABEL
 
 FOLLOWED = (RUNTIMES, PODS, RUNS, WORKSPACES)
-"""What the simulation reads."""
+"""The resources that the simulation lists and watches."""
 
 
 class ObjectRef(NamedTuple):
-    """One object."""
+    """The resource, namespace and name that identify an object."""
 
     plural: str
     namespace: str
@@ -53,20 +53,20 @@ class WriteRequest:
 
 @dataclass(frozen=True, slots=True)
 class NextRequest:
-    """A request that is due at some moment, in ticks, and is made then, with the wall clock's time."""
+    """A planned request. It is due at the tick `at`, when `make` builds it from the wall clock's time."""
 
     at: int
     make: Callable[[datetime], WriteRequest]
 
 
 def ref_of(resource: ApiResource, obj: Object) -> ObjectRef:
-    """The object's reference."""
+    """Return the reference that identifies an object of this resource."""
     metadata = obj["metadata"]
     return ObjectRef(resource.plural, metadata.get("namespace", ""), metadata["name"])
 
 
 def patch_status(resource: ApiResource, obj: Object, status: Mapping[str, Any]) -> WriteRequest:
-    """Change fields of the status; None takes one away."""
+    """Build a request that patches the status of this version of the object. None removes a field."""
     ref = ref_of(resource, obj)
     return WriteRequest(
         method="PATCH",
@@ -79,7 +79,7 @@ def patch_status(resource: ApiResource, obj: Object, status: Mapping[str, Any]) 
 
 
 def delete(resource: ApiResource, obj: Object, grace_seconds: int | None = None) -> WriteRequest:
-    """Take exactly this object away. grace_seconds: None for its own."""
+    """Build a request that deletes the object with this UID, by default with its own grace period."""
     ref = ref_of(resource, obj)
     body: dict[str, Any] = {"preconditions": {"uid": obj["metadata"]["uid"]}}
     if grace_seconds is not None:
@@ -97,50 +97,50 @@ class ObjectIndex:
         self._tables: dict[str, dict[ObjectRef, KnownObject]] = {resource.plural: {} for resource in FOLLOWED}
 
     def find(self, ref: ObjectRef) -> KnownObject | None:
-        """An object, None when there is none."""
+        """Return an object with its stage, or None if it is unknown."""
         return self._tables[ref.plural].get(ref)
 
     def refs(self, resource: ApiResource) -> list[ObjectRef]:
-        """All objects of a resource."""
+        """Return the references of all known objects of a resource."""
         return list(self._tables[resource.plural])
 
     def put(self, ref: ObjectRef, seen: KnownObject) -> None:
-        """Keep a version."""
+        """Store an object, replacing its previous version."""
         self._tables[ref.plural][ref] = seen
 
     def remove(self, ref: ObjectRef) -> KnownObject | None:
-        """Forget an object."""
+        """Remove an object and return it, or return None if it is unknown."""
         return self._tables[ref.plural].pop(ref, None)
 
-    # What rules ask
+    # Queries for the step functions
 
     def object(self, resource: ApiResource, namespace: str, name: str) -> Object | None:
-        """An object, None when there is none."""
+        """Return the object with this name, or None if it is unknown."""
         seen = self.find(ObjectRef(resource.plural, namespace, name))
         return None if seen is None else seen.object
 
     def pods(self, namespace: str, runtime: str) -> Iterator[Object]:
-        """The Pods of a Runtime."""
+        """Yield the Pods that have the label of this Runtime."""
         for seen in self._tables[PODS.plural].values():
             metadata = seen.object["metadata"]
             if metadata["namespace"] == namespace and runtime_of(seen.object) == runtime:
                 yield seen.object
 
     def objects(self, resource: ApiResource, namespace: str) -> Iterator[tuple[ObjectRef, Object]]:
-        """The objects of a resource in a namespace."""
+        """Yield each object of a resource in a namespace, with its reference."""
         for ref, seen in self._tables[resource.plural].items():
             if ref.namespace == namespace:
                 yield ref, seen.object
 
 
 def runtime_of(pod: Object) -> str:
-    """The name of the Runtime that a Pod says it belongs to; empty when it says none."""
+    """Return the name of the Runtime in a Pod's label, or an empty string if the label is missing."""
     labels = pod["metadata"].get("labels") or {}
     return str(labels.get(RUNTIME_LABEL, ""))
 
 
 def lean(resource: ApiResource, obj: Object) -> Object:
-    """The object without large fields that do not matter here: the sources and environments of Runs."""
+    """Return a Run without its large unused fields, such as its source. Return other objects unchanged."""
     if resource is not RUNS:
         return obj
     spec = {name: value for name, value in obj["spec"].items() if name not in _UNUSED_SPEC}

@@ -185,7 +185,10 @@ def _runtimed_container(runtime: str, port: int, workers: str | None) -> ObjectD
 
 
 def _container(*probes: ObjectDict, requests: tuple[str, str], limits: tuple[str, str]) -> ObjectDict:
-    """Return what both containers have. probes: for liveness and for readiness, or one for both."""
+    """Return the fields that the runtime container and the runtimed container have in common.
+
+    probes: the liveness probe and the readiness probe, or one probe for both.
+    """
     amounts = {"requests": requests, "limits": limits}
     return {
         "resources": {kind: {"cpu": cpu, "memory": memory} for kind, (cpu, memory) in amounts.items()},

@@ -123,6 +123,7 @@ def deadline(run: Object) -> datetime | None:
 
 
 def _is_retried(run: Object, reason: str) -> bool:
+    """Return whether the retry policy allows another attempt after a failure for this reason."""
     policy = run["spec"].get("retryPolicy", {})
     reasons = policy.get("retryableReasons") or [reason]
     return attempt(run) < policy.get("maxAttempts", 1) and reason in reasons

@@ -1,4 +1,4 @@
-"""When a simulated Run takes each step of its life. The steps themselves are in `run_life`."""
+"""Decides when a simulated Run takes each step of its life. The steps themselves are in `run_life`."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ _BEHIND = 1 * SECOND
 
 
 def run_stage(run: Object) -> Hashable:
-    """Its phase, attempt and Pod, and whether it is between two attempts."""
+    """Return a Run's stage, which changes with its phase, attempt and Pod, and when a retry begins."""
     status = run.get("status", {})
     attempt = run_life.attempt(run), run_life.awaits_retry(run)
     return run["metadata"]["uid"], status.get("phase"), attempt, status.get("assignedPodUID")
 
 
 def run_step(behaviour: Behaviour, seen: KnownObject, world: ObjectIndex) -> NextRequest | None:
-    """Start it, retry it, end it, or remove it when it has been over for long enough."""
+    """Return the request that starts, retries, ends or deletes a Run, or None if there is nothing to do."""
     run = seen.object
     phase = run.get("status", {}).get("phase")
     if phase in TERMINAL_PHASES:
@@ -93,7 +93,7 @@ def _write(step: _Step, run: Object, now: datetime) -> WriteRequest:
 
 
 def _removal(seen: KnownObject) -> NextRequest | None:
-    """Delete an ended Run after `ttlSecondsAfterFinished`. For the platform, 0 means never."""
+    """Plan the deletion of an ended Run after `ttlSecondsAfterFinished`. For the platform, 0 means never."""
     seconds = seen.object["spec"].get("ttlSecondsAfterFinished")
     if not seconds:
         return None
@@ -101,7 +101,7 @@ def _removal(seen: KnownObject) -> NextRequest | None:
 
 
 def _assigned_pod(run: Object, world: ObjectIndex) -> Object | None:
-    """The very Pod that the Run was bound to, if it is still there."""
+    """Return the Pod that the Run was bound to, or None if it is gone or another Pod has taken its name."""
     status = run["status"]
     pod = world.object(PODS, run["metadata"]["namespace"], status.get("assignedPod", ""))
     return pod if pod is not None and status.get("assignedPodUID") in (None, pod["metadata"]["uid"]) else None

@@ -1,4 +1,4 @@
-"""Joins the simulation to an API server: it follows the objects, and sends what is due."""
+"""Connects the simulation to an API server: it watches the objects, and sends the requests that are due."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _MERGE_PATCH = {"content-type": "application/merge-patch+json"}
 
 
 class SimulatedRuntimes:
-    """Executes what is bound to any Pod of the API server, until it is cancelled."""
+    """Simulates the Pods of an API server and the Runs that are bound to them, until it is cancelled."""
 
     def __init__(
         self,
@@ -38,7 +38,11 @@ class SimulatedRuntimes:
         log: Log,
         in_flight: int = 16,
     ) -> None:
-        """random: for the jitter of retries. in_flight: requests at a time."""
+        """Create the simulation, and a reflector for each resource that it watches.
+
+        random: the source of jitter for retries.
+        in_flight: the greatest number of concurrent requests.
+        """
         self._simulation = RuntimeSimulation(behaviour)
         self._transport = transport
         self._clock = clock
@@ -59,7 +63,7 @@ class SimulatedRuntimes:
         ]
 
     async def run(self) -> None:
-        """Follow and execute. Never returns; a defect in any part ends it."""
+        """Watch the objects and send requests, until the task is cancelled or any part raises."""
         async with asyncio.TaskGroup() as group:
             for reflector in self._reflectors:
                 group.create_task(reflector.run())
@@ -77,7 +81,7 @@ class SimulatedRuntimes:
             task.add_done_callback(self._sending.discard)
 
     async def _rest(self) -> None:
-        """Wait until something happens, or the simulation's next moment has come."""
+        """Wait until an event or a response arrives, or the next request is due."""
         seconds = _LONGEST_REST_SECONDS
         wake_at = self._simulation.wake_at
         if wake_at is not None and len(self._sending) < self._in_flight:
@@ -92,6 +96,7 @@ class SimulatedRuntimes:
         self._wakeup.set()
 
     async def _send(self, ref: ObjectRef, request: WriteRequest) -> None:
+        """Send a request, and report the outcome to the simulation. After a conflict, reread the object."""
         try:
             response = await self._transport.request(_call(request))
             if response.status == 409:
@@ -139,7 +144,7 @@ def _call(request: WriteRequest) -> Call:
 
 
 def _read(request: WriteRequest) -> Call:
-    """Read the object for which a write was refused."""
+    """Build the GET request for the object whose write was refused."""
     name = request.name or request.body["metadata"]["name"]
     return Call(
         method="GET", path=request.resource.path(request.namespace, name), timeout_seconds=_TIMEOUT_SECONDS
@@ -149,7 +154,10 @@ def _read(request: WriteRequest) -> Call:
 def _event_handler(
     resource: ApiResource, simulation: RuntimeSimulation, handle: Callable[[Callable[[Now], None]], None]
 ) -> ResourceEventHandler:
-    """Objects as they are, instead of the scheduler's observations; an event is a call of the simulation."""
+    """Build a handler that passes raw objects to the simulation, instead of the scheduler's observations.
+
+    Each event is a function that takes the current time and calls the simulation.
+    """
     return ResourceEventHandler(
         resource=resource,
         namespace=None,

@@ -1,4 +1,12 @@
-"""The simulation as a pure state machine: objects come in, requests go out, time is an argument."""
+"""The simulation as a pure state machine: objects come in, requests go out, time is an argument.
+
+Each kind of object has two functions. The stage function returns a value that changes when the object reaches
+a new stage of its life, and the simulation records when that happened. The step function returns the object's
+next request, and a due time that counts from the start of the stage.
+
+When an object changes, its next request is planned again. When its stage changes, so are the requests of the
+objects that depend on it. Requests wait in a heap by due time, and `take` skips those that were replaced.
+"""
 
 from __future__ import annotations
 
@@ -37,13 +45,16 @@ _BACKOFF = 1 * SECOND
 
 
 Stage = Callable[[Object], Hashable]
-"""Where an object stands; its step's time counts from when that was first seen."""
+"""Returns an object's stage. The delay of its next step counts from when that stage was first seen."""
 Step = Callable[[KnownObject, ObjectIndex], NextRequest | None]
-"""What an object does next; None if it waits for a change."""
+"""Returns an object's next request, or None if the object waits for a change."""
 
 
 class RuntimeSimulation:
-    """Has at most one request under way for each object, and nothing before all lists are in."""
+    """Decides which requests the simulated Runtimes send, and when.
+
+    Each object has at most one request in flight. No request is sent until all resources have been listed.
+    """
 
     def __init__(self, behaviour: Behaviour) -> None:
         self._rules: dict[str, tuple[Stage, Step]] = {
@@ -60,10 +71,10 @@ class RuntimeSimulation:
         self._under_way: set[ObjectRef] = set()
         self._not_before: dict[ObjectRef, int] = {}
 
-    # What comes in
+    # Observations
 
     def observe(self, resource: ApiResource, obj: Object, now: Now) -> None:
-        """An object as it stands; an older version than the one that is known changes nothing."""
+        """Record an object, and plan its next request. Ignore a version older than the known one."""
         ref = ref_of(resource, obj)
         known = self._world.find(ref)
         version = obj["metadata"]["resourceVersion"]
@@ -79,7 +90,7 @@ class RuntimeSimulation:
             self._reconsider_all(self._dependants(resource, obj))
 
     def gone(self, resource: ApiResource, namespace: str, name: str) -> None:
-        """An object was deleted."""
+        """Forget a deleted object, and plan again for the objects that depend on it."""
         ref = ObjectRef(resource.plural, namespace, name)
         last = self._world.remove(ref)
         self._not_before.pop(ref, None)
@@ -88,7 +99,7 @@ class RuntimeSimulation:
             self._reconsider_all(self._dependants(resource, last.object))
 
     def listed(self, resource: ApiResource, objects: Iterable[Object], now: Now) -> None:
-        """All objects of a resource: what is known and not among them is gone."""
+        """Record a full list of a resource, and forget the known objects that are missing from it."""
         self._unlisted.discard(resource.plural)
         present = set()
         for obj in objects:
@@ -98,10 +109,10 @@ class RuntimeSimulation:
             if ref not in present:
                 self.gone(resource, ref.namespace, ref.name)
 
-    # What goes out
+    # Requests
 
     def take(self, now: Now) -> tuple[ObjectRef, WriteRequest] | None:
-        """The next due request, or None. The caller must then call `settled` or `failed`."""
+        """Take the next due request, or return None. Report its outcome with `settled` or `failed`."""
         if self._unlisted:
             return None
         while self._queue and self._queue[0][0] <= now.ticks:
@@ -124,15 +135,15 @@ class RuntimeSimulation:
         self._reconsider(ref)
 
     def failed(self, ref: ObjectRef, now: Now) -> None:
-        """A request changed nothing: try again a little later."""
+        """Note that a request changed nothing, and delay the object's next request by the backoff."""
         self._under_way.discard(ref)
         self._not_before[ref] = now.ticks + _BACKOFF
         self._reconsider(ref)
 
-    # Inside
+    # Planning
 
     def _reconsider(self, ref: ObjectRef) -> None:
-        """Find the object's next step."""
+        """Plan the object's next request, and queue it unless another one is in flight."""
         seen, (_, next_step) = self._world.find(ref), self._rules[ref.plural]
         step = None if seen is None else next_step(seen, self._world)
         if step is None:
@@ -148,7 +159,7 @@ class RuntimeSimulation:
             self._reconsider(ref)
 
     def _dependants(self, resource: ApiResource, obj: Object) -> Iterator[ObjectRef]:
-        """The objects whose next step may change because this one did."""
+        """Yield the objects whose next request may change because this object has changed."""
         metadata = obj["metadata"]
         namespace = metadata["namespace"]
         if resource is PODS:

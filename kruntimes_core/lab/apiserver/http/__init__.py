@@ -1,1 +1,1 @@
-"""The network around the server; only this folder knows aiohttp."""
+"""Serves an `ApiServer` over HTTP. No other part of the API server imports aiohttp."""

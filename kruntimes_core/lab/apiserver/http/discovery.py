@@ -1,7 +1,7 @@
 """The paths that belong to no resource: discovery, OpenAPI, health and version.
 
-The OpenAPI documents do not describe the whole API: one patch operation for each kind, which tells kubectl
-that the server validates fields itself, and the schemas of custom resources for `kubectl explain`.
+The OpenAPI documents do not describe the whole API. They have one patch operation for each kind, which tells
+kubectl that the server validates fields itself, and the schemas of custom resources for `kubectl explain`.
 """
 
 from __future__ import annotations
@@ -53,20 +53,20 @@ VERSION: Mapping[str, str] = {
 
 
 def api_versions(address: str) -> ObjectDict:
-    """`/api`; address: host and port of the server."""
+    """Build the document at `/api`. `address` is the host and port of the server."""
     by_client = [{"clientCIDR": "0.0.0.0/0", "serverAddress": address}]
     return {"kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": by_client}
 
 
 def group_list(resources: Iterable[Resource]) -> ObjectDict:
-    """`/apis`."""
+    """Build the document at `/apis`, which lists the API groups."""
     names = dict.fromkeys(resource.group for resource in resources if resource.group)
     groups = [_group(name, resources) for name in names]
     return {"kind": "APIGroupList", "apiVersion": "v1", "groups": groups}
 
 
 def group(name: str, resources: Iterable[Resource]) -> ObjectDict | None:
-    """`/apis/<group>`; None when there is no such group."""
+    """Build the document at `/apis/<group>`, or return None if the group is not served."""
     if not any(resource.group == name for resource in resources):
         return None
     return {"kind": "APIGroup", "apiVersion": "v1", **_group(name, resources)}
@@ -79,7 +79,7 @@ def _group(name: str, resources: Iterable[Resource]) -> ObjectDict:
 
 
 def resource_list(group_name: str, version: str, resources: Iterable[Resource]) -> ObjectDict | None:
-    """`/api/v1` and `/apis/<group>/<version>`; None when there is no such version."""
+    """Build the document at `/api/v1` or `/apis/<group>/<version>`, or return None if it is not served."""
     found = [one for one in resources if (one.group, one.version) == (group_name, version)]
     if not found:
         return None
@@ -90,6 +90,7 @@ def resource_list(group_name: str, version: str, resources: Iterable[Resource]) 
 
 
 def _entries(resource: Resource) -> Iterable[ObjectDict]:
+    """Yield the entries of an APIResourceList for a resource and its subresources."""
     entry: ObjectDict = {
         "name": resource.plural,
         "singularName": resource.singular,
@@ -114,7 +115,7 @@ def _other_names(resource: Resource) -> ObjectDict:
 
 
 def aggregated(resources: Iterable[Resource], *, core: bool) -> ObjectDict:
-    """`/api` (core) or `/apis` in one response, as newer clients ask for it."""
+    """Build the aggregated form of `/api` (with `core`) or `/apis`, which newer clients ask for."""
     chosen = [resource for resource in resources if (resource.group == "") is core]
     groups: dict[str, dict[str, list[ObjectDict]]] = {}
     for resource in chosen:
@@ -133,7 +134,7 @@ def _aggregated_group(name: str, versions: Mapping[str, list[ObjectDict]]) -> Ob
 
 
 def _aggregated_entry(resource: Resource) -> ObjectDict:
-    # Go types leave group and version to the group that lists them.
+    # Built-in kinds omit their group and version, because the enclosing entries give them.
     group_name, version = ("", "") if resource.typed else (resource.group, resource.version)
     kind = {"group": group_name, "version": version, "kind": resource.kind}
     entry: ObjectDict = {
@@ -164,13 +165,13 @@ _INFO = {"title": "Kubernetes", "version": "v1.37.2"}
 
 
 def openapi_index(resources: Iterable[Resource]) -> ObjectDict:
-    """`/openapi/v3`: where the document of each group and version is."""
+    """Build the document at `/openapi/v3`, which links to the document of each group and version."""
     paths = dict.fromkeys(resource.path for resource in resources)
     return {"paths": {path: {"serverRelativeURL": f"/openapi/v3/{path}"} for path in paths}}
 
 
 def openapi_document(path: str, resources: Iterable[Resource]) -> ObjectDict | None:
-    """The document of one group and version, such as `apis/kruntimes.io/v1alpha1`; None for no such."""
+    """Build the OpenAPI document for a path like `apis/kruntimes.io/v1alpha1`, or return None if unknown."""
     found = [resource for resource in resources if resource.path == path]
     if not found:
         return None
@@ -242,7 +243,7 @@ def about(resources: Resources, segments: list[str], request: ReceivedRequest, a
 
 
 def _document(resources: Resources, segments: list[str], request: ReceivedRequest, address: str) -> Sent:
-    """Raises `ApiError`: 404, 405, 406."""
+    """Respond with a discovery document or the server's version. Raises `ApiError` (404, 405, 406)."""
     first, *rest = segments
     found = dict(VERSION) if first == "version" else _discovered(resources, first, rest, address)
     if found is None and first == "apis":

@@ -1,4 +1,4 @@
-"""An API server on a port of loopback, with nothing behind it but objects in memory."""
+"""Runs the in-memory API server on a TCP port, by default on the loopback interface."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _SILENCE_SECONDS = 300.0
 
 
 class EmbeddedServer:
-    """An async context manager: while it is entered, `url` is served.
+    """An async context manager that serves the API at `url` while it is entered.
 
     `api` is the `ApiServer` itself, for direct use in the same process and on the same thread.
     """
@@ -43,11 +43,13 @@ class EmbeddedServer:
         bookmark_seconds: float = 60.0,
         log: Log | None = None,
     ) -> None:
-        """Prepare a server for `api`, or for a new one. authorizer: None allows everything.
+        """Prepare to serve `api`, or a new `ApiServer`.
 
-        host: on loopback, requests from web pages are refused. port: 0 for any that is free.
-        bookmark_seconds: how often watches that want them get bookmarks. log: for requests without a
-        response; None means standard error.
+        authorizer: decides which requests are allowed. None allows all.
+        host: the address to listen on. On a loopback address, requests from web pages are refused.
+        port: the port to listen on, or 0 for any free one.
+        bookmark_seconds: the time between bookmarks, for watches that ask for them.
+        log: reports the requests that got no response. None means standard error.
         """
         self.api = api if api is not None else new_server()
         self._handler = Handler(self.api, authorizer, bookmark_seconds, loopback=is_loopback(host))
@@ -62,7 +64,7 @@ class EmbeddedServer:
         self._host = host
         self._port = port
         self.url = ""
-        """Where it is served, without a slash at the end; empty before it is entered."""
+        """The server's URL, without a trailing slash. It is empty until the context is entered."""
 
     async def __aenter__(self) -> EmbeddedServer:
         """Listen. Raises `OSError` when the port is taken."""
@@ -81,7 +83,7 @@ class EmbeddedServer:
 
 
 def new_server(*, controllers: bool = True) -> ApiServer:
-    """A server on the wall clock, with random uids and names; controllers: see `ApiServer`."""
+    """Create an `ApiServer` that uses the wall clock, and random UIDs and names."""
     return ApiServer(
         now=lambda: datetime.now(UTC),
         uid=lambda: str(uuid.uuid4()),

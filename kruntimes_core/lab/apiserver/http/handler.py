@@ -1,4 +1,4 @@
-"""From connections to the server and back: the bytes of requests and responses, and which path means what."""
+"""Reads HTTP requests, authorizes them, and routes each to a resource, a watch or a discovery document."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ class Handler:
         *,
         loopback: bool,
     ) -> None:
-        """loopback: refuse what a page in a browser on this machine could have sent."""
+        """Create a handler. With `loopback`, it refuses requests that a web page could have sent."""
         self._api = api
         self._loopback = loopback
         self._authorizer = authorizer
@@ -71,7 +71,7 @@ class Handler:
             http.path,
             http.query,
             accept=http.headers.get("Accept", ""),
-            # Without the header aiohttp would say application/octet-stream, which is not taken here.
+            # Without the header aiohttp would say application/octet-stream, which the server refuses.
             content_type=http.content_type if http.headers.get("Content-Type") else "",
         )
         try:
@@ -89,7 +89,7 @@ class Handler:
         return _response_of(sent)
 
     def _info(self, http: web.BaseRequest) -> RequestInfo | None:
-        """What a path means, if the user may do it; None for a path about the server itself."""
+        """Parse the path and authorize the request. Return None for a path about the server itself."""
         user = self._authorizer.user(http.headers.get("Authorization", "")) if self._authorizer else ""
         segments = _segments_of(http)
         if segments[:1] not in (["api"], ["apis"]) or len(segments) < (3 if segments[0] == "api" else 4):
@@ -119,7 +119,7 @@ class Handler:
         response = web.StreamResponse(headers={"Content-Type": "application/json"})
         response.enable_chunked_encoding()
         await response.prepare(http)
-        # The client may be gone: then the watch is over.
+        # A client that disconnects has simply ended its watch.
         with contextlib.suppress(ConnectionError):
             await self._send(watch, response)
         return response
@@ -140,12 +140,12 @@ class Handler:
 
 
 def _segments_of(http: web.BaseRequest) -> list[str]:
-    """The parts of the path."""
+    """Split the path of a request into its non-empty segments."""
     return [segment for segment in http.path.split("/") if segment]
 
 
 async def _body_of(http: web.BaseRequest) -> bytes:
-    """The whole body. Raises `ApiError` (413) for one that is too large."""
+    """Read the whole body. Raises `ApiError` (413) if it is too large."""
     if not http.can_read_body:
         return b""
     parts: list[bytes] = []
@@ -161,7 +161,7 @@ async def _body_of(http: web.BaseRequest) -> bytes:
 
 
 def _response_of(sent: Sent) -> web.Response:
-    """The response as it goes out."""
+    """Convert a response for aiohttp, with a `Warning` header for each warning."""
     headers = {"Content-Type": sent.content_type, "Cache-Control": "no-cache, private", **sent.headers}
     response = web.Response(status=sent.code, body=sent.body, headers=headers)
     for warning in sent.warnings:

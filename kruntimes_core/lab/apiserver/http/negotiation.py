@@ -50,12 +50,12 @@ Query = Mapping[str, str]
 
 
 def is_set(query: Query, name: str) -> bool:
-    """Whether a flag is set."""
+    """Return whether a boolean query parameter is true."""
     return query.get(name, "") in _TRUE
 
 
 def list_options(query: Query) -> ListOptions:
-    """The options of a list or watch. Raises `ApiError` (400) for a number that is not one."""
+    """Read the options of a list or a watch. Raises `ApiError` (400) for a malformed number."""
     timeout = query.get("timeoutSeconds", "")
     return ListOptions(
         label_selector=query.get("labelSelector", ""),
@@ -71,7 +71,7 @@ def list_options(query: Query) -> ListOptions:
 
 
 def write_options(query: Query, verb: str) -> WriteOptions:
-    """The options of a write. Raises `ApiError`: 422 for an unknown value, 400 for a dry run."""
+    """Read the options of a write. Raises `ApiError`: 422 for an unknown value, 400 for a dry run."""
     if "dryRun" in query:
         raise no_dry_run()
     wanted = query.get("fieldValidation", "") or WARN
@@ -82,7 +82,7 @@ def write_options(query: Query, verb: str) -> WriteOptions:
 
 
 def _number(text: str) -> int:
-    """A number of the query. Raises `ApiError` (400)."""
+    """Parse a query parameter as an integer, or raise `ApiError` (400)."""
     try:
         return int(text)
     except ValueError:
@@ -90,7 +90,7 @@ def _number(text: str) -> int:
 
 
 def delete_options(query: Query, content_type: str, body: bytes) -> DeleteOptions:
-    """The options of a deletion, of its body and its query. Raises `ApiError`: 400, 415."""
+    """Read a deletion's options from its body and its query, which wins. Raises `ApiError` if invalid."""
     found = read_body(content_type, body) if body else {}
     options: ObjectDict = dict(found) if isinstance(found, dict) else {}
     if "propagationPolicy" in query:
@@ -107,9 +107,9 @@ def delete_options(query: Query, content_type: str, body: bytes) -> DeleteOption
 
 @lru_cache(maxsize=64)
 def clauses(accept: str) -> Sequence[tuple[str, Mapping[str, str]]]:
-    """The media types of an `Accept` with their parameters, in the order in which they are tried.
+    """Parse an `Accept` header into media types with their parameters, the most preferred first.
 
-    A greater `q` comes first, then a type without a star, then what the client says first.
+    A greater `q` comes first, and then a type with fewer wildcards. Ties keep the order of the header.
     """
     found = []
     for clause in filter(None, accept.split(",")):
@@ -128,7 +128,7 @@ def _quality(text: str) -> float:
 
 
 def best_of(accept: str, served: Sequence[str]) -> str | None:
-    """Which of the served media types a client likes best, the first for a star; None for none of them."""
+    """Return the served media type that the client prefers, or None. A wildcard selects the first."""
     if not accept:
         return served[0]
     for media_type, _ in clauses(accept):
@@ -140,7 +140,7 @@ def best_of(accept: str, served: Sequence[str]) -> str | None:
 
 
 def negotiated(accept: str) -> tuple[str, Form]:
-    """The media type, JSON or YAML, and the form in which a client gets objects. Raises `ApiError` (406)."""
+    """Choose the media type (JSON or YAML) and form of a response. Raises `ApiError` (406) if none fits."""
     if not accept:
         return JSON, Form.OBJECT
     for media_type, given in clauses(accept):
@@ -155,10 +155,10 @@ def negotiated(accept: str) -> tuple[str, Form]:
 
 
 def negotiated_document(accept: str, *, aggregated: bool) -> str:
-    """The media type of a document of discovery. aggregated: whether all groups in one are served here.
+    """Choose the media type of a discovery document.
 
-    They are preferred wherever a client lists them. Raises `ApiError` (406), which leads clients to a form
-    that is served.
+    aggregated: whether the path has an aggregated form. That form wins wherever the client lists it.
+    Raises `ApiError` (406) if no type fits, which makes clients fall back to a form that is served.
     """
     asked = clauses(accept or JSON)
     if aggregated and (JSON, _AGGREGATED) in asked:
@@ -170,7 +170,7 @@ def negotiated_document(accept: str, *, aggregated: bool) -> str:
 
 
 def is_yaml(accept: str) -> bool:
-    """Whether objects and errors go to a client as YAML."""
+    """Return whether a client with this `Accept` header gets objects and errors as YAML."""
     try:
         return negotiated(accept)[0] == YAML
     except ApiError:
@@ -181,7 +181,7 @@ def is_yaml(accept: str) -> bool:
 
 
 def read_json(body: bytes) -> Any:
-    """The value of a body. Raises `ApiError` (400)."""
+    """Parse a JSON body. Raises `ApiError` (400) if it is invalid."""
     try:
         return decode(body)
     except ValueError as error:
@@ -189,7 +189,7 @@ def read_json(body: bytes) -> Any:
 
 
 def read_body(content_type: str, body: bytes) -> Any:
-    """The value of a body in one of the forms that are taken. Raises `ApiError`: 400, 415."""
+    """Parse a JSON or YAML body. Raises `ApiError`: 400 if it is invalid, 415 for another media type."""
     if content_type == YAML:
         return _read_yaml(body)
     if content_type not in ("", JSON):
@@ -198,7 +198,7 @@ def read_body(content_type: str, body: bytes) -> Any:
 
 
 def _read_yaml(body: bytes) -> Any:
-    """The first document of a YAML text, as JSON would have it. Raises `ApiError` (400)."""
+    """Parse the first document of a YAML body into JSON values. Raises `ApiError` (400) if it is invalid."""
     try:
         _, value = next(iter(load_documents(body, "the body")), (0, None))
         return decode(encode(value))
@@ -207,7 +207,7 @@ def _read_yaml(body: bytes) -> Any:
 
 
 def read_object(resource: Resource, content_type: str, body: bytes) -> Any:
-    """What the body of a POST or PUT says. Raises `ApiError`: 400, 415."""
+    """Parse the body of a POST or a PUT. Raises `ApiError` (400, 415) if it cannot be read."""
     if content_type == PROTOBUF and resource.kind in protobuf.KINDS:
         try:
             return protobuf.read(resource.kind, body)
@@ -217,7 +217,7 @@ def read_object(resource: Resource, content_type: str, body: bytes) -> Any:
 
 
 def read_patch(resource: Resource, content_type: str, body: bytes) -> Patch:
-    """The patch of a PATCH. Raises `ApiError`: 400, 415."""
+    """Parse the body of a PATCH. Raises `ApiError` (400, 415) if it cannot be read."""
     if content_type == APPLY:
         message = "server-side apply is not supported by the embedded server: apply without --server-side"
         raise ApiError(415, "UnsupportedMediaType", message)

@@ -1,6 +1,7 @@
 """Protocol buffers, as far as `kubectl create namespace` and `kubectl create configmap` need them.
 
-Both are built on a typed client, which sends this form whatever it is told.
+Both commands use a typed client, which always sends its bodies in this format. A body is a magic prefix and
+an envelope. Field 1 of the envelope has the apiVersion and the kind, and field 2 has the object.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ _IMMUTABLE = 4
 
 
 def read(kind: str, body: bytes) -> ObjectDict:
-    """An object of one of `KINDS` as JSON would have it. Raises `ValueError` for anything else."""
+    """Decode an object of one of `KINDS` into its JSON form. Raises `ValueError` for any other body."""
     if not body.startswith(_MAGIC):
         raise ValueError("the envelope of protocol buffers is missing")
     envelope = dict(_fields(body[len(_MAGIC) :]))
@@ -40,6 +41,7 @@ def _metadata(message: bytes) -> ObjectDict:
 
 
 def _maps(message: bytes, names: Mapping[int, str]) -> ObjectDict:
+    """Decode the map fields in `names`. Each entry has its key in field 1 and its value in field 2."""
     found: ObjectDict = {}
     for number, value in _fields(message):
         if number in names:
@@ -50,7 +52,7 @@ def _maps(message: bytes, names: Mapping[int, str]) -> ObjectDict:
 
 
 def _fields(message: bytes) -> Iterator[tuple[int, bytes]]:
-    """The fields of a message; a number stays encoded."""
+    """Yield the field number and the bytes of each field in a message. An integer stays encoded."""
     place = 0
     while place < len(message):
         tag, start = _varint(message, place)
@@ -66,7 +68,7 @@ def _fields(message: bytes) -> Iterator[tuple[int, bytes]]:
 
 
 def _varint(message: bytes, place: int) -> tuple[int, int]:
-    """(value, next place) of a varint."""
+    """Decode an integer of variable length, and return it with the offset of the next byte."""
     value = shift = 0
     while True:
         if place >= len(message):

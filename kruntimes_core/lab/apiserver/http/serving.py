@@ -1,4 +1,4 @@
-"""Serving one request: from its parts to the response, without a connection."""
+"""Turns a request for a resource into a call of the `ApiServer`, and builds the response, without I/O."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from kruntimes_core.model.fields import ObjectDict
 
 @dataclass(frozen=True, slots=True)
 class ReceivedRequest:
-    """One request as it came. info: what its path means, None where that is no resource."""
+    """The parts of an HTTP request. `info` is its parsed path, or None if that addresses no resource."""
 
     method: str
     path: str
@@ -97,7 +97,10 @@ def _served(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> Sent
 
 
 def renderer_of(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> Renderer:
-    """How the response to a request is to look. Raises `ApiError`: 406, 400 for unknown `includeObject`."""
+    """Create the renderer for the form that the client asks for.
+
+    Raises `ApiError`: 406 if that form is not served, and 400 for an unknown `includeObject`.
+    """
     include = request.query.get("includeObject", "") or "Metadata"
     if include not in ("Metadata", "Object", "None"):
         raise bad_request(f"includeObject must be Metadata, Object or None, not {include!r}")
@@ -108,6 +111,7 @@ def renderer_of(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> 
 
 
 def _rendered(renderer: Renderer, response: ApiResponse) -> Sent:
+    """Encode the result of a write in the requested form. A Status is always sent as it is."""
     is_status = response.object.get("kind") == "Status"
     if renderer.form is Form.OBJECT or is_status:
         return sent_object(response.object, response.code, response.warnings)
@@ -117,6 +121,7 @@ def _rendered(renderer: Renderer, response: ApiResponse) -> Sent:
 
 
 def _write(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> ApiResponse:
+    """Carry out a delete, a patch, a create or an update."""
     resource = info.resource
     place = info.place
     name = info.name

@@ -26,7 +26,7 @@ class WatchHandler:
         options: ListOptions,
         bookmark_seconds: float,
     ) -> None:
-        """Raises `ApiError` for options that make no sense; a 410 is sent in the stream."""
+        """Start the watch. Raises `ApiError` for invalid options, but sends a 410 later, in the stream."""
         self._renderer = renderer
         self._options = options
         self._bookmark_seconds = bookmark_seconds
@@ -51,7 +51,7 @@ class WatchHandler:
         self._news.set()
 
     async def serve(self, send: Send) -> None:
-        """Serve until the time is up, the client is gone (`send` raises) or the watch is lost."""
+        """Send events until the timeout, a call of `end`, an exception from `send`, or a 410 error."""
         try:
             async with asyncio.timeout(self._options.timeout_seconds or DEFAULT_TIMEOUT_SECONDS):
                 await self._serve(send)
@@ -74,12 +74,14 @@ class WatchHandler:
             await self._wait(send)
 
     def _lines(self) -> bytes:
+        """Return the lines that are ready to be sent, ending with an error if the watch has expired."""
         lines = self._events(self._watch) if self._watch is not None else b""
         if self._lost is not None:
             return lines + encode_event("ERROR", encode(self._lost.as_object()))
         return lines
 
     def _events(self, watch: CacheWatcher) -> bytes:
+        """Encode the new events. If some have left the history, record the error and return no lines."""
         try:
             events = watch.pending()
         except ApiError as error:
@@ -101,7 +103,7 @@ class WatchHandler:
         return self._renderer.bookmark(self._watch.version, initial_end=initial_end)
 
     async def _wait(self, send: Send) -> None:
-        """Wait for news; a watch that wants bookmarks gets one now and then meanwhile."""
+        """Wait for a change. If the client wants bookmarks and one is due first, send it and return."""
         try:
             async with asyncio.timeout(self._bookmark_seconds if self._options.allow_bookmarks else None):
                 await self._news.wait()

@@ -1,4 +1,4 @@
-"""The built-in kinds: Namespaces and Leases, and all of them in the order in which discovery lists them.
+"""Lists the built-in kinds in the order of discovery, and has the strategies for Namespaces and Leases.
 
 A Namespace is Active until it is deleted, then Terminating until it is empty. A PUT may create a Lease, as
 leader election does.
@@ -36,7 +36,7 @@ IMMORTAL = ("default", "kube-system", "kube-public")
 
 
 class NamespaceStrategy(TypedStrategy):
-    """Namespaces."""
+    """The strategy for Namespaces."""
 
     updates_unconditionally = True
     returns_deleted = True
@@ -44,12 +44,12 @@ class NamespaceStrategy(TypedStrategy):
     name_problems: NameProblems = staticmethod(problems_of_label)
 
     def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
-        """With the label that carries the name."""
+        """Decode a Namespace, and add the label that carries its name."""
         decoded = super().decode(obj, old)
         return Decoded(_with_label(decoded.object), decoded.unknown)
 
     def prepare_create(self, obj: ObjectDict) -> ObjectDict:
-        """Active, to be finished by the namespace controller."""
+        """Make a new Namespace Active, and add the finalizer of the namespace controller."""
         finalizers = [*obj["spec"].get("finalizers", ())]
         if "kubernetes" not in finalizers:
             finalizers.append("kubernetes")
@@ -69,12 +69,12 @@ class NamespaceStrategy(TypedStrategy):
         return {**obj, "status": old["status"]}
 
     def blocks_deletion(self, obj: ObjectDict) -> bool:
-        """Whether finalizers in its spec still wait for its contents to be deleted."""
+        """Return whether the spec still has finalizers, which wait for the contents to be deleted."""
         return bool(obj["spec"].get("finalizers"))
 
 
 def is_terminating(namespace: ObjectDict) -> bool:
-    """Whether a namespace has been deleted, and takes nothing new."""
+    """Return whether a namespace is being deleted, and so accepts no new objects."""
     return status_of(namespace).get("phase") == "Terminating"
 
 
@@ -100,21 +100,21 @@ _COORDINATED = ("strategy", "preferredHolder")
 
 
 class LeaseStrategy(TypedStrategy):
-    """Leases of `coordination.k8s.io/v1`."""
+    """The strategy for Leases of `coordination.k8s.io/v1`."""
 
     creates_on_update = True
     zero_fields: ObjectDict = {"spec": {}}  # noqa: RUF012
 
     def prepare_create(self, obj: ObjectDict) -> ObjectDict:
-        """Without what belongs to coordinated leader election, which is off by default."""
+        """Drop the fields of coordinated leader election, which is off by default in Kubernetes."""
         return {**obj, "spec": without(obj["spec"], *_COORDINATED)}
 
     def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
-        """The same for an update."""
+        """Drop the same fields as for a new Lease."""
         return self.prepare_create(obj)
 
     def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
-        """Durations and counts that are out of range."""
+        """Yield an error if the duration or the number of transitions is out of range."""
         spec = obj["spec"]
         duration = spec.get("leaseDurationSeconds")
         if duration is not None and duration <= 0:
@@ -142,7 +142,7 @@ _NODE_FIELDS = {
 
 
 def builtin_resources() -> tuple[Resource, ...]:
-    """Pods, Nodes, ConfigMaps, Namespaces, Leases, Events of both groups and CustomResourceDefinitions."""
+    """Create the resources of all built-in kinds, those of the core API group first."""
     schemas = read_schemas()
     return (*_core(schemas), *_groups(schemas))
 

@@ -19,12 +19,12 @@ _KEY = re.compile(r"(?!\.$|\.\.)[-._a-zA-Z0-9]{1,253}")
 
 
 class ConfigMapStrategy(TypedStrategy):
-    """Keys that can be names of files, at most 1 MiB of values, and `immutable`."""
+    """The strategy for ConfigMaps, whose keys must be file names and whose values may total 1 MiB."""
 
     updates_unconditionally = True
 
     def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
-        """Without empty maps, which Go omits."""
+        """Decode a ConfigMap, check the base64 of its `binaryData`, and omit empty maps as Go does."""
         decoded = super().decode(obj, old)
         found = decoded.object
         for key, value in found.get("binaryData", {}).items():
@@ -35,7 +35,7 @@ class ConfigMapStrategy(TypedStrategy):
         return Decoded(without(found, *(name for name in _DATA if not found.get(name))), decoded.unknown)
 
     def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
-        """Changes of an immutable one, bad keys and too much data."""
+        """Yield errors for changes to an immutable ConfigMap, for invalid keys, and for too much data."""
         if old is not None and old.get("immutable"):
             for name in ("immutable", *_DATA):
                 if obj.get(name) != old.get(name):

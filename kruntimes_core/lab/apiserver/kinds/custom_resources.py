@@ -24,12 +24,12 @@ _SCOPES = ("Cluster", "Namespaced")
 
 
 class DefinitionStrategy(Strategy):
-    """CustomResourceDefinitions, established as soon as they are there."""
+    """The strategy for CustomResourceDefinitions, which are established as soon as they are created."""
 
     updates_unconditionally = False
 
     def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
-        """Metadata cleaned; what the schema says is kept as it came."""
+        """Clean the metadata, and fill in the default names and conversion. Keep the schema as it is."""
         spec = obj.get("spec")
         if not isinstance(spec, dict):
             raise Misshapen("spec is required and must be an object")
@@ -41,12 +41,12 @@ class DefinitionStrategy(Strategy):
         return Decoded({**obj, "metadata": metadata, "spec": filled})
 
     def prepare_create(self, obj: ObjectDict) -> ObjectDict:
-        """Established in its first generation."""
+        """Mark a new definition as established, and set its generation to 1."""
         metadata = {**metadata_of(obj), "generation": 1}
         return {**obj, "metadata": metadata, "status": _established(obj, metadata["creationTimestamp"])}
 
     def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
-        """With the names that it is served under now."""
+        """Rebuild the status from the new spec, and raise the generation if the spec has changed."""
         since = old["status"]["conditions"][0]["lastTransitionTime"]
         kept = {**without(obj, "status"), "status": _established(obj, since)}
         return next_generation(kept, old, obj["spec"] != old["spec"])
@@ -56,7 +56,7 @@ class DefinitionStrategy(Strategy):
         return old
 
     def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
-        """What is wrong with the few fields that serving needs."""
+        """Yield the errors in the few fields that are needed to serve the custom resource."""
         spec = obj["spec"]
         names = spec["names"]
         wanted = f"{names.get('plural')}.{spec.get('group')}"
@@ -106,7 +106,10 @@ _VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "updat
 
 
 class CustomStrategy(Strategy):
-    """What the schema says, and a status that only its subresource writes."""
+    """The strategy for a custom resource, which follows the schema in its definition.
+
+    If the resource has a status subresource, the status can be written only through that.
+    """
 
     def __init__(self, table: str, kind: str, api_version: str, schema: Node, has_status: bool) -> None:
         super().__init__(table)
@@ -116,14 +119,14 @@ class CustomStrategy(Strategy):
         self._has_status = has_status
 
     def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
-        """Metadata cleaned, unknown fields dropped, defaults filled in."""
+        """Clean the metadata, drop unknown fields, and fill in the schema's defaults."""
         unknown: list[str] = []
         metadata = clean_metadata(obj.get("metadata"), unknown)
         kept = prune(self._schema, obj, old or {}, "", unknown)
         return Decoded({**fill(self._schema, kept, old or {}), "metadata": metadata}, tuple(sorted(unknown)))
 
     def prepare_create(self, obj: ObjectDict) -> ObjectDict:
-        """Without a status, in its first generation."""
+        """Set the generation to 1, and drop the status if it has a subresource of its own."""
         metadata = {**metadata_of(obj), "generation": 1}
         return {**(without(obj, "status") if self._has_status else obj), "metadata": metadata}
 
@@ -135,26 +138,26 @@ class CustomStrategy(Strategy):
         return next_generation(obj, old, without(obj, "metadata") != without(old, "metadata"))
 
     def prepare_status(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
-        """The stored object with the new status."""
+        """Take only the status from the request, and everything else from the stored object."""
         kept = without(old, "status")
         return {**kept, "status": obj["status"]} if "status" in obj else kept
 
     def problems_of_new(self, obj: ObjectDict) -> Iterable[FieldError]:
-        """Metadata, schema, keys of lists, and then the rules."""
+        """Validate a new object: its kind, metadata, schema and list keys, and then the CEL rules."""
         if wrong := list(self._type_problems(obj)):
             return wrong
         metadata = problems_of_new(metadata_of(obj), self.name_problems)
         return self._with_rules([*metadata, *self.problems(obj, None)], obj, None)
 
     def problems_of_update(self, obj: ObjectDict, old: ObjectDict) -> Iterable[FieldError]:
-        """The same for a change."""
+        """Validate an update in the same order as a new object."""
         if wrong := list(self._type_problems(obj)):
             return wrong
         metadata = problems_of_changed(metadata_of(obj), metadata_of(old))
         return self._with_rules([*metadata, *self.problems(obj, old)], obj, old)
 
     def problems_of_status(self, obj: ObjectDict, old: ObjectDict) -> Iterable[FieldError]:
-        """The schema of the status alone, as its subresource judges it."""
+        """Validate a write to the status subresource, to which only the schema of the status applies."""
         checker = Checker("status")
         node = self._schema.properties.get("status")
         if node is not None and "status" in obj:
@@ -162,7 +165,7 @@ class CustomStrategy(Strategy):
         return self._with_rules([*checker.errors, *repeated(self._schema, obj, old, "")], obj, old)
 
     def warnings(self, obj: ObjectDict, old: ObjectDict | None) -> tuple[str, ...]:
-        """New finalizers without a domain."""
+        """Return a warning for each new finalizer whose name has no domain."""
         known = metadata_of(old or {}).get("finalizers", ())
         added = [name for name in metadata_of(obj).get("finalizers", ()) if name not in known]
         return tuple(
@@ -172,7 +175,7 @@ class CustomStrategy(Strategy):
         )
 
     def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
-        """Schema and keys of lists."""
+        """Yield the violations of the schema, and then the duplicates in lists."""
         checker = Checker()
         checker.check(self._schema, obj, ABSENT if old is None else old, "")
         yield from checker.errors
@@ -187,6 +190,7 @@ class CustomStrategy(Strategy):
     def _with_rules(
         self, found: list[FieldError], obj: ObjectDict, old: ObjectDict | None
     ) -> list[FieldError]:
+        """Return the given errors and those of the CEL rules. Some errors prevent the rules' evaluation."""
         if not (self._schema.has_rules and can_check_rules()):
             return found
         if any(error.stops_rules for error in found):
@@ -195,7 +199,7 @@ class CustomStrategy(Strategy):
 
 
 def _as_resource(schema: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The schema plus the fields that every object has. It does not validate the metadata."""
+    """Extend a schema with `apiVersion`, `kind` and `metadata`, without validating the metadata."""
     own = {
         "apiVersion": {"type": "string"},
         "kind": {"type": "string"},
@@ -205,7 +209,7 @@ def _as_resource(schema: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def resources_of(definition: Mapping[str, Any]) -> Iterator[Resource]:
-    """The resources that a CustomResourceDefinition describes, one for each version that it serves."""
+    """Yield a resource for each version that a CustomResourceDefinition serves."""
     spec = definition["spec"]
     names = spec["names"]
     for version in spec["versions"]:

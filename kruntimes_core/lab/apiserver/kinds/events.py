@@ -1,4 +1,4 @@
-"""Events: one store, seen through core/v1 and through events.k8s.io/v1.
+"""Events, which are stored in one table and served through both core/v1 and events.k8s.io/v1.
 
 They are stored in the core/v1 form. The new group validates strictly, and the old one leniently.
 """
@@ -48,7 +48,10 @@ def _source(event: ObjectDict) -> str:
 
 
 def field_readers(reference: str) -> Readers:
-    """The stored fields that selectors may use. reference: what the API group calls the object."""
+    """Return a reader for each field by which Events can be selected.
+
+    reference: the API group's name for the object that an Event is about, `involvedObject` or `regarding`.
+    """
     read = {f"{reference}.{name}": at("involvedObject", name) for name in _REFERENCE}
     read |= {"reason": at("reason"), "type": at("type")}
     if reference == "involvedObject":
@@ -57,14 +60,14 @@ def field_readers(reference: str) -> Readers:
 
 
 class EventStrategy(TypedStrategy):
-    """Events through core/v1."""
+    """The strategy for Events of core/v1."""
 
     creates_on_update = True
     updates_unconditionally = True
     _controller_field = "reportingComponent"
 
     def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
-        """What is wrong with an Event, whichever group it came through."""
+        """Yield the errors that both API groups report for an Event."""
         place = obj["involvedObject"].get("namespace", "")
         namespace = metadata_of(obj).get("namespace", "")
         if obj["eventTime"] is None:
@@ -90,12 +93,12 @@ class EventStrategy(TypedStrategy):
 
 
 class NewEventStrategy(EventStrategy):
-    """Events through events.k8s.io/v1."""
+    """The strategy for Events of events.k8s.io/v1."""
 
     _controller_field = "reportingController"
 
     def from_storage(self, obj: ObjectDict) -> ObjectDict:
-        """As the new group spells it."""
+        """Convert a stored Event to the field names of events.k8s.io/v1."""
         renamed = {_OLD_TO_NEW.get(name, name): value for name, value in obj.items()}
         for name in ("reportingController", "reportingInstance"):
             if not renamed.get(name):
@@ -103,12 +106,12 @@ class NewEventStrategy(EventStrategy):
         return {**renamed, "apiVersion": "events.k8s.io/v1"}
 
     def to_storage(self, obj: ObjectDict) -> ObjectDict:
-        """As the core group spells it."""
+        """Convert an Event to the field names of core/v1, in which it is stored."""
         renamed = {_NEW_TO_OLD.get(name, name): value for name, value in obj.items()}
         return {"reportingComponent": "", "reportingInstance": "", **renamed, "apiVersion": "v1"}
 
     def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
-        """The strict rules of this group too."""
+        """Yield the errors of core/v1, and then those of this API group's stricter rules."""
         yield from super().problems(obj, old)
         if old is None or obj.get("series") != old.get("series"):
             yield from _series_problems(obj.get("series"))

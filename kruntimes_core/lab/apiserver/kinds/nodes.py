@@ -11,13 +11,13 @@ _NOT_READY = {"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}
 
 
 class NodeStrategy(TypedStrategy):
-    """Unlike other objects, a new Node keeps the status that it is sent with."""
+    """The strategy for Nodes. Unlike other objects, a new Node keeps the status that it is sent with."""
 
     updates_unconditionally = True
     zero_fields: ObjectDict = {"spec": {}, "status": {}}  # noqa: RUF012
 
     def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
-        """`allocatable` defaults to `capacity`, and Go omits what is false or empty."""
+        """Decode a Node, default `allocatable` to `capacity`, and omit empty spec fields as Go does."""
         decoded = super().decode(obj, old)
         spec = decoded.object["spec"]
         status = decoded.object["status"]
@@ -27,7 +27,7 @@ class NodeStrategy(TypedStrategy):
         return Decoded({**decoded.object, "spec": spec, "status": status}, decoded.unknown)
 
     def prepare_create(self, obj: ObjectDict) -> ObjectDict:
-        """With the taint of the admission plugin TaintNodesByCondition."""
+        """Add the `not-ready` taint, as the admission plugin TaintNodesByCondition does."""
         taints = obj["spec"].get("taints", [])
         if any(_NOT_READY.items() <= taint.items() for taint in taints):
             return obj

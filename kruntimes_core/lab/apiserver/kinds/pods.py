@@ -1,4 +1,4 @@
-"""Pods: what creation fills in, what an update may change, and a deletion that waits for its kubelet."""
+"""The defaults of a new Pod, the changes that an update may make, and the grace period of a deletion."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _PROBE = {"timeoutSeconds": 1, "periodSeconds": 10, "successThreshold": 1, "fail
 
 
 def _with_defaults(container: ObjectDict) -> ObjectDict:
-    """A container with the pull policy that follows from its image's tag, and complete parts."""
+    """Return a container with the defaults for its pull policy, ports, variables, probes and resources."""
     filled = {"imagePullPolicy": _pull_policy(container.get("image", "")), **container}
     for name, complete in (("ports", _port), ("env", _variable)):
         if name in filled:
@@ -60,7 +60,7 @@ def _probe(probe: ObjectDict) -> ObjectDict:
 
 
 def _resources(resources: ObjectDict) -> ObjectDict:
-    """Requests default to the limits."""
+    """Return a container's resources, with each missing request set to its limit."""
     limits = resources.get("limits")
     return {**resources, "requests": {**limits, **resources.get("requests", {})}} if limits else resources
 
@@ -86,14 +86,14 @@ _TOLERATIONS = tuple(
 
 
 class PodStrategy(TypedStrategy):
-    """Pods."""
+    """The strategy for Pods."""
 
     updates_unconditionally = True
     returns_deleted = True
     zero_fields: ObjectDict = {"spec": {"containers": None}, "status": {}}  # noqa: RUF012
 
     def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
-        """As every built-in kind, with complete containers."""
+        """Decode a Pod, and fill in the defaults of its containers."""
         decoded = super().decode(obj, old)
         spec = decoded.object["spec"]
         filled = {
@@ -104,7 +104,7 @@ class PodStrategy(TypedStrategy):
         return Decoded({**decoded.object, "spec": {**spec, **filled}}, decoded.unknown)
 
     def prepare_create(self, obj: ObjectDict) -> ObjectDict:
-        """Pending, in the first generation, with the tolerations that admission adds."""
+        """Make a new Pod Pending, set its generation to 1, and add the tolerations that admission adds."""
         spec = obj["spec"]
         kept = spec.get("tolerations", [])
         known = {toleration.get("key") for toleration in kept}
@@ -135,7 +135,7 @@ class PodStrategy(TypedStrategy):
         )
 
     def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
-        """Problems in the parts of the spec that matter to this system."""
+        """Yield the errors in those parts of the spec that matter to this system."""
         spec = obj["spec"]
         if not spec.get("containers"):
             yield required("spec.containers")
@@ -149,12 +149,12 @@ class PodStrategy(TypedStrategy):
             yield not_supported("spec.restartPolicy", spec["restartPolicy"], _RESTART_POLICIES)
 
     def row_conditions(self, obj: ObjectDict) -> list[ObjectDict]:
-        """Whether it has ended, so that kubectl can leave it out."""
+        """Mark the table row of an ended Pod as `Completed`, so that kubectl can leave it out."""
         found = _ENDINGS.get(obj["status"].get("phase", ""))
         return [] if found is None else [{"type": "Completed", "status": "True", **found}]
 
     def grace_seconds(self, obj: ObjectDict, wanted: int | None) -> int:
-        """What the client wants, else the Pod's own grace; 0 for a Pod without a node or one that ended."""
+        """Return the requested grace period, or the Pod's own. It is 0 if the Pod has no node or ended."""
         if not obj["spec"].get("nodeName") or obj["status"].get("phase") in _ENDINGS:
             return 0
         grace: int = obj["spec"].get("terminationGracePeriodSeconds", 0) if wanted is None else wanted
@@ -182,7 +182,7 @@ def _container_problems(container: ObjectDict, path: str, seen: set[str]) -> Ite
 
 
 def _fixed(spec: ObjectDict) -> ObjectDict:
-    """The part of a spec that an update must leave as it is."""
+    """Return the part of a spec that an update may not change."""
     fixed = without(spec, "activeDeadlineSeconds", "tolerations")
     for name in ("containers", "initContainers"):
         if name in fixed:
@@ -191,7 +191,7 @@ def _fixed(spec: ObjectDict) -> ObjectDict:
 
 
 def _changed(spec: ObjectDict, old: ObjectDict) -> Iterator[FieldError]:
-    """What is wrong with a change of the spec."""
+    """Yield an error if an update adds or removes containers, or changes an immutable field."""
     if spec is old:
         return
     for name in ("containers", "initContainers"):

@@ -1,4 +1,9 @@
-"""The kinds that are served, and their strategies: what differs between them when an object is written."""
+"""The kinds that are served, and their strategies: what differs between them when an object is written.
+
+A `Resource` describes one kind in one API version. For each write, the server calls the resource's
+`Strategy`: first `decode` and `to_storage`, then a `prepare_*` method that sets the fields that the client
+may not set, and last a `problems_of_*` method that validates the result. No method changes its arguments.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +26,7 @@ from kruntimes_core.model.fields import ObjectDict
 
 @dataclass(frozen=True, slots=True)
 class Decoded:
-    """An object as the server understands it, and the fields that it does not know."""
+    """A decoded object, and the paths of the unknown fields that were dropped from it."""
 
     object: ObjectDict
     unknown: tuple[str, ...] = ()
@@ -31,88 +36,89 @@ class Strategy:
     """How objects of one kind are read, prepared, validated, kept and deleted."""
 
     table: str
-    """The table of the store that keeps them."""
+    """The name of the table in which the objects are stored."""
     creates_on_update = False
-    """Whether a PUT of a name that is not there creates it."""
+    """Whether a PUT creates the object if it does not exist."""
     updates_unconditionally = False
     """Whether a PUT may come without a resourceVersion."""
     returns_deleted = False
     """Whether a deletion responds with the object instead of a Status."""
     zero_fields: ObjectDict = {}  # noqa: RUF012 - objects are never changed
-    """What Go writes beside the metadata of an empty object, as in a bookmark."""
+    """The fields that Go writes beside the metadata of an empty object, as in a bookmark."""
     name_problems: NameProblems = staticmethod(problems_of_subdomain)
 
     def __init__(self, table: str) -> None:
         self.table = table
 
     def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
-        """Read an object that a client sent, with defaults. old: what it replaces, as stored.
+        """Decode an object that a client sent, and fill in its defaults.
 
+        old: the object that it replaces, or None for a new one.
         Raises `Misshapen` when a field has a type that cannot be read at all.
         """
         raise NotImplementedError
 
     def from_storage(self, obj: ObjectDict) -> ObjectDict:
-        """A kept object as this resource shows it."""
+        """Convert a stored object to the form in which this resource serves it."""
         return obj
 
     def to_storage(self, obj: ObjectDict) -> ObjectDict:
-        """An object of this resource as it is kept."""
+        """Convert an object of this resource to the form in which it is stored."""
         return obj
 
     def prepare_create(self, obj: ObjectDict) -> ObjectDict:
-        """What a new object begins with: without what creation cannot set."""
+        """Return the object to store for a create, without the fields that a client may not set."""
         return obj
 
     def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
-        """What a PUT or PATCH of the object itself may change."""
+        """Return the object to store for a PUT or a PATCH of the object itself."""
         return obj
 
     def prepare_status(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
-        """What a PUT or PATCH of the status may change."""
+        """Return the object to store for a PUT or a PATCH of the subresource `status`."""
         return obj
 
     def prepare_finalize(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
-        """What a PUT of the subresource `finalize` may change, where there is one."""
+        """Return the object to store for a PUT of the subresource `finalize`, if the kind has one."""
         return obj
 
     def problems_of_new(self, obj: ObjectDict) -> Iterable[FieldError]:
-        """What is wrong with an object that is to be created."""
+        """Validate a new object, and yield its errors."""
         yield from problems_of_new(metadata_of(obj), self.name_problems)
         yield from self.problems(obj, None)
 
     def problems_of_update(self, obj: ObjectDict, old: ObjectDict) -> Iterable[FieldError]:
-        """What is wrong with a change of the object itself."""
+        """Validate an update of the object itself, and yield its errors."""
         yield from problems_of_changed(metadata_of(obj), metadata_of(old))
         yield from self.problems(obj, old)
 
     def problems_of_status(self, obj: ObjectDict, old: ObjectDict) -> Iterable[FieldError]:
-        """What is wrong with a change of the status."""
+        """Validate an update of the status, and return its errors."""
         return self.problems_of_update(obj, old)
 
     def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
-        """What is wrong outside the metadata; old: None for a new object."""
+        """Return the errors outside the metadata. `old` is None for a new object."""
         return iter(())
 
     def warnings(self, obj: ObjectDict, old: ObjectDict | None) -> tuple[str, ...]:
-        """Warnings for the client about an accepted object; old: None for a new object."""
+        """Return the warnings that the client gets about an object. `old` is None for a new object."""
         return ()
 
     def row_conditions(self, obj: ObjectDict) -> list[ObjectDict]:
-        """What the row of a table says beside its cells."""
+        """Return the conditions of the object's row in a table."""
         return []
 
     def blocks_deletion(self, obj: ObjectDict) -> bool:
-        """Whether something other than the grace period and `metadata.finalizers` blocks the deletion."""
+        """Return whether anything besides the grace period and `metadata.finalizers` blocks a deletion."""
         return False
 
     def grace_seconds(self, obj: ObjectDict, wanted: int | None) -> int | None:
-        """The grace period of a deletion; None if this kind has none."""
+        """Return the grace period of a deletion that asks for `wanted`, or None if this kind has none."""
         return None
 
 
 def next_generation(obj: ObjectDict, old: ObjectDict, changed: bool) -> ObjectDict:
-    """The object with its generation: one more when what it asks for changed."""
+    """Return the object with the generation of `old`, raised by one if `changed` is true."""
     generation = metadata_of(old).get("generation", 0) + (1 if changed else 0)
     return {**obj, "metadata": {**metadata_of(obj), "generation": generation}} if generation else obj
 
@@ -125,7 +131,7 @@ APPLY = "application/apply-patch+yaml"
 
 @dataclass(frozen=True, slots=True)
 class Resource:
-    """One kind in one version: its names, how it is kept and judged, and what a table of it shows."""
+    """One kind in one API version, with its names, its strategy and the columns of its table."""
 
     group: str
     version: str
@@ -159,7 +165,7 @@ class Resource:
 
     @property
     def api_version(self) -> str:
-        """Group and version, as objects say them."""
+        """The group and version, as in the `apiVersion` of an object."""
         return f"{self.group}/{self.version}" if self.group else self.version
 
     @property
@@ -170,7 +176,7 @@ class Resource:
 
     @property
     def patch_types(self) -> tuple[str, ...]:
-        """The forms of patches that are taken."""
+        """The media types of the patches that the resource accepts."""
         return (JSON_PATCH, MERGE, STRATEGIC) if self.typed else (JSON_PATCH, MERGE)
 
     @property
@@ -180,7 +186,7 @@ class Resource:
 
 
 Name = tuple[str, str, str]
-"""(group, version, plural)."""
+"""The group, version and plural that identify a resource."""
 
 
 class Resources:
@@ -192,15 +198,15 @@ class Resources:
             self.add(resource)
 
     def add(self, resource: Resource) -> None:
-        """Serve one more, or serve it in place of the one of the same name."""
+        """Add a resource, replacing any with the same group, version and plural."""
         self._by_name[resource.group, resource.version, resource.plural] = resource
 
     def find(self, group: str, version: str, plural: str) -> Resource | None:
-        """The resource of this path, None when there is none."""
+        """Return the resource with this group, version and plural, or None."""
         return self._by_name.get((group, version, plural))
 
     def named(self, plural: str, group: str | None = None) -> Resource:
-        """The resource of this plural; without a group the first that was added.
+        """Return the first resource with this plural, in the given API group or in any.
 
         Raises `KeyError` when there is none.
         """

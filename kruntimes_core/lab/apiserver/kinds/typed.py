@@ -27,7 +27,7 @@ _MICRO_TIME = "micro-time"
 
 @cache
 def read_schemas() -> Mapping[str, Node]:
-    """The schemas of the built-in kinds by kind."""
+    """Load the schemas of the built-in kinds from `schemas.yaml`, and return them by kind."""
     text = files(__package__).joinpath("schemas.yaml").read_text("utf-8")
     found: Mapping[str, Any] = yaml.load(text, Loader=yaml.CSafeLoader)
     return {name: read_schema(schema) for name, schema in found.items() if name[0].isupper()}
@@ -41,7 +41,7 @@ class TypedStrategy(Strategy):
         self._schema = schema
 
     def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
-        """Metadata cleaned, unknown fields dropped, times rewritten, defaults filled in."""
+        """Clean the metadata, drop unknown fields, normalize times, and fill in defaults."""
         unknown: list[str] = []
         read = _read(self._schema, obj, "", unknown)
         metadata = clean_metadata(obj.get("metadata"), unknown)
@@ -51,7 +51,7 @@ class TypedStrategy(Strategy):
 def _read(node: Node, value: Any, path: str, unknown: list[str]) -> Any:
     """Return `value` as the Go type would store it: known fields, times rewritten, defaults, no nulls.
 
-    unknown: takes the paths of unknown fields. Raises `Misshapen`.
+    The paths of unknown fields are appended to `unknown`. Raises `Misshapen` for a value of the wrong type.
     """
     if node.types and json_type(value) not in node.types:
         raise Misshapen(f"{path} must be of type {' or '.join(sorted(node.types))}, not {value!r}")
