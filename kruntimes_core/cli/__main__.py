@@ -1,4 +1,4 @@
-"""`python -m kruntimes_core.cli`: the command where no console script is installed."""
+"""Runs the command as `python -m kruntimes_core.cli`, which works without a console script."""
 
 import sys
 

@@ -1,4 +1,8 @@
-"""Prints an answer for people: the explanation and what to do, and on request all that it rests on."""
+"""Formats an answer, the document that explains one Run, as text for `why` and `plan --explain`.
+
+The text begins with the explanation and the advice. The wide form adds the evidence: the suggestions, the
+competing Runs, the filters, the Pods, the history, and the source of the answer.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +54,11 @@ _INDENT = "  "
 def answer_lines(
     answer: AnswerDocument, screen: Screen, asked: QuestionOptions, wide: bool = False
 ) -> Iterator[str]:
-    """Yields the lines of an answer document. asked: the options with which it was made. wide: show all."""
+    """Yield the lines that show an answer.
+
+    asked: the options with which the answer was made.
+    wide: whether to show every section.
+    """
     answer = completed_answer(answer)
     explained = answer["explanation"]
     if not explained[
@@ -83,7 +91,7 @@ def answer_lines(
 
 
 def _pods_tell_the_cause(answer: AnswerDocument) -> bool:
-    """Returns whether the table of Pods says more than the sentences do."""
+    """Return whether the table of Pods says more than the sentences do."""
     if answer["outcome"] == "Scheduled":
         return answer["pods"] > 1 and not answer["whatIf"] and not answer["tier"]
     if answer["tier"] not in ("now", "never") or answer["limit"]:
@@ -92,6 +100,7 @@ def _pods_tell_the_cause(answer: AnswerDocument) -> bool:
 
 
 def _actions(actions: Sequence[ActionDocument], screen: Screen) -> Iterator[str]:
+    """Yield the section "What to do", with the cautions and the command of each action."""
     if actions:
         yield "What to do:"
     for action in actions:
@@ -105,7 +114,7 @@ def _actions(actions: Sequence[ActionDocument], screen: Screen) -> Iterator[str]
 
 
 def _indented(text: str, start: str, screen: Screen) -> Iterator[str]:
-    """Yields the lines of a text, the first after `start` and the others aligned with it."""
+    """Wrap a text, and yield its first line after a prefix and the other lines aligned with it."""
     first, *others = _prose(text, replace(screen, columns=screen.columns and screen.columns - len(start)))
     yield start + first
     yield from (" " * len(start) + line for line in others)
@@ -114,9 +123,12 @@ def _indented(text: str, start: str, screen: Screen) -> Iterator[str]:
 def candidate_table(
     groups: Iterable[PodGroupDocument], pods: int, screen: Screen, totals: bool = True
 ) -> Iterator[str]:
-    """Yields a line for each set of similar candidates: one Pod by name, several as in `12 of 15`.
+    """Return the lines of a table that has a row for each group of similar candidates.
 
-    pods: the number of all Pods. totals: whether to show the column of the total scores.
+    A single Pod is shown by its name, and several Pods are counted, as in `12 of 15`.
+
+    pods: the number of all Pods.
+    totals: whether to show the column of the total scores.
     """
     rows = [
         (
@@ -131,6 +143,7 @@ def candidate_table(
 
 
 def _help(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
+    """Yield the changes that would let the Run start, and how many Pods the whole queue lacks."""
     found = answer["help"]
     rows = [(one["action"], one["text"]) for one in found["suggestions"]]
     if advised := [row for row in rows if row[0]]:
@@ -147,6 +160,7 @@ def _competition(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
 
 
 def _funnel(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
+    """Yield a table of how many Pods pass each filter, both alone and after the earlier filters."""
     if not answer["funnel"] or not answer["pods"]:
         return
     pods = f"{counted(answer['pods'], 'Pod')} of the Runtime {answer['runtime']}"
@@ -164,6 +178,7 @@ def _funnel(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
 
 
 def _pods(answer: AnswerDocument, screen: Screen, all_pods: bool) -> Iterator[str]:
+    """Yield the table of candidates. Similar Pods share a row unless `all_pods` is set."""
     groups = [group_of([one]) for one in answer["candidates"]] if all_pods else answer["groups"]
     if not groups:
         return
@@ -180,6 +195,7 @@ def _pods(answer: AnswerDocument, screen: Screen, all_pods: bool) -> Iterator[st
 
 
 def _one_pod(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
+    """Yield the result of every filter and scorer for the Pod that `--pod` selects."""
     for candidate in answer["candidates"]:
         yield from _prose(f"{candidate['pod']} {_standing(candidate, answer['groups'][0])}:", screen)
         filters = [(one["plugin"], one["verdict"], _rejection(one)) for one in candidate["filters"]]
@@ -192,6 +208,7 @@ def _one_pod(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
 
 
 def _standing(candidate: CandidateDocument, best: PodGroupDocument) -> str:
+    """Say why a Pod is rejected or how it compares with the best, in words that follow its name."""
     if candidate["reason"] == PLUGIN_ERROR:
         return f"is rejected because {candidate['plugin']} fails ({candidate['detail']})"
     if candidate["reason"]:
@@ -227,6 +244,7 @@ def _history(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
 
 
 def _basis(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
+    """Yield the source, time and profile of the answer, followed by the notes about them."""
     basis = answer["basis"]
     yield from _prose(
         f"Basis: {_SOURCES[basis['source']]}, at {basis['at']}, profile {basis['profile']}.", screen
@@ -244,4 +262,5 @@ def _notes(notes: Iterable[str], screen: Screen) -> Iterator[str]:
 
 
 def _prose(text: str, screen: Screen) -> list[str]:
+    """Make a text printable, and wrap it if the screen has a width."""
     return [printable(text)] if screen.columns is None else wrapped(printable(text), screen.columns)

@@ -1,4 +1,9 @@
-"""How commands reach a cluster: its leader's debug pages, or its objects. Only `scale` and `drain` write."""
+"""Gives commands access to a cluster's objects and to the debug pages of its leading scheduler.
+
+Objects come from the API server. The transport is read-only unless the caller asks to write, which only
+`scale` and `drain` do. The address of the debug pages comes from `--debug-address` or from the kubeconfig's
+context. If neither has one, we find the leader by its Lease, and kubectl forwards a local port to it.
+"""
 
 from __future__ import annotations
 
@@ -80,7 +85,10 @@ class ClusterAccess:
         return self._connection.namespace or "default"
 
     def read(self, namespace: str | None) -> Reading:
-        """The live objects of a namespace (None: of all), as input of a plan. Raises `InputError`."""
+        """Read the objects of a namespace, or of all for None, as the input of a plan.
+
+        Raises: `InputError` if they cannot be listed.
+        """
         try:
             return self._with_api(lambda transport: read_live(transport, namespace, self._clock))
         except ApiFailure as failure:
@@ -89,42 +97,60 @@ class ClusterAccess:
             raise InputError(f"{problem} ({self._connection.origin})") from failure
 
     def read_events(self, namespace: str | None) -> list[RunEvent]:
-        """The scheduler's Events about Pending Runs in a namespace (None: in all). Raises `InputError`."""
+        """List the scheduler's Events about the Pending Runs of a namespace, or of all for None.
+
+        Raises: `InputError` if they cannot be listed.
+        """
         return self.call(lambda transport: read_events(transport, namespace, self._clock))
 
     def with_watched(self, world: PlanInput, profiles: Profiles) -> PlanInput:
-        """What `read` gave, and the live objects that these plugins watch. Raises `InputError`."""
+        """Return a plan's input together with the live objects that the profiles' plugins watch.
+
+        Raises: `InputError` if a request fails.
+        """
         if not (sources := needed_sources(world, profiles)):
             return world
         return replace(world, watched=self.call(lambda api: read_watched(api, sources, self._clock)))
 
     def list_objects(self, sources: Iterable[Source]) -> list[ObjectsListed | ObjectsUnavailable]:
-        """The objects of each source, or why they cannot be listed. Raises `InputError`."""
+        """Return for each source its objects, or the reason why they are unavailable.
+
+        Raises: `InputError` if a request fails in another way.
+        """
         listed = self.call(lambda transport: read_watched(transport, sources, self._clock)).listed
         return cast("list[ObjectsListed | ObjectsUnavailable]", list(listed))
 
     def list_runs(self, namespace: str | None, decode: Callable[[Mapping[str, Any]], T]) -> list[T]:
-        """What `decode` makes of each Run of a namespace (None: of all). Raises `InputError`."""
+        """List the Runs of a namespace, or of all for None, and convert each with `decode`.
+
+        Raises: `InputError` if they cannot be listed.
+        """
         return self.call(lambda transport: list_runs(transport, namespace, self._clock, decode))
 
     def call(self, use: Callable[[Transport], Awaitable[T]], *, may_write: bool = False) -> T:
-        """The result of some requests to the API server. Raises `InputError` in place of `ApiFailure`."""
+        """Call `use` with a transport to the API server, and return its result.
+
+        Raises: `InputError` if `use` raises `ApiFailure`.
+        """
         try:
             return self._with_api(use, may_write=may_write)
         except ApiFailure as failure:
             raise InputError(f"{failure} ({self._connection.origin})") from failure
 
     def ask_about(self, namespace: str | None) -> None:
-        """From now on, reach the leader that serves this namespace. None: there must be only one leader."""
+        """Send later requests to the leader that serves this namespace.
+
+        If the namespace is None, the cluster must have only one leader.
+        """
         if namespace != self._run_namespace:
             self.disconnect()
         self._run_namespace = namespace
 
     def get(self, path: str, query: Mapping[str, str] | None = None) -> Any:
-        """The JSON document of a debug page of the leader.
+        """Fetch a debug page of the leader, and return its JSON document.
 
-        Raises `PageError` as the page raised it, and `SchedulerUnreachableError`; after that one, the next
-        call looks for the leader again.
+        Raises: `PageError` if the page reports an error, or `SchedulerUnreachableError` if it cannot be read.
+        After the latter, the next call looks for the leader again.
         """
         address = self.address()
         try:
@@ -138,9 +164,10 @@ class ClusterAccess:
             ) from error
 
     def address(self, local_port: int = 0) -> str:
-        """`HOST:PORT` of the leader's debug pages. Raises `SchedulerUnreachableError`.
+        """Return the `HOST:PORT` of the leader's debug pages, and start a port-forward if it needs one.
 
-        local_port: where a new port-forward listens; 0 for any free port.
+        local_port: the port on which a new port-forward listens, or 0 for any free port.
+        Raises: `SchedulerUnreachableError` if the leader cannot be found or reached.
         """
         if self._address is None:
             self._address = (
@@ -149,7 +176,7 @@ class ClusterAccess:
         return self._address
 
     def find_leader(self) -> LeaderPod:
-        """The Pod that has the Lease now. Raises `SchedulerUnreachableError`."""
+        """Look up the Pod that has the Lease now, or raise `SchedulerUnreachableError`."""
         namespaces = self._options.lease_namespace, self.namespace, self._run_namespace
         return self._with_api(lambda transport: LeaderLookup(transport, self._clock).find(*namespaces))
 
@@ -159,6 +186,7 @@ class ClusterAccess:
         self._address = self.leader = None
 
     def _forward(self, local_port: int) -> str:
+        """Start a port-forward to the leader, and return its local address."""
         leader = self.find_leader()
         forwarding = port_forward(leader, self._options.flags, self._environment, local_port)
         address = self._forwarding.enter_context(forwarding)
@@ -182,6 +210,8 @@ class ClusterAccess:
         )
 
     def _with_api(self, use: Callable[[Transport], Awaitable[T]], *, may_write: bool = False) -> T:
+        """Connect to the API server, and run `use` with a transport that retries failed requests."""
+
         async def connected(connection: Connection) -> T:
             # `drain` follows Pods and rollouts side by side, and a long list must not delay the other.
             async with HttpTransport(
@@ -194,10 +224,14 @@ class ClusterAccess:
 
 
 def both_failed(planning: InputError, problem: str, asking: Exception | None) -> InputError:
-    """Return the error for a plan that failed after the scheduler gave no response that could be used.
+    """Build the error for a plan that failed after the scheduler gave no usable response.
 
-    problem: why the scheduler gave none. asking: the error behind that, if there was one. If the API server
-    failed both in the same way, as it does for a user without permissions, the cause is told only once.
+    If both failed at the API server in the same way, as they do for a user without permissions, the error
+    reports the cause only once.
+
+    planning: the error of the plan.
+    problem: why the scheduler gave no usable response.
+    asking: the error behind that problem, if there was one.
     """
     first = asking and asking.__cause__
     second = planning.__cause__
@@ -206,6 +240,10 @@ def both_failed(planning: InputError, problem: str, asking: Exception | None) ->
 
 
 def _document(address: str, path: str, query: Mapping[str, str]) -> Any:
+    """Fetch a debug page and parse its JSON.
+
+    Raises: `PageError` if the scheduler reports an error, or `HTTPException` for any other bad response.
+    """
     with closing(HTTPConnection(address, timeout=_PAGE_SECONDS)) as connection:
         connection.request("GET", f"{path}?{urlencode(query)}")
         response = connection.getresponse()

@@ -1,4 +1,9 @@
-"""Answers about the Runs of a cluster: from the page `/answer` of its leader, or by a live plan."""
+"""Gets the answer, the document that explains one Run, for `kruntimes why`.
+
+The answer normally comes from the leader's page `/answer`. If the leader cannot give it, or the user asks for
+a plan, we plan on the live objects with the local plugins. Those may differ from the scheduler's plugins, so
+we compare the two setups and note the differences in the answer.
+"""
 
 from __future__ import annotations
 
@@ -37,14 +42,14 @@ class ClusterAnswers:
         config: str | None,
         files: Sequence[PluginFile],
     ) -> None:
-        """config, files: the configuration and the plugin files for a plan."""
+        """Parse the question, and prepare a local planner with the given configuration and plugin files."""
         self._access = access
         self._question = question
         self._options = question.parsed()
         self._here = LivePlanner(config, files)
 
     def by_scheduler(self, namespace: str, name: str) -> AnswerDocument:
-        """The leader's answer; a plan's if the leader cannot be asked, or does not know the Run."""
+        """Ask the leader about a Run. Fall back to a plan if it cannot be asked or does not know the Run."""
         self._access.ask_about(namespace)
         try:
             answer = self._access.get(
@@ -64,7 +69,7 @@ class ClusterAnswers:
         return self._compared(cast("AnswerDocument", answer), self._theirs())
 
     def by_plan(self, namespace: str, name: str) -> AnswerDocument:
-        """The answer of a plan on live objects, with the plugins and the configuration that are here."""
+        """Explain a Run by planning on the live objects with the local plugins and configuration."""
         self._access.ask_about(namespace)
         try:
             theirs = self._their_setup()
@@ -77,6 +82,11 @@ class ClusterAnswers:
     def _instead(
         self, namespace: str, name: str, problem: str, asking: Exception | None = None
     ) -> AnswerDocument:
+        """Explain a Run by a plan, and report why the scheduler did not explain it.
+
+        If no scheduler places the Runs of the namespace, the answer gives that as the reason why the Run
+        waits.
+        """
         try:
             answer, silent = self._planned(namespace, name)
         except NoSuchRunError:
@@ -94,7 +104,7 @@ class ClusterAnswers:
         return self._compared(answer, None)
 
     def _planned(self, namespace: str, name: str) -> tuple[AnswerDocument, bool]:
-        """Return the answer of a plan, and whether the Run is Pending without a word from a scheduler."""
+        """Make a plan. Return its answer, and whether the Run is Pending with no report from a scheduler."""
         # Plugins may change the working directory and more, so read the cluster before loading them.
         world = self._access.read(namespace).world
         run = world.find(namespace, name)
@@ -106,6 +116,7 @@ class ClusterAnswers:
         return words.completed(answer, run, self._options, trial), silent
 
     def _theirs(self) -> _Setup | None:
+        """Fetch the scheduler's plugins and configuration, or return None if that fails."""
         try:
             return self._their_setup()
         except (SchedulerUnreachableError, PageError):
@@ -119,7 +130,10 @@ class ClusterAnswers:
         return plugins_document(describe_plugins(*here)), effective_document(*here)
 
     def _compared(self, answer: AnswerDocument, theirs: _Setup | None) -> AnswerDocument:
-        """Returns the answer with notes about packages, and for a plan settings, unlike the scheduler's."""
+        """Add a note on the packages that differ from the scheduler's, and return the answer.
+
+        For a plan, compare the settings too.
+        """
         notes = answer["basis"]["notes"]
         planned = answer["basis"]["source"] != BasisSource.HOST
         if theirs is None:
@@ -141,7 +155,7 @@ class ClusterAnswers:
 
 
 def _other_packages(ours: _Setup, theirs: _Setup) -> Iterator[str]:
-    """Yields a clause for each active plugin of the scheduler that is missing here or has another version."""
+    """Yield a clause for each active plugin of the scheduler that is missing here or has another version."""
     here = {one["name"]: f"{one['distribution']} {one['version']}" for one in ours[0]["plugins"]}
     for name, there in sorted(active_versions(theirs[0]).items()):
         if name not in here:
@@ -151,7 +165,7 @@ def _other_packages(ours: _Setup, theirs: _Setup) -> Iterator[str]:
 
 
 def _other_settings(ours: _Setup, theirs: _Setup) -> Iterator[str]:
-    """Yields a clause for each plugin that is active on one side only, and one for other differences."""
+    """Yield a clause for each plugin that is active on one side only, and one for other differences."""
     here = active_versions(ours[0])
     there = active_versions(theirs[0])
     for name in sorted(here.keys() ^ there.keys()):
@@ -172,6 +186,6 @@ def _without_disabled(section: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def active_versions(plugins: Mapping[str, Any]) -> dict[str, str]:
-    """The distribution and version of each active plugin in a document of the page `/plugins`."""
+    """Map each active plugin in a document of the page `/plugins` to its distribution and version."""
     active = (one for one in plugins["plugins"] if one["state"] == "active")
     return {one["name"]: f"{one['distribution']} {one['version']}" for one in active}

@@ -52,8 +52,9 @@ class LazyGroup(KubectlStyleCommand, click.Group):
         works_alone: bool = False,
         **options: Any,
     ) -> None:
-        """lazy: the commands by name, each as `module:attribute`. All other arguments are for click.
+        """Create the group, and pass all other arguments on to click.
 
+        lazy: the commands by name, each as `module:attribute`.
         works_alone: whether the group itself does something if no command is given.
         """
         super().__init__(*arguments, **options | {"invoke_without_command": True})
@@ -61,20 +62,20 @@ class LazyGroup(KubectlStyleCommand, click.Group):
         self.works_alone = works_alone
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Run the command; without one, show the help, as kubectl does."""
+        """Run the subcommand. If there is none and the group needs one, show the help, as kubectl does."""
         outcome = super().invoke(ctx)
         if ctx.invoked_subcommand is None and not self.works_alone:
             click.echo(ctx.get_help())
         return outcome
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """The names of the commands."""
+        """List the names of all commands in order, without importing them."""
         return sorted({*self._lazy, *self.commands})
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """The command. Raises: `click.UsageError`, with a similar name, if there is no such command."""
+        """Find the command. For an unknown name, raise a usage error that suggests a similar one."""
         try:
             return super().resolve_command(ctx, args)
         except click.exceptions.NoSuchCommand as error:
@@ -82,7 +83,7 @@ class LazyGroup(KubectlStyleCommand, click.Group):
             raise click.UsageError(f"no such command {error.command_name!r}{similar}", ctx) from error
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Import the command; None for an unknown name."""
+        """Import and return a command, or return None if the name is unknown."""
         if cmd_name not in self._lazy:
             return super().get_command(ctx, cmd_name)
         module, _, attribute = self._lazy[cmd_name].partition(":")
@@ -94,21 +95,24 @@ class UnlimitedCalls:
     """Like `AttendedCalls`, but on the thread of the command, so that a debugger can stop in a plugin."""
 
     def call(self, action: Callable[[], T]) -> T:
-        """Do something, and return what it returns."""
+        """Call the action on this thread, and return its result."""
         return action()
 
     def values(self, values: Iterator[T]) -> Iterator[T]:
-        """The same values."""
+        """Return the iterator unchanged, so that it runs on this thread."""
         return values
 
     def close(self) -> None:
-        """There is no thread to end."""
+        """Do nothing, because there is no thread to end."""
 
 
 def with_time_limit(current: CurrentCall) -> AttendedCalls | UnlimitedCalls:
-    """Calls plugins with the time limits that the scheduler has; with `KRUNTIMES_DEBUG` without a limit.
+    """Create an object that calls plugins with the scheduler's time limits.
 
-    current: where each call is noted. The thread of the calls ends with the command.
+    The calls run on a thread that ends with the command. If `KRUNTIMES_DEBUG` is set, they run on the
+    command's own thread without a limit.
+
+    current: records which plugin call is in progress.
     """
     if os.environ.get(DEBUG):
         return UnlimitedCalls()

@@ -1,4 +1,4 @@
-"""Holds, shares and limits for people, in the output of `why`, `queue` and `plan`."""
+"""Formats holds, limits and the shares of tenants as text for `queue` and `plan`."""
 
 from __future__ import annotations
 
@@ -24,9 +24,10 @@ _FEW = 10
 def competition_lines(
     document: StandingsDocument, screen: Screen, namespace: str | None, *, wide: bool = True
 ) -> Iterator[str]:
-    """Yield the holds, limits and shares, each kind after an empty line. wide: all, and not only a few.
+    """Yield the holds, limits and shares, each kind after an empty line.
 
-    namespace: the only one in the document, or None.
+    namespace: the only namespace in the document, or None if it may have several.
+    wide: whether to show all entries instead of a few of each kind.
     """
     yield from _sentences("Hold", document["holds"], screen, namespace, wide=wide)
     yield from _sentences("Limit", document["limits"], screen, namespace, wide=wide)
@@ -45,6 +46,7 @@ def _sentences(
     *,
     wide: bool,
 ) -> Iterator[str]:
+    """Yield a sentence for each hold or limit that is shown, and say if others are left out."""
     if found:
         shown = found if wide else found[:_FEW]
         yield ""
@@ -55,6 +57,7 @@ def _sentences(
 
 
 def _weight(share: ShareDocument) -> tuple[bool, float]:
+    """Return a sort key that puts tenants with waiting Runs first, and then those with larger shares."""
     return not share["waiting"], -share["share"]
 
 

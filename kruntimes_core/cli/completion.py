@@ -1,4 +1,7 @@
-"""`kruntimes completion`: the scripts of bash, zsh and fish, and the completions for them and kubectl."""
+"""`kruntimes completion` prints scripts for bash, zsh and fish.
+
+This module also computes the completions that these scripts and kubectl ask for.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +41,7 @@ def completion(context: click.Context, shell: str) -> Exit:
 
 
 def complete_for_shell(app: click.Command) -> bool:
-    """Print the completions that a shell's script asks for in the environment. False if none asks."""
+    """Print completions if a shell's script asks for them in the environment, and return whether it did."""
     shell = os.environ.get(COMPLETION, "").removesuffix("_complete")
     if shell not in _SHELLS or not {"COMP_WORDS", "COMP_CWORD"} <= os.environ.keys():
         return False

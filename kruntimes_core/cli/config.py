@@ -87,7 +87,7 @@ def schema(plugin_files: tuple[PluginFile, ...]) -> Exit:
     registry = PluginRegistry(files=plugin_files)
     described = with_time_limit(registry.current).call(lambda: configuration_schema(registry))
     write_json(described.document)
-    # The plugins whose arguments the schema does not check.
+    # These notes report the plugins whose arguments the schema does not check.
     print_notes(described.problems)
     return Exit.DONE
 
@@ -132,6 +132,7 @@ def show(config: str | None, plugin_files: tuple[PluginFile, ...], form: str) ->
 
 
 def _account(_: click.Context, __: click.Parameter, given: str | None) -> tuple[str, str] | None:
+    """Parse the value of `--serviceaccount` into a namespace and a name."""
     if given is None:
         return None
     from kruntimes_core.model.fields import is_subdomain
@@ -208,4 +209,5 @@ def _row(one: ActiveEntry) -> tuple[object, ...]:
 
 
 def _json(value: Any) -> str:
+    """Format a value as JSON, but leave a string without quotes."""
     return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)

@@ -155,6 +155,7 @@ def _check_selection(
     pods: Sequence[str],
     nodes: Sequence[str],
 ) -> None:
+    """Raise a usage error if the options select nothing to drain, or contradict each other."""
     if not (runtimes or everything or pods or nodes):
         raise click.UsageError("say what to drain: a Runtime, -A, --pod or --node")
     # An unset variable of a script would otherwise select the Pods that have no node yet, and no others.
@@ -169,6 +170,7 @@ def _check_selection(
 
 
 def _check_command(command: Sequence[str] | None, *, undo: bool) -> None:
+    """Raise a usage error if the command after `--` is empty, is not found, or comes with `--undo`."""
     if command is None:
         return
     if undo:

@@ -1,4 +1,4 @@
-"""Recognizes the errors which show that no scheduler places the Runs of a namespace, and words them."""
+"""Recognizes the errors which show that no scheduler places the Runs of a namespace, and gives advice."""
 
 from __future__ import annotations
 
@@ -50,6 +50,7 @@ def idle_namespace(error: Exception | None, namespace: str) -> IdleNamespace | N
 
 
 def _perhaps_not_served(cause: str) -> IdleNamespace:
+    """Describe a namespace that seems to have no scheduler, although another shard may serve it."""
     action = (
         "If another shard serves the namespace, name that shard with --lease-namespace."
         f" Otherwise ask an operator to {_ADD_IT}."

@@ -32,11 +32,11 @@ def run_interruptibly(
     may_write: bool,
     signalled: Callable[[int, bool], None] | None = None,
 ) -> Exit:
-    """Do the work of a command in a namespace (None: in all), and return its exit code.
+    """Run the work of a command, and return its exit code. SIGINT, SIGTERM and SIGHUP cancel the work.
 
-    SIGINT, SIGTERM and SIGHUP cancel the work. Raises `InputError`.
-
-    signalled: gets the number of each such signal, and whether it only repeats the one before.
+    namespace: the namespace to work in, or None for all.
+    signalled: is called with the number of each such signal, and whether it only repeats the one before.
+    Raises: `InputError` for bad input or a failed request.
     """
 
     async def connected(transport: Transport) -> None:
@@ -91,7 +91,7 @@ def _cancelled_by_signals(
 
 
 def say(line: str, *, err: bool = False) -> None:
-    """Print a line of progress. err: whether it goes to standard error."""
+    """Print a line of progress to standard output, or to standard error if `err` is set."""
     # A closed pipe or terminal must not interrupt the reopening of Pods.
     with contextlib.suppress(OSError):
         click.echo(printable(line), err=err)

@@ -1,4 +1,9 @@
-"""Plans on the live objects of a cluster, with the plugins and the configuration of this machine."""
+"""Plans on the live objects of a cluster, with the plugins and the configuration of this machine.
+
+The cluster's scheduler may have other plugins, and so may block a Run that the plan would place. We therefore
+also read its *last word* on each Pending Run, which is what it reported in the Run's message or in an Event.
+A last word can overrule the plan's decision.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +44,10 @@ class LastWords:
     def completed(
         self, answer: AnswerDocument, run: Run, options: AnswerOptions, trial: bool
     ) -> AnswerDocument:
-        """Return a plan's answer together with the last word on its Run. trial: see `with_last_word`."""
+        """Add the scheduler's last word on a Run to a plan's answer, and return the result.
+
+        trial: whether the user tries other plugins or a what-if. See `with_last_word`.
+        """
         reported = self.reported.get(run.uid)
         others = sum(one.run.runtime == run.runtime for one in self.left_out)
         if others and answer["outcome"] == "Waiting" and not (reported and reported.word.overrules):
@@ -48,21 +56,30 @@ class LastWords:
         return with_last_word(answer, reported, options, trial=trial) if reported else answer
 
     def differing(self, placed: Container[str | None]) -> list[ReportedRun]:
-        """Return the Runs whose last word overrules a plan or contradicts it. placed: the UIDs it places."""
+        """Return the Runs whose last word overrules a plan or contradicts it.
+
+        placed: the UIDs of the Runs that the plan places.
+        """
         return [one for uid, one in self.reported.items() if one.word.overrules or uid in placed]
 
     def events_note(self, run: Run | None = None) -> list[str]:
-        """Return a note if unread Events may be all that explains this Run (None: any Run), else none."""
+        """Return a note if the Events could not be read and the Run has no waiting message either.
+
+        Without `run`, check all Pending Runs. The list is empty if no note is needed.
+        """
         if self.unread_events and (run.uid in self.silent if run else self.silent):
             return [f"only Events would show an error of the scheduler's: {self.unread_events}"]
         return []
 
 
 class LivePlanner:
-    """Imports no plugin before the first plan: plugins may change the working directory and more."""
+    """Makes plans on live objects with the local plugins.
+
+    It imports no plugin before the first plan, because plugins may change the working directory and more.
+    """
 
     def __init__(self, config: str | None, files: Sequence[PluginFile]) -> None:
-        """config: the path of the configuration. Raises `InputError` if it cannot be used."""
+        """Load the configuration from the path `config`. Raise `InputError` if it cannot be used."""
         self.configuration = configuration_from(config)
         self.registry = PluginRegistry(files=files)
         self.calls = with_time_limit(self.registry.current)
@@ -72,7 +89,11 @@ class LivePlanner:
     def planned(
         self, access: ClusterAccess, world: PlanInput, namespace: str | None, *asked: Run
     ) -> tuple[Planner, LastWords]:
-        """Return a planner that has decided with new instances of the plugins. Raises `InputError`."""
+        """Plan with new instances of the plugins, and return the planner and the scheduler's last words.
+
+        asked: the Runs that stay in the plan even if their last word overrules it.
+        Raises: `InputError` if the plugins cannot be built or the cluster cannot be read.
+        """
         configuration, registry, kept = self.configuration, self.registry, None if self.is_trial else asked
         profiles = self.calls.call(lambda: build_profiles(configuration, registry))
         world, words = live_input(access, world, profiles, configuration, registry, kept)
@@ -93,7 +114,8 @@ def live_input(
     """Return `world` with what the profiles watch, and the last words from the Runs' messages and Events.
 
     A Run whose last word overrules the plan is left out, because it would take capacity that is free in fact.
-    kept: the Runs that stay all the same, or None for all.
+
+    kept: the Runs that must not be left out, or None to keep all.
     """
     world = access.with_watched(world, profiles)
     pending = [seen for seen in world.runs if seen.phase is Phase.PENDING]
@@ -115,7 +137,10 @@ def _imported(configuration: Configuration, registry: PluginRegistry) -> list[Lo
 
 
 def _events(access: ClusterAccess, namespaces: set[str]) -> tuple[list[RunEvent], str]:
-    """Return the scheduler's Events, or none and why they cannot be read. A plan works without them."""
+    """Read the scheduler's Events, and return them with an error message, which is empty on success.
+
+    A failure is not raised, because a plan works without Events.
+    """
     try:
         return access.read_events(min(namespaces) if len(namespaces) == 1 else None), ""
     except InputError as error:

@@ -95,12 +95,12 @@ def main(
     end: ProcessEnd | None = None,
     environment: Mapping[str, str] | None = None,
 ) -> int:
-    """Run the command with `arguments` (those of the process when None). Returns its exit code.
+    """Run the command with `arguments`, by default those of the process, and return its exit code.
 
     end: lets a command control how the process exits; None if the process keeps running.
     environment: the one that the user gave, if the caller has changed `os.environ` since.
     """
-    # Kept here, because plugins may replace the streams in `sys`.
+    # Remember the streams, because plugins may replace those in `sys`.
     out, errors = streams = _prepared_streams()
     environment = dict(os.environ if environment is None else environment)
     try:
@@ -111,7 +111,7 @@ def main(
         return Exit.INTERRUPTED
     except OSError as error:
         return Exit.PIPE_CLOSED if lost_its_reader(error, streams) else _report(error, errors)
-    except Exception as error:  # noqa: BLE001 - the one place where a defect becomes a line
+    except Exception as error:  # noqa: BLE001 - every defect is reported here as one line
         return _report(error, errors)
     finally:
         _flush(streams)
@@ -119,6 +119,7 @@ def main(
 
 
 def _invoke(arguments: list[str], end: ProcessEnd | None, environment: Mapping[str, str]) -> int:
+    """Print completions if a shell or kubectl asks for them, or else run the command."""
     if Path(sys.argv[0]).stem == _KUBECTL_COMPLETION:
         complete_for_kubectl(app, arguments)
         return Exit.DONE
@@ -140,7 +141,7 @@ def _scheduler_program() -> click.Command:
 
 
 def _invoked_as() -> str:
-    """The command as the user typed it, for help and errors."""
+    """Return the name by which the user called the command, for use in help and errors."""
     return {_KUBECTL_PLUGIN: _BY_KUBECTL, _SCHEDULER: _SCHEDULER}.get(Path(sys.argv[0]).stem, PROGRAM)
 
 
@@ -167,6 +168,7 @@ def _prepare_environment() -> None:
 
 
 def _report(error: Exception, errors: TextIO) -> int:
+    """Print an error as one line, after its traceback when debugging, and return the exit code."""
     # If standard error has no reader, the exit code has to be enough.
     with contextlib.suppress(OSError):
         if os.environ.get(DEBUG):
@@ -176,6 +178,7 @@ def _report(error: Exception, errors: TextIO) -> int:
 
 
 def _line(error: Exception) -> str:
+    """Describe an error in one line for the user."""
     match error:
         case click.UsageError():
             path = error.ctx.command_path if error.ctx else _invoked_as()
@@ -221,12 +224,13 @@ def _with_unmet_requirements(line: str) -> str:
 
 
 def _lowered(message: str) -> str:
+    """Turn a message into one line that begins in lower case and has no final full stop."""
     line = " ".join(message.split()).removesuffix(".")
     return line[:1].lower() + line[1:]
 
 
 def _flush(streams: Sequence[TextIO]) -> None:
-    """Flush the streams, and discard what has no reader: else Python's own flush at the end would fail."""
+    """Flush the streams. Discard output that has no reader, or Python's own flush at exit would fail."""
     nowhere = os.open(os.devnull, os.O_WRONLY)
     for stream in streams:
         try:

@@ -25,11 +25,11 @@ class Kind(click.ParamType[str]):
         self._spellings = {resource + ending for resource in resources for ending in endings}
 
     def is_spelled(self, word: str) -> bool:
-        """Return whether kubectl takes a word for this kind."""
+        """Return whether kubectl accepts a word as a name of this kind."""
         return word.lower() in self._spellings
 
     def without_kind(self, text: str) -> str:
-        """Return the text without its `KIND/`. Raises `click.BadParameter` if that is another kind."""
+        """Remove a leading `KIND/` from the text. Raise `click.BadParameter` if that is another kind."""
         word, slash, name = text.partition("/")
         kind = _kind_of(word) if slash else None
         if kind is None:

@@ -7,14 +7,14 @@ import re
 from kruntimes_core.explanation.answer_format import ActionDocument, AnswerDocument
 from kruntimes_core.explanation.queue_format import QueueDocument, ShareDocument
 
-# How the releases 0.3.0 to 0.5.0 advise more Pods.
+# These patterns match the advice to add Pods that the releases 0.3.0 to 0.5.0 give.
 _SCALE_TO_SIZE = re.compile(r"(kruntimes scale .+) --replicas ([0-9]+)( -n \S+)")
 _ADD_PODS = re.compile(r"\b[Aa]dd ([0-9]+) Pods?, ")
 _DOUBLE_PODS = "double the number of pods"
 
 
 def without_size(action: ActionDocument) -> ActionDocument:
-    """Return the action with `scale --add` in place of `scale --replicas`.
+    """Return the action with `scale --add` instead of `scale --replicas`.
 
     Up to release 0.5.0, a scheduler computes a size from the Pods that it sees. Under a quota, that size can
     be below `spec.replicas`. If the text does not say how many Pods to add, the command is left out.

@@ -60,17 +60,17 @@ TABLE_OR_DOCUMENT = ("table", "json")
 
 
 def examples(*commands: str) -> str:
-    """The `epilog` of a command's help, which click does not wrap."""
+    """Format example commands as the `epilog` of a command's help, so that click does not wrap them."""
     return "\n  ".join(("\b\nExamples:", *commands))
 
 
 def with_default(about: str, default: object) -> str:
-    """The help of an option, ending in its default if it has one."""
+    """Append an option's default to its help text, if it has a default."""
     return about if default is None else f"{about} Default: {default}."
 
 
 def output_option(forms: Sequence[str], explained: str) -> Callable[[Command], Command]:
-    """`-o` with these forms, as the argument `form` of a command. The first form is the default."""
+    """Create `-o`, which a command gets as its argument `form`. The first of the forms is the default."""
     return click.option(
         "-o",
         "--output",
@@ -86,7 +86,7 @@ MOST = 1_000_000
 
 
 class Count(click.IntRange):
-    """A whole number of things, at most `MOST` unless `most` says otherwise (None: no limit)."""
+    """A whole number from `least` to `most`. If `most` is None, there is no upper limit."""
 
     # Click would say "x is not a valid integer range".
     name = "integer"
@@ -96,12 +96,12 @@ class Count(click.IntRange):
 
 
 class FiniteRange(click.FloatRange):
-    """A number in a range. Click lets `nan` into every range, and `inf` into each without an upper end."""
+    """A finite number in a range. Click alone accepts `nan`, and `inf` if there is no upper limit."""
 
     name = "number"
 
     def convert(self, value: float, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        """The number; or a usage error."""
+        """Parse a number, and raise a usage error unless it is finite and within the range."""
         number = super().convert(value, param, ctx)
         if not isfinite(number):
             self.fail(f"{value} is not a finite number", param, ctx)
@@ -111,12 +111,12 @@ class FiniteRange(click.FloatRange):
 def number_option(
     *names: str, kind: click.ParamType[Any], about: str, default: float | None = None, unit: str = "N"
 ) -> Callable[[Command], Command]:
-    """An option with a number, whose default is shown if there is one. about: its help."""
+    """Create a numeric option. Its help is `about`, followed by the default if there is one."""
     return click.option(*names, type=kind, metavar=unit, default=default, help=with_default(about, default))
 
 
 class NameType(click.ParamType[str]):
-    """A DNS label of at most `longest` letters. problem: the usage error for an invalid name."""
+    """A DNS label of at most `longest` characters. `problem` completes the error for an invalid name."""
 
     name = "name"
 
@@ -125,7 +125,7 @@ class NameType(click.ParamType[str]):
         self._problem = problem
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """The name; or a usage error."""
+        """Return the name if it is valid, or raise a usage error."""
         if len(value) > self._longest or not is_dns_label(value):
             self.fail(f"{value!r} is not a valid {self._problem}", param, ctx)
         return value
@@ -159,7 +159,7 @@ class RuntimeName(click.ParamType[str]):
 
 
 def timeout_option(about: str) -> Callable[[Command], Command]:
-    """Return `--timeout`, which a command gets as its argument `timeout_seconds`. about: its help."""
+    """Create `--timeout` with the help `about`. A command gets it as its argument `timeout_seconds`."""
 
     def in_seconds(ctx: click.Context, param: click.Parameter, given: str) -> float:
         seconds = parse_duration(given)
@@ -178,13 +178,13 @@ def timeout_option(about: str) -> Callable[[Command], Command]:
 
 
 class ClusterOptions(NamedTuple):
-    """Which cluster a command reads, and where its scheduler is. None: the default."""
+    """The options that select a cluster and its scheduler. None stands for an option's default."""
 
     kubeconfig: str | None = None
     context: str | None = None
     lease_namespace: str | None = None
     debug_address: str | None = None
-    """`HOST:PORT`."""
+    """The address of the scheduler's debug pages, as `HOST:PORT`."""
 
     @property
     def flags(self) -> list[str]:
@@ -193,7 +193,7 @@ class ClusterOptions(NamedTuple):
 
 
 def kubeconfig_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """`--kubeconfig` and `--context`, as the argument `cluster: ClusterOptions` of a command."""
+    """Add `--kubeconfig` and `--context` to a command, which gets them as `cluster: ClusterOptions`."""
 
     @click.option(
         "--kubeconfig",
@@ -212,7 +212,7 @@ def kubeconfig_options(command: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def cluster_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Like `kubeconfig_options`, and with the options that lead to the scheduler's debug pages."""
+    """Add the options of `kubeconfig_options`, and those that locate the scheduler's debug pages."""
     lease_namespace = click.option(
         "--lease-namespace",
         type=NAMESPACE,
@@ -229,7 +229,7 @@ def cluster_options(command: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _host_and_port(ctx: click.Context, param: click.Parameter, text: str | None) -> str | None:
-    """Also takes `:PORT`, and the URL that `kruntimes dev` prints."""
+    """Parse an address into `HOST:PORT`. Also accept `:PORT`, and the URL that `kruntimes dev` prints."""
     if text is None:
         return None
     match = re.fullmatch(r"(?:http://)?(\[[0-9a-fA-F:]+\]|[\w.-]*):([0-9]{1,5})/?", text, re.ASCII)
@@ -243,14 +243,14 @@ DurationRange = tuple[float, float]
 
 
 class DurationType(click.ParamType[DurationRange]):
-    """`2s`, `500ms`, or a range: `1s-5s`."""
+    """A duration such as `2s` or `500ms`, or a range of durations such as `1s-5s`."""
 
     name = "duration"
 
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> DurationRange:
-        """The range; or a usage error."""
+        """Parse the value into its shortest and longest duration, or raise a usage error."""
         if isinstance(value, tuple):
             return value
         first, dash, last = str(value).partition("-")
@@ -267,14 +267,14 @@ _LONGEST_RESOURCE = 63 - len("capacity.")
 
 
 class CapacityType(click.ParamType[Mapping[str, str]]):
-    """`runs=4,cpu=8`: resources and Kubernetes quantities."""
+    """A list of resources with Kubernetes quantities, such as `runs=4,cpu=8`."""
 
     name = "capacity"
 
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> Mapping[str, str]:
-        """The quantities by resource; or a usage error."""
+        """Parse the value into a quantity for each resource, or raise a usage error."""
         # Imported late: help needs no quantities.
         from kruntimes_core.model.quantity import capacity_amount
 

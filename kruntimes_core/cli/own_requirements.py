@@ -33,6 +33,7 @@ def unmet_requirements() -> str | None:
 
 
 def _declared(distribution: str) -> list[str]:
+    """Return the requirements in a distribution's metadata, or an empty list if it cannot be read."""
     try:
         return requires(distribution) or []
     except (ImportError, OSError, ValueError):  # the command runs from a checkout, or the metadata is broken

@@ -209,9 +209,10 @@ def _answers(
     words: LastWords | None,
     trial: bool,
 ) -> list[AnswerDocument]:
-    """The answers for the named Runs. The plan was made with the what-if, so they do not apply it again.
+    """Explain each named Run. The plan already includes the what-if, so it is not applied again.
 
-    words: None for a plan on files. trial: see `with_last_word`.
+    words: the scheduler's last words, or None for a plan on files.
+    trial: whether the user tries other plugins, another time or a what-if. See `with_last_word`.
     """
     from kruntimes_core.explanation import BasisSource, WhatIf
 
@@ -238,7 +239,7 @@ def _differences(words: LastWords, decisions: Sequence[DecisionDocument], trial:
 def _show_answers(
     planner: Planner, answers: Sequence[AnswerDocument], form: str, asked: QuestionOptions
 ) -> None:
-    """Print the answers for the named Runs. In a document they take the place of the decisions."""
+    """Print the answers for the named Runs. In JSON and YAML they replace the decisions."""
     from kruntimes_core.cli import plan_output
     from kruntimes_core.cli.answer_output import answer_lines
 
@@ -276,9 +277,13 @@ def _planned(
     what_if: WhatIf,
     named: _Named,
 ) -> tuple[Reading, Planner, AttendedCalls | UnlimitedCalls, LastWords | None]:
-    """What was read, the planner that has planned it, how its plugins are called, and a cluster's last words.
+    """Read the input, build the plugins, apply the what-if, and make the plan.
 
-    When the input is judged later than its newest heartbeat, that is the first note.
+    Notes about the input are printed along the way. If the input is judged at a time after its newest
+    heartbeat, that note comes first.
+
+    Returns: the input, the planner with its decisions, the object that calls the plugins, and the scheduler's
+    last words, which are None for a plan on files.
     """
     from kruntimes_core.cli import plan_output
     from kruntimes_core.engine.engine import Settings
@@ -331,7 +336,7 @@ def _planned(
 
 
 def _given_time(text: str | None) -> datetime | None:
-    """The time of `--now`, if there is one. Raises: `InputError` when it is not an RFC 3339 time."""
+    """Parse the value of `--now`, if there is one. Raise `InputError` if it is not an RFC 3339 time."""
     if text is None:
         return None
     moment = parse_time(text)
@@ -376,7 +381,7 @@ def _read_all(reader: Reader, filenames: Sequence[str], recursive: bool) -> Iter
 
 
 def _check_not_foreign(reading: Reading) -> None:
-    """Raises: `InputError` if the input has no relevant object, since success would be misleading."""
+    """Raise `InputError` if the input has only irrelevant objects, since success would be misleading."""
     from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND
 
     world = reading.world
@@ -387,7 +392,7 @@ def _check_not_foreign(reading: Reading) -> None:
 
 
 def _check_namespace(asked: str | None, found: frozenset[str]) -> None:
-    """Raises: `InputError` for a namespace that is not in the input, while others are."""
+    """Raise `InputError` if the input has namespaces, but not the one that was asked for."""
     if asked is None or asked in found or not found:
         return
     listed = first_names(sorted(found), _SHOWN_NAMESPACES)
@@ -402,9 +407,10 @@ def _pending(world: PlanInput, namespace: str | None) -> int:
 
 
 def _observed_time(world: PlanInput, pending: int, limit: int) -> datetime | None:
-    """When the input was taken. Raises: `InputError` when it does not say so and a Run is Pending.
+    """Return the time at which the input was dumped.
 
     limit: the age up to which a heartbeat is fresh, in ticks.
+    Raises: `InputError` if the input has no time although a Run is Pending.
     """
     moment = world.time.at(limit)
     if pending and moment is None:

@@ -56,9 +56,10 @@ def show(
 ) -> None:
     """Write a plan to standard output.
 
-    explained: the decisions with their candidates, made one by one as they are written; or None.
-    namespace: the only one of which Runs are shown. all_namespaces: show the namespace of every Run.
-    all_pods: explain each Pod in a line of its own.
+    explained: the decisions with their candidates, computed as they are written, or None to explain nothing.
+    namespace: the only namespace whose Runs are shown, or None.
+    all_namespaces: whether to show the namespace of every Run.
+    all_pods: whether to explain each Pod in a line of its own.
     """
     document: PlanDocument = {**head, "decisions": explained or decisions}
     if form == "json":
@@ -83,7 +84,7 @@ def _standings(head: PlanHead) -> StandingsDocument:
 
 
 def _name(decision: DecisionDocument, namespace: str | None) -> str:
-    """A Run as arguments of kubectl, for `xargs -L 1 kubectl get`."""
+    """Format a Run as arguments of kubectl, for use with `xargs -L 1 kubectl get`."""
     name = f"{_RESOURCE}/{decision['run']}"
     return printable(name if namespace is not None else f"{name} -n {decision['namespace']}")
 
@@ -91,7 +92,7 @@ def _name(decision: DecisionDocument, namespace: str | None) -> str:
 def _table(
     decisions: Sequence[DecisionDocument], screen: Screen, *, wide: bool, namespaces: bool
 ) -> Iterator[str]:
-    """One line for each Run; nothing where there is none. Several namespaces are always named."""
+    """Yield a table of the Runs, if there are any. It always shows namespaces if there are several."""
     if not decisions:
         return
     several = namespaces or len({decision["namespace"] for decision in decisions}) > 1
@@ -112,7 +113,7 @@ def _cells(decision: DecisionDocument, *, namespace: bool, wide: bool) -> Iterat
 
 
 def _explanation(decisions: Iterable[ExplainedDecision], screen: Screen, *, all_pods: bool) -> Iterator[str]:
-    """A heading for each Run, and below it the Pods of its Runtime by name, with the result for each.
+    """Yield a heading for each Run, and below it the result for each Pod of its Runtime.
 
     Unless `all_pods` is set, Pods with the same result share the line of the first one.
     """
@@ -141,7 +142,7 @@ def _heading(decision: DecisionDocument) -> str:
 
 
 def absent(world: PlanInput, namespace: str | None) -> Iterator[str]:
-    """A line where the input has no Runs, or no Pods for them: most often a part of the dump is missing."""
+    """Yield a note if the input has no Runs or no Pods, which usually means that the dump is incomplete."""
     runs = any(namespace in (None, seen.run.namespace) for seen in world.runs)
     pods = any(namespace in (None, seen.pod.namespace) for seen in world.pods)
     where = f"the namespace {namespace} of the input" if namespace else "the input"
@@ -151,7 +152,7 @@ def absent(world: PlanInput, namespace: str | None) -> Iterator[str]:
 
 
 def skipped(kinds: Counter[str]) -> Iterator[str]:
-    """One line for the objects of kinds that do not matter, if there are any."""
+    """Yield a note that counts the skipped objects by kind, if there are any."""
     if kinds:
         most_first = sorted(kinds.items(), key=lambda kind: (-kind[1], kind[0]))
         listed = ", ".join(f"{count} {kind}" for kind, count in most_first)
@@ -159,7 +160,10 @@ def skipped(kinds: Counter[str]) -> Iterator[str]:
 
 
 def outlived(time: DumpTime, limit: int) -> Iterator[str]:
-    """One line when the input is judged later than its newest heartbeat. limit: in ticks."""
+    """Yield a note if the input is judged at a time after its newest heartbeat.
+
+    limit: the age up to which a heartbeat is fresh, in ticks.
+    """
     newest = time.outlived_by(limit)
     if newest is not None and time.heartbeat is not None:
         yield (
@@ -170,7 +174,7 @@ def outlived(time: DumpTime, limit: int) -> Iterator[str]:
 
 
 def stale(found: PodStates | None) -> Iterator[str]:
-    """One line if Pods are unavailable because their heartbeats are stale at the time of the plan."""
+    """Yield a note if Pods are unavailable because their heartbeats are stale at the time of the plan."""
     if found is not None and found.stale:
         have = "has" if found.stale == 1 else "have"
         pods = f"{found.stale} of {counted(found.ready, 'ready Runtime Pod')} {have} no heartbeat"
@@ -185,7 +189,7 @@ def _moment(at: datetime) -> str:
 
 
 def failed_unread(unreadable: Iterable[Unreadable], decisions: Iterable[DecisionDocument]) -> Iterator[str]:
-    """`FILE:LINE: Run ...` for each Run that failed because something in it could not be read."""
+    """Yield `FILE:LINE: Run ...` for each Run that failed because a part of it could not be read."""
     failed = {(made["namespace"], made["run"]) for made in decisions if made["outcome"] == "Failed"}
     for found in unreadable:
         run = found.observation.run
@@ -194,9 +198,9 @@ def failed_unread(unreadable: Iterable[Unreadable], decisions: Iterable[Decision
 
 
 def guessed_usage(unreadable: Iterable[Unreadable], namespace: str | None) -> Iterator[str]:
-    """A warning for each active Run whose requests could not be read in full.
+    """Yield a warning for each active Run whose requests could not be read in full.
 
-    It is not an error: the plan is what the scheduler would do all the same.
+    This is not an error, because the scheduler would make the same decisions as the plan.
     """
     for found in unreadable:
         seen = found.observation
@@ -207,7 +211,7 @@ def guessed_usage(unreadable: Iterable[Unreadable], namespace: str | None) -> It
 
 
 def broken_plugins(errors: Iterable[PluginError]) -> Iterator[str]:
-    """A line for each different way in which a plugin failed."""
+    """Yield a line for each plugin error, after its traceback if it has one."""
     for error in errors:
         if error.traceback:
             yield from error.traceback.splitlines()
@@ -216,7 +220,7 @@ def broken_plugins(errors: Iterable[PluginError]) -> Iterator[str]:
 
 
 def summary(decisions: Sequence[DecisionDocument], namespace: str | None) -> str:
-    """One line with the number of Runs and of each outcome, as in `2 Runs: 1 Scheduled, 1 Waiting`."""
+    """Count the Runs and their outcomes in one line, as in `2 Runs: 1 Scheduled, 1 Waiting`."""
     if not decisions:
         return f"no pending Runs in the namespace {namespace}" if namespace else "no pending Runs"
     outcomes: Counter[str] = Counter(decision["outcome"] for decision in decisions)
@@ -226,7 +230,7 @@ def summary(decisions: Sequence[DecisionDocument], namespace: str | None) -> str
 
 
 def what_waits(decisions: Sequence[DecisionDocument], states: PodStates | None) -> Iterator[str]:
-    """A table of the waiting Runs by Runtime and reason, and the Pods by state; nothing where no Run waits.
+    """Yield a table of the waiting Runs by Runtime and reason, and the Pods' states, if any Run waits.
 
     Stale heartbeats come first, then what can never be placed, then the most Runs. Runtimes whose Pods have
     all ended are listed last, where they do not scroll away.
@@ -257,7 +261,7 @@ def what_waits(decisions: Sequence[DecisionDocument], states: PodStates | None) 
 
 
 def _by_state(states: PodStates) -> str:
-    """As in `5 Runtime Pods: 4 Available, 1 HeartbeatStale`."""
+    """Count the Pods by state, as in `5 Runtime Pods: 4 Available, 1 HeartbeatStale`."""
     named = {state.value if state is not None else _AVAILABLE: n for state, n in states.counts.items()}
     named |= {_AVAILABLE: states.counts[None] - states.drained, _DRAINED: states.drained}
     order = [_AVAILABLE, _DRAINED, *(state.value for state in reversed(Unavailability))]

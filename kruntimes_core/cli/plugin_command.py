@@ -21,7 +21,7 @@ class PluginCommand(KubectlStyleCommand):
     """A command that calls plugins: what they print or warn does not get into its output."""
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Run the command."""
+        """Capture the output of plugins, install the hook for `breakpoint()`, and run the command."""
         ctx.meta[OWN_OUTPUT], ctx.meta[OWN_ERRORS] = sys.stdout, sys.stderr
         output = ctx.meta[_PLUGIN_OUTPUT] = PluginOutput(notes_to(sys.stderr))
         undo = output.install()
@@ -39,6 +39,7 @@ class PluginCommand(KubectlStyleCommand):
 
 
 def _breakpoint_hook(terminal: Terminal) -> Callable[..., None]:
+    """Create a hook for `breakpoint()` that lends the terminal to the debugger."""
     breakpoints = None
 
     def hook(*_: object, **__: object) -> None:
@@ -53,6 +54,6 @@ def _breakpoint_hook(terminal: Terminal) -> Callable[..., None]:
 
 
 def plugin_output() -> PluginOutput:
-    """The output of the plugins of the `PluginCommand` that is running."""
+    """Return the object that captures the output of plugins for the running `PluginCommand`."""
     output: PluginOutput = click.get_current_context().meta[_PLUGIN_OUTPUT]
     return output

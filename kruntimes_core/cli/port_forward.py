@@ -21,9 +21,12 @@ _LAST_WORDS_SECONDS = 1.0
 def port_forward(
     pod: LeaderPod, options: Sequence[str], environment: Mapping[str, str], local_port: int = 0
 ) -> Iterator[str]:
-    """Gives `HOST:PORT` on loopback, which leads to the Pod's debug port. Raises `SchedulerUnreachableError`.
+    """Forward a loopback port to the Pod's debug port, and yield the local `HOST:PORT`.
 
-    options, environment: of kubectl. local_port: 0 for any free port.
+    options: additional options for kubectl.
+    environment: the environment in which kubectl runs.
+    local_port: the port to listen on, or 0 for any free port.
+    Raises: `SchedulerUnreachableError` if kubectl cannot be started or does not begin to listen.
     """
     target = [f"--namespace={pod.namespace}", f"pod/{pod.name}", f"{local_port or ''}:{pod.debug_port}"]
     with ExitStack() as stack:
@@ -46,7 +49,7 @@ def port_forward(
             raise SchedulerUnreachableError(f"kubectl {why}: install it to reach the leader {pod}") from error
         output = _KubectlOutput(process)
         stack.callback(output.join, _LAST_WORDS_SECONDS)
-        stack.callback(running.close)  # first, so that the output ends
+        stack.callback(running.close)  # This runs before the join, so that the output ends.
         output.settled.wait(START_SECONDS)
         if not output.address:
             raise SchedulerUnreachableError(f"kubectl cannot forward to the leader {pod}: {output.problem}")
@@ -54,7 +57,10 @@ def port_forward(
 
 
 class _KubectlOutput(threading.Thread):
-    """Reads to the end: kubectl prints a line for each connection, and would block on a full pipe."""
+    """A thread that finds the local address, or the error, in kubectl's output.
+
+    It reads to the end, because kubectl prints a line for each connection and would block on a full pipe.
+    """
 
     def __init__(self, process: subprocess.Popen[str]) -> None:
         super().__init__(name="kubectl port-forward", daemon=True)

@@ -34,7 +34,7 @@ def on_cluster(command: str, cluster: ClusterOptions) -> str:
 
 
 def undo_of_drain(selection: list[str], namespace: str | None, cluster: ClusterOptions) -> str:
-    """Return the command that reopens the selected Pods. namespace: None for all."""
+    """Return the command that reopens the selected Pods in a namespace, or in all for None."""
     place = [f"--namespace={namespace}"] if namespace else []
     return shlex.join(["kruntimes", "drain", *selection, *place, *cluster.flags, "--undo"])
 
@@ -68,6 +68,7 @@ def _cluster_is_unknown(source: str, cluster: ClusterOptions) -> bool:
 
 
 def _options(words: list[str], cluster: ClusterOptions) -> list[str]:
+    """Return those of the cluster's options that a command accepts."""
     match words:
         case ["kruntimes", name, *_] if name in _ASK_THE_SCHEDULER:
             given = {"lease-namespace": cluster.lease_namespace, "debug-address": cluster.debug_address}

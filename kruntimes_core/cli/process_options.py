@@ -23,7 +23,7 @@ class GoDuration(click.ParamType[float]):
     name = "duration"
 
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        """The seconds, or a usage error."""
+        """Parse a duration into seconds, or raise a usage error."""
         if isinstance(value, float):
             return value
         seconds = parse_duration(value)
@@ -33,7 +33,7 @@ class GoDuration(click.ParamType[float]):
 
 
 def _namespace_names(ctx: click.Context, param: click.Parameter, values: tuple[str, ...]) -> tuple[str, ...]:
-    """Namespaces, given many times or with commas. An empty name is a mistake, not all namespaces."""
+    """Parse repeated or comma-separated namespaces. Refuse an empty name, which does not mean all."""
     names = [name.strip() for value in values for name in value.split(",")]
     if not all(names):
         raise click.BadParameter("a name is empty: leave the option out for all namespaces")
@@ -41,7 +41,7 @@ def _namespace_names(ctx: click.Context, param: click.Parameter, values: tuple[s
 
 
 def namespaces_option(about: str) -> Callable[[Command], Command]:
-    """Return `--namespaces`. about: the first sentence of its help."""
+    """Create `--namespaces`, with `about` as the first sentence of its help."""
     return click.option(
         "--namespaces",
         metavar="NAMES",
@@ -52,7 +52,7 @@ def namespaces_option(about: str) -> Callable[[Command], Command]:
 
 
 def verbosity_option(levels: str) -> Callable[[Command], Command]:
-    """Return `-v`. levels: says what each level logs."""
+    """Create `-v`, with the help `levels`, which says what each level logs."""
     return click.option(
         "-v", "--v", "verbosity", metavar="LEVEL", type=Count(0), default=0, help=f"{levels} Default: 0."
     )

@@ -16,7 +16,7 @@ T = TypeVar("T")
 
 
 def question_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """The options, as the argument `question: QuestionOptions` of a command."""
+    """Add the options of a question to a command, which gets them as `question: QuestionOptions`."""
 
     @click.option(
         "--pod", type=POD, metavar="POD", help="Explain this Pod: show every filter and every score for it."
@@ -66,10 +66,11 @@ def _added_pod(text: str) -> str:
 
 
 def find_run(text: str, namespace: str | None, look_up: Callable[[str | None, str], T]) -> T:
-    """Return what `look_up` finds for the namespace and name of a Run. Raises `click.UsageError`.
+    """Parse a reference to a Run, and return what `look_up` finds for its namespace and name.
 
     text: `NAME` or `NAMESPACE/NAME`, after an optional kind.
     namespace: the value of `-n`, used if the text has no namespace.
+    Raises: `click.UsageError` if the text is malformed or contradicts `-n`.
     """
 
     def split(reference: str) -> T:

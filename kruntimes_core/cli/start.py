@@ -1,8 +1,7 @@
-"""The first module of the command. It imports almost nothing, because importing `main` takes a tenth of a
-second.
+"""Prepares the process's signals and streams, and then imports and runs `main`.
 
-Without this module, Ctrl-C during that time, or after the end of `main`, would show a traceback. With it,
-Ctrl-C ends the process quietly at any time.
+Importing `main` takes a tenth of a second. Ctrl-C during that time, or after `main` has ended, would show a
+traceback. This module therefore imports almost nothing, and first makes Ctrl-C end the process quietly.
 """
 
 import gc
@@ -18,9 +17,9 @@ _YOUNG_OBJECTS = 50_000
 
 
 def start() -> int:
-    """Run the command with the arguments of the process. Returns the exit code."""
+    """Run the command with the arguments of the process, and return the exit code."""
     if sys.platform == "win32":
-        # Before anything else, because the next steps already need the signals and descriptors of Unix.
+        # This check comes first, because the next steps already need the signals and descriptors of Unix.
         sys.stderr.write("error: on Windows, kruntimes needs WSL: install and run it there\n")
         return _BAD_INPUT
     _end_quietly()
@@ -112,7 +111,7 @@ def _end_quietly() -> None:
 
 
 def _interrupt_by_exception() -> None:
-    """From here on SIGINT raises `KeyboardInterrupt`, so that the command can clean up."""
+    """Make SIGINT raise `KeyboardInterrupt` from now on, so that the command can clean up."""
     if signal.getsignal(signal.SIGINT) is _end:
         signal.signal(signal.SIGINT, signal.default_int_handler)
 

@@ -1,4 +1,4 @@
-"""`kruntimes trace`: the Runs of a cluster, or of saved lists, as a trace for `kruntimes simulate`."""
+"""`kruntimes trace` prints the Runs of a cluster, or of saved lists, as a trace for `kruntimes simulate`."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def trace(
     runs = _saved(filenames, namespace) if filenames else _live(cluster, namespace, all_namespaces)
     text = io.StringIO()
     notes = write_history(text, runs, None if filenames else datetime.now(UTC))
-    # As bytes: a trace is UTF-8 in any locale.
+    # Write bytes, because a trace is UTF-8 in any locale.
     write_output(text.getvalue().encode(), end=False)
     print_notes(notes)
     return Exit.DONE

@@ -72,7 +72,7 @@ def ui(
         access.get(_CHECKED_PAGE)
         url = f"http://{address}{link('/ui/run' if run else '/', namespace=namespace, run=run)}"
         click.echo(url)
-        # On a thread: Python waits for the end of a program that $BROWSER names.
+        # Use a thread, because Python waits for the end of a program that $BROWSER names.
         browser = threading.Thread(target=None if no_browser else _open, args=[url], daemon=True)
         browser.start()
         with suppress(KeyboardInterrupt):
@@ -102,6 +102,7 @@ def _follow_leader(access: ClusterAccess, port: int) -> None:
 
 
 def _forward(access: ClusterAccess, port: int) -> str:
+    """Forward the port to the current leader, and return a line that says whether that works."""
     try:
         if access.find_leader() != access.leader:
             access.disconnect()

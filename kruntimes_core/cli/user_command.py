@@ -21,7 +21,7 @@ _POLL_SECONDS = 0.05
 
 
 class UserCommand:
-    """A program and its arguments. A `UserChange`."""
+    """A `UserChange` that runs a program with its arguments."""
 
     def __init__(
         self, words: Sequence[str], environment: Mapping[str, str], say: Callable[[str], None]
@@ -34,14 +34,14 @@ class UserCommand:
         self._unsent: list[int] = []
 
     async def run(self) -> str:
-        """Run the program to its end. Returns how it failed, or an empty string."""
-        # Not its arguments, which may contain secrets.
+        """Run the program to its end. Return how it failed, or an empty string if it succeeded."""
+        # Do not print the arguments, which may contain secrets.
         self._say(f"the Pods are empty: running {shlex.quote(self._words[0])}")
         try:
             self._child = self._start(self._words)
         except OSError as error:
             return f"could not be started ({error.strerror})"
-        # After the program, so that no signal reaches the bystander without reaching the program.
+        # The bystander starts second, so that no signal reaches it without reaching the program.
         self._bystander.start()
         try:
             while (code := self._child.poll()) is None:
@@ -96,7 +96,7 @@ class _Bystander:
             self._process = subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL)  # noqa: S607
 
     def end(self) -> int:
-        """End the process by closing its input. Returns minus the number of a signal that it got, or 0."""
+        """End the process by closing its input. Return minus the number of a signal that it got, or 0."""
         process = self._process
         self._process = None
         if process is None:

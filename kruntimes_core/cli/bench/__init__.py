@@ -1,1 +1,1 @@
-"""`kruntimes bench` measures: any scheduler on an API server, or the engine alone."""
+"""`kruntimes bench` measures either any scheduler on an API server, or the engine alone."""

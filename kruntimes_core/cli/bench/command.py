@@ -1,4 +1,4 @@
-"""`kruntimes bench`: its options. The implementation is imported only when the command runs."""
+"""The options of `kruntimes bench`. The implementation is imported only when the command runs."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from kruntimes_core.cli.options import (
 )
 
 ONLY_IN: Mapping[str, tuple[str, ...]] = {"runs": ("drain", "burst"), "rate": ("open",), "seconds": ("open",)}
-"""Options that mean something in some modes only."""
+"""The options that apply only to some modes, each with those modes."""
 _COUNT = Count(0)
 _AT_LEAST_ONE = Count(1)
 _SECONDS = FiniteRange(min=0, min_open=True)
@@ -33,7 +33,7 @@ class StayType(DurationType):
     """How long a Run stays on its Pod: a duration, or 0 for ever."""
 
     def convert(self, value: object, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        """The range, None for ever; or a usage error."""
+        """Parse a range of durations, or raise a usage error. Return None for 0, which means for ever."""
         return None if value in ("0", "0s") else super().convert(value, param, ctx)
 
 
@@ -166,7 +166,7 @@ def _refuse_options(ctx: click.Context) -> None:
 
 
 def _check(options: Mapping[str, Any]) -> None:
-    """Raises `click.UsageError` for options that do not go together."""
+    """Raise `click.UsageError` if the options do not go together."""
     for name, modes in ONLY_IN.items():
         if options[name] is not None and options["mode"] not in modes:
             raise click.UsageError(f"--{name} has no effect with --mode {options['mode']}: leave it out")

@@ -1,4 +1,4 @@
-"""`kruntimes bench engine`: what a decision costs without an API server, and each plugin's share.
+"""`kruntimes bench engine` measures the cost of a decision without an API server, and each plugin's share.
 
 The implementation is imported only when the command runs.
 """
@@ -46,7 +46,7 @@ _DEFAULT = Shape()
 
 
 def _size(dimension: str, about: str, least: int = 1) -> Callable[..., Any]:
-    """The option for one dimension of the cluster."""
+    """Create the option that sets one dimension of the generated cluster."""
     default = getattr(_DEFAULT, dimension)
     return number_option(f"--{dimension}", kind=Count(least), default=default, about=about)
 

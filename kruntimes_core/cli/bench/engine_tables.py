@@ -1,4 +1,4 @@
-"""Measures an engine, and shows it as tables: the figures, what the hooks cost, and how both grow."""
+"""Measures the engine, and prints tables of the figures, the cost of the hooks, and how both grow."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from kruntimes_core.output.screen import Screen, follow, print_lines, print_note
 from kruntimes_core.output.table import table
 
 _A_SECOND = 1_000_000
-# In microseconds. A rate per second means little for anything shorter.
+# A rate per second means little for anything that takes fewer microseconds than this.
 _SHORTEST = 0.5
 FIGURES = ("WORKLOAD", "FIGURE", "MEDIAN", "LOWEST", "HIGHEST", "UNIT", "PER SECOND")
 HOOKS = ("WORKLOAD", "PLUGIN", "HOOK", "CALLS", "MICROSECONDS", "NANOSECONDS PER CALL")
@@ -49,9 +49,10 @@ def measure_and_show(
     growth: bool,
     form: str,
 ) -> Exit:
-    """Measure and show. workloads: their names; none for all.
+    """Measure the engine, and print the results as tables or as JSON.
 
-    Raises: `InputError` for a bad configuration, or a broken plugin.
+    workloads: the names of the workloads to measure. If it is empty, all are measured.
+    Raises: `InputError` for a bad configuration or a broken plugin.
     """
     configuration = configuration_from(config)
     registry = PluginRegistry(files=plugin_files)
@@ -79,7 +80,7 @@ def measure_and_show(
 
 
 def tables(bench: EngineBench, screen: Screen) -> Iterator[str]:
-    """The lines of the whole report."""
+    """Yield the lines of the report: the cluster's size, the figures, the hooks and the growth."""
     yield ", ".join(f"{name} {size:,}" for name, size in asdict(bench.shape).items())
     yield ""
     yield from table(FIGURES, [row for one in bench.measured for row in _figures(one)], screen)
@@ -96,7 +97,7 @@ def tables(bench: EngineBench, screen: Screen) -> Iterator[str]:
 
 
 def notes(bench: EngineBench) -> Iterator[str]:
-    """Notes that help to interpret the figures."""
+    """Yield a note for each workload that is meant to place its Runs, but left some of them waiting."""
     for one in bench.measured:
         if one["name"] in _PLACING and one["placed"] < one["units"]:
             others = "other waits" if one["units"] - one["placed"] == 1 else "others wait"
@@ -112,6 +113,7 @@ def _figures(measured: Document) -> Iterator[tuple[object, ...]]:
 
 
 def _a_second(figure: Document) -> str | None:
+    """Format a time as a rate per second. Return None if the figure is not a time, or is too short."""
     if figure["unit"] != MICROSECONDS or figure["median"] < _SHORTEST:
         return None
     return f"{_A_SECOND / figure['median']:,.0f}"
@@ -125,6 +127,7 @@ def _hooks(measured: Document) -> Iterator[tuple[object, ...]]:
 
 
 def _disturbed(measured: Document) -> Iterator[str]:
+    """Yield a warning if other processes took enough CPU time to distort the cost of the hooks."""
     share = measured["waited"] or 0.0
     if share >= _WAITED:
         meanwhile = f"other processes had the CPU for {share:.0%} of the measured time"

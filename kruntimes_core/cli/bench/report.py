@@ -1,4 +1,4 @@
-"""Measures a scheduler as the options of `kruntimes bench` say; the results as tables and as a picture."""
+"""Measures a scheduler for `kruntimes bench`, and reports the results as tables, JSON or HTML charts."""
 
 from __future__ import annotations
 
@@ -37,7 +37,10 @@ NO_REAL_SERVER = "this is the embedded server of kruntimes dev: its figures say 
 
 
 def measure_and_show(options: Mapping[str, Any], window: float, form: str, html: str | None) -> Exit:
-    """Measure as the options of the command say. Raises `InputError` for what keeps it from measuring."""
+    """Measure a scheduler, report the results, and return the exit code.
+
+    Raises: `InputError` if the measurement cannot be made.
+    """
     if html is not None:
         check_page(Path(html))
     with tempfile.TemporaryDirectory(prefix="kruntimes-bench-") as folder:
@@ -59,7 +62,7 @@ def measure_and_show(options: Mapping[str, Any], window: float, form: str, html:
 
 
 def settings_of(options: Mapping[str, Any]) -> BenchSettings:
-    """What is asked for; an option that was not given has the default of the load."""
+    """Build the settings from the command's options. An option that was not given gets its default."""
     external = options["no_scheduler"] or options["pid"] is not None
     asked = {**options, "mode": Mode(options["mode"]), "external": external}
     return _made_of(BenchSettings, {**asked, "load": _made_of(BenchLoad, asked)})
@@ -88,7 +91,7 @@ async def _measured(settings: BenchSettings, folder: Path) -> Results:
 
 
 def _milliseconds(seconds: float) -> str:
-    """A short time as people read it."""
+    """Format a time in milliseconds, or in seconds if it is at least one second."""
     return f"{seconds * 1_000:.1f} ms" if seconds < 1 else f"{seconds:.2f} s"
 
 
@@ -114,7 +117,7 @@ ROWS: Mapping[str, tuple[str, Callable[[float], str]]] = {
 
 
 def report(results: Results, window_seconds: float, screen: Screen) -> Iterator[str]:
-    """The lines of the whole report."""
+    """Yield the lines of the report: the load, the figures, the time windows and the verdict."""
     yield described(results.load)
     if not results.real:
         yield NO_REAL_SERVER
@@ -127,7 +130,7 @@ def report(results: Results, window_seconds: float, screen: Screen) -> Iterator[
 
 
 def described(load: BenchLoad) -> str:
-    """The load in a line."""
+    """Describe the load in one line."""
     come = (
         f"{load.rate:g} {plural(load.rate, 'Run')} a second for {load.seconds:g} s"
         if load.mode is Mode.OPEN
@@ -145,7 +148,7 @@ def described(load: BenchLoad) -> str:
 
 
 def figures(results: Results) -> list[tuple[str, str, str, str]]:
-    """The rows of what was measured: its name, the median over the rounds, the lowest, the highest."""
+    """Return a row for each measured figure, with its median, lowest and highest value over the rounds."""
     rows = []
     for key, spread in results.summary().items():
         name, shown = ROWS[key]
@@ -169,7 +172,7 @@ def _windows(results: Results, window_seconds: float) -> Iterator[tuple[object, 
 
 
 def verdict(results: Results) -> list[str]:
-    """One line for each problem, or a line saying that there is none."""
+    """Return lines that count the placed Runs and report each problem, or say that there was none."""
     expected, placed = (sum(getattr(one, name) for one in results.rounds) for name in ("expected", "placed"))
     lines = [f"placed: {placed} of {counted(expected, 'Run')}"]
     for invariant in Invariant:
@@ -185,7 +188,7 @@ def verdict(results: Results) -> list[str]:
     return lines
 
 
-# The picture: a self-contained HTML file, with light and dark modes
+# The HTML report, which is one self-contained file with light and dark modes
 
 WIDTH = 720
 HEIGHT = 220
@@ -198,17 +201,17 @@ _NICE = (1, 2, 2.5, 5, 10)
 _MOST_PIECES, _SHORTEST_SECONDS = 60, 0.1
 """The most intervals that a chart shows, and the shortest interval."""
 Points = Sequence[tuple[float, float]]
-"""Seconds, and the value from there on."""
+"""Pairs of a time in seconds and the value that applies from that time on."""
 
 
 def check_page(path: Path) -> None:
-    """Raises `InputError` if the file cannot be written, as far as that is known before."""
+    """Raise `InputError` if it is clear before the measurement that the HTML file cannot be written."""
     if path.is_dir() or not os.access(path.parent, os.W_OK):
         raise InputError(f"--html {path}: cannot be written: name a file in a folder that exists")
 
 
 def write_page(path: Path, results: Results) -> None:
-    """Write the picture. Raises `InputError` if the file cannot be written."""
+    """Write the HTML report. Raise `InputError` if the file cannot be written."""
     try:
         path.write_text(page(results), encoding="utf-8")
     except OSError as error:
@@ -216,7 +219,7 @@ def write_page(path: Path, results: Results) -> None:
 
 
 def page(results: Results) -> str:
-    """The whole file."""
+    """Render the results as a self-contained HTML page."""
     # Imported late: Jinja2 takes as long to import as the rest of the bench.
     from kruntimes_core.server.web.rendering import render
 
@@ -236,7 +239,7 @@ def page(results: Results) -> str:
 
 
 def _charts(one: RoundResult) -> Iterator[dict[str, Any]]:
-    """The rate and the latency over time."""
+    """Yield the two charts of a round, which show its rate and its latency over time."""
     pieces = one.windows(max(one.seconds / _MOST_PIECES, _SHORTEST_SECONDS))
     rates = [(piece.start, piece.rate) for piece in pieces if piece.rate is not None]
     ceiling = one.figures["ceilingPerSecond"]
@@ -255,10 +258,11 @@ def _charts(one: RoundResult) -> Iterator[dict[str, Any]]:
 def _chart(
     seconds: float, series: Mapping[str, Points], shown: Callable[[float], str], level: float | None = None
 ) -> dict[str, Any]:
-    """Lines over time, as the template draws them.
+    """Compute the coordinates from which the template draws a chart of lines over time.
 
-    series: points by their class in the style sheet. shown: writes a value at the axis. level: a value
-    that is drawn across.
+    series: the points of each line, by the line's class in the style sheet.
+    shown: formats a value for the vertical axis.
+    level: a value at which to draw a horizontal line.
     """
     values = [value for points in series.values() for _, value in points]
     highest = _ceiling(max([*values, level or 0.0]) or 1.0)
@@ -271,7 +275,7 @@ def _chart(
         return round(HEIGHT - _BOTTOM - value / highest * (HEIGHT - _TOP - _BOTTOM), 1)
 
     def steps(points: Points) -> str:
-        """A step line: each value is valid for its whole interval."""
+        """Build the SVG path of a step line, in which each value lasts for its whole interval."""
         path = [f"M{x(points[0][0])} {y(points[0][1])}"]
         path += [f"H{x(at)}V{y(value)}" for at, value in points[1:]]
         return f"{''.join(path)}H{x(seconds)}"
@@ -288,11 +292,12 @@ def _chart(
 
 
 def _ticks(highest: float) -> list[float]:
+    """Return evenly spaced round values for an axis that goes from 0 to `highest`."""
     step = _ceiling(highest / _TICKS)
     return [round(step * number, 9) for number in range(floor(highest / step + 1e-9) + 1)]
 
 
 def _ceiling(value: float) -> float:
-    """The next round number that is not smaller."""
+    """Round a value up to 1, 2, 2.5 or 5 times a power of ten."""
     power = 10.0 ** floor(log10(value))
     return next(nice for nice in _NICE if nice * power >= value * (1 - 1e-9)) * power

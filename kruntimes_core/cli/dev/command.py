@@ -1,4 +1,4 @@
-"""The options of `kruntimes dev`, a cluster of its own in one process."""
+"""The options of `kruntimes dev`, which runs a simulated cluster in one process."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class _RuntimeName(NameType):
         return super().convert(RUNTIME.without_kind(value), param, ctx)
 
 
-# Short enough for the names of its Pods.
+# The name must be short enough to be a part of the names of the Runtime's Pods.
 _RUNTIME = _RuntimeName(50, "name: use at most 50 of a-z, 0-9 and -, with no - at either end")
 
 

@@ -21,7 +21,10 @@ _Reading = tuple[PluginFile, ...] | str
 
 
 class PluginFileWatcher:
-    """Compares the texts of the files: editors save in too many ways for times or inodes to tell."""
+    """Polls the plugin files, and builds new profiles when one changes.
+
+    It compares the contents, because editors save in too many ways for times or inodes to be reliable.
+    """
 
     def __init__(
         self,
@@ -30,9 +33,10 @@ class PluginFileWatcher:
         build: Callable[[Configuration, PluginRegistry], Profiles],
         tell: Callable[[str, bool], None],
     ) -> None:
-        """Build the first profiles. build: see `ThreadPluginWorker.build`, whose errors this raises.
+        """Build the first profiles, and raise any error that `build` raises.
 
-        tell: shows a line, and whether it is an error.
+        build: builds profiles, as `ThreadPluginWorker.build` does.
+        tell: shows a line to the user. Its second argument says whether the line is an error.
         """
         self._files = tuple(files)
         self._build = build
@@ -44,7 +48,7 @@ class PluginFileWatcher:
         """The configuration, the plugins that decide now, and the profiles built from both."""
 
     async def run(self, use: Callable[[Profiles], None]) -> None:
-        """Watch until cancelled. use: places Runs by these profiles from then on."""
+        """Poll the files until cancelled, and pass the new profiles to `use` after each reload."""
         while self._files:
             await asyncio.sleep(POLL_SECONDS)
             await self.poll(use)
@@ -71,7 +75,7 @@ class PluginFileWatcher:
         return self._configuration, registry, self._build(self._configuration, registry)
 
     async def _reload(self, files: tuple[PluginFile, ...], use: Callable[[Profiles], None]) -> str | None:
-        """Place Runs by these files from now on; or return why not."""
+        """Build profiles from the files and pass them to `use`. Return the error's message if that fails."""
         try:
             _, _, profiles = self.in_force = await _on_daemon_thread(lambda: self._built(files))
         except InputError as error:
@@ -84,7 +88,10 @@ class PluginFileWatcher:
 
 
 def _on_daemon_thread(action: Callable[[], T]) -> asyncio.Future[T]:
-    """Not `asyncio.to_thread`: Ctrl-C would wait for an import that hangs, or stands at a breakpoint."""
+    """Run an action on a daemon thread, and return a future for its result.
+
+    With `asyncio.to_thread`, Ctrl-C would wait for an import that hangs or has stopped at a breakpoint.
+    """
     outcome: Future[T] = Future()
     outcome.set_running_or_notify_cancel()
 

@@ -1,4 +1,8 @@
-"""How `kruntimes dev` shows a cluster: a picture on a terminal that is redrawn, or a line now and then."""
+"""Shows the state of the cluster while `kruntimes dev` runs.
+
+The command passes an overview of the cluster to a `Display` at regular intervals. On a terminal,
+`LivePicture` redraws the Pods and the latest decisions. Otherwise `Lines` prints a line from time to time.
+"""
 
 from __future__ import annotations
 
@@ -38,11 +42,11 @@ _BARS = {True: ("█", "░"), False: ("#", ".")}
 _SHORTEST_BAR = 4
 _LONGEST_BAR = 16
 _DECISIONS = 8
-# Lines of the picture beside Pods and decisions: headings, empty lines, and the line of the cursor.
+# Besides Pods and decisions, the picture needs this many lines for headings, spacing and the cursor.
 _OTHER_LINES = 8
 _FEWEST_LINES = 3
 _GAP = 3
-# Not just POD, because a name such as node-0 could be taken for that of a Node.
+# The heading is not just POD, because a name such as node-0 could be taken for that of a Node.
 _POD_HEADING = "RUNTIME POD"
 # From the first width on, decisions appear beside the Pods, which then get the second width.
 _WIDE = 110
@@ -50,14 +54,14 @@ _PODS_BESIDE = 64
 
 
 class Display:
-    """Shows overviews while it is entered."""
+    """A context manager that shows overviews of the cluster."""
 
     seconds: float
     """The interval between overviews."""
     redraws: bool
-    """Whether an overview takes the place of the one before, and the last one stays."""
+    """Whether an overview replaces the previous one, and the last one stays on the screen."""
     notices: TextIO
-    """Where log lines go meanwhile."""
+    """The stream for log lines while the display is open."""
 
     def __enter__(self) -> Self:
         return self
@@ -66,7 +70,7 @@ class Display:
         """End the display."""
 
     def show(self, overview: Overview) -> None:
-        """Show an overview. Raises: `BrokenPipeError` when the output has lost its reader."""
+        """Show an overview. Raise `BrokenPipeError` if the output has lost its reader."""
         raise NotImplementedError
 
     def erase(self) -> None:
@@ -78,9 +82,9 @@ class Display:
 
 
 class Lines(Display):
-    """A line now and then, if something happened."""
+    """A display that prints a line from time to time, if something has happened."""
 
-    # Short, because only `show` notices that the reader went away.
+    # The interval is short, because only `show` notices that the reader went away.
     seconds = 1.0
     redraws = False
 
@@ -91,7 +95,7 @@ class Lines(Display):
         self._silent_for = _SILENT_LOOKS
 
     def show(self, overview: Overview) -> None:
-        """See `Display`."""
+        """Print the counts of Runs if they have changed, unless a line was printed recently."""
         self._silent_for += 1
         phases = ", ".join(f"{number} {phase}" for phase, number in overview.phases)
         line = f"{phases}; {overview.placements} placed so far" if phases else ""
@@ -111,7 +115,7 @@ class Notices(io.StringIO):
         self.lines: deque[str] = deque(maxlen=_KEPT_NOTICES)
 
     def write(self, text: str) -> int:
-        """Take lines."""
+        """Store the lines of a text, and drop the oldest lines if there are too many."""
         self.lines.extend(text.splitlines())
         return len(text)
 
@@ -137,7 +141,7 @@ class LivePicture(Display):
             self._live.stop()
 
     def show(self, overview: Overview) -> None:
-        """See `Display`. An overview that is on the screen already is not drawn again."""
+        """Draw an overview, unless it is on the screen already."""
         # rich takes a terminal that is gone for a file, and silently draws nothing.
         if has_no_reader(self._out):
             raise BrokenPipeError
@@ -149,19 +153,19 @@ class LivePicture(Display):
             self._live.update(Picture(overview, notices, self._zone, self._announced), refresh=True)
 
     def erase(self) -> None:
-        """See `Display`."""
+        """Remove the picture from the terminal until the next `show`."""
         self._shown = None
         self._live.update("")
         self._live.stop()
 
     def announce(self, line: str, failed: bool) -> None:
-        """See `Display`. The line stays until the next one; notices of the former version go."""
+        """Show the result of a reload until the next one, and clear the earlier log lines."""
         self._announced = Text(printable(line), "red" if failed else "green")
         self._notices.lines.clear()
 
 
 def can_be_redrawn(out: TextIO) -> bool:
-    """Whether this is a terminal on which a picture can be redrawn in place."""
+    """Return whether the stream is a terminal on which a picture can be redrawn."""
     return out.isatty() and os.environ.get("TERM", "") not in ("", "dumb", "unknown")
 
 
@@ -175,9 +179,11 @@ class Picture:
         zone: tzinfo | None = None,
         announced: Text | None = None,
     ) -> None:
-        """notices: the latest log lines. zone: of the times; None for that of the process.
+        """Store what the picture shows.
 
-        announced: a line that is wrapped and never cut.
+        notices: the latest log lines.
+        zone: the time zone in which times are shown, or None for that of the process.
+        announced: the result of the last reload, which is wrapped and never truncated.
         """
         self._announced = announced
         self._overview = overview
@@ -233,7 +239,7 @@ def _pods(pods: Sequence[RuntimePod], width: int, height: int, *, unicode: bool)
     """Return a table of at most `height` lines, one for each Pod, with as many resources as fit."""
     shown = pods if len(pods) <= height else pods[: max(height - 1, 1)]
     names = list(map(_name, shown))
-    # `runs` first: every Pod has it.
+    # `runs` comes first, because every Pod has it.
     resources = sorted(
         {resource for pod in pods for resource in pod.capacity}, key=lambda one: (one != "runs", one)
     )
@@ -271,10 +277,11 @@ def _cells(pod: RuntimePod, resources: Sequence[str], bar: int, *, unicode: bool
 
 
 def _bar(pod: RuntimePod, resource: str, width: int, *, unicode: bool) -> Text:
+    """Draw a bar that shows how much of a Pod's resource is in use, followed by the numbers."""
     full, empty = _BARS[unicode]
     used = pod.usage.get(resource, 0)
     capacity = pod.capacity[resource]
-    # Rounded up: a Pod in use never looks idle.
+    # Round up, so that a Pod in use never looks idle.
     filled = min(-(-used * width // capacity), width) if used else 0
     colour = "red" if used > capacity else "yellow" if used == capacity else "green"
     bar = Text(full * int(filled), colour).append(empty * (width - int(filled)), "bright_black")
@@ -282,6 +289,7 @@ def _bar(pod: RuntimePod, resource: str, width: int, *, unicode: bool) -> Text:
 
 
 def _figure(pod: RuntimePod, resource: str) -> str:
+    """Format the usage and the capacity of a resource, as in `3/4`."""
     capacity = pod.capacity[resource]
     shown = capacity if isinstance(capacity, int) else f"{float(capacity):g}"
     return f"{pod.usage.get(resource, 0)}/{shown}"
@@ -290,7 +298,7 @@ def _figure(pod: RuntimePod, resource: str) -> str:
 def _decisions(
     decisions: Sequence[PastDecision], zone: tzinfo | None, width: int, height: int, *, unicode: bool
 ) -> Iterator[Text]:
-    """The latest, newest last; empty lines keep the height, so that nothing jumps."""
+    """Yield the latest decisions, newest last. Empty lines fill the height, so that nothing jumps."""
     latest = decisions[-height:]
     longest = max((len(one.run) for one in latest), default=0)
     yield Text("LATEST DECISIONS", "bold")

@@ -1,4 +1,8 @@
-"""One call of `kruntimes dev`: it runs a cluster until a signal or the end of its Runs, and sums up."""
+"""Runs the cluster of `kruntimes dev` until a signal arrives or its Runs end, and prints a summary.
+
+`serve` builds the plugins, starts the cluster and its debug pages, and writes a kubeconfig. One event loop
+then runs the cluster, submits the Runs, polls the plugin files and updates the display.
+"""
 
 from __future__ import annotations
 
@@ -77,12 +81,12 @@ _FAILURES = 0.0
 _DEMO_FAILURES = 0.05
 _DEMO_PLUGINS = ("Backfill", "FairShare")
 _DESCRIPTORS = 256
-"""Both ends of the connections are in this process."""
+"""The file descriptors that the command needs. Both ends of its connections are in this process."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DevOptions:
-    """The options of one call. None, or no Runtimes: what suits the workload."""
+    """The command's options. One that is None or empty gets a default that suits the workload."""
 
     demo: bool
     runs: int | None
@@ -108,7 +112,7 @@ class DevOptions:
 
 
 def serve(options: DevOptions) -> Exit:
-    """Run the cluster, and sum up. Raises: `InputError` for whatever keeps it from starting."""
+    """Run the cluster, print a summary, and return the exit code. Raise `InputError` if it cannot start."""
     require_descriptors(_DESCRIPTORS)
     configuration = _configuration(options)
     # Resolve this before loading plugins, which may change the working directory and the environment.
@@ -151,7 +155,8 @@ async def _serve(
         ) as debug,
     ):
         path = _kubeconfig_path(options, environment, cluster)
-        # Before the file exists, so that it is always removed. SIGHUP says that the terminal is gone.
+        # Handle signals before the kubeconfig exists, so that it is always removed.
+        # SIGHUP says that the terminal is gone.
         stop_on_signals(lambda _: cluster.stop(), signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
         dump_log = Log(display.notices, clock)  # `log` shows only warnings, and would hide the file's path
         DumpFiles(
@@ -182,7 +187,7 @@ async def _serve(
 
 @asynccontextmanager
 async def _debug_address(endpoints: Endpoints, options: DevOptions) -> AsyncIterator[str]:
-    """Serve the debug pages; gives `HOST:PORT`. Raises `InputError` for a port that cannot be used."""
+    """Serve the debug pages, and yield their `HOST:PORT`. Raise `InputError` if the port is unusable."""
     address = ListenAddress("127.0.0.1", options.debug_port or 0, "--debug-port")
     await endpoints.open(None, None, address)
     try:
@@ -198,7 +203,7 @@ async def _show_until_done(
     display: Display,
     live_page: str,
 ) -> None:
-    """Let the cluster work and show it. Where the display loses its reader, the cluster stops, too."""
+    """Run the cluster and update the display. Stop the cluster if the display loses its reader."""
     running = asyncio.create_task(work, name="cluster")
     terminal = own_terminal()
 
@@ -228,7 +233,10 @@ async def _show_until_done(
 
 
 def _configuration(options: DevOptions) -> Configuration:
-    """That of the file. The demo without one also enables the plugins that its scenes show, if installed."""
+    """Load the configuration.
+
+    A demo without a configuration file enables the plugins that its scenes show, if they are installed.
+    """
     if options.config is not None or not options.demo:
         return configuration_from(options.config)
     installed = PluginRegistry().names
@@ -251,12 +259,12 @@ def _settings(options: DevOptions) -> DevSettings:
 
 
 def _arrivals(options: DevOptions, settings: DevSettings) -> Iterable[Submission]:
-    """The demo, a number of Runs, or nothing."""
+    """Return the Runs to submit, which are the demo's Runs, plain Runs for `--runs`, or none."""
     if options.demo:
         whole = {resource: int(capacity_amount(text) or 0) for resource, text in settings.capacity.items()}
         arrivals = demo(options.seed, settings.runtimes, settings.pods, whole)
         if options.runs is None:
-            # Only in the endless demo, because this Run would keep the other one from ending.
+            # Only the endless demo gets this Run, which would keep a finite demo from ending.
             return chain([too_large(settings.runtimes[0], whole)], arrivals)
     elif options.runs is not None:
         arrivals = plain_runs(settings.runtimes)
@@ -286,7 +294,10 @@ def _kubeconfig_path(options: DevOptions, environment: Mapping[str, str], cluste
 def _introduction(
     cluster: DevCluster, path: Path, live_page: str | None, profiles: Profiles
 ) -> Iterator[str]:
-    """Say how to reach the cluster. live_page: its URL, or None if the picture shows it."""
+    """Yield lines that say how to reach the cluster, and which plugins are active.
+
+    live_page: the URL of the live page, or None if the picture shows it.
+    """
     yield f"serving the Kubernetes API on {cluster.server.url}, until Ctrl-C"
     yield f"  export KUBECONFIG={quote(str(path))}"
     if live_page is not None:
@@ -317,13 +328,13 @@ def _demo_guide(options: DevOptions, settings: DevSettings, path: Path) -> Itera
 
 
 def _program() -> str:
-    """Return what starts this installation in another terminal, where no environment is activated."""
+    """Return the command that starts this installation in a terminal with no activated environment."""
     script = shutil.which("kruntimes", path=os.path.dirname(sys.executable))
     return quote(script) if script else f"{quote(sys.executable)} -m kruntimes_core.cli"
 
 
 def summary_line(counts: PhaseCounts) -> str:
-    """What became of the Runs, in one line."""
+    """Summarize the outcomes of the Runs in one line."""
     parts = [f"{counts.ended[phase]} {phase}" for phase in _ENDS if counts.ended[phase]]
     if counts.unfinished:
         parts.append(f"{counts.unfinished} not ended")
@@ -332,7 +343,7 @@ def summary_line(counts: PhaseCounts) -> str:
 
 
 def stall_line(cluster: DevCluster, settings: DevSettings) -> str:
-    """Why `--exit-when-done` ended though Runs wait."""
+    """Explain in one line why `--exit-when-done` gave up although Runs still wait."""
     waiting = counted(cluster.counts.unfinished, "Run")
     line = f"error: no Run has moved for {settings.stall_seconds:g} s, and {waiting} cannot be placed"
     engine = cluster.scheduler.engine
@@ -344,7 +355,7 @@ def stall_line(cluster: DevCluster, settings: DevSettings) -> str:
 
 
 def _summary_document(cluster: DevCluster, profiles: Profiles) -> dict[str, Any]:
-    """What became of the Runs, for programs; times in seconds."""
+    """Build the JSON summary of the Runs' outcomes. Its times are in seconds."""
     counts = cluster.counts
     plugins = {plugin.name: plugin for profile in profiles.all for plugin in profile.plugins}
     return {
@@ -365,7 +376,7 @@ def _summary_document(cluster: DevCluster, profiles: Profiles) -> dict[str, Any]
 
 
 def _placing_seconds(counts: PhaseCounts) -> float | None:
-    """From the first placement to the last end; None before there is one of each."""
+    """Return the time from the first placement to the last end of a Run, or None if either is missing."""
     if counts.first_placed is None or counts.last_ended is None:
         return None
     return round(max(counts.last_ended - counts.first_placed, 0) / SECOND, 3)

@@ -1,4 +1,7 @@
-"""`kruntimes plugins check` calls a plugin and watches it. The only command that imports the testing kit."""
+"""`kruntimes plugins check` calls a plugin and observes whether it keeps the contract of the hooks.
+
+It is the only command that imports the testing kit.
+"""
 
 from __future__ import annotations
 
@@ -86,6 +89,10 @@ def check(
 def _reports(
     registry: PluginRegistry, names: Sequence[str], configuration: Configuration
 ) -> Iterator[ConformanceReport]:
+    """Check each plugin with each of its configured sets of arguments, and yield the reports.
+
+    If one of several plugins needs arguments and has none, it is skipped with a note.
+    """
     from kruntimes_core.framework.configuration import ConfigurationError
     from kruntimes_core.testing.conformance import check_conformance
 
@@ -120,7 +127,7 @@ def _permission_note(report: ConformanceReport, registry: PluginRegistry, config
 
 
 def _report_of_ignored(ignored: IgnoredPlugin) -> ConformanceReport:
-    """The report of an entry point in the wrong group. Like the scheduler, this does not import it."""
+    """Build the report for an entry point in the wrong group. Like the scheduler, do not import it."""
     from kruntimes_core.testing.conformance import Check, ConformanceReport
 
     report = ConformanceReport(ignored.name, ignored.owner)
@@ -129,7 +136,7 @@ def _report_of_ignored(ignored: IgnoredPlugin) -> ConformanceReport:
 
 
 def _arguments(name: str, configuration: Configuration) -> list[dict[str, Any]]:
-    """The different arguments that the profiles give a plugin; empty ones if no profile lists it."""
+    """Return the distinct sets of arguments that the profiles give a plugin, or else one empty set."""
     sets = [configuration.plugins, *(profile.plugins for profile in configuration.profiles)]
     given = [entry.arguments or {} for plugins in sets for entry in plugins.enabled if entry.name == name]
     return [one for place, one in enumerate(given) if one not in given[:place]] or [{}]

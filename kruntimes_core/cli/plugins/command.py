@@ -78,7 +78,10 @@ def list_plugins(config: str | None, plugin_files: tuple[PluginFile, ...], form:
 
 
 def _why_not(configuration: Configuration, registry: PluginRegistry, attempts: BuildAttempts) -> str | None:
-    """Why the scheduler would not start; None where it would. attempts: see `build_profiles`."""
+    """Try to build the profiles, and return why the scheduler would not start, or None if it would.
+
+    attempts: records the attempts to build plugins. See `build_profiles`.
+    """
     from kruntimes_core.framework.configuration import SUPPLIED, build_profiles, to_install
     from kruntimes_core.framework.plugin_registry import HangingPluginError
 
@@ -108,7 +111,7 @@ def _show(states: Sequence[PluginState], form: str) -> None:
 
 
 def _table(states: Sequence[PluginState], screen: Screen, *, wide: bool) -> Iterator[str]:
-    """The lines of the table. It shows the profile where there are several, and in the wide form."""
+    """Format the plugins as a table. It shows profiles if there are several, or if `wide` is set."""
     first = 0 if wide or len({state.profile for state in states}) > 1 else 1
     rows = [_row(state)[first:] for state in states]
     return table(_HEADINGS[first:], rows, screen, colours={"STATE": _STATES})

@@ -99,7 +99,7 @@ def _document(loaded: LoadedPlugin) -> dict[str, Any]:
 
 
 def _watches(loaded: LoadedPlugin) -> list[dict[str, Any]] | None:
-    """None if only the constructor knows them."""
+    """Describe the plugin's watches. Return None if they are unknown until its constructor has run."""
     watches = loaded.declaration.watches
     if not watches and any("watched" in hook.names for hook in loaded.hooks.values()):
         return None
@@ -107,14 +107,17 @@ def _watches(loaded: LoadedPlugin) -> list[dict[str, Any]] | None:
 
 
 def _summary(loaded: LoadedPlugin) -> str | None:
-    """The first paragraph of the module's docstring if that is about this plugin, else of its own."""
+    """Return the first paragraph of the docstring that describes a plugin.
+
+    That is the module's docstring if it begins with the plugin's name, or if the plugin has none of its own.
+    """
     of_module = inspect.getdoc(inspect.getmodule(loaded.value) or loaded.value) or ""
     text = of_module if of_module.startswith(loaded.name) else inspect.getdoc(loaded.value) or of_module
     return " ".join(text.partition("\n\n")[0].removeprefix(f"{loaded.name}:").split()) or None
 
 
 def _called(hook: str, names: tuple[str, ...], stateful: bool) -> str:
-    """When the scheduler calls a hook, by the rules of docs/reference/plugin-api.md."""
+    """Say when the scheduler calls a hook, by the rules of docs/reference/plugin-api.md."""
     if hook in _NEVER_REUSED:
         return _NEVER_REUSED[hook]
     each_pod = "" if hook == "prefilter" else ", for each Pod"
@@ -150,6 +153,7 @@ def _lines(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:
 
 
 def _facts(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:
+    """Yield the aligned `Label: value` lines that come before the tables."""
     flags = {"stateful": document["stateful"], "normalize_keeps_best": document["normalizeKeepsBest"]}
     declares = [*filter(flags.get, flags), *(f"provides {name}" for name in document["provides"])]
     facts = {

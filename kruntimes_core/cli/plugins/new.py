@@ -88,7 +88,7 @@ def new(name: str, hook: str) -> Exit:
 
 
 def _values(given: str, hook: str) -> dict[str, str]:
-    """Return the names and versions for the templates. Raises `InputError` for an unusable name."""
+    """Return the names and versions for the templates. Raise `InputError` for an unusable name."""
     from kruntimes_core.framework.plugin_registry import PluginRegistry, host_api_range, lowest_host_api
 
     if not _NAME.fullmatch(given):
@@ -151,7 +151,7 @@ def _rendered(templates: tuple[str, ...], values: Mapping[str, str]) -> str:
 
 
 def _write(folder: Path, files: Mapping[str, str]) -> None:
-    """Write all files into a new folder, or none. Raises `InputError`."""
+    """Write the files into a new folder. If that fails, leave nothing behind and raise `InputError`."""
     try:
         folder.mkdir()
         with ExitStack() as undo:

@@ -1,4 +1,4 @@
-"""Which plugins `NAME | PATH` means: an installed one, that of a file, or those of a package's folder."""
+"""Resolves `NAME | PATH` to an installed plugin, the plugin in a file, or those in a package's folder."""
 
 from __future__ import annotations
 
@@ -12,9 +12,11 @@ from kruntimes_core.model.messages import InputError, did_you_mean
 
 
 def select_plugins(wanted: str | None, files: Sequence[PluginFile]) -> tuple[PluginRegistry, tuple[str, ...]]:
-    """Return a registry, and the names of the wanted plugins in it. Raises `InputError`.
+    """Return a registry, and the names of the selected plugins in it.
 
-    files: those of `--plugin`. Without `wanted`, their plugins are wanted, or all if there are no files.
+    wanted: a name or a path. None selects the plugins of `files`, or all plugins if there are no files.
+    files: the files that were given with `--plugin`.
+    Raises: `InputError` if the plugin cannot be found.
     """
     if wanted is not None and (wanted.endswith(".py") or ".py:" in wanted):
         registry = PluginRegistry((), [PluginFile.read(wanted), *files])
@@ -31,6 +33,6 @@ def select_plugins(wanted: str | None, files: Sequence[PluginFile]) -> tuple[Plu
         raise InputError(f"no plugin {wanted!r} is installed{did_you_mean(wanted, registry.names)}")
     tree = SourceTree(Path(wanted))
     registry = PluginRegistry([tree], files)
-    # First on the path: the folder must win, even if a copy of the package is installed.
+    # The folder goes first on the path, so that it wins even if a copy of the package is installed.
     sys.path.insert(0, os.path.abspath(tree.modules))
     return registry, registry.names

@@ -1,4 +1,4 @@
-"""The queue of a cluster: from the page `/queue` of its leader, or by a plan on live objects."""
+"""Gets the queue of a cluster from its leader's page `/queue`, or from a plan on the live objects."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _MANY_RUNS = 10_000
 
 @dataclass(frozen=True, slots=True)
 class ClusterQueue:
-    """Reads the queue of a namespace (None: of all), with its first `runs` Runs."""
+    """Reads the queue of a namespace, or of all for None, and lists its first `runs` Runs."""
 
     access: ClusterAccess
     planner: LivePlanner
@@ -33,7 +33,7 @@ class ClusterQueue:
     runs: int
 
     def by_scheduler(self) -> QueueDocument:
-        """The leader's queue; a plan's if the leader cannot be asked. Raises `InputError` if both fail."""
+        """Ask the leader for its queue, and fall back to a plan. Raise `InputError` if both fail."""
         try:
             document = self.access.get("/queue", {"namespace": self.namespace or "", "runs": str(self.runs)})
         except (SchedulerUnreachableError, PageError) as error:
@@ -44,7 +44,10 @@ class ClusterQueue:
         return cast("QueueDocument", document)
 
     def by_plan(self) -> QueueDocument:
-        """The queue by the scheduler's last words and the local plugins. Raises `InputError`."""
+        """Compute the queue from a plan with the local plugins, and from the scheduler's last words.
+
+        Raises: `InputError` if the plugins cannot be built or the cluster cannot be read.
+        """
         world = self.access.read(self.namespace).world
         planner, words = self.planner.planned(self.access, world, self.namespace)
         document = self.planner.calls.call(lambda: planner.queue(self.runs, reported_groups(words.left_out)))
@@ -59,6 +62,7 @@ class ClusterQueue:
         return document
 
     def _instead(self, problem: str, asking: Exception | None = None) -> QueueDocument:
+        """Compute the queue by a plan, and add a note that says why the scheduler did not give it."""
         try:
             document = self.by_plan()
         except InputError as error:
@@ -68,9 +72,10 @@ class ClusterQueue:
 
 
 def changes(read: Callable[[], QueueDocument]) -> Iterator[QueueDocument]:
-    """The queue now and after each change, while the output has a reader.
+    """Poll the queue, and yield it at once and after each change, while the output has a reader.
 
-    Only the first read raises `InputError`. A later failure is a note: the watch must outlast an outage.
+    Only the first read raises `InputError`. Later failures become notes, so that the watch outlasts an
+    outage.
     """
     document = read()
     problem = ""
@@ -90,6 +95,7 @@ def changes(read: Callable[[], QueueDocument]) -> Iterator[QueueDocument]:
 
 
 def _was_costly(document: QueueDocument) -> bool:
+    """Return whether the document took a plan, or made the scheduler visit many Runs."""
     looked_at = sum(document["states"].values()) if document["runs"] else 0
     return document["basis"]["source"] != "host" or looked_at > _MANY_RUNS
 

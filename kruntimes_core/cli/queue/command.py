@@ -1,4 +1,4 @@
-"""`kruntimes queue`: which Runs wait, by cause: from the leader, or by a plan on live objects."""
+"""`kruntimes queue` shows the waiting Runs by cause. It asks the leader, or plans on live objects."""
 
 from __future__ import annotations
 

@@ -27,14 +27,18 @@ _Row = dict[str, object]
 _KEPT_BESIDE = ("RUNTIME", "RUNS", "FITS", "REASON", "AGE", "ALL START IN")
 _COLOURS = {"FITS": {FITS[Tier.NOW]: "yellow", FITS[Tier.NEVER]: "red", FITS[Tier.ERROR]: "magenta"}}
 _LINES_IN_SIGHT = 20
-"""So many lines fit even a small terminal, with the notes and the prompt after them."""
+"""This many lines fit even a small terminal, with the notes and the prompt after them."""
 _WITHOUT_TIMER = {"waiting": "on change", "queued": "now", "backoff": "now"}
 
 
 def show_queue(
     document: QueueDocument, form: str, namespace: str | None, cluster: ClusterOptions, *, watching: bool
 ) -> None:
-    """Write a queue document. namespace: the only one in it, or None. watching: more documents follow."""
+    """Print a queue document in the given form, followed by its notes.
+
+    namespace: the only namespace in the document, or None if it may have several.
+    watching: whether more documents will follow.
+    """
     if form == "json":
         write_json(document)
     elif form == "yaml":
@@ -67,6 +71,7 @@ def _hints(rows: Sequence[RowDocument], cluster: ClusterOptions) -> Iterator[str
 
 
 def _by_reason(causes: Sequence[GroupDocument]) -> list[RowDocument]:
+    """Merge the causes into one row for each Runtime and reason."""
     return [
         row_document(row[0], [one["count"] for one in row], [one["lastExpectedStartSeconds"] for one in row])
         for row in by_reason(causes)
@@ -76,9 +81,11 @@ def _by_reason(causes: Sequence[GroupDocument]) -> list[RowDocument]:
 def queue_lines(
     document: QueueDocument, screen: Screen, namespace: str | None, *, wide: bool
 ) -> Iterator[str]:
-    """The summary and the table. wide: a row and the message for each cause, and then the Runs in order.
+    """Yield the summary and the table of a queue.
 
-    An outage is said again at the end if the first line may have scrolled away.
+    An outage is repeated at the end if the first line may have scrolled away.
+
+    wide: whether to show a row and a message for each cause, and then the Runs in order.
     """
     lines = list(_lines(completed_queue(document), screen, namespace, wide=wide))
     yield from lines
@@ -113,7 +120,7 @@ def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wi
 def _table(
     rows: Sequence[_Row], wanted: Mapping[str, bool], screen: Screen, keep: Sequence[str]
 ) -> Iterator[str]:
-    """wanted: for each optional column, whether to show it."""
+    """Format rows as a table. `wanted` says for each optional column whether to show it."""
     headings = [heading for heading in rows[0] if wanted.get(heading, True)]
     cells = [[row[heading] for heading in headings] for row in rows]
     return table(headings, cells, screen, colours=_COLOURS, keep=keep)
@@ -166,6 +173,7 @@ def _source(cause: GroupDocument) -> str:
 
 
 def _runs(document: QueueDocument, screen: Screen, namespace: str | None, now: datetime) -> Iterator[str]:
+    """Yield a table of the Runs in order. Each tenant's Runs of a Runtime are numbered separately."""
     runs = document["runs"]
     tenants = any(run["tenant"] is not None for run in runs)
     places: Counter[object] = Counter()

@@ -141,7 +141,7 @@ def simulate(
     document = result_of(simulator, other_pods=workloads.other_pods or bool(targets))
     document["workload"] = fingerprint(drawn)
     document["podsFor"] = findings
-    # The files first: the reader of the output may go away.
+    # Write the files first, because the reader of the output may go away.
     if runs_out is not None:
         write_runs(str(outputs["--runs-out"]), simulator.runs, drawn.start_time)
     if html is not None:

@@ -1,4 +1,4 @@
-"""`kruntimes compare`: two configurations on one workload, or two results of `simulate`."""
+"""`kruntimes compare` compares two configurations on one workload, or two results of `simulate`."""
 
 from __future__ import annotations
 
@@ -155,7 +155,7 @@ def _simulated(
     conditions: Sequence[Condition],
     plugin_files: Sequence[PluginFile],
 ) -> list[list[Simulation]]:
-    """For each configuration, its result with each seed."""
+    """Simulate each configuration with each seed, and return a list of results for each configuration."""
     from kruntimes_core.cli.simulate.running import SimulationRunner
     from kruntimes_core.lab.simulation.cluster_objects import lacking_resources
     from kruntimes_core.lab.simulation.conditions import check_rows
@@ -166,6 +166,7 @@ def _simulated(
     runners = [SimulationRunner(one, plugin_files) for one in configurations]
 
     def runs_done() -> Iterator[int]:
+        """Run the simulations and store their results. Yield the number of Runs done, to show progress."""
         done = 0
         for seed in seeds:
             workload = first if seed == seeds[0] else workloads.of(seed)

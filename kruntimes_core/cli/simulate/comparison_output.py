@@ -1,4 +1,4 @@
-"""A comparison as tables: all Runs, the rows that differ, and the checks."""
+"""Formats a comparison as tables of the overall figures, the rows that differ, and the checks."""
 
 from __future__ import annotations
 
@@ -31,12 +31,15 @@ _MEANINGS = {
     f"{UTILIZATION}[": "utilization: the share of the Pods' capacity that is in use, from 0 to 1.",
     SLOT_SHARE: f"{SLOT_SHARE}: the tenant's share of the slots while several tenants wait, from 0 to 1.",
 }
-"""What the figures mean whose names do not say so, by the start of the name that follows a row."""
+"""Explanations of the less obvious figures. A key is the start of a figure's name without its row."""
 _COLOURS = {"RESULT": {"Failed": "red", "Passed": "green"}}
 
 
 def comparison_lines(document: Comparison, screen: Screen, *, saved: bool) -> Iterator[str]:
-    """saved: the sides are results from files. Each row has the name by which `--fail-if` takes it."""
+    """Yield the lines of a comparison. Each figure has the name that `--fail-if` accepts for it.
+
+    saved: whether the two sides are results that were read from files.
+    """
     figures = document["figures"]
     yield printable(f"A: {document['a']['file']}")
     yield printable(f"B: {document['b']['file']}")
@@ -67,13 +70,13 @@ def comparison_lines(document: Comparison, screen: Screen, *, saved: bool) -> It
 
 
 def meanings(names: Iterable[str]) -> Iterator[str]:
-    """A line for each kind of figure among `names` that needs an explanation."""
+    """Explain each kind of figure among `names` whose meaning is not obvious, in one line each."""
     paths = [name if name.startswith(UTILIZATION) else _path(name) for name in names]
     return (line for start, line in _MEANINGS.items() if any(path.startswith(start) for path in paths))
 
 
 def _path(name: str) -> str:
-    """The name of a figure without its row."""
+    """Remove the row, such as `byTenant[a].`, from the start of a figure's name."""
     return name.rpartition("].")[2]
 
 
@@ -85,6 +88,7 @@ def _mean_waits(figure: ComparedFigure) -> Iterator[str]:
 
 
 def _method(seeds: Sequence[int], *, saved: bool) -> str:
+    """Say how many simulations the figures come from, and whether a difference may be chance."""
     if saved:
         return "One saved simulation on each side, so there is no interval."
     if not seeds:
@@ -98,6 +102,7 @@ def _method(seeds: Sequence[int], *, saved: bool) -> str:
 
 
 def _real_beside_a(waits: RealWaits) -> str:
+    """Compare the real waits in the cluster with the simulated waits of A, in one sentence."""
     real, simulated = (
         f"{seconds_text(one['mean'])} (p95 {seconds_text(one['p95'])})"
         for one in (waits["real"], waits["simulated"])
@@ -107,7 +112,10 @@ def _real_beside_a(waits: RealWaits) -> str:
 
 
 def _differing(figures: Mapping[str, ComparedFigure], breakdown: str) -> list[str]:
-    """The figures of rows that differ beyond chance. A single row would only repeat the total."""
+    """Return the names of a breakdown's figures that differ by more than chance.
+
+    Any difference in unplaced Runs counts. A breakdown with one row is skipped, because it repeats the total.
+    """
     names = [name for name in figures if name.startswith(f"{breakdown}[") and name.endswith(_OF_ROWS)]
     if sum(name.endswith(UNPLACED) for name in names) == 1:
         return []
@@ -124,6 +132,7 @@ def _includes_zero(interval: Sequence[float] | None) -> bool:
 
 
 def _rank(name: str, figure: ComparedFigure) -> tuple[bool, float]:
+    """Return a sort key that puts unplaced Runs first, and then the largest differences."""
     return not name.endswith(UNPLACED), -abs(figure["difference"] or 0)
 
 
@@ -159,7 +168,12 @@ def _row(name: str, figure: ComparedFigure) -> list[str | None]:
 
 
 def shown_figure(name: str, value: float | None, sign: str = "-") -> str | None:
-    """Four digits, or all those before the point. A time has its unit, and a long one is rounded."""
+    """Format a figure with four significant digits, or with all digits before the point.
+
+    A time gets its unit, and is rounded to two units if it is an hour or longer.
+
+    sign: "+" to show the sign of a positive value too.
+    """
     if value is None:
         return None
     unit = "s" if is_time(_path(name)) else ""

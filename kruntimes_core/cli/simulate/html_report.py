@@ -1,4 +1,4 @@
-"""The result of a simulation as one HTML file, with charts."""
+"""Writes the result of a simulation as one HTML file with charts."""
 
 from __future__ import annotations
 
@@ -22,8 +22,11 @@ _BINARY_UNITS = (("Ti", 2**40), ("Gi", 2**30), ("Mi", 2**20))
 def write_page(
     path: Path, document: Simulation, simulator: Simulator, workloads: Workloads, rules: Sequence[str | Path]
 ) -> None:
-    """rules: the files of the configuration and of plugins. Raises `InputError` if the write fails."""
-    # Without folders: a report is passed on, and should not depend on where it was made.
+    """Write the HTML report of a simulation. Raise `InputError` if the write fails.
+
+    rules: the configuration file and the plugin files, which the report mentions.
+    """
+    # Leave out the folders, because a report is passed on and should not depend on where it was made.
     described = f"{_names(workloads.files)} on {counted(len(workloads.cluster.pods), 'Pod')}"
     described += f", with {_names(rules) or 'the default configuration'}"
     described += f"; seed {workloads.seed}" if workloads.random else ""
@@ -41,7 +44,11 @@ def _names(files: Sequence[str | Path]) -> str:
 def page(
     document: Simulation, runs: Sequence[SimulatedRun], changes: Sequence[CapacityChange], described: str
 ) -> str:
-    """The whole file. document: that of these Runs. described: what was simulated, in a line."""
+    """Render the result of a simulation as a self-contained HTML page.
+
+    document: the result that was computed from `runs`.
+    described: one line that says what was simulated.
+    """
     buckets = series.buckets_of(runs)
     queue = series.queue_length(runs, buckets)
     lines = {"peak": queue.peak, "mean": queue.mean}
@@ -81,6 +88,7 @@ def _use_charts(
 def _over_time(
     buckets: series.Buckets, lines: dict[str, list[float]], unit: tuple[str, int] = ("", 1)
 ) -> dict[str, object]:
+    """Build the data of a chart of lines over time. `unit` has the symbol and the size of their unit."""
     sign, size = unit
     return {
         "times": [0, *buckets.ends],

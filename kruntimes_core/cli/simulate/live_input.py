@@ -54,7 +54,7 @@ from kruntimes_core.model.watch import PackedObject, Source, object_key, selects
 from kruntimes_core.output.screen import print_note, print_notes
 
 SCHEDULERS = "the scheduler's configuration"
-"""What messages and results call it, in the place of a file's name."""
+"""The words that messages and results use instead of the name of a configuration file."""
 _TRACE = "runs.csv"
 _OBJECTS = "objects.json"
 _CONFIGURATIONS = ("config.yaml", "new.yaml")
@@ -66,7 +66,7 @@ class LiveInput:
     """What was read from a cluster."""
 
     configuration: Configuration
-    """The scheduler's, or that of `--config`."""
+    """The scheduler's configuration, or that of `--config`."""
     workloads: Workloads
     saved: Sequence[str]
     """The files of the trace, of the objects and of the configurations; empty without `--save`."""
@@ -74,7 +74,10 @@ class LiveInput:
     def say_how_to_repeat(
         self, workload: WorkloadOptions, own: Mapping[str, Sequence[object]], plugins: Sequence[PluginFile]
     ) -> None:
-        """own: the values of the command's other options that have an effect on its result."""
+        """Print the command that repeats the simulation from the saved files, if any were saved.
+
+        own: the values of the command's other options that have an effect on its result.
+        """
         if not self.saved:
             return
         trace, objects, *configurations = self.saved
@@ -94,9 +97,11 @@ def read_live(
     plugin_files: Sequence[PluginFile],
     new: Configuration | None = None,
 ) -> LiveInput:
-    """Read a cluster, save the input if that is wanted, and print the notes about it. Raises `InputError`.
+    """Read a cluster, save the input if `--save` asks for that, and print the notes about it.
 
-    given: replaces the scheduler's configuration. new: the configuration to compare it with.
+    given: a configuration to use instead of the scheduler's.
+    new: a second configuration to compare with the first.
+    Raises: `InputError` if the input cannot be read, used or saved.
     """
     if live.save is not None:
         check_new_folder("--save", live.save)
@@ -134,7 +139,10 @@ def read_live(
 
 
 def _read_back(files: dict[str, bytes], workload: WorkloadOptions, where: str) -> Workloads:
-    """The workloads of the files. Notes and errors mention the cluster, because these copies do not stay."""
+    """Write the files to a temporary folder, and read the workloads from there.
+
+    Notes and errors mention the cluster instead of the paths, because the folder is deleted afterwards.
+    """
     with TemporaryDirectory(prefix="kruntimes-") as folder:
         trace, objects = (os.path.join(folder, name) for name in (_TRACE, _OBJECTS))
 
@@ -158,7 +166,11 @@ def _read_back(files: dict[str, bytes], workload: WorkloadOptions, where: str) -
 def _of_scheduler(
     access: ClusterAccess, registry: PluginRegistry, keep_off: Sequence[str]
 ) -> tuple[Configuration, dict[str, str]]:
-    """Its configuration, and its plugins' versions. keep_off: plugins to disable unless it uses them."""
+    """Fetch the scheduler's configuration and the versions of its active plugins.
+
+    keep_off: the plugins to disable wherever the scheduler does not enable them.
+    Raises: `InputError` if the scheduler cannot be asked, or its configuration is unusable on this machine.
+    """
     try:
         document, plugins = access.get("/configuration"), access.get("/plugins")
     except (SchedulerUnreachableError, PageError) as error:
@@ -173,7 +185,7 @@ def _of_scheduler(
         enabled = {one["name"] for one in section["plugins"]["enabled"]}
         section["plugins"]["disabled"] += [name for name in keep_off if name not in enabled]
     try:
-        # No source: the user has no file in which to look up a line.
+        # The source's name is empty, because the user has no file in which to look up a line.
         configuration = load_configuration(yaml.safe_dump(document, sort_keys=False), "")
     except InputError as error:
         raise _unusable(error) from error
@@ -195,7 +207,7 @@ def _unusable(error: InputError) -> InputError:
 def _built(
     configurations: Sequence[Configuration], registry: PluginRegistry, *, from_scheduler: bool
 ) -> list[Profiles]:
-    """The plugins of each configuration. Only a plugin that is built can tell what it watches."""
+    """Build the profiles of each configuration, because only a built plugin can tell what it watches."""
     built = []
     # A plugin may change the working directory, and the command has yet to use relative paths.
     with chdir(Path.cwd()), closing(with_time_limit(registry.current)) as calls:
@@ -210,6 +222,7 @@ def _built(
 
 
 def _other_versions(profiles: Profiles, theirs: dict[str, str]) -> Iterator[str]:
+    """Yield a warning for each local plugin whose version differs from the scheduler's."""
     ours = {plugin.name: plugin for profile in profiles.all for plugin in profile.plugins}
     for name, plugin in ours.items():
         # Only the version counts: the same file may have another path there.
@@ -229,7 +242,7 @@ def _runs(access: ClusterAccess, namespace: str | None, where: str) -> list[Reco
 
 
 def _pods(access: ClusterAccess, namespace: str | None, where: str) -> list[Object]:
-    """The Runtime Pods, with only their creation times and the fields that the scheduler reads."""
+    """List the Runtime Pods, and keep only their creation times and the fields that the scheduler reads."""
     (listed,) = access.list_objects([Source(PODS, namespace=namespace, selector=RUNTIME_LABEL)])
     if not isinstance(listed, ObjectsListed):
         raise InputError(f"cannot list the Pods of {where}: {_why_not(listed)}")
@@ -248,7 +261,10 @@ def _pods(access: ClusterAccess, namespace: str | None, where: str) -> list[Obje
 
 
 def _watched(access: ClusterAccess, world: PlanInput, profiles: Sequence[Profiles]) -> list[Object]:
-    """What the plugins watch, except for Runs: these have sources, and a simulation has its own Runs."""
+    """List the objects that the plugins watch.
+
+    Runs are left out, because they contain source code and a simulation has its own Runs.
+    """
     needed = dict.fromkeys(source for one in profiles for source in needed_sources(world, one))
     sources = [source for source in needed if source.resource != RUNS]
     watches = [declared for one in profiles for declared in declared_watches(one)]
@@ -283,7 +299,7 @@ def _objects_of(listed: ObjectsListed) -> list[Object]:
 
 
 def _as_list(objects: Iterable[Object]) -> bytes:
-    """A List with one object on each line. Of an object that was listed twice, the last version counts."""
+    """Encode objects as a JSON List with one on each line. Keep only the last version of a duplicate."""
     unique: dict[Any, Object] = {
         (one["apiVersion"].rpartition("/")[0], one["kind"], object_key(one)): one for one in objects
     }

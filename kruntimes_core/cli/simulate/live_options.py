@@ -12,7 +12,7 @@ from kruntimes_core.cli.options import NAMESPACE, ClusterOptions, check_namespac
 
 
 class LiveOptions(NamedTuple):
-    """What the options were given, if `--live` is among them."""
+    """The values of the options that go with `--live`."""
 
     cluster: ClusterOptions
     namespace: str | None
@@ -21,7 +21,7 @@ class LiveOptions(NamedTuple):
 
 
 def live_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """These options, as the argument `live: LiveOptions | None` of a command."""
+    """Add `--live` and its options to a command, which gets them as `live: LiveOptions | None`."""
 
     @click.option(
         "--live",

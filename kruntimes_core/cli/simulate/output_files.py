@@ -12,9 +12,11 @@ from kruntimes_core.model.messages import InputError
 def checked_outputs(
     outputs: Mapping[str, str | None], inputs: Iterable[str | Path | None]
 ) -> dict[str, Path]:
-    """The given files by option; absolute, since a plugin may change the working directory.
+    """Check the output files that were given, and return the path for each option.
 
-    Raises `InputError` for a file that cannot be written, is an input, or is given twice.
+    The paths are absolute, because a plugin may change the working directory.
+
+    Raises: `InputError` for a file that cannot be written, is an input, or is given twice.
     """
     read = [Path(one) for one in inputs if one]
     checked: dict[str, Path] = {}
@@ -39,7 +41,7 @@ def is_in(name: str | None, folder: str | None) -> bool:
 
 
 def check_new_folder(option: str, name: str) -> None:
-    """Raises `InputError` unless the folder is empty, or can be made."""
+    """Raise `InputError` unless the folder is empty and writable, or can be created."""
     path = Path(name)
     problem = None
     if name in ("", "-"):
@@ -57,7 +59,7 @@ def check_new_folder(option: str, name: str) -> None:
 
 
 def write_new_folder(option: str, name: str, files: Mapping[str, bytes]) -> list[str]:
-    """Write new files that only their owner may read, and return their paths. Raises `InputError`."""
+    """Write new files that only their owner may read. Return their paths, or raise `InputError`."""
     # On a command line, a path that begins with a dash would be taken for an option.
     paths = [os.path.join("." if name.startswith("-") else "", name, file) for file in files]
     try:
@@ -72,6 +74,7 @@ def write_new_folder(option: str, name: str, files: Mapping[str, bytes]) -> list
 
 
 def _not_writable(path: Path) -> str | None:
+    """Return why a file cannot be written, or None if it can."""
     if path.is_dir():
         return "is a folder"
     if not path.parent.is_dir():

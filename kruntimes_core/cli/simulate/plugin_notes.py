@@ -8,7 +8,10 @@ from kruntimes_core.framework.profile import Profiles
 
 
 def plugin_lines(profiles: Profiles, whose: str) -> Iterator[str]:
-    """One line for each profile. whose: where the configuration is from, as in `config.yaml`."""
+    """Yield a line for each profile that lists its plugins.
+
+    whose: where the configuration comes from, such as `config.yaml`.
+    """
     for profile in profiles.all:
         part = f", profile {profile.name}" if profiles.all[1:] else ""
         names = ", ".join(plugin.name for plugin in profile.plugins)
@@ -16,7 +19,10 @@ def plugin_lines(profiles: Profiles, whose: str) -> Iterator[str]:
 
 
 def unused_dump_lines(profiles: Profiles, dumped: Set[str]) -> Iterator[str]:
-    """A line if the defaults were used although a state dump has a configuration. dumped: its plugins."""
+    """Yield a warning that the configuration in a state dump is not used, if the dump has one.
+
+    dumped: the plugins that the dump's configuration enables.
+    """
     if not dumped:
         return
     active = {plugin.name for profile in profiles.all for plugin in profile.plugins}

@@ -1,4 +1,4 @@
-"""The result of a simulation as tables."""
+"""Formats the result of a simulation as tables."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _HOUR = 3600
 
 
 def result_lines(document: Simulation, screen: Screen) -> Iterator[str]:
-    """The waits, the use of each resource, and why Runs were never placed."""
+    """Yield lines that show the waits, the use of each resource, and why Runs were never placed."""
     runs = document["runs"]
     placed = f"{runs['placed']} of {counted(runs['total'], 'Run')} placed"
     yield f"{placed} in {seconds_text(document['seconds'])} of simulated time, from {document['startTime']}."
@@ -80,6 +80,7 @@ def _waits(document: Simulation, screen: Screen) -> Iterator[str]:
 
 
 def _real_waits(overall: RealWaits, document: Simulation, screen: Screen) -> Iterator[str]:
+    """Yield a table that compares the real waits with the simulated ones, overall and by tenant."""
     latency = seconds_text(document["startLatencySeconds"])
     yield f"The Runs that also started in the cluster, simulated with a start latency of {latency}:"
     entries = [("all", overall)]
@@ -105,12 +106,12 @@ def _row(title: str, entry: RunFigures) -> tuple[object, ...]:
 
 
 def seconds_text(seconds: float | None) -> str | None:
-    """Three digits of a short span; a long one rounded to two units, as in `19d23h`."""
+    """Format a short duration with three digits, and round a long one to two units, as in `19d23h`."""
     if seconds is None:
         return None
     if seconds < _EXACT_SECONDS:
         return f"{round(seconds, 3):.3g}s"
-    # Not as kubectl shows an age: that rounds down, and often to one unit.
+    # kubectl's format for ages would not do, because it rounds down, and often to one unit.
     if (whole := round(seconds)) < _HOUR:
         return _two_units(*divmod(whole, 60), "m", "s")
     if (minutes := round(seconds / 60)) < 48 * 60:

@@ -1,4 +1,4 @@
-"""One simulation in a command: with plugins of its own, under their time limit, with a progress bar."""
+"""Runs simulations for a command, each with new plugin instances, time limits and a progress bar."""
 
 from __future__ import annotations
 
@@ -40,11 +40,14 @@ class SimulationRunner:
         self._unused: _BuiltPlugins | None = None
 
     def next_profiles(self) -> Profiles:
-        """Return the profiles that the next simulation will use. Raises `InputError` for a bad plugin."""
+        """Return the profiles that the next simulation will use. Raise `InputError` for a bad plugin."""
         return self._next_plugins().profiles
 
     def simulate(self, workload: Workload, description: str) -> Simulator:
-        """Run a simulation to its end, and return it. description: of the progress bar, one or two words."""
+        """Run a simulation to its end, and return the simulator.
+
+        description: one or two words that label the progress bar.
+        """
         with self.started(workload) as (simulator, steps):
             follow(steps, description, len(workload.arrivals))
         return simulator
@@ -65,6 +68,7 @@ class SimulationRunner:
             yield simulator, calls.values(simulator.steps())
 
     def _next_plugins(self) -> _BuiltPlugins:
+        """Return the plugins for the next simulation, and build them if that has not happened yet."""
         if self._unused is None:
             registry = PluginRegistry(files=self._plugin_files)
             calls = with_time_limit(registry.current)
@@ -74,7 +78,7 @@ class SimulationRunner:
 
 
 def _lacking(workload: Workload, profiles: Profiles) -> Iterator[str]:
-    """A line for what a plugin watches, and the workload does not have."""
+    """Yield notes about the objects that plugins watch and the workload lacks."""
     yield from workload.watched.absent(profiles, lambda watch: supplies(workload, watch))
     yield from workload.watched.guessed_keys(profiles)
     plugins = [one.plugin for one in declared_watches(profiles) if one.watch.resource == "nodes"]
@@ -100,7 +104,7 @@ def _default_start_time(workload: Workload, profiles: Profiles) -> Iterator[str]
 
 
 def _say_once(lines: Iterable[str]) -> None:
-    """A command may simulate many times."""
+    """Print the notes that this command has not printed yet, since it may simulate many times."""
     said: set[str] = click.get_current_context().meta.setdefault(__name__, set())
     new = [line for line in lines if line not in said]
     said.update(new)

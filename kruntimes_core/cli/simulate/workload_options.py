@@ -22,7 +22,7 @@ _LONGEST_LATENCY = 86_400
 
 
 class WorkloadOptions(NamedTuple):
-    """What the options were given; None or empty where one was left out."""
+    """The values of the workload options. An option that was not given is None or empty."""
 
     trace: str | None = None
     columns: Mapping[str, str] | None = None
@@ -36,11 +36,15 @@ class WorkloadOptions(NamedTuple):
 
     @property
     def any_given(self) -> bool:
-        """Whether there is at least one of the options."""
+        """Whether at least one of the options was given."""
         return any(self) or self.seed is not None or self.start_latency is not None
 
     def read(self, scenario: str | None, note: Callable[[str], None] = print_note) -> Workloads:
-        """Read all input, and give the notes about it. scenario: its file; None for the trace or example."""
+        """Read the trace or scenario and the Pods, apply the options, and return the workloads.
+
+        scenario: the scenario's file, or None to use the trace or else the example.
+        note: is called with each note about the input.
+        """
         self._check(scenario)
         # Imported late: help needs neither YAML nor the engine.
         from kruntimes_core.lab.simulation import cluster_objects, streams
@@ -73,7 +77,7 @@ class WorkloadOptions(NamedTuple):
         return workloads.with_start_time(start_time, note).with_start_latency(self.start_latency, note)
 
     def check_for_live(self, scenario: str | None) -> None:
-        """Raises `click.UsageError` for what a cluster gives instead."""
+        """Raise `click.UsageError` if the user gave input that `--live` takes from the cluster."""
         given = {
             "the scenario": scenario is not None,
             "--trace": self.trace is not None,
@@ -85,7 +89,7 @@ class WorkloadOptions(NamedTuple):
             raise click.UsageError(f"--live takes the Runs and Pods from the cluster: leave out {options[0]}")
 
     def changes(self) -> list[str]:
-        """The options that can be combined with `--live`, as words of a command line."""
+        """Return the given options that can be combined with `--live`, as words of a command line."""
         values = {
             "--pods": self.pods,
             "--capacity": self.capacity and ",".join(map("=".join, self.capacity.items())),
@@ -143,7 +147,7 @@ def _columns(ctx: click.Context, param: click.Parameter, given: Sequence[str]) -
 
 
 def workload_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """These options, as the argument `workload: WorkloadOptions` of a command."""
+    """Add the workload options to a command, which gets them as `workload: WorkloadOptions`."""
 
     @click.option("--trace", metavar="FILE", help="The Runs: a CSV, TSV or SWF file, also gzipped.")
     @click.option(
