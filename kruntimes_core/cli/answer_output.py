@@ -60,26 +60,26 @@ def answer_lines(
     wide: whether to show every section.
     """
     answer = completed_answer(answer)
-    explained = answer["explanation"]
-    if not explained[
-        "sentences"
-    ]:  # a scheduler of release 0.2.0 has its advice in the summary and the tables
-        explained = {"sentences": [answer["summary"]], "actions": []}
+    explanation = answer["explanation"]
+    # A scheduler of release 0.2.0 has its advice in the summary and the tables.
+    if not explanation["sentences"]:
+        explanation = {"sentences": [answer["summary"]], "actions": []}
         wide = True
     colour = "red" if answer["tier"] in ("never", "error") else OUTCOME_COLOURS.get(answer["outcome"])
-    first, *others = explained["sentences"]
-    yield from (screen.painted(line, colour) for line in _prose(first, screen))
-    yield from (line for sentence in others for line in _prose(sentence, screen))
-    sections = [_actions(explained["actions"], screen)]
+    first, *others = explanation["sentences"]
+    yield from (screen.painted(line, colour) for line in _wrap(first, screen))
+    yield from (line for sentence in others for line in _wrap(sentence, screen))
+    sections = [_action_lines(explanation["actions"], screen)]
     if wide:
-        sections += [_help(answer, screen), _competition(answer, screen)]
-        sections += [] if asked.pod else [_funnel(answer, screen)]
+        sections += [_suggestion_lines(answer, screen), _competition_lines(answer, screen)]
+        if not asked.pod:
+            sections.append(_filter_lines(answer, screen))
     if asked.pod:
-        sections.append(_one_pod(answer, screen))
+        sections.append(_single_pod_lines(answer, screen))
     elif wide or asked.all_pods or _pods_tell_the_cause(answer):
-        sections.append(_pods(answer, screen, asked.all_pods))
+        sections.append(_candidate_lines(answer, screen, asked.all_pods))
     if wide:
-        sections += [_history(answer, screen), _basis(answer, screen)]
+        sections += [_history_lines(answer, screen), _basis_lines(answer, screen)]
     else:
         # Without these notes, the result of a what-if or of a cut-off question would be hard to understand.
         cut_off = not answer["funnel"] and not answer["help"]["complete"]
@@ -96,10 +96,12 @@ def _pods_tell_the_cause(answer: AnswerDocument) -> bool:
         return answer["pods"] > 1 and not answer["whatIf"] and not answer["tier"]
     if answer["tier"] not in ("now", "never") or answer["limit"]:
         return False
-    return any(one["reason"] not in (INSUFFICIENT_CAPACITY, ROOM_HELD) for one in answer["candidates"])
+    return any(
+        candidate["reason"] not in (INSUFFICIENT_CAPACITY, ROOM_HELD) for candidate in answer["candidates"]
+    )
 
 
-def _actions(actions: Sequence[ActionDocument], screen: Screen) -> Iterator[str]:
+def _action_lines(actions: Sequence[ActionDocument], screen: Screen) -> Iterator[str]:
     """Yield the section "What to do", with the cautions and the command of each action."""
     if actions:
         yield "What to do:"
@@ -113,11 +115,11 @@ def _actions(actions: Sequence[ActionDocument], screen: Screen) -> Iterator[str]
             yield 3 * _INDENT + printable(action["command"])
 
 
-def _indented(text: str, start: str, screen: Screen) -> Iterator[str]:
+def _indented(text: str, prefix: str, screen: Screen) -> Iterator[str]:
     """Wrap a text, and yield its first line after a prefix and the other lines aligned with it."""
-    first, *others = _prose(text, replace(screen, columns=screen.columns and screen.columns - len(start)))
-    yield start + first
-    yield from (" " * len(start) + line for line in others)
+    first, *others = _wrap(text, replace(screen, columns=screen.columns and screen.columns - len(prefix)))
+    yield prefix + first
+    yield from (" " * len(prefix) + line for line in others)
 
 
 def candidate_table(
@@ -132,39 +134,39 @@ def candidate_table(
     """
     rows = [
         (
-            one["pods"][0] if one["count"] == 1 else f"{one['count']} of {pods}",
-            one["verdict"],
-            *([one["total"]] if totals else []),
-            one["text"],
+            group["pods"][0] if group["count"] == 1 else f"{group['count']} of {pods}",
+            group["verdict"],
+            *([group["total"]] if totals else []),
+            group["text"],
         )
-        for one in groups
+        for group in groups
     ]
     return _table(("POD", "VERDICT", *(["TOTAL"] if totals else []), "WHY"), rows, screen)
 
 
-def _help(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
+def _suggestion_lines(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
     """Yield the changes that would let the Run start, and how many Pods the whole queue lacks."""
-    found = answer["help"]
-    rows = [(one["action"], one["text"]) for one in found["suggestions"]]
+    advice = answer["help"]
+    rows = [(suggestion["action"], suggestion["text"]) for suggestion in advice["suggestions"]]
     if advised := [row for row in rows if row[0]]:
         yield "What would help:"
         yield from _table(("ACTION", "THE RUN STARTS IF"), advised, screen)
     if missing := answer["missingPods"]:
-        yield from _prose(f"For the whole queue of Runtime {missing['runtime']}: {missing['text']}.", screen)
-    yield from _notes(found["notes"], screen)
+        yield from _wrap(f"For the whole queue of Runtime {missing['runtime']}: {missing['text']}.", screen)
+    yield from _notes(advice["notes"], screen)
 
 
-def _competition(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
+def _competition_lines(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
     for label, sentence in competition_sentences(answer):
-        yield from _prose(f"{label}: {sentence}.", screen)
+        yield from _wrap(f"{label}: {sentence}.", screen)
 
 
-def _funnel(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
+def _filter_lines(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
     """Yield a table of how many Pods pass each filter, both alone and after the earlier filters."""
     if not answer["funnel"] or not answer["pods"]:
         return
     pods = f"{counted(answer['pods'], 'Pod')} of the Runtime {answer['runtime']}"
-    yield from _prose(f"Filters, on {pods}:", screen)
+    yield from _wrap(f"Filters, on {pods}:", screen)
     rows = [
         (
             step["plugin"],
@@ -177,37 +179,41 @@ def _funnel(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
     yield from _table(("FILTER", "PASS ALONE", "LEFT", "REJECTED"), rows, screen)
 
 
-def _pods(answer: AnswerDocument, screen: Screen, all_pods: bool) -> Iterator[str]:
+def _candidate_lines(answer: AnswerDocument, screen: Screen, all_pods: bool) -> Iterator[str]:
     """Yield the table of candidates. Similar Pods share a row unless `all_pods` is set."""
-    groups = [group_of([one]) for one in answer["candidates"]] if all_pods else answer["groups"]
+    groups = [group_of([candidate]) for candidate in answer["candidates"]] if all_pods else answer["groups"]
     if not groups:
         return
     unasked = [step["plugin"] for step in answer["funnel"] if step["alone"] is None]
     # The rows still show what such a plugin said when the Run was last tried.
-    shown = {one["text"].partition(":")[0] for one in groups}
+    shown = {group["text"].partition(":")[0] for group in groups}
     names = ", ".join(f"{plugin} again" if plugin in shown else plugin for plugin in unasked)
-    yield from _prose(f"Candidates, without asking {names}:" if names else "Candidates:", screen)
+    yield from _wrap(f"Candidates, without asking {names}:" if names else "Candidates:", screen)
     yield from candidate_table(
-        groups, answer["pods"], screen, totals=any(one["total"] is not None for one in groups)
+        groups, answer["pods"], screen, totals=any(group["total"] is not None for group in groups)
     )
-    if more := answer["pods"] - sum(one["count"] for one in groups):
-        yield f"{_INDENT}and {more} more: --all-pods lists them"
+    omitted = answer["pods"] - sum(group["count"] for group in groups)
+    if omitted:
+        yield f"{_INDENT}and {omitted} more: --all-pods lists them"
 
 
-def _one_pod(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
+def _single_pod_lines(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
     """Yield the result of every filter and scorer for the Pod that `--pod` selects."""
     for candidate in answer["candidates"]:
-        yield from _prose(f"{candidate['pod']} {_standing(candidate, answer['groups'][0])}:", screen)
-        filters = [(one["plugin"], one["verdict"], _rejection(one)) for one in candidate["filters"]]
+        yield from _wrap(f"{candidate['pod']} {_verdict_text(candidate, answer['groups'][0])}:", screen)
+        filters = [
+            (result["plugin"], result["verdict"], _rejection(result)) for result in candidate["filters"]
+        ]
         yield from _table(("FILTER", "VERDICT", "WHY"), filters, screen)
         scores = [
-            (by, one["normalized"], one["weight"], one["raw"]) for by, one in candidate["scores"].items()
+            (scorer, score["normalized"], score["weight"], score["raw"])
+            for scorer, score in candidate["scores"].items()
         ]
         if scores:
             yield from ("", *_table(("SCORER", "SCORE", "WEIGHT", "RAW"), scores, screen))
 
 
-def _standing(candidate: CandidateDocument, best: PodGroupDocument) -> str:
+def _verdict_text(candidate: CandidateDocument, best: PodGroupDocument) -> str:
     """Say why a Pod is rejected or how it compares with the best, in words that follow its name."""
     if candidate["reason"] == PLUGIN_ERROR:
         return f"is rejected because {candidate['plugin']} fails ({candidate['detail']})"
@@ -222,31 +228,31 @@ def _standing(candidate: CandidateDocument, best: PodGroupDocument) -> str:
     return f"is feasible, with a total of {total} against {best['total']} of {first}"
 
 
-def _rejection(said: FilterDocument) -> str | None:
-    return f"{said['reason']} ({said['detail']})" if said["detail"] else said["reason"]
+def _rejection(result: FilterDocument) -> str | None:
+    return f"{result['reason']} ({result['detail']})" if result["detail"] else result["reason"]
 
 
-def _history(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
+def _history_lines(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
     if not answer["history"]:
         return
     yield "History:"
     rows = [
         (
-            one["at"].removeprefix(answer["now"][: len("2006-01-02T")]),
-            None if one["seconds"] is None else format_duration(one["seconds"]),
-            one["wokenBy"],
-            one["outcome"],
-            f"on {one['pod']}" if one["pod"] else one["reason"],
+            entry["at"].removeprefix(answer["now"][: len("2006-01-02T")]),
+            None if entry["seconds"] is None else format_duration(entry["seconds"]),
+            entry["wokenBy"],
+            entry["outcome"],
+            f"on {entry['pod']}" if entry["pod"] else entry["reason"],
         )
-        for one in answer["history"]
+        for entry in answer["history"]
     ]
     yield from _table(("AT", "FOR", "WOKEN BY", "OUTCOME", "REASON"), rows, screen)
 
 
-def _basis(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
+def _basis_lines(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
     """Yield the source, time and profile of the answer, followed by the notes about them."""
     basis = answer["basis"]
-    yield from _prose(
+    yield from _wrap(
         f"Basis: {_SOURCES[basis['source']]}, at {basis['at']}, profile {basis['profile']}.", screen
     )
     yield from _notes(basis["notes"], screen)
@@ -258,9 +264,9 @@ def _table(headings: Sequence[str], rows: Iterable[Sequence[object]], screen: Sc
 
 def _notes(notes: Iterable[str], screen: Screen) -> Iterator[str]:
     for note in notes:
-        yield from _prose(f"Note: {note}" + ("" if note.endswith("?") else "."), screen)
+        yield from _wrap(f"Note: {note}" + ("" if note.endswith("?") else "."), screen)
 
 
-def _prose(text: str, screen: Screen) -> list[str]:
+def _wrap(text: str, screen: Screen) -> list[str]:
     """Make a text printable, and wrap it if the screen has a width."""
     return [printable(text)] if screen.columns is None else wrapped(printable(text), screen.columns)

@@ -108,7 +108,8 @@ class ClusterAccess:
 
         Raises: `InputError` if a request fails.
         """
-        if not (sources := needed_sources(world, profiles)):
+        sources = needed_sources(world, profiles)
+        if not sources:
             return world
         return replace(world, watched=self.call(lambda api: read_watched(api, sources, self._clock)))
 
@@ -154,13 +155,13 @@ class ClusterAccess:
         """
         address = self.address()
         try:
-            return _document(address, path, query or {})
+            return _fetch_document(address, path, query or {})
         except (OSError, HTTPException, UnicodeError) as error:
-            who = f"the leader {self.leader}" if self.leader else f"the scheduler at {address}"
-            why = getattr(error, "strerror", None) or str(error).strip()
+            target = f"the leader {self.leader}" if self.leader else f"the scheduler at {address}"
+            reason = getattr(error, "strerror", None) or str(error).strip()
             self.disconnect()
             raise SchedulerUnreachableError(
-                f"cannot read {path} of {who}: {why[:1].lower()}{why[1:]}"
+                f"cannot read {path} of {target}: {reason[:1].lower()}{reason[1:]}"
             ) from error
 
     def address(self, local_port: int = 0) -> str:
@@ -171,7 +172,7 @@ class ClusterAccess:
         """
         if self._address is None:
             self._address = (
-                self._options.debug_address or self._address_of_context or self._forward(local_port)
+                self._options.debug_address or self._address_of_context or self._forward_to_leader(local_port)
             )
         return self._address
 
@@ -183,9 +184,10 @@ class ClusterAccess:
     def disconnect(self) -> None:
         """End the port-forward, if there is one."""
         self._forwarding.close()
-        self._address = self.leader = None
+        self._address = None
+        self.leader = None
 
-    def _forward(self, local_port: int) -> str:
+    def _forward_to_leader(self, local_port: int) -> str:
         """Start a port-forward to the leader, and return its local address."""
         leader = self.find_leader()
         forwarding = port_forward(leader, self._options.flags, self._environment, local_port)
@@ -204,9 +206,9 @@ class ClusterAccess:
     @cached_property
     def _connection(self) -> Connection:
         # As in kubectl, which must reach the same cluster, a kubeconfig comes before a Pod's ServiceAccount.
-        way = connect_by_kubeconfig if self._has_kubeconfig else connect
+        connector = connect_by_kubeconfig if self._has_kubeconfig else connect
         return self._runner.run(
-            way(self._options.kubeconfig, self._options.context, self._environment, self._clock)
+            connector(self._options.kubeconfig, self._options.context, self._environment, self._clock)
         )
 
     def _with_api(self, use: Callable[[Transport], Awaitable[T]], *, may_write: bool = False) -> T:
@@ -239,7 +241,7 @@ def both_failed(planning: InputError, problem: str, asking: Exception | None) ->
     return InputError(str(planning) if same else f"{planning}; {problem}")
 
 
-def _document(address: str, path: str, query: Mapping[str, str]) -> Any:
+def _fetch_document(address: str, path: str, query: Mapping[str, str]) -> Any:
     """Fetch a debug page and parse its JSON.
 
     Raises: `PageError` if the scheduler reports an error, or `HTTPException` for any other bad response.

@@ -46,7 +46,7 @@ class ClusterAnswers:
         self._access = access
         self._question = question
         self._options = question.parsed()
-        self._here = LivePlanner(config, files)
+        self._local_planner = LivePlanner(config, files)
 
     def by_scheduler(self, namespace: str, name: str) -> AnswerDocument:
         """Ask the leader about a Run. Fall back to a plan if it cannot be asked or does not know the Run."""
@@ -56,31 +56,32 @@ class ClusterAnswers:
                 "/answer", {"namespace": namespace, "run": name, **self._question.query()}
             )
         except SchedulerUnreachableError as error:
-            return self._instead(namespace, name, f"the scheduler was not asked: {error}", error)
+            return self._fall_back_to_plan(namespace, name, f"the scheduler was not asked: {error}", error)
         except PageError as error:
             if error.status == HTTPStatus.BAD_REQUEST:
                 raise
             problem = str(error)
             if error.status == HTTPStatus.NOT_FOUND and not error.code:
                 problem = f"the scheduler knows no Run {namespace}/{name}: it may not watch this namespace"
-            return self._instead(namespace, name, problem, error)
+            return self._fall_back_to_plan(namespace, name, problem, error)
         if problem := wrong_format(answer, ANSWER_API_VERSION):
-            return self._instead(namespace, name, problem)
-        return self._compared(cast("AnswerDocument", answer), self._theirs())
+            return self._fall_back_to_plan(namespace, name, problem)
+        return self._note_differences(cast("AnswerDocument", answer), self._scheduler_setup_or_none())
 
     def by_plan(self, namespace: str, name: str) -> AnswerDocument:
         """Explain a Run by planning on the live objects with the local plugins and configuration."""
         self._access.ask_about(namespace)
         try:
-            theirs = self._their_setup()
+            scheduler_setup = self._scheduler_setup()
         except (SchedulerUnreachableError, PageError) as error:
             if idle_namespace(error, namespace):
-                return self._instead(namespace, name, str(error), error)
-            theirs = None
-        return self._compared(self._planned(namespace, name)[0], theirs)
+                return self._fall_back_to_plan(namespace, name, str(error), error)
+            scheduler_setup = None
+        answer, _ = self._plan_answer(namespace, name)
+        return self._note_differences(answer, scheduler_setup)
 
-    def _instead(
-        self, namespace: str, name: str, problem: str, asking: Exception | None = None
+    def _fall_back_to_plan(
+        self, namespace: str, name: str, problem: str, scheduler_error: Exception | None = None
     ) -> AnswerDocument:
         """Explain a Run by a plan, and report why the scheduler did not explain it.
 
@@ -88,92 +89,106 @@ class ClusterAnswers:
         waits.
         """
         try:
-            answer, silent = self._planned(namespace, name)
+            answer, unreported = self._plan_answer(namespace, name)
         except NoSuchRunError:
             raise
         except InputError as error:
-            raise both_failed(error, problem, asking) from error
-        idle = idle_namespace(asking, namespace)
-        as_it_is = answer["phase"] == Phase.PENDING and not answer["whatIf"] and not self._here.is_trial
+            raise both_failed(error, problem, scheduler_error) from error
+        idle = idle_namespace(scheduler_error, namespace)
+        really_pending = (
+            answer["phase"] == Phase.PENDING and not answer["whatIf"] and not self._local_planner.is_trial
+        )
         # A waiting message suggests that a scheduler serves the namespace, even if it was not found.
-        if idle and as_it_is and (idle.certain or silent):
+        if idle and really_pending and (idle.certain or unreported):
             return with_idle_namespace(
                 answer, self._options, reason=idle.reason, cause=idle.cause, action=idle.action
             )
         answer["basis"]["notes"].append(problem)
-        return self._compared(answer, None)
+        return self._note_differences(answer, None)
 
-    def _planned(self, namespace: str, name: str) -> tuple[AnswerDocument, bool]:
+    def _plan_answer(self, namespace: str, name: str) -> tuple[AnswerDocument, bool]:
         """Make a plan. Return its answer, and whether the Run is Pending with no report from a scheduler."""
         # Plugins may change the working directory and more, so read the cluster before loading them.
         world = self._access.read(namespace).world
         run = world.find(namespace, name)
-        planner, words = self._here.planned(self._access, world, namespace, run)
-        answer = self._here.calls.call(lambda: planner.answer(run, self._options, BasisSource.LIVE))
-        answer["basis"]["notes"] += [*planner.skipped_reserves, *words.events_note(run)]
-        trial = self._here.is_trial or bool(self._options.what_if.changes)
-        silent = run.uid in words.silent and run.uid not in words.reported
-        return words.completed(answer, run, self._options, trial), silent
+        planner, last_words = self._local_planner.planned(self._access, world, namespace, run)
+        answer = self._local_planner.calls.call(lambda: planner.answer(run, self._options, BasisSource.LIVE))
+        answer["basis"]["notes"] += [*planner.skipped_reserves, *last_words.events_note(run)]
+        trial = self._local_planner.is_trial or bool(self._options.what_if.changes)
+        unreported = run.uid in last_words.silent and run.uid not in last_words.reported
+        return last_words.completed(answer, run, self._options, trial), unreported
 
-    def _theirs(self) -> _Setup | None:
+    def _scheduler_setup_or_none(self) -> _Setup | None:
         """Fetch the scheduler's plugins and configuration, or return None if that fails."""
         try:
-            return self._their_setup()
+            return self._scheduler_setup()
         except (SchedulerUnreachableError, PageError):
             return None
 
-    def _their_setup(self) -> _Setup:
+    def _scheduler_setup(self) -> _Setup:
         return self._access.get("/plugins"), self._access.get("/configuration")
 
-    def _ours(self) -> _Setup:
-        here = self._here.configuration, self._here.registry
-        return plugins_document(describe_plugins(*here)), effective_document(*here)
+    def _local_setup(self) -> _Setup:
+        configuration = self._local_planner.configuration
+        registry = self._local_planner.registry
+        plugins = plugins_document(describe_plugins(configuration, registry))
+        return plugins, effective_document(configuration, registry)
 
-    def _compared(self, answer: AnswerDocument, theirs: _Setup | None) -> AnswerDocument:
+    def _note_differences(self, answer: AnswerDocument, scheduler_setup: _Setup | None) -> AnswerDocument:
         """Add a note on the packages that differ from the scheduler's, and return the answer.
 
         For a plan, compare the settings too.
         """
         notes = answer["basis"]["notes"]
         planned = answer["basis"]["source"] != BasisSource.HOST
-        if theirs is None:
+        if scheduler_setup is None:
             if planned:
                 notes.append("the scheduler may have other plugins or another configuration than this plan")
             return answer
         try:
-            ours = self._here.calls.call(self._ours)
+            local_setup = self._local_planner.calls.call(self._local_setup)
         except InputError as error:  # a plugin that is broken here must not hide the scheduler's answer
             notes.append(f"the plugins on this machine cannot be compared with the scheduler's: {error}")
             return answer
-        formats = [wrong_format(their, our["apiVersion"]) for our, their in zip(ours, theirs, strict=True)]
-        if packages := "; ".join(filter(None, formats) if any(formats) else _other_packages(ours, theirs)):
+        formats = [
+            wrong_format(remote, local["apiVersion"])
+            for local, remote in zip(local_setup, scheduler_setup, strict=True)
+        ]
+        format_problems = [problem for problem in formats if problem]
+        packages = "; ".join(format_problems or _other_packages(local_setup, scheduler_setup))
+        if packages:
             notes.append(f"this installation differs from the scheduler's: {packages}")
         # The local settings have no part in an answer that the scheduler gave.
-        if planned and not any(formats) and (settings := "; ".join(_other_settings(ours, theirs))):
-            notes.append(f"this plan has other settings than the scheduler: {settings}")
+        if planned and not format_problems:
+            settings = "; ".join(_other_settings(local_setup, scheduler_setup))
+            if settings:
+                notes.append(f"this plan has other settings than the scheduler: {settings}")
         return answer
 
 
-def _other_packages(ours: _Setup, theirs: _Setup) -> Iterator[str]:
+def _other_packages(local_setup: _Setup, scheduler_setup: _Setup) -> Iterator[str]:
     """Yield a clause for each active plugin of the scheduler that is missing here or has another version."""
-    here = {one["name"]: f"{one['distribution']} {one['version']}" for one in ours[0]["plugins"]}
-    for name, there in sorted(active_versions(theirs[0]).items()):
-        if name not in here:
+    local_versions = {
+        plugin["name"]: f"{plugin['distribution']} {plugin['version']}"
+        for plugin in local_setup[0]["plugins"]
+    }
+    for name, scheduler_version in sorted(active_versions(scheduler_setup[0]).items()):
+        if name not in local_versions:
             yield f"{name} is installed only there"
-        elif here[name] != there:
-            yield f"{name} is {here[name]} here and {there} there"
+        elif local_versions[name] != scheduler_version:
+            yield f"{name} is {local_versions[name]} here and {scheduler_version} there"
 
 
-def _other_settings(ours: _Setup, theirs: _Setup) -> Iterator[str]:
+def _other_settings(local_setup: _Setup, scheduler_setup: _Setup) -> Iterator[str]:
     """Yield a clause for each plugin that is active on one side only, and one for other differences."""
-    here = active_versions(ours[0])
-    there = active_versions(theirs[0])
-    for name in sorted(here.keys() ^ there.keys()):
-        yield f"{name} is active only {'here' if name in here else 'there'}"
-    our_settings = _without_disabled(ours[1])
-    their_settings = _without_disabled(theirs[1])
-    fields = [name for name in _DECIDING if our_settings[name] != their_settings.get(name)]
-    if here.keys() != there.keys() and "plugins" in fields:
+    local_versions = active_versions(local_setup[0])
+    scheduler_versions = active_versions(scheduler_setup[0])
+    for name in sorted(local_versions.keys() ^ scheduler_versions.keys()):
+        yield f"{name} is active only {'here' if name in local_versions else 'there'}"
+    local_settings = _without_disabled(local_setup[1])
+    scheduler_settings = _without_disabled(scheduler_setup[1])
+    fields = [name for name in _DECIDING if local_settings[name] != scheduler_settings.get(name)]
+    if local_versions.keys() != scheduler_versions.keys() and "plugins" in fields:
         fields.remove("plugins")
     if fields:
         yield f"the configuration differs in {', '.join(fields)}"
@@ -187,5 +202,5 @@ def _without_disabled(section: Mapping[str, Any]) -> dict[str, Any]:
 
 def active_versions(plugins: Mapping[str, Any]) -> dict[str, str]:
     """Map each active plugin in a document of the page `/plugins` to its distribution and version."""
-    active = (one for one in plugins["plugins"] if one["state"] == "active")
-    return {one["name"]: f"{one['distribution']} {one['version']}" for one in active}
+    active = (plugin for plugin in plugins["plugins"] if plugin["state"] == "active")
+    return {plugin["name"]: f"{plugin['distribution']} {plugin['version']}" for plugin in active}

@@ -18,7 +18,7 @@ from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable, wrapped
 
 _HEADINGS = ("RUNTIME", "TENANT", "WAITING", "HAS HAD", "USES")
-_FEW = 10
+_MAX_SHOWN = 10
 
 
 def competition_lines(
@@ -32,31 +32,33 @@ def competition_lines(
     yield from _sentences("Hold", document["holds"], screen, namespace, wide=wide)
     yield from _sentences("Limit", document["limits"], screen, namespace, wide=wide)
     if shares := document["shares"]:
-        shown = shares if wide or len(shares) <= _FEW else sorted(shares, key=_weight)[:_FEW]
+        shown = (
+            shares if wide or len(shares) <= _MAX_SHOWN else sorted(shares, key=_share_sort_key)[:_MAX_SHOWN]
+        )
         yield ""
-        yield from table(_HEADINGS, [_row(one, namespace) for one in shown], screen, keep=_HEADINGS[:-1])
-        yield from _more(shares, shown, "tenants")
+        yield from table(_HEADINGS, [_row(share, namespace) for share in shown], screen, keep=_HEADINGS[:-1])
+        yield from _omission_note(shares, shown, "tenants")
 
 
 def _sentences(
-    word: str,
-    found: Sequence[HoldDocument | LimitDocument],
+    label: str,
+    entries: Sequence[HoldDocument | LimitDocument],
     screen: Screen,
     namespace: str | None,
     *,
     wide: bool,
 ) -> Iterator[str]:
     """Yield a sentence for each hold or limit that is shown, and say if others are left out."""
-    if found:
-        shown = found if wide else found[:_FEW]
+    if entries:
+        shown = entries if wide else entries[:_MAX_SHOWN]
         yield ""
-        yield from _prose(
-            (f"{word} in {runtime_text(one, namespace)}: {one['text']}" for one in shown), screen
+        yield from _wrap(
+            (f"{label} in {runtime_text(entry, namespace)}: {entry['text']}" for entry in shown), screen
         )
-        yield from _more(found, shown, f"{word.lower()}s")
+        yield from _omission_note(entries, shown, f"{label.lower()}s")
 
 
-def _weight(share: ShareDocument) -> tuple[bool, float]:
+def _share_sort_key(share: ShareDocument) -> tuple[bool, float]:
     """Return a sort key that puts tenants with waiting Runs first, and then those with larger shares."""
     return not share["waiting"], -share["share"]
 
@@ -72,11 +74,11 @@ def runtime_text(document: InRuntime, namespace: str | None) -> str:
     return document["runtime"] if namespace else f"{document['namespace']}/{document['runtime']}"
 
 
-def _more(every: Sequence[object], shown: Sequence[object], what: str) -> Iterator[str]:
-    if len(every) > len(shown):
-        yield f"{len(shown)} of {len(every)} {what}: -o wide lists all"
+def _omission_note(entries: Sequence[object], shown: Sequence[object], noun: str) -> Iterator[str]:
+    if len(entries) > len(shown):
+        yield f"{len(shown)} of {len(entries)} {noun}: -o wide lists all"
 
 
-def _prose(texts: Iterable[str], screen: Screen) -> Iterator[str]:
+def _wrap(texts: Iterable[str], screen: Screen) -> Iterator[str]:
     for text in map(printable, texts):
         yield from wrapped(text, screen.columns) if screen.columns else [text]

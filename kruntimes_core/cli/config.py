@@ -67,9 +67,11 @@ def validate(file: str, plugin_files: tuple[PluginFile, ...]) -> Exit:
         configuration = configuration_from(file)
     registry = PluginRegistry(files=plugin_files)
     profiles = with_time_limit(registry.current).call(lambda: build_profiles(configuration, registry))
-    named = ", ".join(f"{one.name} ({counted(len(one.plugins), 'plugin')})" for one in profiles.all)
+    profile_list = ", ".join(
+        f"{profile.name} ({counted(len(profile.plugins), 'plugin')})" for profile in profiles.all
+    )
     empty = "; it sets nothing: all defaults apply" if configuration.sets_nothing else ""
-    write_output(printable(f"{name} is valid: {named}{empty}"))
+    write_output(printable(f"{name} is valid: {profile_list}{empty}"))
     return Exit.DONE
 
 
@@ -116,7 +118,8 @@ def show(config: str | None, plugin_files: tuple[PluginFile, ...], form: str) ->
     from kruntimes_core.framework.plugin_registry import PluginRegistry
     from kruntimes_core.output.documents import write_json, write_yaml
 
-    configuration, registry = configuration_from(config), PluginRegistry(files=plugin_files)
+    configuration = configuration_from(config)
+    registry = PluginRegistry(files=plugin_files)
     with_time_limit(registry.current).call(lambda: build_profiles(configuration, registry))
     entries = list(active_entries(configuration, registry))
     if form == "table":
@@ -124,14 +127,14 @@ def show(config: str | None, plugin_files: tuple[PluginFile, ...], form: str) ->
         print_lines(_tables(effective_settings(configuration), entries, screen), screen)
     else:
         write = {"json": write_json, "yaml": write_yaml}[form]
-        limited = with_time_limit(registry.current)
-        write(limited.call(lambda: effective_document(configuration, registry, defaults=True)))
-    if hidden := [one.name for one in entries if one.masked]:
+        calls = with_time_limit(registry.current)
+        write(calls.call(lambda: effective_document(configuration, registry, defaults=True)))
+    if hidden := [entry.name for entry in entries if entry.masked]:
         print_note(f"secrets are masked (of {', '.join(hidden)}): a file with masks is refused")
     return Exit.DONE
 
 
-def _account(_: click.Context, __: click.Parameter, given: str | None) -> tuple[str, str] | None:
+def _parse_account(_: click.Context, __: click.Parameter, given: str | None) -> tuple[str, str] | None:
     """Parse the value of `--serviceaccount` into a namespace and a name."""
     if given is None:
         return None
@@ -162,7 +165,7 @@ def _account(_: click.Context, __: click.Parameter, given: str | None) -> tuple[
     "--serviceaccount",
     "account",
     metavar="NAMESPACE:NAME",
-    callback=_account,
+    callback=_parse_account,
     help=f"The ServiceAccount that gets the permissions. Default: {_ACCOUNT}.",
 )
 def rbac(
@@ -181,7 +184,8 @@ def rbac(
 
     if account is not None and form == "values":
         raise click.UsageError("--serviceaccount needs -o manifests: the chart binds its own ServiceAccount")
-    configuration, registry = configuration_from(config), PluginRegistry(files=plugin_files)
+    configuration = configuration_from(config)
+    registry = PluginRegistry(files=plugin_files)
     profiles = with_time_limit(registry.current).call(lambda: build_profiles(configuration, registry))
     grants = grants_for(profiles.sources)
     namespace, name = account or _ACCOUNT.split(":")
@@ -192,19 +196,27 @@ def rbac(
 
 
 def _tables(settings: Iterable[Setting], entries: Iterable[ActiveEntry], screen: Screen) -> Iterator[str]:
-    yield from table(_SETTINGS, ((one.field, _json(one.value), one.origin) for one in settings), screen)
-    rows = [_row(one) for one in entries]
+    yield from table(
+        _SETTINGS, ((setting.field, _json(setting.value), setting.origin) for setting in settings), screen
+    )
+    rows = [_row(entry) for entry in entries]
     if rows:
         yield ""
         yield from table(_PLUGINS, rows, screen)
 
 
-def _row(one: ActiveEntry) -> tuple[object, ...]:
-    runtimes = "all others" if one.runtimes is None else ",".join(one.runtimes)
-    arguments = None if one.arguments is None else _json(one.arguments)
+def _row(entry: ActiveEntry) -> tuple[object, ...]:
+    runtimes = "all others" if entry.runtimes is None else ",".join(entry.runtimes)
+    arguments = None if entry.arguments is None else _json(entry.arguments)
     return (
-        *(one.profile, runtimes, one.name, one.weight, arguments),
-        *(one.distribution, one.version, one.origin),
+        entry.profile,
+        runtimes,
+        entry.name,
+        entry.weight,
+        arguments,
+        entry.distribution,
+        entry.version,
+        entry.origin,
     )
 
 

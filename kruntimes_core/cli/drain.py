@@ -38,9 +38,9 @@ class _WithCommand(KubectlStyleCommand):
     """Passes the words after `--` as `command`. Click alone would add them to the names of Runtimes."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        own = args.index("--") if "--" in args else len(args)
-        rest = super().parse_args(ctx, args[:own])
-        ctx.params["command"] = args[own + 1 :] if own < len(args) else None
+        separator = args.index("--") if "--" in args else len(args)
+        rest = super().parse_args(ctx, args[:separator])
+        ctx.params["command"] = args[separator + 1 :] if separator < len(args) else None
         return rest
 
     def collect_usage_pieces(self, ctx: click.Context) -> list[str]:
@@ -151,21 +151,21 @@ def drain(
 def _check_selection(
     runtimes: Sequence[str],
     namespace: str | None,
-    everything: bool,
+    all_namespaces: bool,
     pods: Sequence[str],
     nodes: Sequence[str],
 ) -> None:
     """Raise a usage error if the options select nothing to drain, or contradict each other."""
-    if not (runtimes or everything or pods or nodes):
+    if not (runtimes or all_namespaces or pods or nodes):
         raise click.UsageError("say what to drain: a Runtime, -A, --pod or --node")
     # An unset variable of a script would otherwise select the Pods that have no node yet, and no others.
     if "" in nodes:
         raise click.UsageError("--node is empty: give the name of a node")
-    if nodes and (runtimes or namespace or everything):
+    if nodes and (runtimes or namespace or all_namespaces):
         raise click.UsageError(
             "--node takes the node's Pods of all namespaces: leave out Runtimes, -n and -A"
         )
-    if everything and (runtimes or namespace):
+    if all_namespaces and (runtimes or namespace):
         raise click.UsageError("-A takes all Runtimes of all namespaces: leave out Runtimes and -n")
 
 

@@ -14,7 +14,7 @@ from kruntimes_core.server.error_codes import (
     NAMESPACE_PAUSED,
 )
 
-_ADD_IT = "add the namespace to the chart's value `namespaces` of one shard, and to run helm upgrade"
+_ADD_NAMESPACE = "add the namespace to the chart's value `namespaces` of one shard, and to run helm upgrade"
 
 
 class IdleNamespace(NamedTuple):
@@ -32,7 +32,9 @@ def idle_namespace(error: Exception | None, namespace: str) -> IdleNamespace | N
     if isinstance(error, NamespaceNotServedError):
         if not error.saw_all:
             return _perhaps_not_served(f"no scheduler that you may look up serves the namespace {namespace}")
-        action = f"Ask an operator to {_ADD_IT}. If a shard lists it already, that shard has no leader."
+        action = (
+            f"Ask an operator to {_ADD_NAMESPACE}. If a shard lists it already, that shard has no leader."
+        )
         return IdleNamespace(NAMESPACE_NOT_SERVED, f"no scheduler serves the namespace {namespace}", action)
     if not isinstance(error, PageError):
         return None
@@ -53,7 +55,7 @@ def _perhaps_not_served(cause: str) -> IdleNamespace:
     """Describe a namespace that seems to have no scheduler, although another shard may serve it."""
     action = (
         "If another shard serves the namespace, name that shard with --lease-namespace."
-        f" Otherwise ask an operator to {_ADD_IT}."
+        f" Otherwise ask an operator to {_ADD_NAMESPACE}."
     )
     return IdleNamespace(NAMESPACE_NOT_SERVED, cause, action, certain=False)
 

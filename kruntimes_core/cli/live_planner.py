@@ -49,7 +49,7 @@ class LastWords:
         trial: whether the user tries other plugins or a what-if. See `with_last_word`.
         """
         reported = self.reported.get(run.uid)
-        others = sum(one.run.runtime == run.runtime for one in self.left_out)
+        others = sum(other.run.runtime == run.runtime for other in self.left_out)
         if others and answer["outcome"] == "Waiting" and not (reported and reported.word.overrules):
             blocked = f"{counted(others, 'Run')} that the scheduler blocks for other reasons"
             answer["basis"]["notes"].append(f"this plan does not count {blocked}")
@@ -60,7 +60,7 @@ class LastWords:
 
         placed: the UIDs of the Runs that the plan places.
         """
-        return [one for uid, one in self.reported.items() if one.word.overrules or uid in placed]
+        return [report for uid, report in self.reported.items() if report.word.overrules or uid in placed]
 
     def events_note(self, run: Run | None = None) -> list[str]:
         """Return a note if the Events could not be read and the Run has no waiting message either.
@@ -94,7 +94,9 @@ class LivePlanner:
         asked: the Runs that stay in the plan even if their last word overrules it.
         Raises: `InputError` if the plugins cannot be built or the cluster cannot be read.
         """
-        configuration, registry, kept = self.configuration, self.registry, None if self.is_trial else asked
+        configuration = self.configuration
+        registry = self.registry
+        kept = None if self.is_trial else asked
         profiles = self.calls.call(lambda: build_profiles(configuration, registry))
         world, words = live_input(access, world, profiles, configuration, registry, kept)
         now = world.time.at(Settings.of(configuration).heartbeat_staleness)
@@ -119,24 +121,32 @@ def live_input(
     """
     world = access.with_watched(world, profiles)
     pending = [seen for seen in world.runs if seen.phase is Phase.PENDING]
-    events, unread = _events(access, {seen.run.namespace for seen in pending}) if pending else ([], "")
+    events, events_error = (
+        _try_read_events(access, {seen.run.namespace for seen in pending}) if pending else ([], "")
+    )
     now = world.time.at(Settings.of(configuration).heartbeat_staleness)
-    reported = last_words(world, events, now, profiles, _imported(configuration, registry)) if now else {}
+    reported = (
+        last_words(world, events, now, profiles, _imported_plugins(configuration, registry)) if now else {}
+    )
     silent = frozenset(seen.run.uid for seen in pending if not is_waiting_text(seen.message))
-    uids = reported.keys() if kept is None else {run.uid for run in kept}
-    left_out = {uid: one for uid, one in reported.items() if one.word.overrules and uid not in uids}
+    kept_uids = reported.keys() if kept is None else {run.uid for run in kept}
+    left_out = {
+        uid: report for uid, report in reported.items() if report.word.overrules and uid not in kept_uids
+    }
     world = replace(world, runs=tuple(seen for seen in world.runs if seen.run.uid not in left_out))
-    return world, LastWords(reported, unread, silent, list(left_out.values()))
+    return world, LastWords(reported, events_error, silent, list(left_out.values()))
 
 
-def _imported(configuration: Configuration, registry: PluginRegistry) -> list[LoadedPlugin]:
+def _imported_plugins(configuration: Configuration, registry: PluginRegistry) -> list[LoadedPlugin]:
     """Return the plugins that building the profiles has imported, including those that are off."""
     profiles = configured_profiles(configuration)
-    names = dict.fromkeys(one.name for each in profiles for one in configured_plugins(each, registry))
+    names = dict.fromkeys(
+        plugin.name for profile in profiles for plugin in configured_plugins(profile, registry)
+    )
     return [registry.load(name) for name in names if registry.error(name) is None]
 
 
-def _events(access: ClusterAccess, namespaces: set[str]) -> tuple[list[RunEvent], str]:
+def _try_read_events(access: ClusterAccess, namespaces: set[str]) -> tuple[list[RunEvent], str]:
     """Read the scheduler's Events, and return them with an error message, which is empty on success.
 
     A failure is not raised, because a plan works without Events.

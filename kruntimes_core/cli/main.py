@@ -101,7 +101,8 @@ def main(
     environment: the one that the user gave, if the caller has changed `os.environ` since.
     """
     # Remember the streams, because plugins may replace those in `sys`.
-    out, errors = streams = _prepared_streams()
+    streams = _prepared_streams()
+    out, errors = streams
     environment = dict(os.environ if environment is None else environment)
     try:
         _prepare_environment()
@@ -110,9 +111,9 @@ def main(
     except (KeyboardInterrupt, click.Abort):
         return Exit.INTERRUPTED
     except OSError as error:
-        return Exit.PIPE_CLOSED if lost_its_reader(error, streams) else _report(error, errors)
+        return Exit.PIPE_CLOSED if lost_its_reader(error, streams) else _report_error(error, errors)
     except Exception as error:  # noqa: BLE001 - every defect is reported here as one line
-        return _report(error, errors)
+        return _report_error(error, errors)
     finally:
         _flush(streams)
     return code
@@ -167,34 +168,34 @@ def _prepare_environment() -> None:
         os.environ.pop(name, None)
 
 
-def _report(error: Exception, errors: TextIO) -> int:
+def _report_error(error: Exception, errors: TextIO) -> int:
     """Print an error as one line, after its traceback when debugging, and return the exit code."""
     # If standard error has no reader, the exit code has to be enough.
     with contextlib.suppress(OSError):
         if os.environ.get(DEBUG):
             traceback.print_exception(error, file=errors)
-        click.echo(f"error: {printable(_line(error))}", file=errors)
+        click.echo(f"error: {printable(_error_line(error))}", file=errors)
     return Exit.BAD_INPUT
 
 
-def _line(error: Exception) -> str:
+def _error_line(error: Exception) -> str:
     """Describe an error in one line for the user."""
     match error:
         case click.UsageError():
             path = error.ctx.command_path if error.ctx else _invoked_as()
-            return f"{_lowered(error.format_message())} (see {path} --help)"
+            return f"{_as_clause(error.format_message())} (see {path} --help)"
         case click.ClickException():
-            return _lowered(error.format_message())
+            return _as_clause(error.format_message())
         case InputError() if _is_load_error(error) or _comes_from_an_import(error):
             return _with_unmet_requirements(str(error))
         case InputError():
             return str(error)
         case OSError() if error.filename is not None and error.filename == os.environ.get(_TLS_KEYS):
-            why = _lowered(error.strerror or str(error))
+            why = _as_clause(error.strerror or str(error))
             return f"TLS keys cannot be written to {error.filename}: {why}: correct {_TLS_KEYS}, or unset it"
         case OSError():
             doing = "read input or write output" if error.filename is None else f"use {error.filename}"
-            return f"cannot {doing}: {_lowered(error.strerror or str(error))}"
+            return f"cannot {doing}: {_as_clause(error.strerror or str(error))}"
         case MemoryError():
             return "there is not enough memory: give less input, or allow more memory"
     return _with_unmet_requirements(
@@ -223,7 +224,7 @@ def _with_unmet_requirements(line: str) -> str:
     return line if unmet is None else f"{unmet}; that may be the cause of this error: {line}"
 
 
-def _lowered(message: str) -> str:
+def _as_clause(message: str) -> str:
     """Turn a message into one line that begins in lower case and has no final full stop."""
     line = " ".join(message.split()).removesuffix(".")
     return line[:1].lower() + line[1:]
@@ -231,10 +232,10 @@ def _lowered(message: str) -> str:
 
 def _flush(streams: Sequence[TextIO]) -> None:
     """Flush the streams. Discard output that has no reader, or Python's own flush at exit would fail."""
-    nowhere = os.open(os.devnull, os.O_WRONLY)
+    null_device = os.open(os.devnull, os.O_WRONLY)
     for stream in streams:
         try:
             stream.flush()
         except OSError:
-            os.dup2(nowhere, stream.fileno())
-    os.close(nowhere)
+            os.dup2(null_device, stream.fileno())
+    os.close(null_device)

@@ -42,7 +42,8 @@ class Kind(click.ParamType[str]):
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
         """Return the name, or raise a usage error."""
-        if "/" in (name := self.without_kind(value)):
+        name = self.without_kind(value)
+        if "/" in name:
             forms = f"NAME or {self.title.lower()}/NAME"
             self.fail(f"{value!r} does not name a {self.title}: write {forms}", param, ctx)
         return name

@@ -45,7 +45,9 @@ def completed_answer(given: AnswerDocument) -> AnswerDocument:
     suggestions = answer["help"]["suggestions"]
     answer["help"] = {
         **answer["help"],
-        "suggestions": [{"action": ", ".join(one["jobs"]), **one} for one in suggestions],
+        "suggestions": [
+            {"action": ", ".join(suggestion["jobs"]), **suggestion} for suggestion in suggestions
+        ],
     }
     if answer["share"]:
         answer["share"] = _completed_share(answer["share"])

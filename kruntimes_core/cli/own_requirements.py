@@ -22,7 +22,7 @@ def unmet_requirements() -> str | None:
 
     Returns None if there are no such libraries.
     """
-    unmet = _unmet()
+    unmet = _find_unmet()
     if not unmet:
         return None
     needs = ", and it needs ".join(_problem(name, wanted) for name, wanted in unmet.items())
@@ -32,7 +32,7 @@ def unmet_requirements() -> str | None:
     return f"{_CORE} {__version__} needs {needs}: {advice}"
 
 
-def _declared(distribution: str) -> list[str]:
+def _declared_requirements(distribution: str) -> list[str]:
     """Return the requirements in a distribution's metadata, or an empty list if it cannot be read."""
     try:
         return requires(distribution) or []
@@ -40,12 +40,12 @@ def _declared(distribution: str) -> list[str]:
         return []
 
 
-def _unmet() -> dict[str, str]:
+def _find_unmet() -> dict[str, str]:
     """Return the requirements that apply to this machine and are not met, by the library's name.
 
     Those of our libraries count too: pydantic, for example, fails beside an old typing-extensions.
     """
-    lines = deque(_declared(_CORE))
+    lines = deque(_declared_requirements(_CORE))
     try:
         from packaging.requirements import Requirement
         from packaging.utils import canonicalize_name
@@ -61,7 +61,7 @@ def _unmet() -> dict[str, str]:
             requirement = Requirement(lines.popleft())
             if requirement.marker is not None and not requirement.marker.evaluate({"extra": ""}):
                 continue
-            used = _version(requirement.name)
+            used = _installed_version(requirement.name)
             is_met = used is not None and requirement.specifier.contains(Version(used), prereleases=True)
         except ValueError:  # a version or a range that cannot be read is not blamed
             continue
@@ -71,16 +71,16 @@ def _unmet() -> dict[str, str]:
             unmet.setdefault(name, requirement)
         elif name not in visited:
             visited.add(name)
-            lines.extend(_declared(name))
+            lines.extend(_declared_requirements(name))
     return {needed.name: f"{needed.name}{needed.specifier}" for needed in unmet.values()}
 
 
 def _problem(name: str, wanted: str) -> str:
-    used = _version(name)
+    used = _installed_version(name)
     return f"{wanted}, which is not installed" if used is None else f"{wanted}, but {name} {used} is used"
 
 
-def _version(name: str) -> str | None:
+def _installed_version(name: str) -> str | None:
     """Return the installed version of a library, or None if it has no metadata that can be read."""
     try:
         return version(name)

@@ -49,9 +49,9 @@ if TYPE_CHECKING:
     from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
     from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
 
-_NO = frozenset({"Waiting", "Failed"})
+_NEGATIVE_OUTCOMES = frozenset({"Waiting", "Failed"})
 _SHOWN_NAMESPACES = 10
-_Named = Sequence[Callable[[Callable[[str | None, str], Any]], Any]]
+_RunFinders = Sequence[Callable[[Callable[[str | None, str], Any]], Any]]
 """For each named Run, `find_run` without its last argument."""
 
 
@@ -157,28 +157,37 @@ def plan(
     from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 
     options = question.parsed()
-    named = [partial(find_run, run, namespace) for run in dict.fromkeys(runs)]
+    run_finders = [partial(find_run, run, namespace) for run in dict.fromkeys(runs)]
     # Nearly every object lives until the plan ends; collections took a fifth of the time of 10,000 Runs.
     with no_garbage_collection(), _cluster_access(cluster) if live else nullcontext() as access:
-        read = partial(_read_live, access, all_namespaces) if access else partial(_read, filenames, recursive)
-        reading, planner, calls, words = _planned(
-            read, access, namespace, now, config, plugin_files, options.what_if, named
+        read = (
+            partial(_read_live, access, all_namespaces)
+            if access
+            else partial(_read_files, filenames, recursive)
+        )
+        reading, planner, calls, last_words = _make_plan(
+            read, access, namespace, now, config, plugin_files, options.what_if, run_finders
         )
         decisions = list(planner.decision_documents())
     states = planner.pod_states
     stale = list(plan_output.stale(states))
     outage = states is not None and states.outage
-    print_notes(stale if outage else ())
+    if outage:
+        print_notes(stale)
     print_notes(f"warning: {problem}" for problem in reading.refused)
-    print_notes(() if live else plan_output.absent(reading.world, namespace))
+    if not live:
+        print_notes(plan_output.absent(reading.world, namespace))
     # With other plugins or a what-if, the user expects other decisions than the scheduler's.
     trial = config is not None or bool(plugin_files or options.what_if.changes or now)
-    differences = list(_differences(words, decisions, trial)) if words else []
-    if named:
+    differences = list(_difference_notes(last_words, decisions, trial)) if last_words else []
+    if run_finders:
         print_notes(differences)
-        answers = calls.call(lambda: _answers(planner, reading.world, named, options, words, trial))
-        _show_answers(planner, [answer_on_cluster(one, cluster) for one in answers], form, question)
-        return _exit(answers, print_notes(plan_output.broken_plugins(planner.plugin_errors)))
+        answers = calls.call(
+            lambda: _answers(planner, reading.world, run_finders, options, last_words, trial)
+        )
+        _show_answers(planner, [answer_on_cluster(answer, cluster) for answer in answers], form, question)
+        error_count = print_notes(plan_output.broken_plugins(planner.plugin_errors))
+        return _exit_code(answers, error_count)
     print_notes(plan_output.skipped(reading.skipped))
     plan_output.show(
         planner.head(),
@@ -191,53 +200,59 @@ def plan(
         all_pods=question.all_pods,
     )
     print_notes(differences)
-    print_notes(() if outage else stale)
+    if not outage:
+        print_notes(stale)
     print_notes(plan_output.guessed_usage(reading.unreadable, namespace))
-    bad = print_notes(plan_output.failed_unread(reading.unreadable, decisions))
-    bad += print_notes(plan_output.broken_plugins(planner.plugin_errors))
+    error_count = print_notes(plan_output.failed_unread(reading.unreadable, decisions))
+    error_count += print_notes(plan_output.broken_plugins(planner.plugin_errors))
     if form in ("table", "wide"):
         print_note(plan_output.summary(decisions, namespace))
         print_notes(plan_output.what_waits(decisions, states))
-    return _exit(decisions, bad)
+    return _exit_code(decisions, error_count)
 
 
 def _answers(
     planner: Planner,
     world: PlanInput,
-    named: _Named,
+    run_finders: _RunFinders,
     options: AnswerOptions,
-    words: LastWords | None,
+    last_words: LastWords | None,
     trial: bool,
 ) -> list[AnswerDocument]:
     """Explain each named Run. The plan already includes the what-if, so it is not applied again.
 
-    words: the scheduler's last words, or None for a plan on files.
+    last_words: the scheduler's last words, or None for a plan on files.
     trial: whether the user tries other plugins, another time or a what-if. See `with_last_word`.
     """
     from kruntimes_core.explanation import BasisSource, WhatIf
 
-    source = BasisSource.LIVE if words else BasisSource.FILE
-    plain = replace(options, what_if=WhatIf())
+    source = BasisSource.LIVE if last_words else BasisSource.FILE
+    without_what_if = replace(options, what_if=WhatIf())
     answers = []
-    for run in (find(world.find) for find in named):
-        answer = planner.answer(run, plain, source, options.what_if)
-        answers.append(words.completed(answer, run, plain, trial) if words else answer)
+    for find in run_finders:
+        run = find(world.find)
+        answer = planner.answer(run, without_what_if, source, options.what_if)
+        answers.append(last_words.completed(answer, run, without_what_if, trial) if last_words else answer)
     return answers
 
 
-def _differences(words: LastWords, decisions: Sequence[DecisionDocument], trial: bool) -> Iterator[str]:
+def _difference_notes(
+    last_words: LastWords, decisions: Sequence[DecisionDocument], trial: bool
+) -> Iterator[str]:
     """Yield the notes about the Runs for which the cluster's scheduler decides otherwise than this plan."""
     from kruntimes_core.lab.offline_plan.last_word_documents import last_word_notes
 
-    if differing := words.differing(() if trial else {made["uid"] for made in decisions if made["pod"]}):
+    placed = () if trial else {decision["uid"] for decision in decisions if decision["pod"]}
+    differing = last_words.differing(placed)
+    if differing:
         cause = "it may have other plugins or settings, which --config and --plugin give to a plan"
         yield f"warning: the cluster's scheduler decides otherwise than this plan: {cause}"
         yield from last_word_notes(differing)
-    yield from words.events_note()
+    yield from last_words.events_note()
 
 
 def _show_answers(
-    planner: Planner, answers: Sequence[AnswerDocument], form: str, asked: QuestionOptions
+    planner: Planner, answers: Sequence[AnswerDocument], form: str, question: QuestionOptions
 ) -> None:
     """Print the answers for the named Runs. In JSON and YAML they replace the decisions."""
     from kruntimes_core.cli import plan_output
@@ -247,15 +262,18 @@ def _show_answers(
     if form in ("json", "yaml"):
         plan_output.show(planner.head(), answers, None, screen, form=form)
         return
-    for place, answer in enumerate(answers):
-        print_lines(["", "---", ""] if place else [], screen)
-        print_lines(answer_lines(answer, screen, asked, wide=form == "wide"), screen)
+    for index, answer in enumerate(answers):
+        if index > 0:
+            print_lines(["", "---", ""], screen)
+        print_lines(answer_lines(answer, screen, question, wide=form == "wide"), screen)
 
 
-def _exit(decisions: Sequence[DecisionDocument], bad: int) -> Exit:
-    if bad:
+def _exit_code(decisions: Sequence[DecisionDocument], error_count: int) -> Exit:
+    if error_count:
         return Exit.BAD_INPUT
-    return Exit.NEGATIVE_RESULT if any(made["outcome"] in _NO for made in decisions) else Exit.DONE
+    if any(decision["outcome"] in _NEGATIVE_OUTCOMES for decision in decisions):
+        return Exit.NEGATIVE_RESULT
+    return Exit.DONE
 
 
 def _check_source(filenames: Sequence[str], live: bool, cluster: ClusterOptions) -> None:
@@ -267,7 +285,7 @@ def _check_source(filenames: Sequence[str], live: bool, cluster: ClusterOptions)
         raise click.UsageError("--kubeconfig and --context are for --live: leave them out with -f")
 
 
-def _planned(
+def _make_plan(
     read: Callable[[str | None], Reading],
     access: ClusterAccess | None,
     namespace: str | None,
@@ -275,7 +293,7 @@ def _planned(
     config: str | None,
     plugin_files: Sequence[PluginFile],
     what_if: WhatIf,
-    named: _Named,
+    run_finders: _RunFinders,
 ) -> tuple[Reading, Planner, AttendedCalls | UnlimitedCalls, LastWords | None]:
     """Read the input, build the plugins, apply the what-if, and make the plan.
 
@@ -292,47 +310,48 @@ def _planned(
     from kruntimes_core.lab.offline_plan.changed_input import changed_objects, changed_profiles
     from kruntimes_core.lab.offline_plan.planner import Planner
 
-    given = _given_time(now)
+    given_time = _given_time(now)
     configuration = configuration_from(config)
     # Read all input first: plugins may change the working directory, the recursion limit and more.
     reading = read(namespace)
     registry = PluginRegistry(files=plugin_files)
     calls = with_time_limit(registry.current)
     profiles = calls.call(lambda: build_profiles(configuration, registry))
-    pending = _pending(reading.world, namespace)
+    pending = _count_pending(reading.world, namespace)
     limit = Settings.of(configuration).heartbeat_staleness
-    at = given or _observed_time(reading.world, pending, limit)
-    if pending and given is None:
+    plan_time = given_time or _observed_time(reading.world, pending, limit)
+    if pending and given_time is None:
         print_notes(plan_output.outlived(reading.world.time, limit))
     active = {plugin.name for profile in profiles.all for plugin in profile.plugins}
-    if lacking := ", ".join(sorted(reading.dumped_plugins - active)):
+    lacking = ", ".join(sorted(reading.dumped_plugins - active))
+    if lacking:
         advice = "to plan as it does, give its --config, and install its plugins or give them with --plugin"
         print_notes([f"warning: active in the dump's scheduler, but not here: {lacking}; {advice}"])
     world = reading.world
-    runs = [run(reading.world.find) for run in named]
+    runs = [find(reading.world.find) for find in run_finders]
     if what_if.changes:
         what_if.check(
             profiles.all, {seen.pod.name for seen in world.pods if namespace in (None, seen.pod.namespace)}
         )
-        world = changed_objects(world, what_if, runs, at)
+        world = changed_objects(world, what_if, runs, plan_time)
         profiles = changed_profiles(profiles, what_if)
-    words = None
+    last_words = None
     if access is not None:
         from kruntimes_core.cli.live_planner import live_input
 
         # The table shows every Run. An explanation leaves out the same Runs as `why` does.
         kept = runs if runs and config is None and not plugin_files else None
-        world, words = live_input(access, world, profiles, configuration, registry, kept)
+        world, last_words = live_input(access, world, profiles, configuration, registry, kept)
     else:
         print_notes([*world.watched.absent(profiles), *world.watched.guessed_keys(profiles)])
         print_notes(world.watched.doubtful(profiles, lambda: effective_document(configuration, registry)))
         reading = replace(reading, skipped=reading.skipped - world.watched.used(profiles))
     planner = Planner(
-        world, profiles, configuration, at, namespace, registry.current, live=access is not None
+        world, profiles, configuration, plan_time, namespace, registry.current, live=access is not None
     )
     print_notes(f"warning: {note}" for note in planner.skipped_reserves)
     follow(calls.values(planner.decisions()), "planning", pending)
-    return reading, planner, calls, words
+    return reading, planner, calls, last_words
 
 
 def _given_time(text: str | None) -> datetime | None:
@@ -359,14 +378,14 @@ def _read_live(access: ClusterAccess, all_namespaces: bool, namespace: str | Non
     return reading
 
 
-def _read(filenames: Sequence[str], recursive: bool, namespace: str | None) -> Reading:
+def _read_files(filenames: Sequence[str], recursive: bool, namespace: str | None) -> Reading:
     from kruntimes_core.lab.offline_plan.manifest_reader import Reader
     from kruntimes_core.model.decode import Decoder
 
     reader = Reader(Decoder(), namespace or "default")
     follow(_read_all(reader, filenames, recursive), "reading")
     reading = reader.reading()
-    _check_not_foreign(reading)
+    _check_has_relevant_objects(reading)
     _check_namespace(namespace, reading.namespaces)
     return reading
 
@@ -380,7 +399,7 @@ def _read_all(reader: Reader, filenames: Sequence[str], recursive: bool) -> Iter
         yield from reader.read(source)
 
 
-def _check_not_foreign(reading: Reading) -> None:
+def _check_has_relevant_objects(reading: Reading) -> None:
     """Raise `InputError` if the input has only irrelevant objects, since success would be misleading."""
     from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND
 
@@ -399,7 +418,7 @@ def _check_namespace(asked: str | None, found: frozenset[str]) -> None:
     raise InputError(f"the input has no namespace {asked}; it has {listed}")
 
 
-def _pending(world: PlanInput, namespace: str | None) -> int:
+def _count_pending(world: PlanInput, namespace: str | None) -> int:
     from kruntimes_core.model.run import Phase
 
     runs = (seen for seen in world.runs if namespace in (None, seen.run.namespace))

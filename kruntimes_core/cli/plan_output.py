@@ -95,9 +95,14 @@ def _table(
     """Yield a table of the Runs, if there are any. It always shows namespaces if there are several."""
     if not decisions:
         return
-    several = namespaces or len({decision["namespace"] for decision in decisions}) > 1
-    headings = [*(["NAMESPACE"] if several else []), *_HEADINGS, *(_WIDE_HEADINGS if wide else ()), "MESSAGE"]
-    rows = (list(_cells(decision, namespace=several, wide=wide)) for decision in decisions)
+    show_namespace = namespaces or len({decision["namespace"] for decision in decisions}) > 1
+    headings = [
+        *(["NAMESPACE"] if show_namespace else []),
+        *_HEADINGS,
+        *(_WIDE_HEADINGS if wide else ()),
+        "MESSAGE",
+    ]
+    rows = (list(_cells(decision, namespace=show_namespace, wide=wide)) for decision in decisions)
     yield from table(headings, rows, screen, colours={"OUTCOME": OUTCOME_COLOURS})
 
 
@@ -134,8 +139,13 @@ def _heading(decision: DecisionDocument) -> str:
     run = f"{decision['namespace']}/{decision['run']} (runtime {decision['runtime']})"
     outcome = decision["outcome"]
     reason = decision["reason"]
-    more = f" on {decision['pod']}" if decision["pod"] else f", {reason}" if reason != outcome else ""
-    return printable(f"{run}: {outcome}{more}")
+    if decision["pod"]:
+        detail = f" on {decision['pod']}"
+    elif reason != outcome:
+        detail = f", {reason}"
+    else:
+        detail = ""
+    return printable(f"{run}: {outcome}{detail}")
 
 
 # Standard error
@@ -143,10 +153,12 @@ def _heading(decision: DecisionDocument) -> str:
 
 def absent(world: PlanInput, namespace: str | None) -> Iterator[str]:
     """Yield a note if the input has no Runs or no Pods, which usually means that the dump is incomplete."""
-    runs = any(namespace in (None, seen.run.namespace) for seen in world.runs)
-    pods = any(namespace in (None, seen.pod.namespace) for seen in world.pods)
+    has_runs = any(namespace in (None, seen.run.namespace) for seen in world.runs)
+    has_pods = any(namespace in (None, seen.pod.namespace) for seen in world.pods)
     where = f"the namespace {namespace} of the input" if namespace else "the input"
-    missing = [name for name, there in (("no Runs", runs), ("no Runtime Pods", pods)) if not there]
+    missing = [
+        name for name, present in (("no Runs", has_runs), ("no Runtime Pods", has_pods)) if not present
+    ]
     if missing:
         yield f"{where} has {' and '.join(missing)}: if the cluster has some, give what {DUMP_COMMAND} prints"
 
@@ -167,8 +179,8 @@ def outlived(time: DumpTime, limit: int) -> Iterator[str]:
     newest = time.outlived_by(limit)
     if newest is not None and time.heartbeat is not None:
         yield (
-            f"no heartbeat since {_moment(time.heartbeat)}, while {newest.title} dates from"
-            f" {_moment(newest.at)}: judged at the later time"
+            f"no heartbeat since {_time_text(time.heartbeat)}, while {newest.title} dates from"
+            f" {_time_text(newest.at)}: judged at the later time"
             f" (a heartbeat is fresh for {limit / SECOND:g} s)"
         )
 
@@ -180,21 +192,23 @@ def stale(found: PodStates | None) -> Iterator[str]:
         pods = f"{found.stale} of {counted(found.ready, 'ready Runtime Pod')} {have} no heartbeat"
         advice = "give an earlier --now, or dump Pods and Runs together"
         advice = f"unless this is an outage or a node's clock is behind, {advice}"
-        yield f"{pods} within {found.limit_seconds:g} s of {_moment(found.at)}: {advice}"
+        yield f"{pods} within {found.limit_seconds:g} s of {_time_text(found.at)}: {advice}"
 
 
-def _moment(at: datetime) -> str:
+def _time_text(at: datetime) -> str:
     """Format a time with fractional seconds, which may be what makes a heartbeat stale."""
     return at.astimezone(UTC).isoformat().replace("+00:00", "Z")
 
 
 def failed_unread(unreadable: Iterable[Unreadable], decisions: Iterable[DecisionDocument]) -> Iterator[str]:
     """Yield `FILE:LINE: Run ...` for each Run that failed because a part of it could not be read."""
-    failed = {(made["namespace"], made["run"]) for made in decisions if made["outcome"] == "Failed"}
-    for found in unreadable:
-        run = found.observation.run
+    failed = {
+        (decision["namespace"], decision["run"]) for decision in decisions if decision["outcome"] == "Failed"
+    }
+    for entry in unreadable:
+        run = entry.observation.run
         if (run.namespace, run.name) in failed:
-            yield str(found)
+            yield str(entry)
 
 
 def guessed_usage(unreadable: Iterable[Unreadable], namespace: str | None) -> Iterator[str]:
@@ -202,12 +216,12 @@ def guessed_usage(unreadable: Iterable[Unreadable], namespace: str | None) -> It
 
     This is not an error, because the scheduler would make the same decisions as the plan.
     """
-    for found in unreadable:
-        seen = found.observation
-        invalid = found.observation.invalid
+    for entry in unreadable:
+        seen = entry.observation
+        invalid = entry.observation.invalid
         guessed = seen.active and invalid and invalid.reason == _INVALID_RESOURCES
         if guessed and namespace in (None, seen.run.namespace):
-            yield f"warning: {found}; of its requests, only what can be read counts as in use"
+            yield f"warning: {entry}; of its requests, only what can be read counts as in use"
 
 
 def broken_plugins(errors: Iterable[PluginError]) -> Iterator[str]:
@@ -236,9 +250,9 @@ def what_waits(decisions: Sequence[DecisionDocument], states: PodStates | None) 
     all ended are listed last, where they do not scroll away.
     """
     waiting = Counter(
-        (made["namespace"], made["runtime"], made["reason"], made["never"])
-        for made in decisions
-        if made["outcome"] == "Waiting"
+        (decision["namespace"], decision["runtime"], decision["reason"], decision["never"])
+        for decision in decisions
+        if decision["outcome"] == "Waiting"
     )
     if not waiting:
         return
@@ -247,20 +261,21 @@ def what_waits(decisions: Sequence[DecisionDocument], states: PodStates | None) 
         key=lambda row: (row[0][2] != Unavailability.HEARTBEAT_STALE, not row[0][3], -row[1], row[0]),
     )
     # As in the table of Runs, omit the namespace if there is only one.
-    start = 0 if len({made["namespace"] for made in decisions}) > 1 else 1
+    first_column = 0 if len({decision["namespace"] for decision in decisions}) > 1 else 1
     shown = [
-        (*cause[start:3], FITS["never" if cause[3] else "now"], runs) for cause, runs in rows[:_SHOWN_CAUSES]
+        (*cause[first_column:3], FITS["never" if cause[3] else "now"], runs)
+        for cause, runs in rows[:_SHOWN_CAUSES]
     ]
-    yield from table(_CAUSE_HEADINGS[start:], shown, Screen(), _INDENT)
-    if left := rows[_SHOWN_CAUSES:]:
-        yield f"{_INDENT}and {sum(runs for _, runs in left)} more in {counted(len(left), 'row')}"
+    yield from table(_CAUSE_HEADINGS[first_column:], shown, Screen(), _INDENT)
+    if omitted := rows[_SHOWN_CAUSES:]:
+        yield f"{_INDENT}and {sum(runs for _, runs in omitted)} more in {counted(len(omitted), 'row')}"
     if states is not None:
-        yield _by_state(states)
+        yield _pod_states_line(states)
         if outage := outage_of(ended=(cause[:2] for cause, _ in rows if cause[:2] in states.ended)):
             yield outage
 
 
-def _by_state(states: PodStates) -> str:
+def _pod_states_line(states: PodStates) -> str:
     """Count the Pods by state, as in `5 Runtime Pods: 4 Available, 1 HeartbeatStale`."""
     named = {state.value if state is not None else _AVAILABLE: n for state, n in states.counts.items()}
     named |= {_AVAILABLE: states.counts[None] - states.drained, _DRAINED: states.drained}

@@ -22,8 +22,10 @@ class PluginCommand(KubectlStyleCommand):
 
     def invoke(self, ctx: click.Context) -> Any:
         """Capture the output of plugins, install the hook for `breakpoint()`, and run the command."""
-        ctx.meta[OWN_OUTPUT], ctx.meta[OWN_ERRORS] = sys.stdout, sys.stderr
-        output = ctx.meta[_PLUGIN_OUTPUT] = PluginOutput(notes_to(sys.stderr))
+        ctx.meta[OWN_OUTPUT] = sys.stdout
+        ctx.meta[OWN_ERRORS] = sys.stderr
+        output = PluginOutput(notes_to(sys.stderr))
+        ctx.meta[_PLUGIN_OUTPUT] = output
         undo = output.install()
         # An IDE has a hook of its own.
         if sys.breakpointhook is sys.__breakpointhook__ and os.environ.get("PYTHONBREAKPOINT") != "0":

@@ -14,7 +14,7 @@ from kruntimes_core.cluster.leader_election.leader_lookup import LeaderPod, Sche
 
 START_SECONDS = 15.0
 _LISTENING = re.compile(r"Forwarding from (127\.0\.0\.1:[0-9]+) ")
-_LAST_WORDS_SECONDS = 1.0
+_JOIN_SECONDS = 1.0
 
 
 @contextmanager
@@ -48,7 +48,7 @@ def port_forward(
             )
             raise SchedulerUnreachableError(f"kubectl {why}: install it to reach the leader {pod}") from error
         output = _KubectlOutput(process)
-        stack.callback(output.join, _LAST_WORDS_SECONDS)
+        stack.callback(output.join, _JOIN_SECONDS)
         stack.callback(running.close)  # This runs before the join, so that the output ends.
         output.settled.wait(START_SECONDS)
         if not output.address:

@@ -27,16 +27,16 @@ def on_cluster(command: str, cluster: ClusterOptions) -> str:
     `kruntimes drain` passes no options to the command after `--`, so that command gets them too.
     """
     words = shlex.split(command)
-    end = words.index("--") if "--" in words else len(words)
-    own = words[:end]
-    other = words[end:]
-    return shlex.join([*own, *_options(own, cluster), *other, *_options(other[1:], cluster)])
+    separator = words.index("--") if "--" in words else len(words)
+    outer = words[:separator]
+    inner = words[separator:]
+    return shlex.join([*outer, *_options(outer, cluster), *inner, *_options(inner[1:], cluster)])
 
 
 def undo_of_drain(selection: list[str], namespace: str | None, cluster: ClusterOptions) -> str:
     """Return the command that reopens the selected Pods in a namespace, or in all for None."""
-    place = [f"--namespace={namespace}"] if namespace else []
-    return shlex.join(["kruntimes", "drain", *selection, *place, *cluster.flags, "--undo"])
+    namespace_flags = [f"--namespace={namespace}"] if namespace else []
+    return shlex.join(["kruntimes", "drain", *selection, *namespace_flags, *cluster.flags, "--undo"])
 
 
 def answer_on_cluster(answer: AnswerDocument, cluster: ClusterOptions) -> AnswerDocument:
@@ -46,19 +46,21 @@ def answer_on_cluster(answer: AnswerDocument, cluster: ClusterOptions) -> Answer
     """
     if "explanation" not in {*answer}:  # a scheduler of release 0.2.0 suggests no commands
         return answer
-    explained = answer["explanation"].copy()
-    explained["actions"] = [
+    explanation = answer["explanation"].copy()
+    explanation["actions"] = [
         {
-            **one,
-            "text": _QUOTED_COMMAND.sub(lambda found: on_cluster(found[0], cluster), one["text"]),
-            "command": one["command"] and on_cluster(one["command"], cluster),
+            **action,
+            "text": _QUOTED_COMMAND.sub(lambda match: on_cluster(match[0], cluster), action["text"]),
+            "command": action["command"] and on_cluster(action["command"], cluster),
         }
-        for one in map(without_size, explained["actions"])
+        for action in map(without_size, explanation["actions"])
     ]
     basis = answer["basis"].copy()
-    if any(one["command"] for one in explained["actions"]) and _cluster_is_unknown(basis["source"], cluster):
+    if any(action["command"] for action in explanation["actions"]) and _cluster_is_unknown(
+        basis["source"], cluster
+    ):
         basis["notes"] = [*basis["notes"], _CURRENT_CONTEXT]
-    return {**answer, "summary": summary(explained), "explanation": explained, "basis": basis}
+    return {**answer, "summary": summary(explanation), "explanation": explanation, "basis": basis}
 
 
 def _cluster_is_unknown(source: str, cluster: ClusterOptions) -> bool:

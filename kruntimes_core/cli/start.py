@@ -12,7 +12,7 @@ import sys
 _INPUT, _OUTPUT, _ERRORS = range(3)
 _BAD_INPUT = 2
 _SIGNALLED = 128
-_INIT = 1
+_INIT_PID = 1
 _YOUNG_OBJECTS = 50_000
 
 
@@ -67,7 +67,7 @@ def _user_environment() -> dict[str, str]:
     except OSError:  # only Linux has this file
         return environment
     environment.pop("LC_CTYPE", None)
-    return environment | dict(one.split("=", 1) for one in given if one.startswith("LC_CTYPE="))
+    return environment | dict(entry.split("=", 1) for entry in given if entry.startswith("LC_CTYPE="))
 
 
 def _open_own_streams() -> None:
@@ -76,19 +76,21 @@ def _open_own_streams() -> None:
     This keeps tables and documents intact, whatever plugins, their libraries or their child processes print.
     The streams are new objects, because a plugin may close `sys.__stderr__`.
     """
-    _open_what_the_caller_closed()
-    own = os.dup(_OUTPUT)
-    for name, descriptor in (("stdout", own), ("stderr", _ERRORS)):
-        if (usual := getattr(sys, name)) is not None:
-            usual.flush()
-            by_line = descriptor == _ERRORS or usual.isatty()
-            setattr(sys, name, open(descriptor, "w", 1 if by_line else -1, usual.encoding, closefd=False))  # noqa: SIM115
+    _open_closed_descriptors()
+    output_copy = os.dup(_OUTPUT)
+    for name, descriptor in (("stdout", output_copy), ("stderr", _ERRORS)):
+        original = getattr(sys, name)
+        if original is not None:
+            original.flush()
+            line_buffered = descriptor == _ERRORS or original.isatty()
+            buffering = 1 if line_buffered else -1
+            setattr(sys, name, open(descriptor, "w", buffering, original.encoding, closefd=False))  # noqa: SIM115
     os.dup2(_ERRORS, _OUTPUT)
     # A fork that outlives the command would keep the reader of the output waiting.
-    os.register_at_fork(after_in_child=lambda: os.dup2(_ERRORS, own, inheritable=False))
+    os.register_at_fork(after_in_child=lambda: os.dup2(_ERRORS, output_copy, inheritable=False))
 
 
-def _open_what_the_caller_closed() -> None:
+def _open_closed_descriptors() -> None:
     """Open closed standard descriptors on the null device, or the next file would take their number."""
     for descriptor in (_INPUT, _OUTPUT, _ERRORS):
         try:
@@ -105,16 +107,16 @@ def _end_quietly() -> None:
     after its whole grace period.
     """
     if signal.getsignal(signal.SIGINT) is signal.default_int_handler:
-        signal.signal(signal.SIGINT, _end)
-    if os.getpid() == _INIT and signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
-        signal.signal(signal.SIGTERM, _end)
+        signal.signal(signal.SIGINT, _exit_on_signal)
+    if os.getpid() == _INIT_PID and signal.getsignal(signal.SIGTERM) is signal.SIG_DFL:
+        signal.signal(signal.SIGTERM, _exit_on_signal)
 
 
 def _interrupt_by_exception() -> None:
     """Make SIGINT raise `KeyboardInterrupt` from now on, so that the command can clean up."""
-    if signal.getsignal(signal.SIGINT) is _end:
+    if signal.getsignal(signal.SIGINT) is _exit_on_signal:
         signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
-def _end(number: int, _: object) -> None:
+def _exit_on_signal(number: int, _: object) -> None:
     os._exit(_SIGNALLED + number)

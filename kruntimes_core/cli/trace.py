@@ -68,7 +68,11 @@ def trace(
     from kruntimes_core.lab.simulation.traces.run_history import write_history
     from kruntimes_core.output.screen import print_notes, write_output
 
-    runs = _saved(filenames, namespace) if filenames else _live(cluster, namespace, all_namespaces)
+    runs = (
+        _read_saved_runs(filenames, namespace)
+        if filenames
+        else _list_live_runs(cluster, namespace, all_namespaces)
+    )
     text = io.StringIO()
     notes = write_history(text, runs, None if filenames else datetime.now(UTC))
     # Write bytes, because a trace is UTF-8 in any locale.
@@ -77,7 +81,7 @@ def trace(
     return Exit.DONE
 
 
-def _saved(filenames: tuple[str, ...], namespace: str | None) -> list[RecordedRun]:
+def _read_saved_runs(filenames: tuple[str, ...], namespace: str | None) -> list[RecordedRun]:
     from kruntimes_core.lab.offline_plan.sources import read_sources
     from kruntimes_core.lab.simulation.traces.run_history import recorded_in
     from kruntimes_core.output.screen import print_notes
@@ -94,7 +98,9 @@ def _saved(filenames: tuple[str, ...], namespace: str | None) -> list[RecordedRu
     )
 
 
-def _live(cluster: ClusterOptions, namespace: str | None, all_namespaces: bool) -> list[RecordedRun]:
+def _list_live_runs(
+    cluster: ClusterOptions, namespace: str | None, all_namespaces: bool
+) -> list[RecordedRun]:
     from kruntimes_core.cli.cluster_access import ClusterAccess
     from kruntimes_core.lab.simulation.traces.run_history import RecordedRun
     from kruntimes_core.model.decode import Decoder

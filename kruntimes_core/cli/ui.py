@@ -73,7 +73,7 @@ def ui(
         url = f"http://{address}{link('/ui/run' if run else '/', namespace=namespace, run=run)}"
         click.echo(url)
         # Use a thread, because Python waits for the end of a program that $BROWSER names.
-        browser = threading.Thread(target=None if no_browser else _open, args=[url], daemon=True)
+        browser = threading.Thread(target=None if no_browser else _open_browser, args=[url], daemon=True)
         browser.start()
         with suppress(KeyboardInterrupt):
             if access.leader is not None:
@@ -82,7 +82,7 @@ def ui(
     return Exit.DONE
 
 
-def _open(url: str) -> None:
+def _open_browser(url: str) -> None:
     import webbrowser
 
     # Without a desktop, Python would start a text browser in this terminal.
@@ -97,7 +97,8 @@ def _follow_leader(access: ClusterAccess, port: int) -> None:
     while True:
         state = _forward(access, port)
         if state != reported:
-            print_note(reported := state)
+            reported = state
+            print_note(state)
         sleep(_CHECK_SECONDS)
 
 

@@ -31,7 +31,7 @@ class UserCommand:
         self._say = say
         self._child: subprocess.Popen[bytes] | None = None
         self._bystander = _Bystander()
-        self._unsent: list[int] = []
+        self._unsent_signals: list[int] = []
 
     async def run(self) -> str:
         """Run the program to its end. Return how it failed, or an empty string if it succeeded."""
@@ -61,13 +61,13 @@ class UserCommand:
             reached = self._bystander.end() == -number and os.getpgid(self._child.pid) == os.getpgrp()
             self._bystander.start()
         if not (reached or repeated):
-            self._unsent.append(number)
+            self._unsent_signals.append(number)
             self.interrupt()
 
     def interrupt(self) -> None:
         """Send the program the signals that it has missed, also those that came just before its start."""
-        while self._child is not None and self._unsent:
-            self._child.send_signal(self._unsent.pop(0))
+        while self._child is not None and self._unsent_signals:
+            self._child.send_signal(self._unsent_signals.pop(0))
 
     def _start(self, words: Sequence[str]) -> subprocess.Popen[bytes]:
         try:

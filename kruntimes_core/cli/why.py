@@ -89,6 +89,7 @@ def why(
         screen = standard_output()
         print_lines(answer_lines(answer, screen, question, wide=form == "wide"), screen)
     else:
-        (write_json if form == "json" else write_yaml)(answer)
+        write = write_json if form == "json" else write_yaml
+        write(answer)
     placed = answer["outcome"] == "Scheduled" and answer["tier"] is None
     return Exit.DONE if placed else Exit.NEGATIVE_RESULT

@@ -26,7 +26,7 @@ _AT_LEAST_ONE = Count(1)
 _SECONDS = FiniteRange(min=0, min_open=True)
 # Each window prints a line, so a tiny window would flood the output.
 _WINDOW = FiniteRange(min=0.1)
-_PROCESS = Count(1, 2**31 - 1)
+_PROCESS_ID = Count(1, 2**31 - 1)
 
 
 class StayType(DurationType):
@@ -94,7 +94,7 @@ class StayType(DurationType):
 )
 @click.option("--no-scheduler", is_flag=True, help="Start no scheduler: one is already running.")
 @number_option(
-    "--scheduler-pid", "pid", kind=_PROCESS, unit="PID", about="Start no scheduler; measure this process."
+    "--scheduler-pid", "pid", kind=_PROCESS_ID, unit="PID", about="Start no scheduler; measure this process."
 )
 @click.option("--config", metavar="FILE", help="The configuration of kruntimes scheduler.")
 @number_option(
@@ -149,7 +149,7 @@ def bench(ctx: click.Context, /, window: float, form: str, html: str | None, **o
     if ctx.invoked_subcommand is not None:
         _refuse_options(ctx)
         return None
-    _check(options)
+    _check_options(options)
     from kruntimes_core.cli.bench.report import measure_and_show
 
     return measure_and_show(options, window, form, html)
@@ -165,7 +165,7 @@ def _refuse_options(ctx: click.Context) -> None:
             )
 
 
-def _check(options: Mapping[str, Any]) -> None:
+def _check_options(options: Mapping[str, Any]) -> None:
     """Raise `click.UsageError` if the options do not go together."""
     for name, modes in ONLY_IN.items():
         if options[name] is not None and options["mode"] not in modes:

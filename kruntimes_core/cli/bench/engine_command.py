@@ -42,12 +42,12 @@ WORKLOADS = (
     "questions",
 )
 """The workload names, repeated so that `--help` need not import them; a test keeps the lists equal."""
-_DEFAULT = Shape()
+_DEFAULT_SHAPE = Shape()
 
 
-def _size(dimension: str, about: str, least: int = 1) -> Callable[..., Any]:
+def _size_option(dimension: str, about: str, least: int = 1) -> Callable[..., Any]:
     """Create the option that sets one dimension of the generated cluster."""
-    default = getattr(_DEFAULT, dimension)
+    default = getattr(_DEFAULT_SHAPE, dimension)
     return number_option(f"--{dimension}", kind=Count(least), default=default, about=about)
 
 
@@ -60,15 +60,17 @@ def _size(dimension: str, about: str, least: int = 1) -> Callable[..., Any]:
     multiple=True,
     help=f"Measure this workload; may be given many times. Default: all: {', '.join(WORKLOADS)}.",
 )
-@_size("pods", "Runtime Pods in all.")
-@_size("runs", "Runs that one repeat places.")
-@_size("known", "Other Runs that the engine knows: four run on each Pod, and the rest have ended.", least=0)
-@_size("waiting", "Runs that wait meanwhile.", least=0)
-@_size("requests", "Different requests, and so equivalence classes of waiting Runs.")
-@_size("cohorts", "Different labels that required affinity selects.")
-@_size("preferences", "Different preferred affinities.")
-@_size("namespaces", "Namespaces. Pods and Runs are spread over them evenly.")
-@_size("runtimes", "Runtimes: one with the default profile, then those that the configuration names.")
+@_size_option("pods", "Runtime Pods in all.")
+@_size_option("runs", "Runs that one repeat places.")
+@_size_option(
+    "known", "Other Runs that the engine knows: four run on each Pod, and the rest have ended.", least=0
+)
+@_size_option("waiting", "Runs that wait meanwhile.", least=0)
+@_size_option("requests", "Different requests, and so equivalence classes of waiting Runs.")
+@_size_option("cohorts", "Different labels that required affinity selects.")
+@_size_option("preferences", "Different preferred affinities.")
+@_size_option("namespaces", "Namespaces. Pods and Runs are spread over them evenly.")
+@_size_option("runtimes", "Runtimes: one with the default profile, then those that the configuration names.")
 @number_option(
     "--repeat",
     kind=Count(1),

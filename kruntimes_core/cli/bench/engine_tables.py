@@ -21,9 +21,9 @@ from kruntimes_core.output.documents import write_json
 from kruntimes_core.output.screen import Screen, follow, print_lines, print_notes, standard_output
 from kruntimes_core.output.table import table
 
-_A_SECOND = 1_000_000
+_MICROSECONDS_PER_SECOND = 1_000_000
 # A rate per second means little for anything that takes fewer microseconds than this.
-_SHORTEST = 0.5
+_MIN_MICROSECONDS_FOR_RATE = 0.5
 FIGURES = ("WORKLOAD", "FIGURE", "MEDIAN", "LOWEST", "HIGHEST", "UNIT", "PER SECOND")
 HOOKS = ("WORKLOAD", "PLUGIN", "HOOK", "CALLS", "MICROSECONDS", "NANOSECONDS PER CALL")
 _STEPS = (
@@ -32,11 +32,13 @@ _STEPS = (
 )
 GROWTH = ("WORKLOAD", "GROWS WITH", "FROM", "TO", "FIGURE", "FIRST", "LAST", "UNIT", "EXPONENT", "OF CALLS")
 # Show a hook only if its time or number of calls grows, and its cost is not negligible.
-_GROWS = 0.2
-_COUNTS_MICROSECONDS = 1.0
+_MIN_SHOWN_EXPONENT = 0.2
+_MIN_SHOWN_MICROSECONDS = 1.0
 # Figures vary by this much even on a quiet machine.
-_WAITED = 0.1
-_PLACING = frozenset(one.name for one in WORKLOADS if isinstance(one, Timed) and one.places)
+_NOISE_SHARE = 0.1
+_PLACING_WORKLOADS = frozenset(
+    workload.name for workload in WORKLOADS if isinstance(workload, Timed) and workload.places
+)
 
 
 def measure_and_show(
@@ -63,11 +65,12 @@ def measure_and_show(
     )
     print_notes(
         dict.fromkeys(
-            f"the plugin {one.plugin} sees no {source_of(one.watch).title} here, and no Pod is on a Node"
-            for one in declared_watches(profiles)
+            f"the plugin {declared.plugin} sees no {source_of(declared.watch).title} here,"
+            " and no Pod is on a Node"
+            for declared in declared_watches(profiles)
         )
     )
-    chosen = [one for one in WORKLOADS if not workloads or one.name in workloads]
+    chosen = [workload for workload in WORKLOADS if not workloads or workload.name in workloads]
     bench = EngineBench(chosen, shape, setup, repeat, growth)
     follow(calls.values(bench.run()), "measuring", bench.steps)
     if form == "json":
@@ -83,76 +86,76 @@ def tables(bench: EngineBench, screen: Screen) -> Iterator[str]:
     """Yield the lines of the report: the cluster's size, the figures, the hooks and the growth."""
     yield ", ".join(f"{name} {size:,}" for name, size in asdict(bench.shape).items())
     yield ""
-    yield from table(FIGURES, [row for one in bench.measured for row in _figures(one)], screen)
-    if any(one["name"] in _PLACING for one in bench.measured):
+    yield from table(FIGURES, [row for result in bench.measured for row in _figure_rows(result)], screen)
+    if any(result["name"] in _PLACING_WORKLOADS for result in bench.measured):
         yield from _STEPS
-    hooks = [row for one in bench.measured for row in _hooks(one)]
+    hooks = [row for result in bench.measured for row in _hook_rows(result)]
     if hooks:
         yield ""
         yield from table(HOOKS, hooks, screen)
-        yield from (line for one in bench.measured for line in _disturbed(one))
+        yield from (line for result in bench.measured for line in _cpu_contention_warning(result))
     if bench.growth:
         yield ""
-        yield from table(GROWTH, [row for one in bench.growth for row in _growth(one)], screen)
+        yield from table(GROWTH, [row for growth in bench.growth for row in _growth_rows(growth)], screen)
 
 
 def notes(bench: EngineBench) -> Iterator[str]:
     """Yield a note for each workload that is meant to place its Runs, but left some of them waiting."""
-    for one in bench.measured:
-        if one["name"] in _PLACING and one["placed"] < one["units"]:
-            others = "other waits" if one["units"] - one["placed"] == 1 else "others wait"
-            runs = f"{one['placed']} of {counted(one['units'], 'Run')}"
-            yield f"{one['name']}: {runs} found a Pod, and the {others}"
+    for result in bench.measured:
+        if result["name"] in _PLACING_WORKLOADS and result["placed"] < result["units"]:
+            others = "other waits" if result["units"] - result["placed"] == 1 else "others wait"
+            runs = f"{result['placed']} of {counted(result['units'], 'Run')}"
+            yield f"{result['name']}: {runs} found a Pod, and the {others}"
 
 
-def _figures(measured: Document) -> Iterator[tuple[object, ...]]:
+def _figure_rows(measured: Document) -> Iterator[tuple[object, ...]]:
     each = f" a {measured['each']}" if measured["units"] is not None else ""
     for figure in measured["figures"]:
         values = (_amount(figure[key]) for key in ("median", "lowest", "highest"))
-        yield measured["name"], figure["name"], *values, figure["unit"] + each, _a_second(figure)
+        yield measured["name"], figure["name"], *values, figure["unit"] + each, _rate_text(figure)
 
 
-def _a_second(figure: Document) -> str | None:
+def _rate_text(figure: Document) -> str | None:
     """Format a time as a rate per second. Return None if the figure is not a time, or is too short."""
-    if figure["unit"] != MICROSECONDS or figure["median"] < _SHORTEST:
+    if figure["unit"] != MICROSECONDS or figure["median"] < _MIN_MICROSECONDS_FOR_RATE:
         return None
-    return f"{_A_SECOND / figure['median']:,.0f}"
+    return f"{_MICROSECONDS_PER_SECOND / figure['median']:,.0f}"
 
 
-def _hooks(measured: Document) -> Iterator[tuple[object, ...]]:
+def _hook_rows(measured: Document) -> Iterator[tuple[object, ...]]:
     for cost in measured["hooks"]:
         if cost["calls"]:
             numbers = (_amount(cost[key]) for key in ("calls", "microseconds", "nanosecondsACall"))
             yield measured["name"], cost["plugin"], cost["hook"], *numbers
 
 
-def _disturbed(measured: Document) -> Iterator[str]:
+def _cpu_contention_warning(measured: Document) -> Iterator[str]:
     """Yield a warning if other processes took enough CPU time to distort the cost of the hooks."""
     share = measured["waited"] or 0.0
-    if share >= _WAITED:
+    if share >= _NOISE_SHARE:
         meanwhile = f"other processes had the CPU for {share:.0%} of the measured time"
         yield f"{measured['name']}: hooks look slower than they are: {meanwhile}"
 
 
-def _growth(growth: Document) -> Iterator[tuple[object, ...]]:
-    about = (growth["workload"], growth["with"], *_ends(growth["sizes"], ",.0f"))
+def _growth_rows(growth: Document) -> Iterator[tuple[object, ...]]:
+    common_cells = (growth["workload"], growth["with"], *_first_and_last(growth["sizes"], ",.0f"))
     for figure in growth["figures"]:
         if figure["name"] == WHOLE or len(growth["figures"]) == 1:
-            ends = _ends(figure["medians"])
-            yield *about, figure["name"], *ends, figure["unit"], f"{figure['exponent']:.2f}", None
+            ends = _first_and_last(figure["medians"])
+            yield *common_cells, figure["name"], *ends, figure["unit"], f"{figure['exponent']:.2f}", None
     for hook in filter(_is_shown, growth["hooks"]):
-        ends = _ends(hook["microseconds"])
+        ends = _first_and_last(hook["microseconds"])
         name = f"{hook['plugin']} {hook['hook']}"
         exponents = (f"{hook['exponent']:.2f}", f"{hook['callsExponent']:.2f}")
-        yield *about, name, *ends, MICROSECONDS, *exponents
+        yield *common_cells, name, *ends, MICROSECONDS, *exponents
 
 
 def _is_shown(hook: Document) -> bool:
-    grows = max(hook["exponent"], hook["callsExponent"]) >= _GROWS
-    return bool(grows and hook["microseconds"][-1] >= _COUNTS_MICROSECONDS)
+    grows = max(hook["exponent"], hook["callsExponent"]) >= _MIN_SHOWN_EXPONENT
+    return bool(grows and hook["microseconds"][-1] >= _MIN_SHOWN_MICROSECONDS)
 
 
-def _ends(values: Sequence[float], form: str = ",.1f") -> tuple[str, str]:
+def _first_and_last(values: Sequence[float], form: str = ",.1f") -> tuple[str, str]:
     return format(values[0], form), format(values[-1], form)
 
 

@@ -45,7 +45,7 @@ def measure_and_show(options: Mapping[str, Any], window: float, form: str, html:
         check_page(Path(html))
     with tempfile.TemporaryDirectory(prefix="kruntimes-bench-") as folder:
         try:
-            results = asyncio.run(_measured(settings_of(options), Path(folder)))
+            results = asyncio.run(_measure_until_signal(settings_of(options), Path(folder)))
         except SchedulerEndedError as error:
             print_notes(f"  {line}" for line in error.lines)
             raise
@@ -65,16 +65,16 @@ def settings_of(options: Mapping[str, Any]) -> BenchSettings:
     """Build the settings from the command's options. An option that was not given gets its default."""
     external = options["no_scheduler"] or options["pid"] is not None
     asked = {**options, "mode": Mode(options["mode"]), "external": external}
-    return _made_of(BenchSettings, {**asked, "load": _made_of(BenchLoad, asked)})
+    return _build_dataclass(BenchSettings, {**asked, "load": _build_dataclass(BenchLoad, asked)})
 
 
-def _made_of(kind: type[T], values: Mapping[str, Any]) -> T:
+def _build_dataclass(kind: type[T], values: Mapping[str, Any]) -> T:
     """Build a dataclass from the values that were given for its fields."""
     names = [field.name for field in fields(kind)]  # type: ignore[arg-type]
     return kind(**{name: values[name] for name in names if values.get(name) is not None})
 
 
-async def _measured(settings: BenchSettings, folder: Path) -> Results:
+async def _measure_until_signal(settings: BenchSettings, folder: Path) -> Results:
     """Measure until done. A first signal stops it and cleans up; a second one exits at once."""
     log = Log(sys.stderr, SystemClock(), Level.WARNING)
     work = asyncio.create_task(measure(settings, folder, print_note, log), name="bench")
@@ -90,7 +90,7 @@ async def _measured(settings: BenchSettings, folder: Path) -> Results:
 # The tables
 
 
-def _milliseconds(seconds: float) -> str:
+def _time_text(seconds: float) -> str:
     """Format a time in milliseconds, or in seconds if it is at least one second."""
     return f"{seconds * 1_000:.1f} ms" if seconds < 1 else f"{seconds:.2f} s"
 
@@ -99,19 +99,19 @@ ROWS: Mapping[str, tuple[str, Callable[[float], str]]] = {
     "perSecond": ("placements a second", lambda value: f"{value:.1f}"),
     "ceilingPerSecond": ("reference rate, bare patches a second", lambda value: f"{value:.1f}"),
     "shareOfCeiling": ("placements to the reference rate", lambda value: f"{value:.0%}"),
-    "p50Seconds": ("latency p50", _milliseconds),
-    "p95Seconds": ("latency p95", _milliseconds),
-    "p99Seconds": ("latency p99", _milliseconds),
-    "firstSeconds": ("until the first placement", _milliseconds),
+    "p50Seconds": ("latency p50", _time_text),
+    "p95Seconds": ("latency p95", _time_text),
+    "p99Seconds": ("latency p99", _time_text),
+    "firstSeconds": ("until the first placement", _time_text),
     "writesPerRun": ("writes for a Run", lambda value: f"{value:.2f}"),
     "eventsPerRun": ("watch events for a Run", lambda value: f"{value:.2f}"),
     "writesBeside": ("writes for Runs beside the load", lambda value: f"{value:.0f}"),
-    "startProcessorSeconds": ("processor time until the first", _milliseconds),
+    "startProcessorSeconds": ("processor time until the first", _time_text),
     "processorSecondsPerRun": ("processor time for a Run", lambda value: f"{value * 1_000:.2f} ms"),
     "residentBytes": ("memory", lambda value: f"{value / _MEBIBYTE:.0f} MiB"),
     "peakBytes": ("memory at most", lambda value: f"{value / _MEBIBYTE:.0f} MiB"),
-    "benchProcessorSeconds": ("processor time of the bench", _milliseconds),
-    "lateSeconds": ("the bench saw events late by", _milliseconds),
+    "benchProcessorSeconds": ("processor time of the bench", _time_text),
+    "lateSeconds": ("the bench saw events late by", _time_text),
 }
 """The label and the formatter for each figure of the document."""
 
@@ -124,14 +124,14 @@ def report(results: Results, window_seconds: float, screen: Screen) -> Iterator[
     yield ""
     yield from table(_FIGURES, figures(results), screen)
     yield ""
-    yield from table(_WINDOWS, _windows(results, window_seconds), screen)
+    yield from table(_WINDOWS, _window_rows(results, window_seconds), screen)
     yield ""
     yield from verdict(results)
 
 
 def described(load: BenchLoad) -> str:
     """Describe the load in one line."""
-    come = (
+    arrivals = (
         f"{load.rate:g} {plural(load.rate, 'Run')} a second for {load.seconds:g} s"
         if load.mode is Mode.OPEN
         else counted(load.runs, "Run")
@@ -141,48 +141,51 @@ def described(load: BenchLoad) -> str:
         "waiting elsewhere": load.waiting_elsewhere,
         plural(load.cohorts, "cohort"): load.cohorts,
     }
-    beside = "".join(f", {number} {what}" for what, number in extras.items() if number)
-    places = f"{counted(load.pods, 'Pod')} of {counted(load.slots_of_a_pod, 'slot')}"
-    parts = f"{counted(load.namespaces, 'namespace')}, {counted(load.runtimes, 'Runtime')}"
-    return f"{load.mode.value}: {come} on {places}, {parts}{beside}"
+    extra_load = "".join(f", {number} {what}" for what, number in extras.items() if number)
+    capacity = f"{counted(load.pods, 'Pod')} of {counted(load.slots_of_a_pod, 'slot')}"
+    scope = f"{counted(load.namespaces, 'namespace')}, {counted(load.runtimes, 'Runtime')}"
+    return f"{load.mode.value}: {arrivals} on {capacity}, {scope}{extra_load}"
 
 
 def figures(results: Results) -> list[tuple[str, str, str, str]]:
     """Return a row for each measured figure, with its median, lowest and highest value over the rounds."""
     rows = []
     for key, spread in results.summary().items():
-        name, shown = ROWS[key]
+        name, format_value = ROWS[key]
         if spread is not None:
-            rows.append((name, shown(spread.median), shown(spread.lowest), shown(spread.highest)))
+            rows.append(
+                (name, format_value(spread.median), format_value(spread.lowest), format_value(spread.highest))
+            )
     return rows
 
 
-def _windows(results: Results, window_seconds: float) -> Iterator[tuple[object, ...]]:
-    for one in results.rounds:
-        for window in one.windows(window_seconds):
+def _window_rows(results: Results, window_seconds: float) -> Iterator[tuple[object, ...]]:
+    for round_result in results.rounds:
+        for window in round_result.windows(window_seconds):
             yield (
-                one.number,
+                round_result.number,
                 f"{window.start:.1f}s",
                 f"{window.end:.1f}s",
                 window.placed,
                 f"{window.rate:.1f}" if window.rate is not None else None,
-                _milliseconds(window.latency.p50) if window.latency is not None else None,
-                _milliseconds(window.latency.p99) if window.latency is not None else None,
+                _time_text(window.latency.p50) if window.latency is not None else None,
+                _time_text(window.latency.p99) if window.latency is not None else None,
             )
 
 
 def verdict(results: Results) -> list[str]:
     """Return lines that count the placed Runs and report each problem, or say that there was none."""
-    expected, placed = (sum(getattr(one, name) for one in results.rounds) for name in ("expected", "placed"))
+    expected = sum(round_result.expected for round_result in results.rounds)
+    placed = sum(round_result.placed for round_result in results.rounds)
     lines = [f"placed: {placed} of {counted(expected, 'Run')}"]
     for invariant in Invariant:
         first = results.first_violation(invariant)
         if first is not None:
-            often = counted(results.broken[invariant.value], "time")
-            lines.append(f"broken: {invariant.value}, {often}, first: {printable(first)}")
+            times = counted(results.broken[invariant.value], "time")
+            lines.append(f"broken: {invariant.value}, {times}, first: {printable(first)}")
     if results.gaps:
-        often = counted(results.gaps, "time")
-        lines.append(f"the bench's watch was interrupted {often}: it may have missed something")
+        times = counted(results.gaps, "time")
+        lines.append(f"the bench's watch was interrupted {times}: it may have missed something")
     if not results.violations and not results.gaps:
         lines.append("every rule was kept")
     return lines
@@ -198,8 +201,8 @@ _TOP = 14
 _BOTTOM = 30
 _TICKS = 5
 _NICE = (1, 2, 2.5, 5, 10)
-_MOST_PIECES, _SHORTEST_SECONDS = 60, 0.1
-"""The most intervals that a chart shows, and the shortest interval."""
+_MAX_CHART_WINDOWS = 60
+_MIN_WINDOW_SECONDS = 0.1
 Points = Sequence[tuple[float, float]]
 """Pairs of a time in seconds and the value that applies from that time on."""
 
@@ -234,38 +237,41 @@ def page(results: Results) -> str:
         command=command,
         processors=counted(results.processors, "processor"),
         version=__version__,
-        rounds=[(one.number, *_charts(one)) for one in results.rounds],
+        rounds=[(round_result.number, *_charts(round_result)) for round_result in results.rounds],
     )
 
 
-def _charts(one: RoundResult) -> Iterator[dict[str, Any]]:
+def _charts(round_result: RoundResult) -> Iterator[dict[str, Any]]:
     """Yield the two charts of a round, which show its rate and its latency over time."""
-    pieces = one.windows(max(one.seconds / _MOST_PIECES, _SHORTEST_SECONDS))
-    rates = [(piece.start, piece.rate) for piece in pieces if piece.rate is not None]
-    ceiling = one.figures["ceilingPerSecond"]
-    yield _chart(one.seconds, {"rate": rates}, lambda value: f"{value:g}", ceiling)
-    known = [(piece.start, piece.latency) for piece in pieces if piece.latency is not None]
+    windows = round_result.windows(max(round_result.seconds / _MAX_CHART_WINDOWS, _MIN_WINDOW_SECONDS))
+    rates = [(window.start, window.rate) for window in windows if window.rate is not None]
+    ceiling = round_result.figures["ceilingPerSecond"]
+    yield _chart(round_result.seconds, {"rate": rates}, lambda value: f"{value:g}", ceiling)
+    latencies = [(window.start, window.latency) for window in windows if window.latency is not None]
     waits = {
-        "p50": [(at, latency.p50) for at, latency in known],
-        "p99": [(at, latency.p99) for at, latency in known],
+        "p50": [(at, latency.p50) for at, latency in latencies],
+        "p99": [(at, latency.p99) for at, latency in latencies],
     }
-    if max((latency.p99 for _, latency in known), default=0.0) < 1:
-        yield _chart(one.seconds, waits, lambda value: f"{value * 1_000:g} ms")
+    if max((latency.p99 for _, latency in latencies), default=0.0) < 1:
+        yield _chart(round_result.seconds, waits, lambda value: f"{value * 1_000:g} ms")
     else:
-        yield _chart(one.seconds, waits, lambda value: f"{value:g} s")
+        yield _chart(round_result.seconds, waits, lambda value: f"{value:g} s")
 
 
 def _chart(
-    seconds: float, series: Mapping[str, Points], shown: Callable[[float], str], level: float | None = None
+    seconds: float,
+    series: Mapping[str, Points],
+    format_value: Callable[[float], str],
+    level: float | None = None,
 ) -> dict[str, Any]:
     """Compute the coordinates from which the template draws a chart of lines over time.
 
     series: the points of each line, by the line's class in the style sheet.
-    shown: formats a value for the vertical axis.
+    format_value: formats a value for the vertical axis.
     level: a value at which to draw a horizontal line.
     """
     values = [value for points in series.values() for _, value in points]
-    highest = _ceiling(max([*values, level or 0.0]) or 1.0)
+    highest = _round_up(max([*values, level or 0.0]) or 1.0)
     seconds = max(seconds, 1e-6)
 
     def x(at: float) -> float:
@@ -284,7 +290,7 @@ def _chart(
         "left": _LEFT,
         "right": WIDTH - _RIGHT,
         "bottom": HEIGHT - _BOTTOM,
-        "values": [(y(value), shown(value)) for value in _ticks(highest)],
+        "values": [(y(value), format_value(value)) for value in _ticks(highest)],
         "times": [(x(at), f"{at:g} s") for at in _ticks(seconds)],
         "paths": [(style, steps(points)) for style, points in series.items() if points],
         "level": y(level) if level is not None else None,
@@ -293,11 +299,11 @@ def _chart(
 
 def _ticks(highest: float) -> list[float]:
     """Return evenly spaced round values for an axis that goes from 0 to `highest`."""
-    step = _ceiling(highest / _TICKS)
+    step = _round_up(highest / _TICKS)
     return [round(step * number, 9) for number in range(floor(highest / step + 1e-9) + 1)]
 
 
-def _ceiling(value: float) -> float:
+def _round_up(value: float) -> float:
     """Round a value up to 1, 2, 2.5 or 5 times a power of ten."""
     power = 10.0 ** floor(log10(value))
     return next(nice for nice in _NICE if nice * power >= value * (1 - 1e-9)) * power

@@ -31,7 +31,7 @@ class _RuntimeName(NameType):
 _RUNTIME = _RuntimeName(50, "name: use at most 50 of a-z, 0-9 and -, with no - at either end")
 
 
-def _no_repetition(ctx: click.Context, param: click.Parameter, names: tuple[str, ...]) -> tuple[str, ...]:
+def _refuse_duplicates(ctx: click.Context, param: click.Parameter, names: tuple[str, ...]) -> tuple[str, ...]:
     for name in names:
         if names.count(name) > 1:
             raise click.BadParameter(f"{name} is given twice: name each Runtime once")
@@ -62,7 +62,7 @@ def _no_repetition(ctx: click.Context, param: click.Parameter, names: tuple[str,
     "runtimes",
     type=_RUNTIME,
     multiple=True,
-    callback=_no_repetition,
+    callback=_refuse_duplicates,
     help="Create this Runtime. May be given many times. Default: py; with --demo py, node and sql.",
 )
 @number_option("--pods", kind=Count(1, 1_000), default=3, about="Pods of each Runtime.")

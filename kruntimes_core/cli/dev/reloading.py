@@ -41,10 +41,10 @@ class PluginFileWatcher:
         self._files = tuple(files)
         self._build = build
         self._configuration = configuration
-        self._tell = tell
-        self._seen: _Reading = self._files
-        self._tried: _Reading = self._files
-        self.in_force = self._built(self._files)
+        self._announce = tell
+        self._last_read: _Reading = self._files
+        self._last_tried: _Reading = self._files
+        self.in_force = self._load_plugins(self._files)
         """The configuration, the plugins that decide now, and the profiles built from both."""
 
     async def run(self, use: Callable[[Profiles], None]) -> None:
@@ -55,35 +55,41 @@ class PluginFileWatcher:
 
     async def poll(self, use: Callable[[Profiles], None]) -> None:
         """Load a file once two polls in a row agree, because a half-written file may also be valid."""
-        before = self._seen
-        self._seen = self._read()
-        if self._seen != before or self._seen == self._tried:
+        before = self._last_read
+        self._last_read = self._read()
+        if self._last_read != before or self._last_read == self._last_tried:
             return
-        self._tried = self._seen
-        problem = self._seen if isinstance(self._seen, str) else await self._reload(self._seen, use)
+        self._last_tried = self._last_read
+        problem: str | None
+        if isinstance(self._last_read, str):
+            problem = self._last_read
+        else:
+            problem = await self._reload(self._last_read, use)
         if problem is not None:
-            self._tell(f"error: {problem} (the last good version still decides)", True)
+            self._announce(f"error: {problem} (the last good version still decides)", True)
 
     def _read(self) -> _Reading:
         try:
-            return tuple(one.again() for one in self._files)
+            return tuple(file.again() for file in self._files)
         except InputError as error:
             return str(error)
 
-    def _built(self, files: Sequence[PluginFile]) -> tuple[Configuration, PluginRegistry, Profiles]:
+    def _load_plugins(self, files: Sequence[PluginFile]) -> tuple[Configuration, PluginRegistry, Profiles]:
         registry = PluginRegistry(files=files)
         return self._configuration, registry, self._build(self._configuration, registry)
 
     async def _reload(self, files: tuple[PluginFile, ...], use: Callable[[Profiles], None]) -> str | None:
         """Build profiles from the files and pass them to `use`. Return the error's message if that fails."""
         try:
-            _, _, profiles = self.in_force = await _on_daemon_thread(lambda: self._built(files))
+            self.in_force = await _on_daemon_thread(lambda: self._load_plugins(files))
         except InputError as error:
             return f"{error.origin}: {error.cause}" if isinstance(error, LoadError) else str(error)
+        _, _, profiles = self.in_force
         use(profiles)
-        saved = [one for one in files if one not in self._files] or files
+        changed = [file for file in files if file not in self._files] or files
         self._files = files
-        self._tell("reloaded " + ", ".join(f"{one.name} ({one.file} {one.version})" for one in saved), False)
+        versions = ", ".join(f"{plugin.name} ({plugin.file} {plugin.version})" for plugin in changed)
+        self._announce(f"reloaded {versions}", False)
         return None
 
 

@@ -25,7 +25,7 @@ from kruntimes_core.output.screen import has_no_reader
 from kruntimes_core.output.text import printable, shortened
 
 _KEPT_NOTICES = 3
-_SILENT_LOOKS = 4
+_OVERVIEWS_BETWEEN_LINES = 4
 """How many overviews `Lines` skips between two lines."""
 
 _COLOURS = {
@@ -49,8 +49,8 @@ _GAP = 3
 # The heading is not just POD, because a name such as node-0 could be taken for that of a Node.
 _POD_HEADING = "RUNTIME POD"
 # From the first width on, decisions appear beside the Pods, which then get the second width.
-_WIDE = 110
-_PODS_BESIDE = 64
+_SIDE_BY_SIDE_WIDTH = 110
+_POD_TABLE_WIDTH = 64
 
 
 class Display:
@@ -91,17 +91,17 @@ class Lines(Display):
     def __init__(self, out: TextIO, errors: TextIO) -> None:
         self.notices = errors
         self._out = out
-        self._last = ""
-        self._silent_for = _SILENT_LOOKS
+        self._last_line = ""
+        self._overviews_since_line = _OVERVIEWS_BETWEEN_LINES
 
     def show(self, overview: Overview) -> None:
         """Print the counts of Runs if they have changed, unless a line was printed recently."""
-        self._silent_for += 1
+        self._overviews_since_line += 1
         phases = ", ".join(f"{number} {phase}" for phase, number in overview.phases)
         line = f"{phases}; {overview.placements} placed so far" if phases else ""
-        if line != self._last and self._silent_for > _SILENT_LOOKS:
-            self._last = line
-            self._silent_for = 0
+        if line != self._last_line and self._overviews_since_line > _OVERVIEWS_BETWEEN_LINES:
+            self._last_line = line
+            self._overviews_since_line = 0
             click.echo(line, file=self._out)
         elif has_no_reader(self._out):
             raise BrokenPipeError
@@ -127,7 +127,8 @@ class LivePicture(Display):
     redraws = True
 
     def __init__(self, out: TextIO) -> None:
-        self.notices = self._notices = Notices()
+        self._notices = Notices()
+        self.notices = self._notices
         self._out = out
         self._shown: tuple[Overview, list[str], Text | None] | None = None
         self._announced: Text | None = None
@@ -195,33 +196,35 @@ class Picture:
         width = options.max_width
         unicode = not options.ascii_only
         # Show errors separately: a decision's line is truncated before the error's location.
-        errors = [Text(printable(one.error), "red") for one in overview.decisions[-1:]]
-        whole = [line for text in (self._announced, *errors) if text for line in text.wrap(console, width)]
+        errors = [Text(printable(decision.error), "red") for decision in overview.decisions[-1:]]
+        footer = [line for text in (self._announced, *errors) if text for line in text.wrap(console, width)]
         # The latest notice may wrap: its end can be the path of a dump.
         notices = [shortened(printable(notice), width) for notice in self._notices[:-1]]
         notices += [shortened(printable(notice), 2 * width) for notice in self._notices[-1:]]
-        whole += [line for notice in notices for line in Text(notice, "yellow").wrap(console, width)]
+        footer += [line for notice in notices for line in Text(notice, "yellow").wrap(console, width)]
         # The address is a part of the picture, because the picture pushes earlier lines off a small terminal.
-        said = Text(f"live page: {overview.live_page}")
-        address = list(said.wrap(console, width)) if overview.live_page else []
-        height = max(console.height - _OTHER_LINES - len(address) - len(whole), 2 * _FEWEST_LINES)
+        address_text = Text(f"live page: {overview.live_page}")
+        address = list(address_text.wrap(console, width)) if overview.live_page else []
+        height = max(console.height - _OTHER_LINES - len(address) - len(footer), 2 * _FEWEST_LINES)
         yield from address
         yield _counts(overview)
         yield Text(overview.caption, "cyan", no_wrap=True, overflow="ellipsis" if unicode else "crop")
-        if width >= _WIDE:
+        if width >= _SIDE_BY_SIDE_WIDTH:
             lines = min(max(_DECISIONS, len(overview.pods)), height)
-            pods = _pods(overview.pods, _PODS_BESIDE, lines, unicode=unicode)
-            beside = Table.grid(padding=(0, 2 * _GAP, 0, 0))
-            rest = width - console.measure(pods).maximum - 2 * _GAP
-            decisions = _decisions(overview.decisions, self._zone, rest, lines, unicode=unicode)
-            beside.add_row(pods, Group(*decisions))
-            yield beside
+            pods = _pod_table(overview.pods, _POD_TABLE_WIDTH, lines, unicode=unicode)
+            grid = Table.grid(padding=(0, 2 * _GAP, 0, 0))
+            remaining_width = width - console.measure(pods).maximum - 2 * _GAP
+            decisions = _decision_lines(
+                overview.decisions, self._zone, remaining_width, lines, unicode=unicode
+            )
+            grid.add_row(pods, Group(*decisions))
+            yield grid
         else:
             lines = min(_DECISIONS, max(height - len(overview.pods), _FEWEST_LINES))
-            yield _pods(overview.pods, width, height - lines, unicode=unicode)
+            yield _pod_table(overview.pods, width, height - lines, unicode=unicode)
             yield Text()
-            yield from _decisions(overview.decisions, self._zone, width, lines, unicode=unicode)
-        yield from whole
+            yield from _decision_lines(overview.decisions, self._zone, width, lines, unicode=unicode)
+        yield from footer
 
 
 def _counts(overview: Overview) -> Text:
@@ -235,20 +238,24 @@ def _counts(overview: Overview) -> Text:
     return line.append(f"{overview.placements} ", "bold").append(f"placed, {overview.rate:.1f}/s")
 
 
-def _pods(pods: Sequence[RuntimePod], width: int, height: int, *, unicode: bool) -> Table:
+def _pod_table(pods: Sequence[RuntimePod], width: int, height: int, *, unicode: bool) -> Table:
     """Return a table of at most `height` lines, one for each Pod, with as many resources as fit."""
     shown = pods if len(pods) <= height else pods[: max(height - 1, 1)]
     names = list(map(_name, shown))
     # `runs` comes first, because every Pod has it.
     resources = sorted(
-        {resource for pod in pods for resource in pod.capacity}, key=lambda one: (one != "runs", one)
+        {resource for pod in pods for resource in pod.capacity},
+        key=lambda resource: (resource != "runs", resource),
     )
-    longest = max([len(_POD_HEADING), *map(len, names)])
-    figures = max([3, *(len(_figure(pod, resource)) for pod in shown for resource in pod.capacity)])
-    fixed = figures + 1 + _GAP
-    fitting = max((width - longest) // (fixed + _SHORTEST_BAR), 1)
-    resources, hidden = resources[:fitting], resources[fitting:]
-    bar = min(max((width - longest) // max(len(resources), 1) - fixed, _SHORTEST_BAR), _LONGEST_BAR)
+    name_width = max([len(_POD_HEADING), *map(len, names)])
+    usage_width = max([3, *(len(_usage_text(pod, resource)) for pod in shown for resource in pod.capacity)])
+    fixed_width = usage_width + 1 + _GAP
+    fitting = max((width - name_width) // (fixed_width + _SHORTEST_BAR), 1)
+    hidden = resources[fitting:]
+    resources = resources[:fitting]
+    bar_width = min(
+        max((width - name_width) // max(len(resources), 1) - fixed_width, _SHORTEST_BAR), _LONGEST_BAR
+    )
     table = Table(box=None, padding=(0, _GAP, 0, 0), header_style="bold", show_edge=False, pad_edge=False)
     if hidden:
         table.caption = printable(f"too narrow to show {', '.join(hidden)}")
@@ -256,7 +263,7 @@ def _pods(pods: Sequence[RuntimePod], width: int, height: int, *, unicode: bool)
     for heading in (_POD_HEADING, *(resource.upper() for resource in resources)):
         table.add_column(heading, no_wrap=True, overflow="ellipsis")
     for name, pod in zip(names, shown, strict=True):
-        table.add_row(name, *_cells(pod, resources, bar, unicode=unicode))
+        table.add_row(name, *_cells(pod, resources, bar_width, unicode=unicode))
     if len(shown) < len(pods):
         table.add_row(Text(f"and {len(pods) - len(shown)} more", "bright_black"))
     return table
@@ -267,11 +274,11 @@ def _name(pod: RuntimePod) -> str:
     return f"{name} (drained)" if pod.drained else name
 
 
-def _cells(pod: RuntimePod, resources: Sequence[str], bar: int, *, unicode: bool) -> list[Text]:
+def _cells(pod: RuntimePod, resources: Sequence[str], bar_width: int, *, unicode: bool) -> list[Text]:
     if pod.unavailable is not None:
         return [Text(pod.unavailable, "yellow")]
     return [
-        _bar(pod, resource, bar, unicode=unicode) if resource in pod.capacity else Text()
+        _bar(pod, resource, bar_width, unicode=unicode) if resource in pod.capacity else Text()
         for resource in resources
     ]
 
@@ -283,33 +290,38 @@ def _bar(pod: RuntimePod, resource: str, width: int, *, unicode: bool) -> Text:
     capacity = pod.capacity[resource]
     # Round up, so that a Pod in use never looks idle.
     filled = min(-(-used * width // capacity), width) if used else 0
-    colour = "red" if used > capacity else "yellow" if used == capacity else "green"
+    if used > capacity:
+        colour = "red"
+    elif used == capacity:
+        colour = "yellow"
+    else:
+        colour = "green"
     bar = Text(full * int(filled), colour).append(empty * (width - int(filled)), "bright_black")
-    return bar.append(f" {_figure(pod, resource)}")
+    return bar.append(f" {_usage_text(pod, resource)}")
 
 
-def _figure(pod: RuntimePod, resource: str) -> str:
+def _usage_text(pod: RuntimePod, resource: str) -> str:
     """Format the usage and the capacity of a resource, as in `3/4`."""
     capacity = pod.capacity[resource]
     shown = capacity if isinstance(capacity, int) else f"{float(capacity):g}"
     return f"{pod.usage.get(resource, 0)}/{shown}"
 
 
-def _decisions(
+def _decision_lines(
     decisions: Sequence[PastDecision], zone: tzinfo | None, width: int, height: int, *, unicode: bool
 ) -> Iterator[Text]:
     """Yield the latest decisions, newest last. Empty lines fill the height, so that nothing jumps."""
     latest = decisions[-height:]
-    longest = max((len(one.run) for one in latest), default=0)
+    name_width = max((len(decision.run) for decision in latest), default=0)
     yield Text("LATEST DECISIONS", "bold")
-    for one in latest:
+    for decision in latest:
         line = Text(
-            f"{one.at.astimezone(zone):%H:%M:%S}  ", "bright_black", no_wrap=True, overflow="ellipsis"
+            f"{decision.at.astimezone(zone):%H:%M:%S}  ", "bright_black", no_wrap=True, overflow="ellipsis"
         )
-        line.append(f"{printable(one.run):{longest}}  ", "default")
-        if one.pod is not None:
-            line.append("→ " if unicode else "-> ", "green").append(printable(one.pod), "default")
+        line.append(f"{printable(decision.run):{name_width}}  ", "default")
+        if decision.pod is not None:
+            line.append("→ " if unicode else "-> ", "green").append(printable(decision.pod), "default")
         else:
-            line.append(shortened(printable(one.text), width - line.cell_len), "yellow")
+            line.append(shortened(printable(decision.text), width - line.cell_len), "yellow")
         yield line
     yield from (Text() for _ in range(height - len(latest)))

@@ -73,12 +73,12 @@ from kruntimes_core.server.debug_pages import endpoints_of
 from kruntimes_core.server.process_setup import require_descriptors, run_loop, stop_on_signals
 
 API_VERSION = "kruntimes.io/dev/v1"
-_ENDS = tuple(phase.value for phase in Phase if phase in TERMINAL_PHASES)
+_TERMINAL_PHASE_NAMES = tuple(phase.value for phase in Phase if phase in TERMINAL_PHASES)
 _RUNTIMES = ("py",)
 _DURATION = (2.0, 2.0)
 _DEMO_DURATION = (3.0, 8.0)
-_FAILURES = 0.0
-_DEMO_FAILURES = 0.05
+_FAILURE_RATE = 0.0
+_DEMO_FAILURE_RATE = 0.05
 _DEMO_PLUGINS = ("Backfill", "FairShare")
 _DESCRIPTORS = 256
 """The file descriptors that the command needs. Both ends of its connections are in this process."""
@@ -116,8 +116,8 @@ def serve(options: DevOptions) -> Exit:
     require_descriptors(_DESCRIPTORS)
     configuration = _configuration(options)
     # Resolve this before loading plugins, which may change the working directory and the environment.
-    out = options.kubeconfig_out and os.path.abspath(options.kubeconfig_out)
-    options = replace(options, kubeconfig_out=out)
+    kubeconfig_path = options.kubeconfig_out and os.path.abspath(options.kubeconfig_out)
+    options = replace(options, kubeconfig_out=kubeconfig_path)
     environment = dict(os.environ)
     clock = SystemClock()
     display = _display(options)
@@ -128,29 +128,29 @@ def serve(options: DevOptions) -> Exit:
             options.plugin_files, configuration, plugin_worker.build, display.announce
         )
         _, _, profiles = watcher.in_force
-        placing = DevScheduling(
+        scheduling = DevScheduling(
             profiles=profiles,
             plugin_worker=plugin_worker,
             engine=Settings.of(configuration),
             events=EventSettings.of(configuration),
         )
-        return run_loop(_serve(options, environment, placing, watcher, clock, display, log))
+        return run_loop(_serve(options, environment, scheduling, watcher, clock, display, log))
 
 
 async def _serve(
     options: DevOptions,
     environment: Mapping[str, str],
-    placing: DevScheduling,
+    scheduling: DevScheduling,
     watcher: PluginFileWatcher,
     clock: Clock,
     display: Display,
     log: Log,
 ) -> Exit:
     settings = _settings(options)
-    profiles = placing.profiles
+    profiles = scheduling.profiles
     async with (
-        dev_cluster(settings, placing, clock, log) as cluster,
-        _debug_address(
+        dev_cluster(settings, scheduling, clock, log) as cluster,
+        _serve_debug_pages(
             endpoints_of(cluster.scheduler, clock, lambda: watcher.in_force, log), options
         ) as debug,
     ):
@@ -186,7 +186,7 @@ async def _serve(
 
 
 @asynccontextmanager
-async def _debug_address(endpoints: Endpoints, options: DevOptions) -> AsyncIterator[str]:
+async def _serve_debug_pages(endpoints: Endpoints, options: DevOptions) -> AsyncIterator[str]:
     """Serve the debug pages, and yield their `HOST:PORT`. Raise `InputError` if the port is unusable."""
     address = ListenAddress("127.0.0.1", options.debug_port or 0, "--debug-port")
     await endpoints.open(None, None, address)
@@ -246,14 +246,14 @@ def _configuration(options: DevOptions) -> Configuration:
 
 def _settings(options: DevOptions) -> DevSettings:
     duration = options.duration or (_DEMO_DURATION if options.demo else _DURATION)
-    failures = options.failure_rate
-    if failures is None:
-        failures = _DEMO_FAILURES if options.demo else _FAILURES
+    failure_rate = options.failure_rate
+    if failure_rate is None:
+        failure_rate = _DEMO_FAILURE_RATE if options.demo else _FAILURE_RATE
     return DevSettings(
         runtimes=options.runtimes or (DEMO_RUNTIMES if options.demo else _RUNTIMES),
         pods=options.pods,
         capacity=options.capacity,
-        behaviour=Behaviour(run=duration, failure_rate=failures, seed=options.seed),
+        behaviour=Behaviour(run=duration, failure_rate=failure_rate, seed=options.seed),
         port=options.port or 0,
     )
 
@@ -261,11 +261,11 @@ def _settings(options: DevOptions) -> DevSettings:
 def _arrivals(options: DevOptions, settings: DevSettings) -> Iterable[Submission]:
     """Return the Runs to submit, which are the demo's Runs, plain Runs for `--runs`, or none."""
     if options.demo:
-        whole = {resource: int(capacity_amount(text) or 0) for resource, text in settings.capacity.items()}
-        arrivals = demo(options.seed, settings.runtimes, settings.pods, whole)
+        capacity = {resource: int(capacity_amount(text) or 0) for resource, text in settings.capacity.items()}
+        arrivals = demo(options.seed, settings.runtimes, settings.pods, capacity)
         if options.runs is None:
             # Only the endless demo gets this Run, which would keep a finite demo from ending.
-            return chain([too_large(settings.runtimes[0], whole)], arrivals)
+            return chain([too_large(settings.runtimes[0], capacity)], arrivals)
     elif options.runs is not None:
         arrivals = plain_runs(settings.runtimes)
     else:
@@ -308,7 +308,8 @@ def _introduction(
     for profile in profiles.all:
         whose = f" of profile {profile.name}" if len(profiles.all) > 1 else ""
         line = f"plugins{whose}: {', '.join(plugin.name for plugin in profile.plugins) or 'none'}"
-        yield from (f"  {part}" for part in ([line] if columns is None else wrapped(line, columns - 2)))
+        parts = [line] if columns is None else wrapped(line, columns - 2)
+        yield from (f"  {part}" for part in parts)
     yield ""
 
 
@@ -335,7 +336,7 @@ def _program() -> str:
 
 def summary_line(counts: PhaseCounts) -> str:
     """Summarize the outcomes of the Runs in one line."""
-    parts = [f"{counts.ended[phase]} {phase}" for phase in _ENDS if counts.ended[phase]]
+    parts = [f"{counts.ended[phase]} {phase}" for phase in _TERMINAL_PHASE_NAMES if counts.ended[phase]]
     if counts.unfinished:
         parts.append(f"{counts.unfinished} not ended")
     runs = counted(counts.created, "Run") + (f": {', '.join(parts)}" if parts else "")
@@ -349,8 +350,10 @@ def stall_line(cluster: DevCluster, settings: DevSettings) -> str:
     engine = cluster.scheduler.engine
     reasons = {f"{plugin} fails in {hook}" for plugin, hook in engine.counters.plugin_errors}
     if not reasons:
-        last_of_each_run = {made.run.uid: made for made in engine.journal.latest}
-        reasons = {made.message for made in last_of_each_run.values() if made.outcome is Outcome.WAITING}
+        last_of_each_run = {decision.run.uid: decision for decision in engine.journal.latest}
+        reasons = {
+            decision.message for decision in last_of_each_run.values() if decision.outcome is Outcome.WAITING
+        }
     return ": ".join([line, "; ".join(sorted(reasons))])
 
 
@@ -363,7 +366,7 @@ def _summary_document(cluster: DevCluster, profiles: Profiles) -> dict[str, Any]
         "plugins": [plugin_document(plugin) for plugin in plugins.values()],
         "runs": {
             "created": counts.created,
-            **{phase[0].lower() + phase[1:]: counts.ended[phase] for phase in _ENDS},
+            **{phase[0].lower() + phase[1:]: counts.ended[phase] for phase in _TERMINAL_PHASE_NAMES},
             "notEnded": counts.unfinished,
         },
         "finished": cluster.finished,

@@ -81,9 +81,12 @@ def check(
         raise InputError("no plugin was checked: install one, or name a Python file")
     if form == "json":
         write_json(
-            {"apiVersion": _DOCUMENT_VERSION, "plugins": [one.document(strict=strict) for one in reports]}
+            {
+                "apiVersion": _DOCUMENT_VERSION,
+                "plugins": [report.document(strict=strict) for report in reports],
+            }
         )
-    return Exit.DONE if all(one.passes(strict=strict) for one in reports) else Exit.NEGATIVE_RESULT
+    return Exit.DONE if all(report.passes(strict=strict) for report in reports) else Exit.NEGATIVE_RESULT
 
 
 def _reports(
@@ -104,9 +107,9 @@ def _reports(
                 with plugin_output().redirected(lambda *_: None):
                     report = calls.call(partial(check_conformance, registry, name, arguments))
             except ConfigurationError as error:
-                problem = f"{name} is not checked: {error}" + (
-                    "" if arguments else ", and give --config FILE"
-                )
+                problem = f"{name} is not checked: {error}"
+                if not arguments:
+                    problem += ", and give --config FILE"
                 if arguments or len(names) == 1:
                     raise InputError(problem) from None
                 print_note(problem)
@@ -117,7 +120,11 @@ def _reports(
 def _permission_note(report: ConformanceReport, registry: PluginRegistry, config: str | None) -> str:
     """Return the reminder that the scheduler needs a permission for what a plugin watches."""
     file = registry.load(report.plugin).file
-    options = [*(("--plugin", file.argument) if file else ()), *(("--config", config) if config else ())]
+    options: list[str] = []
+    if file:
+        options += ["--plugin", file.argument]
+    if config:
+        options += ["--config", config]
     command = " ".join([RBAC_COMMAND, *map(shlex.quote, options)])
     where = "" if file else " where the plugin is installed and active"
     return (
@@ -139,13 +146,13 @@ def _arguments(name: str, configuration: Configuration) -> list[dict[str, Any]]:
     """Return the distinct sets of arguments that the profiles give a plugin, or else one empty set."""
     sets = [configuration.plugins, *(profile.plugins for profile in configuration.profiles)]
     given = [entry.arguments or {} for plugins in sets for entry in plugins.enabled if entry.name == name]
-    return [one for place, one in enumerate(given) if one not in given[:place]] or [{}]
+    return [arguments for index, arguments in enumerate(given) if arguments not in given[:index]] or [{}]
 
 
 def _lines(report: ConformanceReport, screen: Screen, *, with_table: bool) -> Iterator[str]:
     from kruntimes_core.testing.conformance import Check, CheckStatus
 
-    rows = [(one, *report.outcome(one)) for one in Check]
+    rows = [(kind, *report.outcome(kind)) for kind in Check]
     if with_table and report.passes(Check.LOAD):
         yield from table(("CHECK", "RESULT", "DETAIL"), rows, screen, colours=_COLOURS)
         yield ""

@@ -22,7 +22,13 @@ if TYPE_CHECKING:
 # The command imports what it needs when it runs: help needs neither pydantic nor YAML nor the plugins.
 
 _HEADINGS = ("PROFILE", "NAME", "DISTRIBUTION", "VERSION", "STATE", "HOOKS", "WEIGHT", "WHY NOT")
-_STATES = {"active": "green", "broken": "red", "duplicate": "red", "shadowed": "yellow", "unknown": "yellow"}
+_STATE_COLOURS = {
+    "active": "green",
+    "broken": "red",
+    "duplicate": "red",
+    "shadowed": "yellow",
+    "unknown": "yellow",
+}
 
 
 @click.group(
@@ -67,17 +73,19 @@ def list_plugins(config: str | None, plugin_files: tuple[PluginFile, ...], form:
         print_note(f"error: {error}")
         return Exit.BAD_INPUT
     attempts: BuildAttempts = {}
-    why_not = calls.call(lambda: _why_not(configuration, registry, attempts))
+    problem = calls.call(lambda: _startup_problem(configuration, registry, attempts))
     _show(calls.call(lambda: describe_plugins(configuration, registry, attempts)), form)
-    if why_not is not None:
-        print_note(f"the scheduler would not start: {why_not}")
+    if problem is not None:
+        print_note(f"the scheduler would not start: {problem}")
         return Exit.NEGATIVE_RESULT
     if not registry.names:
         print_note("no plugins are installed")
     return Exit.DONE
 
 
-def _why_not(configuration: Configuration, registry: PluginRegistry, attempts: BuildAttempts) -> str | None:
+def _startup_problem(
+    configuration: Configuration, registry: PluginRegistry, attempts: BuildAttempts
+) -> str | None:
     """Try to build the profiles, and return why the scheduler would not start, or None if it would.
 
     attempts: records the attempts to build plugins. See `build_profiles`.
@@ -112,9 +120,9 @@ def _show(states: Sequence[PluginState], form: str) -> None:
 
 def _table(states: Sequence[PluginState], screen: Screen, *, wide: bool) -> Iterator[str]:
     """Format the plugins as a table. It shows profiles if there are several, or if `wide` is set."""
-    first = 0 if wide or len({state.profile for state in states}) > 1 else 1
-    rows = [_row(state)[first:] for state in states]
-    return table(_HEADINGS[first:], rows, screen, colours={"STATE": _STATES})
+    first_column = 0 if wide or len({state.profile for state in states}) > 1 else 1
+    rows = [_row(state)[first_column:] for state in states]
+    return table(_HEADINGS[first_column:], rows, screen, colours={"STATE": _STATE_COLOURS})
 
 
 def _row(state: PluginState) -> tuple[object, ...]:

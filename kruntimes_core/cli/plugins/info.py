@@ -64,7 +64,8 @@ def info(wanted: str | None, plugin_files: tuple[PluginFile, ...], form: str) ->
         screen = standard_output()
         print_lines(_lines(document, screen), screen)
     else:
-        (write_json if form == "json" else write_yaml)(document)
+        write = write_json if form == "json" else write_yaml
+        write(document)
     return Exit.DONE
 
 
@@ -87,7 +88,7 @@ def _document(loaded: LoadedPlugin) -> dict[str, Any]:
         "normalizeKeepsBest": declared.normalize_keeps_best,
         "provides": sorted(declared.provides),
         "hooks": [
-            {"hook": hook, "dependsOn": list(names), "called": _called(hook, names, declared.stateful)}
+            {"hook": hook, "dependsOn": list(names), "called": _when_called(hook, names, declared.stateful)}
             for hook, names in hooks.items()
         ],
         "watches": _watches(loaded),
@@ -116,7 +117,7 @@ def _summary(loaded: LoadedPlugin) -> str | None:
     return " ".join(text.partition("\n\n")[0].removeprefix(f"{loaded.name}:").split()) or None
 
 
-def _called(hook: str, names: tuple[str, ...], stateful: bool) -> str:
+def _when_called(hook: str, names: tuple[str, ...], stateful: bool) -> str:
     """Say when the scheduler calls a hook, by the rules of docs/reference/plugin-api.md."""
     if hook in _NEVER_REUSED:
         return _NEVER_REUSED[hook]
@@ -130,20 +131,20 @@ def _lines(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:
     yield from _facts(document, screen)
     tables: dict[tuple[str, ...], list[tuple[object, ...]]] = {
         ("HOOK", "DEPENDS ON", "CALLED"): [
-            (one["hook"], ", ".join(one["dependsOn"]), one["called"]) for one in document["hooks"]
+            (hook["hook"], ", ".join(hook["dependsOn"]), hook["called"]) for hook in document["hooks"]
         ],
         ("WATCH", "RESOURCE", "VERSION", "NAMESPACE", "SELECTOR"): [
-            tuple(one.values()) for one in document["watches"] or ()
+            tuple(watch.values()) for watch in document["watches"] or ()
         ],
-        ("REASON", "WAITING FOR"): [tuple(one.values()) for one in document["reasons"]],
+        ("REASON", "WAITING FOR"): [tuple(reason.values()) for reason in document["reasons"]],
         ("ARGUMENT", "TYPE", "DEFAULT", "MEANING"): [
             (
-                one["name"],
-                one["type"],
-                "required" if one["required"] else json.dumps(one["default"]),
-                one["description"],
+                argument["name"],
+                argument["type"],
+                "required" if argument["required"] else json.dumps(argument["default"]),
+                argument["description"],
             )
-            for one in document["arguments"]
+            for argument in document["arguments"]
         ],
     }
     for headings, rows in tables.items():
@@ -166,6 +167,10 @@ def _facts(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:
         "Watches": "what its constructor sets; see plugins check" if document["watches"] is None else "",
     }
     width = max(map(len, facts)) + len(":  ")
-    for key, text in ((key, printable(text)) for key, text in facts.items() if text):
-        for number, piece in enumerate(wrapped(text, screen.columns - width) if screen.columns else [text]):
+    for key, value in facts.items():
+        if not value:
+            continue
+        text = printable(value)
+        pieces = wrapped(text, screen.columns - width) if screen.columns else [text]
+        for number, piece in enumerate(pieces):
             yield ("" if number else f"{key}:").ljust(width) + piece

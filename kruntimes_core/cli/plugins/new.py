@@ -73,7 +73,7 @@ def new(name: str, hook: str) -> Exit:
 
     Exit codes: 0 done, 2 the name cannot be used, or the folder exists or cannot be written.
     """
-    values = _values(name, hook)
+    values = _template_values(name, hook)
     folder = Path(values["distribution"])
     commands = _commands()
     files = {Template(path).substitute(values): _rendered(parts, values) for path, parts in _FILES.items()}
@@ -87,7 +87,7 @@ def new(name: str, hook: str) -> Exit:
     return Exit.DONE
 
 
-def _values(given: str, hook: str) -> dict[str, str]:
+def _template_values(given: str, hook: str) -> dict[str, str]:
     """Return the names and versions for the templates. Raise `InputError` for an unusable name."""
     from kruntimes_core.framework.plugin_registry import PluginRegistry, host_api_range, lowest_host_api
 
@@ -118,22 +118,22 @@ def _commands() -> dict[str, str]:
     After `uv tool install` or `pipx install`, or without activation, `pip` and `python` belong to another.
     """
     prefix = Path(sys.prefix)
-    own = Path(sys.executable)
+    interpreter = Path(sys.executable)
 
     def is_on_path(name: str) -> bool:
-        return Path(shutil.which(name) or "").parent == own.parent
+        return Path(shutil.which(name) or "").parent == interpreter.parent
 
-    python = "python" if is_on_path("python") else shlex.quote(str(own))
+    python = "python" if is_on_path("python") else shlex.quote(str(interpreter))
     if (prefix / "pipx_metadata.json").exists():
         install = f"pipx runpip {shlex.quote(prefix.name)} install"
     elif find_spec("pip") is not None:
         install = "pip install" if is_on_path("pip") else f"{python} -m pip install"
     elif shutil.which("uv") is not None:
-        install = f"uv pip install --python {shlex.quote(str(own))}"
+        install = f"uv pip install --python {shlex.quote(str(interpreter))}"
     else:
-        install = f"pip --python {shlex.quote(str(own))} install"
+        install = f"pip --python {shlex.quote(str(interpreter))} install"
     # The tools put a link to this file on the PATH.
-    script = own.with_name("kruntimes")
+    script = interpreter.with_name("kruntimes")
     found = not script.exists() or Path(shutil.which("kruntimes") or "").resolve() == script.resolve()
     return {
         "install": install,

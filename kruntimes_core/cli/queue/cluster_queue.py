@@ -17,9 +17,9 @@ from kruntimes_core.lab.offline_plan.last_word_documents import last_word_notes,
 from kruntimes_core.model.messages import InputError, wrong_format
 from kruntimes_core.output.screen import has_no_reader, own_output, print_note
 
-_SECONDS_AFTER_RESPONSE = 2.0
+_POLL_SECONDS = 2.0
 # Poll less often when it is costly: a plan lists all Runs and Pods, and listing Runs visits each one.
-_SECONDS_AFTER_EFFORT = 15.0
+_SLOW_POLL_SECONDS = 15.0
 _MANY_RUNS = 10_000
 
 
@@ -38,9 +38,9 @@ class ClusterQueue:
             document = self.access.get("/queue", {"namespace": self.namespace or "", "runs": str(self.runs)})
         except (SchedulerUnreachableError, PageError) as error:
             self.access.disconnect()  # another scheduler may lead by the next time
-            return self._instead(f"the scheduler gave no queue: {error}", error)
+            return self._fall_back_to_plan(f"the scheduler gave no queue: {error}", error)
         if problem := wrong_format(document, QUEUE_API_VERSION):
-            return self._instead(problem)
+            return self._fall_back_to_plan(problem)
         return cast("QueueDocument", document)
 
     def by_plan(self) -> QueueDocument:
@@ -49,11 +49,13 @@ class ClusterQueue:
         Raises: `InputError` if the plugins cannot be built or the cluster cannot be read.
         """
         world = self.access.read(self.namespace).world
-        planner, words = self.planner.planned(self.access, world, self.namespace)
-        document = self.planner.calls.call(lambda: planner.queue(self.runs, reported_groups(words.left_out)))
+        planner, last_words = self.planner.planned(self.access, world, self.namespace)
+        document = self.planner.calls.call(
+            lambda: planner.queue(self.runs, reported_groups(last_words.left_out))
+        )
         notes = document["basis"]["notes"]
-        placed = {one["uid"] for one in planner.decision_documents() if one["pod"]}
-        notes += [*last_word_notes(words.differing(placed)), *words.events_note()]
+        placed = {decision["uid"] for decision in planner.decision_documents() if decision["pod"]}
+        notes += [*last_word_notes(last_words.differing(placed)), *last_words.events_note()]
         notes.append("planned on live objects: the scheduler may have other plugins or settings")
         if document["states"][PendingState.QUEUED]:
             notes.append("the queued Runs fit now: if they stay Pending, check that a scheduler is running")
@@ -61,12 +63,12 @@ class ClusterQueue:
         notes.extend(error.with_place for error in planner.plugin_errors)
         return document
 
-    def _instead(self, problem: str, asking: Exception | None = None) -> QueueDocument:
+    def _fall_back_to_plan(self, problem: str, scheduler_error: Exception | None = None) -> QueueDocument:
         """Compute the queue by a plan, and add a note that says why the scheduler did not give it."""
         try:
             document = self.by_plan()
         except InputError as error:
-            raise both_failed(error, problem, asking) from error
+            raise both_failed(error, problem, scheduler_error) from error
         document["basis"]["notes"].insert(0, problem)
         return document
 
@@ -81,15 +83,16 @@ def changes(read: Callable[[], QueueDocument]) -> Iterator[QueueDocument]:
     problem = ""
     yield document
     while not has_no_reader(own_output()):
-        sleep(_SECONDS_AFTER_EFFORT if problem or _was_costly(document) else _SECONDS_AFTER_RESPONSE)
+        sleep(_SLOW_POLL_SECONDS if problem or _was_costly(document) else _POLL_SECONDS)
+        before = document
         try:
-            before, document = document, read()
+            document = read()
         except InputError as error:
             if str(error) != problem:
                 print_note(f"warning: {error}; trying again")
             problem = str(error)
             continue
-        if problem or _timeless(document) != _timeless(before):
+        if problem or _without_times(document) != _without_times(before):
             problem = ""
             yield document
 
@@ -100,7 +103,7 @@ def _was_costly(document: QueueDocument) -> bool:
     return document["basis"]["source"] != "host" or looked_at > _MANY_RUNS
 
 
-def _timeless(document: QueueDocument) -> object:
+def _without_times(document: QueueDocument) -> object:
     """Return what the document says, without the values that change merely because time passes."""
     queue = completed_queue(document)
     groups: list[GroupDocument] = [
@@ -110,6 +113,6 @@ def _timeless(document: QueueDocument) -> object:
     runs: list[QueuedRunDocument] = [
         {**run, "nextTry": None, "expectedStartSeconds": None} for run in queue["runs"]
     ]
-    missing = [one["text"] for one in queue["missingPods"]]
-    holds = [(one["run"], one["pod"]) for one in queue["holds"]]
+    missing = [entry["text"] for entry in queue["missingPods"]]
+    holds = [(hold["run"], hold["pod"]) for hold in queue["holds"]]
     return queue["basis"]["source"], groups, runs, missing, holds, queue["shares"], queue["limits"]

@@ -85,6 +85,7 @@ def queue(
             access, LivePlanner(config, plugin_files), namespace, 0 if form == "table" else max_runs
         )
         read = source.by_plan if live or config or plugin_files else source.by_scheduler
-        for document in changes(read) if watch else [read()]:
+        documents = changes(read) if watch else [read()]
+        for document in documents:
             show_queue(document, form, namespace, cluster, watching=watch)
     return Exit.DONE

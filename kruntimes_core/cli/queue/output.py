@@ -24,7 +24,7 @@ from kruntimes_core.output.text import printable, wrapped
 
 _Row = dict[str, object]
 """The cells of a row, by heading."""
-_KEPT_BESIDE = ("RUNTIME", "RUNS", "FITS", "REASON", "AGE", "ALL START IN")
+_KEPT_COLUMNS = ("RUNTIME", "RUNS", "FITS", "REASON", "AGE", "ALL START IN")
 _COLOURS = {"FITS": {FITS[Tier.NOW]: "yellow", FITS[Tier.NEVER]: "red", FITS[Tier.ERROR]: "magenta"}}
 _LINES_IN_SIGHT = 20
 """This many lines fit even a small terminal, with the notes and the prompt after them."""
@@ -73,7 +73,9 @@ def _hints(rows: Sequence[RowDocument], cluster: ClusterOptions) -> Iterator[str
 def _by_reason(causes: Sequence[GroupDocument]) -> list[RowDocument]:
     """Merge the causes into one row for each Runtime and reason."""
     return [
-        row_document(row[0], [one["count"] for one in row], [one["lastExpectedStartSeconds"] for one in row])
+        row_document(
+            row[0], [cause["count"] for cause in row], [cause["lastExpectedStartSeconds"] for cause in row]
+        )
         for row in by_reason(causes)
     ]
 
@@ -90,7 +92,7 @@ def queue_lines(
     lines = list(_lines(completed_queue(document), screen, namespace, wide=wide))
     yield from lines
     if len(lines) > _LINES_IN_SIGHT and any(cause["outage"] for cause in document["groups"]):
-        yield from ("", *_fitted(summary_parts(document)[0], screen))
+        yield from ("", *_wrap(summary_parts(document)[0], screen))
 
 
 def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wide: bool) -> Iterator[str]:
@@ -99,22 +101,24 @@ def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wi
     where = f" in the namespace {namespace}: -A shows all" if namespace and not causes else ""
     *outage, counts = summary_parts(document)
     for part in (*outage, counts + where):
-        yield from _fitted(part, screen)
+        yield from _wrap(part, screen)
     if causes:
         shown = causes if wide else _by_reason(causes)
         estimates = any(cause["lastExpectedStartSeconds"] is not None for cause in shown)
         timers = any(cause["nextTry"] for cause in shown)
         rows = [_row(cause, namespace, now) for cause in shown]
-        yield from _table(rows, {"ALL START IN": estimates, "NEXT TRY": wide or timers}, screen, _KEPT_BESIDE)
+        yield from _table(
+            rows, {"ALL START IN": estimates, "NEXT TRY": wide or timers}, screen, _KEPT_COLUMNS
+        )
         if estimates:
-            yield from _fitted("Start times are estimates, from the recent pace of similar Runs.", screen)
+            yield from _wrap("Start times are estimates, from the recent pace of similar Runs.", screen)
     for missing in document["missingPods"]:
         text = missing["text"] + counted_ago(missing["at"], now)
-        yield from _fitted(f"Runtime {runtime_text(missing, namespace)}: {text}", screen)
+        yield from _wrap(f"Runtime {runtime_text(missing, namespace)}: {text}", screen)
     yield from competition_lines(document, screen, namespace, wide=wide)
     if wide:
         yield from _messages(causes, screen, namespace)
-        yield from _runs(document, screen, namespace, now)
+        yield from _run_lines(document, screen, namespace, now)
 
 
 def _table(
@@ -133,14 +137,14 @@ def _row(cause: GroupDocument, namespace: str | None, now: datetime) -> _Row:
         "FITS": FITS.get(cause["tier"] or ""),
         "REASON": _reason(cause),
         "AGE": format_duration(cause["ageSeconds"]),
-        "ALL START IN": _start(cause, cause["lastExpectedStartSeconds"]),
+        "ALL START IN": _expected_start_text(cause, cause["lastExpectedStartSeconds"]),
         "NEXT TRY": _next_try(cause, cause["nextTry"], now),
         "OLDEST": cause["oldest"],
         "NEEDS": cause["needs"],
     }
 
 
-def _start(cause: GroupDocument, seconds: float | None) -> str | None:
+def _expected_start_text(cause: GroupDocument, seconds: float | None) -> str | None:
     if seconds is not None:
         return about(seconds)
     return "unknown" if cause["tier"] == Tier.NOW else None
@@ -165,48 +169,51 @@ def _messages(causes: Sequence[GroupDocument], screen: Screen, namespace: str | 
     )
     for message in messages:
         yield ""
-        yield from _fitted(message, screen)
+        yield from _wrap(message, screen)
 
 
 def _source(cause: GroupDocument) -> str:
     return "the scheduler" if cause["plugin"] in (HOST, None) else str(cause["plugin"])
 
 
-def _runs(document: QueueDocument, screen: Screen, namespace: str | None, now: datetime) -> Iterator[str]:
+def _run_lines(
+    document: QueueDocument, screen: Screen, namespace: str | None, now: datetime
+) -> Iterator[str]:
     """Yield a table of the Runs in order. Each tenant's Runs of a Runtime are numbered separately."""
     runs = document["runs"]
-    tenants = any(run["tenant"] is not None for run in runs)
-    places: Counter[object] = Counter()
+    has_tenants = any(run["tenant"] is not None for run in runs)
+    positions: Counter[object] = Counter()
     rows: list[_Row] = []
     for run in runs:
         cause = document["groups"][run["group"]]
         tenant = run["tenant"]
         runtime = runtime_text(cause, namespace)
-        line = None if tenant is None else (runtime, tenant)
-        places[line] += 1
+        tenant_queue = None if tenant is None else (runtime, tenant)
+        positions[tenant_queue] += 1
         rows.append(
             {
-                "PLACE": places[line],
+                "PLACE": positions[tenant_queue],
                 "RUN": run["name"],
                 "RUNTIME": runtime,
                 "TENANT": tenant_text(tenant),
                 "REASON": _reason(cause),
-                "STARTS IN": _start(cause, run["expectedStartSeconds"]),
+                "STARTS IN": _expected_start_text(cause, run["expectedStartSeconds"]),
                 "NEXT TRY": _next_try(cause, run["nextTry"], now),
                 "NEEDS": cause["needs"],
             }
         )
     if rows:
-        estimates = any(run["expectedStartSeconds"] is not None for run in runs)
+        has_estimates = any(run["expectedStartSeconds"] is not None for run in runs)
         yield ""
-        if tenants:
-            yield from _fitted(
+        if has_tenants:
+            yield from _wrap(
                 "Each tenant has its own queue. The tenant that has had the least goes first.", screen
             )
-        yield from _table(rows, {"TENANT": tenants, "STARTS IN": estimates}, screen, ("PLACE", "RUN"))
-        if more := sum(document["states"].values()) - len(rows):
-            yield f"and {more} more: raise --max-runs"
+        yield from _table(rows, {"TENANT": has_tenants, "STARTS IN": has_estimates}, screen, ("PLACE", "RUN"))
+        omitted = sum(document["states"].values()) - len(rows)
+        if omitted:
+            yield f"and {omitted} more: raise --max-runs"
 
 
-def _fitted(text: str, screen: Screen) -> list[str]:
+def _wrap(text: str, screen: Screen) -> list[str]:
     return wrapped(printable(text), screen.columns) if screen.columns else [printable(text)]

@@ -105,49 +105,51 @@ def simulate(
     if targets and workload.trace is not None and not (workload.pods or workload.filenames):
         # Only a Pod to copy is needed; the note about a default number would mislead.
         workload = workload._replace(pods=1)
-    rules = [file for file in (config, *(one.file for one in plugin_files)) if file]
-    wanted = {"--runs-out": runs_out, "--html": html}
+    rule_files = [file for file in (config, *(plugin.file for plugin in plugin_files)) if file]
+    output_names = {"--runs-out": runs_out, "--html": html}
     if live is None:
         workloads = workload.read(scenario)
-        whose = config or "the default configuration"
+        config_source = config or "the default configuration"
     else:
         from kruntimes_core.cli.simulate.live_input import SCHEDULERS, read_live
 
         workload.check_for_live(scenario)
         # Check early, or the corrected command would be refused because the folder of --save exists.
-        checked_outputs({key: name for key, name in wanted.items() if not is_in(name, live.save)}, rules)
-        read = read_live(live, workload, configuration if config else None, plugin_files)
-        read.say_how_to_repeat(workload, {"--pods-for": pods_for}, plugin_files)
-        workloads = read.workloads
-        configuration = read.configuration
-        whose = config or SCHEDULERS
-        rules = rules if config else [SCHEDULERS, *rules]
-    outputs = checked_outputs(wanted, [*workloads.files, *rules])
+        checked_outputs(
+            {key: name for key, name in output_names.items() if not is_in(name, live.save)}, rule_files
+        )
+        live_input = read_live(live, workload, configuration if config else None, plugin_files)
+        live_input.say_how_to_repeat(workload, {"--pods-for": pods_for}, plugin_files)
+        workloads = live_input.workloads
+        configuration = live_input.configuration
+        config_source = config or SCHEDULERS
+        rule_files = rule_files if config else [SCHEDULERS, *rule_files]
+    outputs = checked_outputs(output_names, [*workloads.files, *rule_files])
     if scenario is None and not targets:
         workloads = workloads.with_pod_history(print_note)
-    drawn = workloads.of(workloads.seed)
-    print_notes(lacking_resources(drawn))
+    sample = workloads.of(workloads.seed)
+    print_notes(lacking_resources(sample))
     runner = SimulationRunner(configuration, plugin_files)
     if targets:
         label = tenant_label_of([runner.next_profiles()])
-        drawn, simulator, findings = size_runtimes(drawn, targets, runner.simulate, label)
-        workloads = replace(workloads, cluster=replace(workloads.cluster, pods=drawn.pods))
+        sample, simulator, findings = size_runtimes(sample, targets, runner.simulate, label)
+        workloads = replace(workloads, cluster=replace(workloads.cluster, pods=sample.pods))
     else:
-        simulator = runner.simulate(drawn, "simulating")
+        simulator = runner.simulate(sample, "simulating")
         findings = []
-    print_notes(plugin_lines(simulator.engine.profiles, whose))
+    print_notes(plugin_lines(simulator.engine.profiles, config_source))
     if config is None:
         print_notes(unused_dump_lines(simulator.engine.profiles, workloads.cluster.dumped_plugins))
     document = result_of(simulator, other_pods=workloads.other_pods or bool(targets))
-    document["workload"] = fingerprint(drawn)
+    document["workload"] = fingerprint(sample)
     document["podsFor"] = findings
     # Write the files first, because the reader of the output may go away.
     if runs_out is not None:
-        write_runs(str(outputs["--runs-out"]), simulator.runs, drawn.start_time)
+        write_runs(str(outputs["--runs-out"]), simulator.runs, sample.start_time)
     if html is not None:
         from kruntimes_core.cli.simulate.html_report import write_page
 
-        write_page(outputs["--html"], document, simulator, workloads, rules)
+        write_page(outputs["--html"], document, simulator, workloads, rule_files)
     _show(document, form)
     met = all(finding["met"] for finding in findings)
     return Exit.DONE if met and not document["runs"]["unplaced"] else Exit.NEGATIVE_RESULT
@@ -163,5 +165,6 @@ def _show(document: Simulation, form: str) -> None:
         print_lines(result_lines(document, screen), screen)
         print_lines(sizing_lines(document["podsFor"], screen), screen)
     else:
-        {"json": write_json, "yaml": write_yaml}[form](document)
+        write = write_json if form == "json" else write_yaml
+        write(document)
     print_notes(f"warning: {warning}" for warning in document["warnings"])

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from kruntimes_core.lab.simulation.simulation_format import Simulation
     from kruntimes_core.lab.simulation.workloads import Workloads
 
-_SEEDS = 10
+_DEFAULT_SEEDS = 10
 _MOST_SEEDS = 1_000
 
 
@@ -45,7 +45,8 @@ _MOST_SEEDS = 1_000
 @number_option(
     "--seeds",
     kind=Count(1, _MOST_SEEDS),
-    about=f"With how many seeds, counted from --seed, to simulate a random workload. Default: {_SEEDS}.",
+    about=f"With how many seeds, counted from --seed, to simulate a random workload."
+    f" Default: {_DEFAULT_SEEDS}.",
 )
 @click.option(
     "--fail-if",
@@ -101,13 +102,13 @@ def compare(
         if isinstance(b, dict):
             raise InputError(f"{arguments[0]} is a result: with --live, give a configuration")
         given = None if config is None else configuration_from(config)
-        read = read_live(live, workload, given, plugin_files, new=b)
-        read.say_how_to_repeat(
+        live_input = read_live(live, workload, given, plugin_files, new=b)
+        live_input.say_how_to_repeat(
             workload, {"--seeds": [seeds] if seeds else [], "--fail-if": fail_if}, plugin_files
         )
-        a = read.configuration
-        workloads = read.workloads
-    drawn: Sequence[int] = ()
+        a = live_input.configuration
+        workloads = live_input.workloads
+    used_seeds: Sequence[int] = ()
     if isinstance(a, dict) and isinstance(b, dict):
         if scenario or seeds or plugin_files or workload.any_given:
             raise click.UsageError("two results are not simulated again: leave out the workload and --plugin")
@@ -120,13 +121,13 @@ def compare(
         if scenario is None:
             workloads = workloads.with_pod_history(print_note)
         if workloads.random:
-            drawn = range(workloads.seed, workloads.seed + (seeds or _SEEDS))
+            used_seeds = range(workloads.seed, workloads.seed + (seeds or _DEFAULT_SEEDS))
         elif seeds:
             print_note("--seeds has no effect: the workload has no randomness")
-        results = _simulated((a, b), workloads, drawn or [workloads.seed], conditions, plugin_files)
+        results = _simulate_all((a, b), workloads, used_seeds or [workloads.seed], conditions, plugin_files)
     other_pods = workloads is not None and workloads.other_pods
     document = comparison_document(
-        Side(files[0], results[0]), Side(files[1], results[1]), conditions, drawn, other_pods=other_pods
+        Side(files[0], results[0]), Side(files[1], results[1]), conditions, used_seeds, other_pods=other_pods
     )
     _show(document, form, saved=isinstance(a, dict))
     return Exit.NEGATIVE_RESULT if any(check["failed"] for check in document["failIf"]) else Exit.DONE
@@ -148,7 +149,7 @@ def _check_arguments(arguments: Sequence[str], config: str | None, *, live: bool
         raise click.UsageError(f"unexpected argument {arguments[3]!r}: give A, B and at most one scenario")
 
 
-def _simulated(
+def _simulate_all(
     configurations: Sequence[Configuration],
     workloads: Workloads,
     seeds: Sequence[int],
@@ -163,13 +164,13 @@ def _simulated(
     from kruntimes_core.lab.simulation.results import result_of, tenant_label_of
 
     results: list[list[Simulation]] = [[], []]
-    runners = [SimulationRunner(one, plugin_files) for one in configurations]
+    runners = [SimulationRunner(configuration, plugin_files) for configuration in configurations]
 
     def runs_done() -> Iterator[int]:
         """Run the simulations and store their results. Yield the number of Runs done, to show progress."""
         done = 0
         for seed in seeds:
-            workload = first if seed == seeds[0] else workloads.of(seed)
+            workload = first_workload if seed == seeds[0] else workloads.of(seed)
             for runner, documents in zip(runners, results, strict=True):
                 with runner.started(workload) as (simulator, steps):
                     yield from (done + placed for placed in steps)
@@ -177,13 +178,14 @@ def _simulated(
                 done += len(workload.arrivals)
                 yield done
 
+    first_workload = workloads.of(seeds[0])
     # Both sides are broken down by the same label, or their rows could not be compared.
-    first, label = workloads.of(seeds[0]), tenant_label_of(one.next_profiles() for one in runners)
-    print_notes(lacking_resources(first))
+    label = tenant_label_of(runner.next_profiles() for runner in runners)
+    print_notes(lacking_resources(first_workload))
     # Find a mistyped row name before a long simulation. With more seeds, a later one may have it.
-    if len(seeds) == 1 and any(one.figure.breakdown for one in conditions):
-        check_rows(conditions, figures_to_expect(first, label))
-    follow(runs_done(), "comparing", len(configurations) * len(seeds) * len(first.arrivals))
+    if len(seeds) == 1 and any(condition.figure.breakdown for condition in conditions):
+        check_rows(conditions, figures_to_expect(first_workload, label))
+    follow(runs_done(), "comparing", len(configurations) * len(seeds) * len(first_workload.arrivals))
     return results
 
 
@@ -195,5 +197,6 @@ def _show(document: Comparison, form: str, *, saved: bool) -> None:
         screen = standard_output()
         print_lines(comparison_lines(document, screen, saved=saved), screen)
     else:
-        {"json": write_json, "yaml": write_yaml}[form](document)
+        write = write_json if form == "json" else write_yaml
+        write(document)
     print_notes(f"warning: {warning}" for warning in document["warnings"])

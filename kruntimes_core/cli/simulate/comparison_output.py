@@ -21,7 +21,7 @@ from kruntimes_core.output.screen import Screen
 from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable
 
-_OF_ROWS = (UNPLACED, "waitSeconds.mean", "waitSeconds.p99", SLOT_SHARE)
+_ROW_FIGURES = (UNPLACED, "waitSeconds.mean", "waitSeconds.p99", SLOT_SHARE)
 _MOST_ROWS = 12
 _HOUR = 3600
 _MEANINGS = {
@@ -44,12 +44,12 @@ def comparison_lines(document: Comparison, screen: Screen, *, saved: bool) -> It
     yield printable(f"A: {document['a']['file']}")
     yield printable(f"B: {document['b']['file']}")
     yield from _mean_waits(figures["waitSeconds.mean"])
-    yield _method(document["seeds"], saved=saved)
+    yield _method_sentence(document["seeds"], saved=saved)
     if waits := document["realWaits"]:
-        yield _real_beside_a(waits)
-    uses = [name for name in figures if name.startswith(f"{UTILIZATION}[")]
+        yield _real_waits_sentence(waits)
+    utilizations = [name for name in figures if name.startswith(f"{UTILIZATION}[")]
     overall = [name for name in ("runs.total", UNPLACED, *OF_PLACED_RUNS, SECONDS) if name in figures]
-    listed = [*overall, *uses]
+    listed = [*overall, *utilizations]
     yield from _table("FIGURE", listed, document, screen)
     for breakdown, key in BREAKDOWNS.items():
         differing = _differing(figures, breakdown)
@@ -58,24 +58,28 @@ def comparison_lines(document: Comparison, screen: Screen, *, saved: bool) -> It
         listed += shown
         if shown:
             yield from _table(f"DIFFERENT BY {key.upper()}", shown, document, screen)
-        if more := len(differing) - len(shown):
-            yield f"... and {counted(more, 'smaller difference')}: see -o json"
+        omitted = len(differing) - len(shown)
+        if omitted:
+            yield f"... and {counted(omitted, 'smaller difference')}: see -o json"
     yield ""
     yield from meanings(listed)
     yield "--fail-if takes the names in the first column, as in --fail-if 'waitSeconds.p99>+10%'."
     if checks := document["failIf"]:
-        rows = [(one["condition"], "Failed" if one["failed"] else "Passed", one["message"]) for one in checks]
+        rows = [
+            (check["condition"], "Failed" if check["failed"] else "Passed", check["message"])
+            for check in checks
+        ]
         yield ""
         yield from table(("FAIL IF", "RESULT", "MESSAGE"), rows, screen, colours=_COLOURS)
 
 
 def meanings(names: Iterable[str]) -> Iterator[str]:
     """Explain each kind of figure among `names` whose meaning is not obvious, in one line each."""
-    paths = [name if name.startswith(UTILIZATION) else _path(name) for name in names]
+    paths = [name if name.startswith(UTILIZATION) else _without_row(name) for name in names]
     return (line for start, line in _MEANINGS.items() if any(path.startswith(start) for path in paths))
 
 
-def _path(name: str) -> str:
+def _without_row(name: str) -> str:
     """Remove the row, such as `byTenant[a].`, from the start of a figure's name."""
     return name.rpartition("].")[2]
 
@@ -87,7 +91,7 @@ def _mean_waits(figure: ComparedFigure) -> Iterator[str]:
         yield f"Placed Runs wait {a} on average with A, and {b} with B."
 
 
-def _method(seeds: Sequence[int], *, saved: bool) -> str:
+def _method_sentence(seeds: Sequence[int], *, saved: bool) -> str:
     """Say how many simulations the figures come from, and whether a difference may be chance."""
     if saved:
         return "One saved simulation on each side, so there is no interval."
@@ -101,11 +105,11 @@ def _method(seeds: Sequence[int], *, saved: bool) -> str:
     return f"The figures are means of {simulations}. A difference whose interval includes 0 may be chance."
 
 
-def _real_beside_a(waits: RealWaits) -> str:
+def _real_waits_sentence(waits: RealWaits) -> str:
     """Compare the real waits in the cluster with the simulated waits of A, in one sentence."""
     real, simulated = (
-        f"{seconds_text(one['mean'])} (p95 {seconds_text(one['p95'])})"
-        for one in (waits["real"], waits["simulated"])
+        f"{seconds_text(figures['mean'])} (p95 {seconds_text(figures['p95'])})"
+        for figures in (waits["real"], waits["simulated"])
     )
     runs = counted(waits["runs"], "Run")
     return f"The mean wait of {runs} was {real} in the cluster, and is {simulated} in A."
@@ -116,7 +120,7 @@ def _differing(figures: Mapping[str, ComparedFigure], breakdown: str) -> list[st
 
     Any difference in unplaced Runs counts. A breakdown with one row is skipped, because it repeats the total.
     """
-    names = [name for name in figures if name.startswith(f"{breakdown}[") and name.endswith(_OF_ROWS)]
+    names = [name for name in figures if name.startswith(f"{breakdown}[") and name.endswith(_ROW_FIGURES)]
     if sum(name.endswith(UNPLACED) for name in names) == 1:
         return []
     return [
@@ -176,7 +180,7 @@ def shown_figure(name: str, value: float | None, sign: str = "-") -> str | None:
     """
     if value is None:
         return None
-    unit = "s" if is_time(_path(name)) else ""
+    unit = "s" if is_time(_without_row(name)) else ""
     if not value:
         return f"0{unit}"
     if unit and abs(value) >= _HOUR:

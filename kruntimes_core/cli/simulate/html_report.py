@@ -38,7 +38,7 @@ def write_page(
 
 
 def _names(files: Sequence[str | Path]) -> str:
-    return ", ".join(Path(one).name for one in files)
+    return ", ".join(Path(file).name for file in files)
 
 
 def page(
@@ -55,7 +55,7 @@ def page(
     if document["runs"]["unplaced"]:
         lines["never placed"] = series.never_placed(runs, buckets).peak
     used = sorted(
-        (one for one in document["utilization"] if one["mean"]), key=lambda one: -(one["mean"] or 0)
+        (entry for entry in document["utilization"] if entry["mean"]), key=lambda entry: -(entry["mean"] or 0)
     )
     bins = series.wait_histogram(runs)
     placed = document["runs"]["placed"]
@@ -67,32 +67,36 @@ def page(
         span=lambda seconds: seconds_text(seconds) or "-",
         most_rows=MOST_ROWS,
         bucket=buckets.width,
-        queue=_over_time(buckets, lines),
+        queue=_time_chart(buckets, lines),
         longest_queue=int(max(queue.peak)),
         use=list(_use_charts(used[:MOST_USE_CHARTS], series.ResourceUse(runs, changes, buckets), buckets)),
         more_use=len(used) > MOST_USE_CHARTS,
-        histogram={"bins": bins, "placed": placed, "atOnce": placed - sum(one.runs for one in bins)},
+        histogram={
+            "bins": bins,
+            "placed": placed,
+            "atOnce": placed - sum(wait_bin.runs for wait_bin in bins),
+        },
     )
 
 
 def _use_charts(
     entries: Sequence[Utilization], use: series.ResourceUse, buckets: series.Buckets
 ) -> Iterator[tuple[Utilization, dict[str, object]]]:
-    for entry in sorted(entries, key=lambda one: (one["runtime"], one["resource"])):
+    for entry in sorted(entries, key=lambda entry: (entry["runtime"], entry["resource"])):
         used = use.used(entry["runtime"], entry["resource"])
         capacity = use.capacity(entry["runtime"], entry["resource"]).peak
-        unit = next((one for one in _BINARY_UNITS if max(capacity) >= 4 * one[1]), ("", 1))
-        yield entry, _over_time(buckets, {"peak": used.peak, "mean": used.mean, "capacity": capacity}, unit)
+        unit = next((candidate for candidate in _BINARY_UNITS if max(capacity) >= 4 * candidate[1]), ("", 1))
+        yield entry, _time_chart(buckets, {"peak": used.peak, "mean": used.mean, "capacity": capacity}, unit)
 
 
-def _over_time(
+def _time_chart(
     buckets: series.Buckets, lines: dict[str, list[float]], unit: tuple[str, int] = ("", 1)
 ) -> dict[str, object]:
     """Build the data of a chart of lines over time. `unit` has the symbol and the size of their unit."""
-    sign, size = unit
+    symbol, size = unit
     return {
         "times": [0, *buckets.ends],
         "ticks": series.ROUND_SECONDS,
-        "unit": sign,
+        "unit": symbol,
         "lines": [(name, [round(value / size, 2) for value in values]) for name, values in lines.items()],
     }

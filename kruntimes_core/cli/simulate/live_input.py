@@ -58,7 +58,7 @@ SCHEDULERS = "the scheduler's configuration"
 _TRACE = "runs.csv"
 _OBJECTS = "objects.json"
 _CONFIGURATIONS = ("config.yaml", "new.yaml")
-_ASK = "give its configuration with --config"
+_CONFIG_ADVICE = "give its configuration with --config"
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +85,7 @@ class LiveInput:
             ["compare", *configurations] if configurations[1:] else ["simulate", "--config", *configurations]
         )
         words = ["kruntimes", *command, "--trace", trace, "-f", objects, *workload.changes()]
-        for option, values in {**own, "--plugin": [one.argument for one in plugins]}.items():
+        for option, values in {**own, "--plugin": [plugin.argument for plugin in plugins]}.items():
             words += [word for value in values for word in (option, str(value))]
         print_note(f"saved the input; to repeat this, run: {shlex.join(words)}")
 
@@ -110,21 +110,21 @@ def read_live(
         namespace = None if live.all_namespaces else live.namespace or access.namespace
         access.ask_about(namespace)
         where = "the cluster" if namespace is None else f"the namespace {namespace}"
-        runs = _runs(access, namespace, where)
-        pods = _pods(access, namespace, where)
+        runs = _list_runs(access, namespace, where)
+        pods = _list_pods(access, namespace, where)
         if given is None:
             # In a comparison, a plugin of --plugin that the scheduler lacks is a part of the change.
-            current, versions = _of_scheduler(access, registry, registry.file_names if new else ())
+            current, versions = _scheduler_configuration(access, registry, registry.file_names if new else ())
         else:
             current = given
             versions = {}
         configurations = [current] if new is None else [current, new]
-        profiles = _built(configurations, registry, from_scheduler=given is None)
-        print_notes(_other_versions(profiles[0], versions))
+        profiles = _build_all_profiles(configurations, registry, from_scheduler=given is None)
+        print_notes(_version_warnings(profiles[0], versions))
         if new is not None:
             # B is a whole configuration. These lines show if it lacks a plugin of A by mistake.
             print_notes([*plugin_lines(profiles[0], "A"), *plugin_lines(profiles[1], "B")])
-        watched = _watched(access, PlanInput(runs=tuple(one.seen for one in runs)), profiles)
+        watched = _list_watched(access, PlanInput(runs=tuple(run.seen for run in runs)), profiles)
     trace = io.StringIO()
     print_note(f"found {counted(len(runs), 'Run')} in {where}")
     print_notes(write_history(trace, runs, datetime.now(UTC)))
@@ -163,7 +163,7 @@ def _read_back(files: dict[str, bytes], workload: WorkloadOptions, where: str) -
 # The configuration
 
 
-def _of_scheduler(
+def _scheduler_configuration(
     access: ClusterAccess, registry: PluginRegistry, keep_off: Sequence[str]
 ) -> tuple[Configuration, dict[str, str]]:
     """Fetch the scheduler's configuration and the versions of its active plugins.
@@ -172,27 +172,31 @@ def _of_scheduler(
     Raises: `InputError` if the scheduler cannot be asked, or its configuration is unusable on this machine.
     """
     try:
-        document, plugins = access.get("/configuration"), access.get("/plugins")
+        document = access.get("/configuration")
+        plugins = access.get("/plugins")
     except (SchedulerUnreachableError, PageError) as error:
-        raise InputError(f"cannot ask the scheduler, so {_ASK}; {error}") from error
+        raise InputError(f"cannot ask the scheduler, so {_CONFIG_ADVICE}; {error}") from error
     problem = wrong_format(document, Configuration().api_version) or wrong_format(
         plugins, plugins_document([])["apiVersion"]
     )
     if problem:
-        raise InputError(f"cannot ask the scheduler, so {_ASK}; {problem}")
+        raise InputError(f"cannot ask the scheduler, so {_CONFIG_ADVICE}; {problem}")
     versions = active_versions(plugins)
     for section in (document, *document["profiles"]):
-        enabled = {one["name"] for one in section["plugins"]["enabled"]}
+        enabled = {plugin["name"] for plugin in section["plugins"]["enabled"]}
         section["plugins"]["disabled"] += [name for name in keep_off if name not in enabled]
     try:
         # The source's name is empty, because the user has no file in which to look up a line.
         configuration = load_configuration(yaml.safe_dump(document, sort_keys=False), "")
     except InputError as error:
-        raise _unusable(error) from error
+        raise _unusable_error(error) from error
     names = {
-        one.name: None for profile in configured_profiles(configuration) for one in profile.plugins.enabled
+        plugin.name: None
+        for profile in configured_profiles(configuration)
+        for plugin in profile.plugins.enabled
     }
-    if lacking := [f"{name} ({versions.get(name)})" for name in names if not registry.discovered(name)]:
+    lacking = [f"{name} ({versions.get(name)})" for name in names if not registry.discovered(name)]
+    if lacking:
         raise InputError(
             f"the scheduler uses {counted(len(lacking), 'plugin')} that this machine lacks:"
             f" {', '.join(lacking)}: install each, give its file with --plugin, or use another --config"
@@ -200,11 +204,11 @@ def _of_scheduler(
     return configuration, versions
 
 
-def _unusable(error: InputError) -> InputError:
+def _unusable_error(error: InputError) -> InputError:
     return InputError(f"{SCHEDULERS} cannot be used here, so give it with --config; {error}")
 
 
-def _built(
+def _build_all_profiles(
     configurations: Sequence[Configuration], registry: PluginRegistry, *, from_scheduler: bool
 ) -> list[Profiles]:
     """Build the profiles of each configuration, because only a built plugin can tell what it watches."""
@@ -216,24 +220,25 @@ def _built(
                 built.append(calls.call(partial(build_profiles, configuration, registry)))
             except ConfigurationError as error:
                 if from_scheduler and not built:
-                    raise _unusable(error) from error
+                    raise _unusable_error(error) from error
                 raise
     return built
 
 
-def _other_versions(profiles: Profiles, theirs: dict[str, str]) -> Iterator[str]:
+def _version_warnings(profiles: Profiles, scheduler_versions: dict[str, str]) -> Iterator[str]:
     """Yield a warning for each local plugin whose version differs from the scheduler's."""
-    ours = {plugin.name: plugin for profile in profiles.all for plugin in profile.plugins}
-    for name, plugin in ours.items():
+    local_plugins = {plugin.name: plugin for profile in profiles.all for plugin in profile.plugins}
+    for name, plugin in local_plugins.items():
         # Only the version counts: the same file may have another path there.
-        if name in theirs and not theirs[name].endswith(f" {plugin.version}"):
-            yield f"warning: the plugin {name} is {plugin.origin} here, and {theirs[name]} in the scheduler"
+        if name in scheduler_versions and not scheduler_versions[name].endswith(f" {plugin.version}"):
+            version = scheduler_versions[name]
+            yield f"warning: the plugin {name} is {plugin.origin} here, and {version} in the scheduler"
 
 
 # The objects
 
 
-def _runs(access: ClusterAccess, namespace: str | None, where: str) -> list[RecordedRun]:
+def _list_runs(access: ClusterAccess, namespace: str | None, where: str) -> list[RecordedRun]:
     decoder = Decoder()
     if runs := access.list_runs(namespace, lambda obj: RecordedRun.of(obj, decoder)):
         return runs
@@ -241,18 +246,18 @@ def _runs(access: ClusterAccess, namespace: str | None, where: str) -> list[Reco
     raise InputError(f"{where} has no Runs to replay: {advice}")
 
 
-def _pods(access: ClusterAccess, namespace: str | None, where: str) -> list[Object]:
+def _list_pods(access: ClusterAccess, namespace: str | None, where: str) -> list[Object]:
     """List the Runtime Pods, and keep only their creation times and the fields that the scheduler reads."""
     (listed,) = access.list_objects([Source(PODS, namespace=namespace, selector=RUNTIME_LABEL)])
     if not isinstance(listed, ObjectsListed):
-        raise InputError(f"cannot list the Pods of {where}: {_why_not(listed)}")
+        raise InputError(f"cannot list the Pods of {where}: {_unavailable_reason(listed)}")
     decoder = Decoder()
     now = datetime.now(UTC)
     pods: list[Object] = []
-    for one in _objects_of(listed):
-        if seen := decoder.pod(one):
+    for obj in _objects_of(listed):
+        if seen := decoder.pod(obj):
             pod = encode_pod(seen, now)
-            pod["metadata"]["creationTimestamp"] = one["metadata"].get("creationTimestamp")
+            pod["metadata"]["creationTimestamp"] = obj["metadata"].get("creationTimestamp")
             pods.append(pod)
     if pods:
         return pods
@@ -260,48 +265,50 @@ def _pods(access: ClusterAccess, namespace: str | None, where: str) -> list[Obje
     raise InputError(f"{where} has no Runtime Pods: {advice}")
 
 
-def _watched(access: ClusterAccess, world: PlanInput, profiles: Sequence[Profiles]) -> list[Object]:
+def _list_watched(access: ClusterAccess, world: PlanInput, profiles: Sequence[Profiles]) -> list[Object]:
     """List the objects that the plugins watch.
 
     Runs are left out, because they contain source code and a simulation has its own Runs.
     """
-    needed = dict.fromkeys(source for one in profiles for source in needed_sources(world, one))
+    needed = dict.fromkeys(
+        source for profile_set in profiles for source in needed_sources(world, profile_set)
+    )
     sources = [source for source in needed if source.resource != RUNS]
-    watches = [declared for one in profiles for declared in declared_watches(one)]
+    watches = [declared for profile_set in profiles for declared in declared_watches(profile_set)]
     found: list[Object] = []
     for source, listed in zip(sources, access.list_objects(sources), strict=True):
-        watchers = [one for one in watches if source_of(one.watch) == source]
+        watchers = [watcher for watcher in watches if source_of(watcher.watch) == source]
         what = f"{source.title}, which the plugin {watchers[0].plugin} watches"
         if isinstance(listed, ObjectsListed):
             objects = _objects_of(listed)
-            for one in watchers:
-                if objects and not selects(one.watch, objects[0]):
+            for watcher in watchers:
+                if objects and not selects(watcher.watch, objects[0]):
                     raise InputError(
-                        f"a simulation finds the {source.title} of the plugin {one.plugin} by their kind:"
+                        f"a simulation finds the {source.title} of the plugin {watcher.plugin} by their kind:"
                         f" add kind={objects[0].get('kind')!r} to its watch"
                     )
             found += objects
         elif listed.forbidden:
-            raise InputError(f"cannot list {what}: {_why_not(listed)}")
+            raise InputError(f"cannot list {what}: {_unavailable_reason(listed)}")
         else:
-            print_note(f"warning: cannot list {what}, so it sees none: {_why_not(listed)}")
+            print_note(f"warning: cannot list {what}, so it sees none: {_unavailable_reason(listed)}")
     return found
 
 
-def _why_not(unavailable: ObjectsUnavailable) -> str:
+def _unavailable_reason(unavailable: ObjectsUnavailable) -> str:
     if unavailable.forbidden:
         return "that is forbidden: ask for the permission to list them"
     return unavailable.detail or "the API server does not serve them"
 
 
 def _objects_of(listed: ObjectsListed) -> list[Object]:
-    return [one.unpacked() if isinstance(one, PackedObject) else one for one in listed.objects.values()]
+    return [obj.unpacked() if isinstance(obj, PackedObject) else obj for obj in listed.objects.values()]
 
 
 def _as_list(objects: Iterable[Object]) -> bytes:
     """Encode objects as a JSON List with one on each line. Keep only the last version of a duplicate."""
     unique: dict[Any, Object] = {
-        (one["apiVersion"].rpartition("/")[0], one["kind"], object_key(one)): one for one in objects
+        (obj["apiVersion"].rpartition("/")[0], obj["kind"], object_key(obj)): obj for obj in objects
     }
-    items = ",\n".join(json.dumps(one) for one in unique.values())
+    items = ",\n".join(json.dumps(obj) for obj in unique.values())
     return f'{{"apiVersion": "v1", "kind": "List", "items": [\n{items}\n]}}\n'.encode()

@@ -47,8 +47,10 @@ def live_options(command: Callable[..., Any]) -> Callable[..., Any]:
     def with_live(*, live: bool, **options: Any) -> Any:
         given = LiveOptions(*(options.pop(name) for name in LiveOptions._fields))
         check_namespace_options(given.namespace, all_namespaces=given.all_namespaces)
-        if not live and (option := _first_given(given)):
-            raise click.UsageError(f"{option} is for --live: add that, or leave {option} out")
+        if not live:
+            option = _first_given(given)
+            if option:
+                raise click.UsageError(f"{option} is for --live: add that, or leave {option} out")
         return command(live=given if live else None, **options)
 
     return with_live

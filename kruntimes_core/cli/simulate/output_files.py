@@ -18,16 +18,16 @@ def checked_outputs(
 
     Raises: `InputError` for a file that cannot be written, is an input, or is given twice.
     """
-    read = [Path(one) for one in inputs if one]
+    input_paths = [Path(file) for file in inputs if file]
     checked: dict[str, Path] = {}
     for option, name in outputs.items():
         if name is None:
             continue
         path = Path(name).absolute()
-        problem = _not_writable(path) if name not in ("", "-") else "is not the name of a file"
-        if problem is None and any(_is_same(path, one) for one in read):
+        problem = _write_problem(path) if name not in ("", "-") else "is not the name of a file"
+        if problem is None and any(_is_same_file(path, other) for other in input_paths):
             problem = "is an input, and would be overwritten"
-        if problem is None and any(_is_same(path, one) for one in checked.values()):
+        if problem is None and any(_is_same_file(path, other) for other in checked.values()):
             problem = "is named for two outputs"
         if problem is not None:
             raise InputError(f"{option} {name!r} {problem}: name another file")
@@ -47,7 +47,7 @@ def check_new_folder(option: str, name: str) -> None:
     if name in ("", "-"):
         problem = "is not the name of a folder"
     elif not os.path.lexists(path):
-        problem = _not_writable(path)
+        problem = _write_problem(path)
     elif not os.path.isdir(path):
         problem = "is not a folder"
     elif not os.access(path, os.R_OK | os.W_OK | os.X_OK):
@@ -73,7 +73,7 @@ def write_new_folder(option: str, name: str, files: Mapping[str, bytes]) -> list
     return paths
 
 
-def _not_writable(path: Path) -> str | None:
+def _write_problem(path: Path) -> str | None:
     """Return why a file cannot be written, or None if it can."""
     if path.is_dir():
         return "is a folder"
@@ -82,5 +82,5 @@ def _not_writable(path: Path) -> str | None:
     return None if os.access(path if path.exists() else path.parent, os.W_OK) else "may not be written"
 
 
-def _is_same(one: Path, other: Path) -> bool:
-    return one.samefile(other) if one.exists() and other.exists() else one.resolve() == other.resolve()
+def _is_same_file(path: Path, other: Path) -> bool:
+    return path.samefile(other) if path.exists() and other.exists() else path.resolve() == other.resolve()

@@ -31,15 +31,15 @@ def result_lines(document: Simulation, screen: Screen) -> Iterator[str]:
     placed = f"{runs['placed']} of {counted(runs['total'], 'Run')} placed"
     yield f"{placed} in {seconds_text(document['seconds'])} of simulated time, from {document['startTime']}."
     if runs["placed"]:
-        yield _how_long(document["waitSeconds"])
+        yield _wait_sentence(document["waitSeconds"])
     yield ""
-    yield from _waits(document, screen)
+    yield from _wait_table(document, screen)
     if real := document["realWaits"]:
         yield ""
-        yield from _real_waits(real, document, screen)
+        yield from _real_wait_table(real, document, screen)
     if used := document["utilization"]:
         yield ""
-        rows = [(one["runtime"], one["resource"], _share(one["mean"])) for one in used]
+        rows = [(entry["runtime"], entry["resource"], _share(entry["mean"])) for entry in used]
         yield from table(("RUNTIME", "RESOURCE", "MEAN USE"), rows, screen)
     if unplaced := document["unplaced"]:
         yield ""
@@ -53,14 +53,14 @@ def _unplaced_row(entry: UnplacedRuns) -> tuple[object, ...]:
     return entry["runs"], entry["runtime"], entry["first"], entry["plugin"], entry["reason"], entry["message"]
 
 
-def _how_long(waits: Waits[float | None]) -> str:
+def _wait_sentence(waits: Waits[float | None]) -> str:
     if not waits["max"]:
         return "Every placed Run started at once."
     mean, p95, longest = map(seconds_text, (waits["mean"], waits["p95"], waits["max"]))
     return f"They waited {mean} on average. 95% started within {p95}, and the longest wait was {longest}."
 
 
-def _waits(document: Simulation, screen: Screen) -> Iterator[str]:
+def _wait_table(document: Simulation, screen: Screen) -> Iterator[str]:
     rows = [_row("all", document)]
     notes = []
     for breakdown, entries in rows_of(document).items():
@@ -69,17 +69,17 @@ def _waits(document: Simulation, screen: Screen) -> Iterator[str]:
             notes.append(
                 f"of {len(entries)} {key}s, the {_SHOWN_ROWS} with the most Runs are shown: see -o yaml"
             )
-            entries = sorted(entries, key=lambda one: -one[1]["runs"]["total"])[:_SHOWN_ROWS]
+            entries = sorted(entries, key=lambda item: -item[1]["runs"]["total"])[:_SHOWN_ROWS]
         # A single entry would only repeat the row of all Runs.
         if len(entries) > 1:
-            rows += [_row(f"{key} {name or NONE}", one) for name, one in entries]
+            rows += [_row(f"{key} {name or NONE}", figures) for name, figures in entries]
     yield from table(("WAITS OF", "RUNS", "PLACED", *(key.upper() for key in WAIT_FIGURES)), rows, screen)
     yield from notes
     if document["tenantLabel"] != TENANT_LABEL and len(document["byTenant"]) > 1:
         yield printable(f"the tenants are the values of the label {document['tenantLabel']}")
 
 
-def _real_waits(overall: RealWaits, document: Simulation, screen: Screen) -> Iterator[str]:
+def _real_wait_table(overall: RealWaits, document: Simulation, screen: Screen) -> Iterator[str]:
     """Yield a table that compares the real waits with the simulated ones, overall and by tenant."""
     latency = seconds_text(document["startLatencySeconds"])
     yield f"The Runs that also started in the cluster, simulated with a start latency of {latency}:"
@@ -87,7 +87,7 @@ def _real_waits(overall: RealWaits, document: Simulation, screen: Screen) -> Ite
     if len(document["byTenant"]) > 1:
         tenants = list(real_waits_by_tenant(document).items())
         if len(tenants) > _SHOWN_ROWS:
-            tenants = sorted(tenants, key=lambda one: -one[1]["runs"])[:_SHOWN_ROWS]
+            tenants = sorted(tenants, key=lambda item: -item[1]["runs"])[:_SHOWN_ROWS]
         entries += [(f"tenant {tenant or NONE}", waits) for tenant, waits in tenants]
     headings = ("WAITS OF", "RUNS", "REAL MEAN", "SIMULATED MEAN", "REAL P95", "SIMULATED P95")
     yield from table(headings, [_real_row(title, waits) for title, waits in entries], screen)
@@ -112,9 +112,11 @@ def seconds_text(seconds: float | None) -> str | None:
     if seconds < _EXACT_SECONDS:
         return f"{round(seconds, 3):.3g}s"
     # kubectl's format for ages would not do, because it rounds down, and often to one unit.
-    if (whole := round(seconds)) < _HOUR:
-        return _two_units(*divmod(whole, 60), "m", "s")
-    if (minutes := round(seconds / 60)) < 48 * 60:
+    whole_seconds = round(seconds)
+    if whole_seconds < _HOUR:
+        return _two_units(*divmod(whole_seconds, 60), "m", "s")
+    minutes = round(seconds / 60)
+    if minutes < 48 * 60:
         return _two_units(*divmod(minutes, 60), "h", "m")
     return _two_units(*divmod(round(seconds / _HOUR), 24), "d", "h")
 

@@ -37,7 +37,7 @@ class SimulationRunner:
     def __init__(self, configuration: Configuration, plugin_files: Sequence[PluginFile]) -> None:
         self._configuration = configuration
         self._plugin_files = plugin_files
-        self._unused: _BuiltPlugins | None = None
+        self._unused_plugins: _BuiltPlugins | None = None
 
     def next_profiles(self) -> Profiles:
         """Return the profiles that the next simulation will use. Raise `InputError` for a bad plugin."""
@@ -57,11 +57,11 @@ class SimulationRunner:
         """Yield a simulator and its steps, for a command that has one bar for many simulations."""
         configuration = self._configuration
         registry, calls, profiles = self._next_plugins()
-        self._unused = None
+        self._unused_plugins = None
         with closing(calls):
-            _say_once(_lacking(workload, profiles))
-            _say_once(_default_start_time(workload, profiles))
-            _say_once(
+            _print_once(_missing_object_notes(workload, profiles))
+            _print_once(_start_time_note(workload, profiles))
+            _print_once(
                 workload.watched.doubtful(profiles, lambda: effective_document(configuration, registry))
             )
             simulator = calls.call(lambda: Simulator(workload, profiles, configuration, registry.current))
@@ -69,25 +69,27 @@ class SimulationRunner:
 
     def _next_plugins(self) -> _BuiltPlugins:
         """Return the plugins for the next simulation, and build them if that has not happened yet."""
-        if self._unused is None:
+        if self._unused_plugins is None:
             registry = PluginRegistry(files=self._plugin_files)
             calls = with_time_limit(registry.current)
             profiles = calls.call(lambda: build_profiles(self._configuration, registry))
-            self._unused = _BuiltPlugins(registry, calls, profiles)
-        return self._unused
+            self._unused_plugins = _BuiltPlugins(registry, calls, profiles)
+        return self._unused_plugins
 
 
-def _lacking(workload: Workload, profiles: Profiles) -> Iterator[str]:
+def _missing_object_notes(workload: Workload, profiles: Profiles) -> Iterator[str]:
     """Yield notes about the objects that plugins watch and the workload lacks."""
     yield from workload.watched.absent(profiles, lambda watch: supplies(workload, watch))
     yield from workload.watched.guessed_keys(profiles)
-    plugins = [one.plugin for one in declared_watches(profiles) if one.watch.resource == "nodes"]
-    if plugins and not any(one.pod.node for one in workload.pods):
+    plugins = [
+        declared.plugin for declared in declared_watches(profiles) if declared.watch.resource == "nodes"
+    ]
+    if plugins and not any(observation.pod.node for observation in workload.pods):
         remedy = "set nodes under fleet in the scenario, or give Pods with -f"
         yield f"the plugin {plugins[0]} watches nodes, but no Pod is on a Node: {remedy}"
 
 
-def _default_start_time(workload: Workload, profiles: Profiles) -> Iterator[str]:
+def _start_time_note(workload: Workload, profiles: Profiles) -> Iterator[str]:
     """Yield a line if a plugin may decide by the time of day, and nobody has chosen the start time."""
     readers = [
         plugin.name
@@ -103,9 +105,9 @@ def _default_start_time(workload: Workload, profiles: Profiles) -> Iterator[str]
         )
 
 
-def _say_once(lines: Iterable[str]) -> None:
+def _print_once(lines: Iterable[str]) -> None:
     """Print the notes that this command has not printed yet, since it may simulate many times."""
-    said: set[str] = click.get_current_context().meta.setdefault(__name__, set())
-    new = [line for line in lines if line not in said]
-    said.update(new)
+    printed: set[str] = click.get_current_context().meta.setdefault(__name__, set())
+    new = [line for line in lines if line not in printed]
+    printed.update(new)
     print_notes(new)

@@ -20,17 +20,19 @@ def sizing_lines(findings: Sequence[Sizing], screen: Screen) -> Iterator[str]:
     for finding in findings:
         pods = finding["pods"]
         trials = finding["trials"]
-        shown = trials[-1:] if pods is None else [one for one in trials if pods - 1 <= one["pods"] <= pods]
+        shown = (
+            trials[-1:] if pods is None else [trial for trial in trials if pods - 1 <= trial["pods"] <= pods]
+        )
         rows = [
-            (one["pods"], "yes" if one["met"] else "no", *starmap(shown_figure, one["figures"].items()))
-            for one in shown
+            (trial["pods"], "yes" if trial["met"] else "no", *starmap(shown_figure, trial["figures"].items()))
+            for trial in shown
         ]
         yield ""
         yield printable(_sentence(finding))
         yield from table(("PODS", "ENOUGH", *shown[0]["figures"]), rows, screen)
-        for why in shown[0]["unplaced"][:_MOST_REASONS]:
-            never = f"With {counted(shown[0]['pods'], 'Pod')}, {counted(why['runs'], 'Run')} never placed"
-            yield printable(f"{never}: {why['plugin']}: {why['message']}")
+        for cause in shown[0]["unplaced"][:_MOST_REASONS]:
+            never = f"With {counted(shown[0]['pods'], 'Pod')}, {counted(cause['runs'], 'Run')} never placed"
+            yield printable(f"{never}: {cause['plugin']}: {cause['message']}")
     yield from meanings(name for finding in findings for name in finding["trials"][-1]["figures"])
 
 

@@ -113,7 +113,7 @@ def _duration_text(seconds: float) -> str:
     return f"{seconds:.9f}".rstrip("0").rstrip(".") + "s"
 
 
-def _start_latency(ctx: click.Context, param: click.Parameter, given: str | None) -> float | None:
+def _parse_start_latency(ctx: click.Context, param: click.Parameter, given: str | None) -> float | None:
     if given is None:
         return None
     seconds = parse_duration(given)
@@ -122,24 +122,25 @@ def _start_latency(ctx: click.Context, param: click.Parameter, given: str | None
     return seconds
 
 
-def _start_time(ctx: click.Context, param: click.Parameter, given: str | None) -> StartTime | None:
+def _parse_start_time(ctx: click.Context, param: click.Parameter, given: str | None) -> StartTime | None:
     if given is None:
         return None
     # Imported late: help does not need the simulation's package.
     from kruntimes_core.lab.simulation.start_time import START_TIME_ADVICE
     from kruntimes_core.lab.simulation.traces.given_start import parse_start_time
 
-    if (moment := parse_start_time(given)) is None:
+    moment = parse_start_time(given)
+    if moment is None:
         raise click.BadParameter(f"a simulation cannot start at {given!r}: {START_TIME_ADVICE}")
     return moment
 
 
-def _columns(ctx: click.Context, param: click.Parameter, given: Sequence[str]) -> dict[str, str]:
+def _parse_columns(ctx: click.Context, param: click.Parameter, given: Sequence[str]) -> dict[str, str]:
     columns: dict[str, str] = {}
-    for one in given:
-        name, _, header = (side.strip() for side in one.partition("="))
+    for text in given:
+        name, _, header = (side.strip() for side in text.partition("="))
         if not name or not header:
-            raise click.BadParameter(f"{one!r} is not NAME=HEADER: write it as arrival=TIMESTAMP")
+            raise click.BadParameter(f"{text!r} is not NAME=HEADER: write it as arrival=TIMESTAMP")
         if name in columns:
             raise click.BadParameter(f"{name} is given twice: keep one")
         columns[name] = header
@@ -155,7 +156,7 @@ def workload_options(command: Callable[..., Any]) -> Callable[..., Any]:
         "columns",
         metavar="NAME=HEADER",
         multiple=True,
-        callback=_columns,
+        callback=_parse_columns,
         help="Read the trace's column HEADER as NAME, as in arrival=TIMESTAMP. May be given many times.",
     )
     @number_option(
@@ -185,14 +186,14 @@ def workload_options(command: Callable[..., Any]) -> Callable[..., Any]:
     @click.option(
         "--start-latency",
         metavar="DURATION",
-        callback=_start_latency,
+        callback=_parse_start_latency,
         help="How long a placed Run takes to start, as in 200ms. Default: the scenario's, an estimate from"
         " the real waits of a trace, or 0.",
     )
     @click.option(
         "--start-time",
         metavar="TIME",
-        callback=_start_time,
+        callback=_parse_start_time,
         help="The time that plugins see at the start, as in 2026-03-02T09:00:00+01:00. Default: the"
         " scenario's, the first arrival of a trace with timestamps, or midnight UTC on 1 January 2026.",
     )
