@@ -15,7 +15,7 @@ MEGABYTES = "megabytes"
 TIMES = "times"
 """The unit of a ratio."""
 NANOSECONDS = {MICROSECONDS: 1_000, MILLISECONDS: 1_000_000}
-_INEXACT = 1e-9
+_TOLERANCE = 1e-9
 _SHORTEST_SECONDS = 0.1
 """A shorter span covers only a handful of requests, too few to show the server's throughput."""
 
@@ -32,9 +32,9 @@ class Spread:
 def rounded(value: Any, digits: int) -> Any:
     """Return a copy of a document in which every float is rounded to `digits` decimals."""
     if isinstance(value, dict):
-        return {key: rounded(one, digits) for key, one in value.items()}
+        return {key: rounded(item, digits) for key, item in value.items()}
     if isinstance(value, list | tuple):
-        return [rounded(one, digits) for one in value]
+        return [rounded(item, digits) for item in value]
     return round(value, digits) if isinstance(value, float) else value
 
 
@@ -71,7 +71,10 @@ def figures_of(samples: Iterable[Sample]) -> dict[Quantity, Spread]:
     for sample in samples:
         for quantity, value in sample.items():
             values.setdefault(quantity, []).append(value)
-    return {quantity: Spread(median(seen), min(seen), max(seen)) for quantity, seen in values.items()}
+    return {
+        quantity: Spread(median(measured), min(measured), max(measured))
+        for quantity, measured in values.items()
+    }
 
 
 # Figures of a scheduler on an API server
@@ -106,7 +109,7 @@ class Window:
 
 def rate(number: int, seconds: float) -> float | None:
     """Return the rate per second, or None if the time is too short to tell."""
-    return number / seconds if seconds > _SHORTEST_SECONDS - _INEXACT else None
+    return number / seconds if seconds > _SHORTEST_SECONDS - _TOLERANCE else None
 
 
 def latency(seconds: Iterable[float]) -> Latency | None:
@@ -131,18 +134,18 @@ def windows(
     end: when the round ended.
     """
     # Floating-point error must not add a window to a round that divides evenly.
-    number = max(ceil(end / length - _INEXACT), 1)
-    found = []
-    for place in range(number):
-        start = place * length
-        stop = (place + 1) * length
-        if place == number - 1:
+    number = max(ceil(end / length - _TOLERANCE), 1)
+    result = []
+    for index in range(number):
+        start = index * length
+        stop = (index + 1) * length
+        if index == number - 1:
             # The last window includes the final moment. Even a round of zero length has a window.
             stop = end if end > start else stop
             until = float("inf")
         else:
             until = stop
         waits = [waited for at, waited in placed if start <= at < until]
-        news = sum(start <= at < until for at in created)
-        found.append(Window(start, stop, news, len(waits), latency(waits)))
-    return found
+        creations = sum(start <= at < until for at in created)
+        result.append(Window(start, stop, creations, len(waits), latency(waits)))
+    return result

@@ -33,7 +33,7 @@ from kruntimes_core.server.startup import first_defect
 
 _IN_FLIGHT = 32
 _SPARE_CONNECTIONS = 8
-_LOOK_SECONDS = 0.5
+_STALL_CHECK_SECONDS = 0.5
 
 
 class _NoCredentials:
@@ -118,13 +118,16 @@ class DevCluster:
         """
         try:
             async with asyncio.TaskGroup() as group:
-                beside = [group.create_task(self._runtimes.run()), group.create_task(self._feed(arrivals))]
-                beside += [group.create_task(one()) for one in more]
+                background = [
+                    group.create_task(self._runtimes.run()),
+                    group.create_task(self._feed(arrivals)),
+                ]
+                background += [group.create_task(function()) for function in more]
                 if exit_when_done:
                     self.server.api.observers.append(lambda _: self._stop_when_done())
-                    beside.append(group.create_task(self._stop_when_stalled()))
+                    background.append(group.create_task(self._stop_when_stalled()))
                 await self.scheduler.run()
-                for task in beside:
+                for task in background:
                     task.cancel()
         except BaseExceptionGroup as errors:
             raise first_defect(errors) from errors
@@ -142,7 +145,7 @@ class DevCluster:
 
     async def _stop_when_stalled(self) -> None:
         while not (self.all_arrived and self.counts.stalled_seconds() >= self._stall_seconds):
-            await asyncio.sleep(_LOOK_SECONDS)
+            await asyncio.sleep(_STALL_CHECK_SECONDS)
         self.stalled = True
         self.stop()
 
@@ -160,9 +163,9 @@ async def dev_cluster(
         try:
             await stack.enter_async_context(server)
         except OSError as error:
-            why = "the port is in use" if error.errno == errno.EADDRINUSE else error.strerror or str(error)
-            where = f"127.0.0.1:{settings.port}"
-            raise InputError(f"cannot listen on {where}: {why}: choose another --port") from error
+            reason = "the port is in use" if error.errno == errno.EADDRINUSE else error.strerror or str(error)
+            address = f"127.0.0.1:{settings.port}"
+            raise InputError(f"cannot listen on {address}: {reason}: choose another --port") from error
         transports = [await stack.enter_async_context(_transport(server)) for _ in range(3)]
         for_scheduler, for_events, for_pods = transports
         # Each watch of a plugin keeps a connection open, so 0 lifts the limit.

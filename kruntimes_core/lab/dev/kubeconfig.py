@@ -16,7 +16,7 @@ from kruntimes_core.model.messages import InputError
 
 _NAME = "kruntimes-dev"
 _MARK = "# Written by `kruntimes dev`, which removes it when it ends.\n"
-_TEXT = """\
+_TEMPLATE = """\
 apiVersion: v1
 kind: Config
 current-context: {name}
@@ -62,7 +62,9 @@ def kubeconfig(path: Path, url: str, debug_address: str = "") -> Iterator[None]:
     url: the URL of the API server.
     debug_address: `HOST:PORT` of the debug pages, for commands such as `kruntimes why`.
     """
-    text = _MARK + _TEXT.format(name=_NAME, url=url, extension=DEBUG_EXTENSION, debug_address=debug_address)
+    text = _MARK + _TEMPLATE.format(
+        name=_NAME, url=url, extension=DEBUG_EXTENSION, debug_address=debug_address
+    )
     try:
         locked = _write(path, text)
     except OSError as error:
@@ -73,7 +75,7 @@ def kubeconfig(path: Path, url: str, debug_address: str = "") -> Iterator[None]:
         try:
             yield
         finally:
-            if _is_ours(path, text):
+            if _has_content(path, text):
                 path.unlink(missing_ok=True)
 
 
@@ -82,27 +84,27 @@ def _write(path: Path, text: str) -> IO[str]:
     _create_folder(path.parent)
     with _replaceable(path):
         # The file must appear whole, because a script may read it as soon as it exists.
-        handle, beside = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
+        handle, temporary = tempfile.mkstemp(dir=path.parent, prefix=f".{path.name}.")
         file = open(handle, "w", encoding="utf-8")  # noqa: SIM115 - open while the cluster runs
         try:
             os.fchmod(handle, 0o600)
             file.write(text)
             file.flush()
             _lock(file)
-            os.replace(beside, path)
+            os.replace(temporary, path)
         except BaseException:
             file.close()
-            Path(beside).unlink(missing_ok=True)
+            Path(temporary).unlink(missing_ok=True)
             raise
     return file
 
 
 def _create_folder(folder: Path) -> None:
     """Create a folder, and those above it, for the user alone: a plugin may have changed the umask."""
-    for one in reversed([folder, *folder.parents]):
-        if not one.exists():
-            one.mkdir(mode=0o700, exist_ok=True)
-            one.chmod(0o700)
+    for ancestor in reversed([folder, *folder.parents]):
+        if not ancestor.exists():
+            ancestor.mkdir(mode=0o700, exist_ok=True)
+            ancestor.chmod(0o700)
 
 
 @contextmanager
@@ -136,7 +138,7 @@ def _lock(file: IO[str]) -> bool:
     return True
 
 
-def _is_ours(path: Path, text: str) -> bool:
+def _has_content(path: Path, text: str) -> bool:
     try:
         with path.open(encoding="utf-8", errors="replace") as file:
             return file.read(len(text) + 1) == text

@@ -13,9 +13,10 @@ _SCHEMA = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-
 
 def serve_metrics(api: ApiServer, profiles: Profiles) -> None:
     """Serve the resources that plugins watch, because their profiles would place no Run without them."""
-    watched = {one.watch.resource for one in declared_watches(profiles)}
+    watched = {declared.watch.resource for declared in declared_watches(profiles)}
     for plural, kind, scope in _RESOURCES:
-        if (name := f"{plural}.{_GROUP}") in watched:
+        name = f"{plural}.{_GROUP}"
+        if name in watched:
             version = {"name": "v1beta1", "served": True, "storage": True, "schema": _SCHEMA}
             spec = {"group": _GROUP, "scope": scope, "names": {"plural": plural, "kind": kind}}
             definition = {"metadata": {"name": name}, "spec": {**spec, "versions": [version]}}

@@ -43,9 +43,9 @@ class PhaseCounts:
         """(namespace, Runtime) of all Pods there have been."""
         self.first_placed: int | None = None
         self.last_ended: int | None = None
-        self._moved = self.began
+        self._last_progress = self.began
         """When a Run last came, went, or changed its phase."""
-        self._recent: deque[int] = deque()
+        self._recent_placements: deque[int] = deque()
 
     @property
     def unfinished(self) -> int:
@@ -63,54 +63,55 @@ class PhaseCounts:
 
     def note_progress(self) -> None:
         """Count `stalled_seconds` from now."""
-        self._moved = self._clock.now().ticks
+        self._last_progress = self._clock.now().ticks
 
     def stalled_seconds(self) -> float:
         """Return how long all unfinished Runs have waited without any change, or 0 if one is on a Pod."""
         if self.alive[Phase.PENDING] != self.unfinished:
             return 0.0
-        return (self._clock.now().ticks - self._moved) / SECOND
+        return (self._clock.now().ticks - self._last_progress) / SECOND
 
     def rate(self) -> float:
         """Return the placements per second over the last ten seconds."""
         now = self._clock.now().ticks
-        while self._recent and self._recent[0] < now - _RATE_TICKS:
-            self._recent.popleft()
-        return len(self._recent) * SECOND / max(min(now - self.began, _RATE_TICKS), SECOND)
+        while self._recent_placements and self._recent_placements[0] < now - _RATE_TICKS:
+            self._recent_placements.popleft()
+        return len(self._recent_placements) * SECOND / max(min(now - self.began, _RATE_TICKS), SECOND)
 
     def note(self, write: AcceptedWrite) -> None:
         """Count an accepted write."""
         if (write.group, write.plural) == ("", "pods") and write.after is not None:
             self.runtimes.add((metadata_of(write.after)["namespace"], runtime_of(write.after)))
         if write.plural == "runs":
-            self._run(write.before, write.after)
+            self._count_run_change(write.before, write.after)
 
-    def _run(self, before: ObjectDict | None, after: ObjectDict | None) -> None:
-        was = _phase(before)
-        now = _phase(after)
+    def _count_run_change(self, before: ObjectDict | None, after: ObjectDict | None) -> None:
+        old_phase = _phase(before)
+        new_phase = _phase(after)
         if before is not None and after is not None and attempt(after) > attempt(before):
             self.retries += 1
-        if was == now:
+        if old_phase == new_phase:
             return
         self.note_progress()
-        if was is None:
+        if old_phase is None:
             self.created += 1
-        elif was not in TERMINAL_PHASES:
-            self.alive[was] -= 1
-        if now in TERMINAL_PHASES:
-            self.ended[now] += 1
+        elif old_phase not in TERMINAL_PHASES:
+            self.alive[old_phase] -= 1
+        if new_phase in TERMINAL_PHASES:
+            self.ended[new_phase] += 1
             self.last_ended = self._clock.now().ticks
-        elif now is not None:
-            self.alive[now] += 1
-        if now == Phase.SCHEDULED and after is not None:
-            self._placed(after)
+        elif new_phase is not None:
+            self.alive[new_phase] += 1
+        if new_phase == Phase.SCHEDULED and after is not None:
+            self._count_placement(after)
 
-    def _placed(self, run: ObjectDict) -> None:
+    def _count_placement(self, run: ObjectDict) -> None:
         now = self._clock.now().ticks
         self.placements += 1
         self.placed_on[run["status"]["assignedPod"]] += 1
-        self.first_placed = now if self.first_placed is None else self.first_placed
-        self._recent.append(now)
+        if self.first_placed is None:
+            self.first_placed = now
+        self._recent_placements.append(now)
 
 
 def _phase(run: ObjectDict | None) -> str | None:

@@ -82,17 +82,18 @@ def plain_runs(runtimes: Sequence[str]) -> Iterator[Submission]:
 
 def first_runs(arrivals: Iterable[Submission], number: int) -> Iterator[Submission]:
     """Yield the arrivals, and cut them off after `number` Runs."""
-    left = number
+    remaining = number
     for arrival in arrivals:
         objects = []
         for obj in arrival.objects:
             is_run = obj["kind"] == "Run"
-            if is_run and not left:
+            if is_run and not remaining:
                 continue
-            left -= is_run
+            if is_run:
+                remaining -= 1
             objects.append(obj)
         yield replace(arrival, objects=tuple(objects))
-        if not left:
+        if not remaining:
             return
 
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime
 from typing import Any
 
-from kruntimes_core.lab.offline_plan.field_lines import Place, name_place
+from kruntimes_core.lab.offline_plan.field_lines import Place, name_location
 from kruntimes_core.lab.offline_plan.manifests import GROUP, POD, RUN, WORKSPACE, Manifest, identify
 from kruntimes_core.model.fields import Object, members, text
 from kruntimes_core.model.line_search import Step
@@ -62,7 +62,7 @@ _WANTED = {
     dict: "a mapping: write keys with values",
     list: "a list: write a dash before each entry",
 }
-_Misfit = tuple[tuple[Step, ...], object, type]
+_TypeMismatch = tuple[tuple[Step, ...], object, type]
 
 
 def store(manifest: Manifest) -> tuple[Place, str] | None:
@@ -77,14 +77,18 @@ def store(manifest: Manifest) -> tuple[Place, str] | None:
         return None
     _nulls_as_text(metadata, "labels", "annotations")
     # In a custom resource, the server prunes other nulls.
-    if manifest.kind == RUN and isinstance(spec := content.get("spec"), dict):
+    spec = content.get("spec")
+    if manifest.kind == RUN and isinstance(spec, dict):
         content["spec"] = {
             **spec,
             **{key: _pruned(spec[key]) for key in spec.keys() & {"resources", "affinity"}},
         }
-    if manifest.kind == RUN and "attempt" in members(status := content.get("status")):
-        content["status"] = {**members(status), "attempt": _pruned(members(status)["attempt"])}
-    return _refused(manifest, _SHAPES[manifest.kind], f"{metadata['namespace']}/{metadata['name']}")
+    status = members(content.get("status"))
+    if manifest.kind == RUN and "attempt" in status:
+        content["status"] = {**status, "attempt": _pruned(status["attempt"])}
+    return _first_refused_field(
+        manifest, _SHAPES[manifest.kind], f"{metadata['namespace']}/{metadata['name']}"
+    )
 
 
 def has_namespaces(obj: Object, definitions: Iterable[Object]) -> bool | None:
@@ -94,7 +98,8 @@ def has_namespaces(obj: Object, definitions: Iterable[Object]) -> bool | None:
         return True
     if _BUILT_IN_GROUP.fullmatch(group):
         return not _WITHOUT_NAMESPACE.fullmatch(obj["kind"])
-    for spec in (members(one.get("spec")) for one in definitions):
+    for definition in definitions:
+        spec = members(definition.get("spec"))
         if (spec.get("group"), members(spec.get("names")).get("kind")) == (group, obj["kind"]):
             return {"Namespaced": True, "Cluster": False}.get(text(spec.get("scope")))
     return None
@@ -120,8 +125,9 @@ def store_watched(manifest: Manifest, namespace: str, namespaced: bool) -> None:
     if (group, manifest.kind) == ("", "ConfigMap"):
         _nulls_as_text(content, "data")
         shapes = {**shapes, "data": _TEXTS}
-    if refused := _refused(manifest, shapes, object_key(content)):
-        raise InputError(f"{name_place(refused[0])}: {refused[1]}")
+    if refused := _first_refused_field(manifest, shapes, object_key(content)):
+        location, problem = refused
+        raise InputError(f"{name_location(location)}: {problem}")
     if (group, manifest.kind) == ("", "Namespace"):
         metadata["labels"] = {**members(metadata.get("labels")), "kubernetes.io/metadata.name": identity.name}
 
@@ -133,16 +139,16 @@ def _nulls_as_text(fields: dict[str, Any], *names: str) -> None:
             fields[name] = {key: "" if value is None else value for key, value in fields[name].items()}
 
 
-def _refused(manifest: Manifest, shapes: dict[str, Any], name: str) -> tuple[Place, str] | None:
+def _first_refused_field(manifest: Manifest, shapes: dict[str, Any], name: str) -> tuple[Place, str] | None:
     """Return the location of the first field of a wrong type and a message, or None if there is none."""
     content = manifest.content
     for key, shape in shapes.items():
         if manifest.kind == RUN and not isinstance(content.get(key), dict):
             continue
-        for path, value, wanted in _misfits(content.get(key), shape, (key,)):
+        for path, value, wanted in _type_mismatches(content.get(key), shape, (key,)):
             field = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path)[1:]
             title = f"{manifest.kind} {name}"
-            return manifest.place.at(*path), f"{title}: {field}: {quoted(value)} is not {_WANTED[wanted]}"
+            return manifest.location.at(*path), f"{title}: {field}: {quoted(value)} is not {_WANTED[wanted]}"
     return None
 
 
@@ -155,10 +161,12 @@ def _pruned(value: Any, depth: int = 12) -> Any:
         return int(value)
     if depth and isinstance(value, dict):
         return {key: _pruned(item, depth - 1) for key, item in value.items() if item is not None}
-    return [_pruned(item, depth - 1) for item in value] if depth and isinstance(value, list) else value
+    if depth and isinstance(value, list):
+        return [_pruned(item, depth - 1) for item in value]
+    return value
 
 
-def _misfits(value: Any, shape: Any, path: tuple[Step, ...]) -> Iterator[_Misfit]:
+def _type_mismatches(value: Any, shape: Any, path: tuple[Step, ...]) -> Iterator[_TypeMismatch]:
     """Yield the path, the value and the expected type of each field that does not match the shape."""
     wanted: Any = shape if isinstance(shape, type) else type(shape)
     if value is None or (wanted is datetime and parse_time(value)):
@@ -167,10 +175,10 @@ def _misfits(value: Any, shape: Any, path: tuple[Step, ...]) -> Iterator[_Misfit
         yield path, value, wanted
     elif isinstance(value, list):
         for position, item in enumerate(value):
-            yield from _misfits(item, shape[0], (*path, position))
+            yield from _type_mismatches(item, shape[0], (*path, position))
     elif isinstance(value, dict):
         for key, item in value.items():
             if _ANY_KEY in shape and not isinstance(key, str):
                 yield (*path, str(key)), key, str
-            elif below := shape.get(key) or shape.get(_ANY_KEY):
-                yield from _misfits(item, below, (*path, key))
+            elif item_shape := shape.get(key) or shape.get(_ANY_KEY):
+                yield from _type_mismatches(item, item_shape, (*path, key))

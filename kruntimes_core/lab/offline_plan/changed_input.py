@@ -30,8 +30,10 @@ def changed_objects(
     added: list[PodObservation] = []
     for change in what_if.pods:
         for model in (seen.pod for seen in world.pods if seen.pod.name == change.like):
-            taken = {seen.pod.name for seen in (*world.pods, *added) if seen.pod.namespace == model.namespace}
-            added.append(PodObservation(pod=change.copy_of(model, taken), probed_at=now))
+            used_names = {
+                seen.pod.name for seen in (*world.pods, *added) if seen.pod.namespace == model.namespace
+            }
+            added.append(PodObservation(pod=change.copy_of(model, used_names), probed_at=now))
     return replace(
         world,
         runs=tuple(map(changed, world.runs)),
@@ -44,7 +46,7 @@ def changed_profiles(profiles: Profiles, what_if: WhatIf) -> Profiles:
     """Return the profiles without the plugins that the what-if disables."""
 
     def changed(profile: Profile) -> Profile:
-        left = tuple(plugin for plugin in profile.plugins if plugin.name not in what_if.without)
-        return replace(profile, plugins=left, build=None)
+        enabled = tuple(plugin for plugin in profile.plugins if plugin.name not in what_if.without)
+        return replace(profile, plugins=enabled, build=None)
 
     return Profiles(tuple(map(changed, profiles.all)))

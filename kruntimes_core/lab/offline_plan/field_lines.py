@@ -30,29 +30,29 @@ class Place:
         return Place(self.source, self.document, self.line, (*self.path, *steps))
 
 
-def name_places(places: Iterable[Place]) -> dict[Place, str]:
+def name_locations(locations: Iterable[Place]) -> dict[Place, str]:
     """Return `FILE:LINE` for each location. A missing field gets the line of the nearest enclosing one."""
     by_source: dict[InputSource, list[Place]] = defaultdict(list)
-    for place in places:
-        by_source[place.source].append(place)
+    for location in locations:
+        by_source[location.source].append(location)
     names = {}
-    for source, inside in by_source.items():
-        names.update({place: f"{source.name}:{line}" for place, line in _lines(source, inside)})
+    for source, in_source in by_source.items():
+        names.update({location: f"{source.name}:{line}" for location, line in _lines(source, in_source)})
     return names
 
 
-def name_place(place: Place) -> str:
+def name_location(location: Place) -> str:
     """Return `FILE:LINE` for one location."""
-    return name_places([place])[place]
+    return name_locations([location])[location]
 
 
-def _lines(source: InputSource, places: list[Place]) -> Iterable[tuple[Place, int]]:
+def _lines(source: InputSource, locations: list[Place]) -> Iterable[tuple[Place, int]]:
     documents: dict[int, Wanted] = defaultdict(Wanted)
-    trails = {place: documents[place.document].trail(place.path) for place in places}
-    if any(place.path for place in places):
+    trails = {location: documents[location.document].trail(location.path) for location in locations}
+    if any(location.path for location in locations):
         find_lines(decode(source.content, source.name), documents)
-    for place, trail in trails.items():
-        yield place, nearest_line(trail) or place.line
+    for location, trail in trails.items():
+        yield location, nearest_line(trail) or location.line
 
 
 def steps(content: object, path: str) -> Iterator[Step]:
@@ -62,7 +62,7 @@ def steps(content: object, path: str) -> Iterator[Step]:
     """
     rest = path
     while rest:
-        found = max(_written(content, rest), key=lambda way: len(way[0]), default=None)
+        found = max(_first_steps(content, rest), key=lambda candidate: len(candidate[0]), default=None)
         if found is None:
             return
         text, step, content = found
@@ -70,18 +70,18 @@ def steps(content: object, path: str) -> Iterator[Step]:
         rest = rest[len(text) :].removeprefix(".")
 
 
-def _written(content: object, rest: str) -> Iterator[tuple[str, Step, object]]:
+def _first_steps(content: object, rest: str) -> Iterator[tuple[str, Step, object]]:
     """Yield each possible first step of the path `rest` into `content`: its text, the step, and the value."""
     if isinstance(content, dict):
         for key, value in content.items():
             for text in (str(key), f"[{quoted(key)}]"):
-                if _begins(rest, text):
+                if _starts_with_step(rest, text):
                     yield text, str(key), value
     elif isinstance(content, list):
         for position, value in enumerate(content):
-            if _begins(rest, f"[{position}]"):
+            if _starts_with_step(rest, f"[{position}]"):
                 yield f"[{position}]", position, value
 
 
-def _begins(rest: str, text: str) -> bool:
+def _starts_with_step(rest: str, text: str) -> bool:
     return bool(text) and rest.startswith(text) and rest[len(text) : len(text) + 1] in ("", ".", "[")

@@ -111,8 +111,8 @@ def _sentences(planned: AnswerDocument, reported: ReportedRun) -> Iterator[str]:
     yield f"{name} has been Pending for {_age(reported.since, now)}: {_cause(reported)}."
     source = "the Run's status.message"
     if word.event:
-        whose = "it" if word.event.uid == reported.run.uid else "another Run of its Runtime"
-        source = f"an Event about {whose}, {_age(word.event.at, now)} ago"
+        subject = "it" if word.event.uid == reported.run.uid else "another Run of its Runtime"
+        source = f"an Event about {subject}, {_age(word.event.at, now)} ago"
     yield f"That is the scheduler's last word, from {source}."
     if word.tier is Tier.NEVER:
         yield "Waiting does not help."
@@ -141,11 +141,19 @@ def _error_notes(words: Iterable[LastWord]) -> Iterator[str]:
 
 def reported_groups(runs: Iterable[ReportedRun]) -> list[tuple[PendingGroup, list[str]]]:
     """Group Runs, given oldest first, for a queue document. Return each group with the names of its Runs."""
-    alike: dict[tuple[object, ...], list[ReportedRun]] = {}
-    for one in runs:
-        key = (one.run.namespace, one.run.runtime, needs_text(one.run), one.word.message, one.word.tier)
-        alike.setdefault(key, []).append(one)
-    return [(_group(each[0], len(each)), [one.run.name for one in each]) for each in alike.values()]
+    groups: dict[tuple[object, ...], list[ReportedRun]] = {}
+    for reported in runs:
+        key = (
+            reported.run.namespace,
+            reported.run.runtime,
+            needs_text(reported.run),
+            reported.word.message,
+            reported.word.tier,
+        )
+        groups.setdefault(key, []).append(reported)
+    return [
+        (_group(group[0], len(group)), [reported.run.name for reported in group]) for group in groups.values()
+    ]
 
 
 def _group(oldest: ReportedRun, count: int) -> PendingGroup:
@@ -173,7 +181,9 @@ def _group(oldest: ReportedRun, count: int) -> PendingGroup:
 def last_word_notes(runs: Iterable[ReportedRun]) -> Iterator[str]:
     """Yield a note for each Runtime and last word of these Runs."""
     runs = list(runs)
-    counts = Counter((one.run.namespace, one.run.runtime, one.word.message) for one in runs)
+    counts = Counter(
+        (reported.run.namespace, reported.run.runtime, reported.word.message) for reported in runs
+    )
     for (namespace, runtime, message), count in counts.most_common():
         yield f"the scheduler's last word on {counted(count, 'Run')} of {namespace}/{runtime}: {message}"
-    yield from _error_notes(one.word for one in runs)
+    yield from _error_notes(reported.word for reported in runs)

@@ -77,32 +77,37 @@ def last_words(
 
     events: the oldest first. profiles: those of the plan. installed: the plugins whose texts are recognised.
     """
-    open_runs = sorted(filter(_needs_pod, world.runs), key=lambda seen: _since(seen, now))
+    open_runs = sorted(filter(_needs_pod, world.runs), key=lambda seen: _attempt_began(seen, now))
     pending = {seen.run.uid: seen for seen in open_runs}
     # A later Event replaces an earlier one, and an Event from an earlier wait of a Run is over.
-    current = [e for e in events if e.uid in pending and e.at >= _wait_began(pending[e.uid], now)]
+    current = [
+        event for event in events if event.uid in pending and event.at >= _wait_began(pending[event.uid], now)
+    ]
     latest = {event.uid: event for event in current}
     current = [event for event in current if latest[event.uid] is event]
-    errors = {_runtime(pending[e.uid].run): e for e in current if e.reason in ERRORS}
-    never = {_kind(pending[e.uid].run, e.note): e.reason is EventReason.NEVER_FITS for e in current}
-    unlisted = {one.source for one in world.watched.listed if isinstance(one, ObjectsUnavailable)}
-    known = cache(lambda runtime: _known_words(runtime, profiles.of(runtime), installed, unlisted))
+    errors = {_runtime(pending[event.uid].run): event for event in current if event.reason in ERRORS}
+    never_fits = {
+        _tier_key(pending[event.uid].run, event.note): event.reason is EventReason.NEVER_FITS
+        for event in current
+    }
+    unlisted = {listing.source for listing in world.watched.listed if isinstance(listing, ObjectsUnavailable)}
+    known_words = cache(lambda runtime: _known_words(runtime, profiles.of(runtime), installed, unlisted))
     reported = {}
     for uid, seen in pending.items():
-        own = latest.get(uid)
-        error = _error_of(seen, own, errors.get(_runtime(seen.run)), now)
-        event = None if is_waiting_text(seen.message) else error or own
+        own_event = latest.get(uid)
+        error = _error_of(seen, own_event, errors.get(_runtime(seen.run)), now)
+        event = None if is_waiting_text(seen.message) else error or own_event
         message = event.note if event else seen.message
         if event and event is error:
             word = _error_word(event)
         elif is_waiting_text(message):
-            word = known(seen.run.runtime).get(message) or _undeclared(message)
-            tier = Tier.NEVER if never.get(_kind(seen.run, message)) else word.tier
-            counted = error and (error is own or error.others)
+            word = known_words(seen.run.runtime).get(message) or _undeclared_word(message)
+            tier = Tier.NEVER if never_fits.get(_tier_key(seen.run, message)) else word.tier
+            counted = error and (error is own_event or error.others)
             word = replace(word, tier=tier, event=event, possible_error=error if counted else None)
         else:
             continue
-        reported[uid] = ReportedRun(seen.run, _since(seen, now), word)
+        reported[uid] = ReportedRun(seen.run, _attempt_began(seen, now), word)
     return reported
 
 
@@ -110,16 +115,19 @@ def _needs_pod(seen: RunObservation) -> bool:
     return seen.phase is Phase.PENDING and not (seen.deleting or seen.cancel_requested or seen.invalid)
 
 
-def _since(seen: RunObservation, now: datetime) -> datetime:
+def _attempt_began(seen: RunObservation, now: datetime) -> datetime:
     """Return when the Run's current attempt began, but no later time than `now`."""
-    return min((seen.run.created if seen.run.attempt == 1 else seen.stopped_at) or now, now)
+    began = seen.run.created if seen.run.attempt == 1 else seen.stopped_at
+    return min(began or now, now)
 
 
 def _wait_began(seen: RunObservation, now: datetime) -> datetime:
     """Return when the Run last became Pending, which may have been when it was taken back from a Pod."""
-    scheduled = (one for one in map(members, seen.conditions) if one.get("type") == "Scheduled")
-    times = (parse_time(one.get("lastTransitionTime")) for one in scheduled)
-    return max([_since(seen, now), *filter(None, times)])
+    scheduled = (
+        condition for condition in map(members, seen.conditions) if condition.get("type") == "Scheduled"
+    )
+    times = (parse_time(condition.get("lastTransitionTime")) for condition in scheduled)
+    return max([_attempt_began(seen, now), *filter(None, times)])
 
 
 def _runtime(run: Run) -> tuple[str, str]:
@@ -137,10 +145,10 @@ def _known_words(
     unlisted: what the user may not list. If the profile watches any of it, the plan can give no other reason.
     """
     watches = (watch for plugin in profile.plugins for watch in plugin.watches.values())
-    blind = any(source_of(watch) in unlisted for watch in watches)
+    lacks_objects = any(source_of(watch) in unlisted for watch in watches)
     words: dict[str, LastWord] = {}
 
-    def add(completion: str, reason: str, plugin: str | None, *, here: bool, limit: bool = False) -> None:
+    def add(completion: str, reason: str, plugin: str | None, *, active: bool, limit: bool = False) -> None:
         message = waiting_text(completion, runtime)
         word = LastWord(
             message=message,
@@ -148,29 +156,31 @@ def _known_words(
             plugin=plugin,
             tier=Tier.NEVER if reason in PERMANENT_REASONS else Tier.NOW,
             limits_usage=limit,
-            overrules=blind or not here or reason in FOR_OPERATOR,
+            overrules=lacks_objects or not active or reason in FOR_OPERATOR,
         )
         words.setdefault(message, word)
 
-    declared = [(one.name, one.reasons, one.hooks, True) for one in profile.plugins]
-    declared += [(one.name, one.declaration.reasons, one.hooks, False) for one in installed]
+    declared = [(plugin.name, plugin.reasons, plugin.hooks, True) for plugin in profile.plugins]
+    declared += [(plugin.name, plugin.declaration.reasons, plugin.hooks, False) for plugin in installed]
     for name, reasons, hooks, active in declared:
         limit = "admit" in hooks and "usage" in hooks["admit"].names
         for reason, completion in reasons.items():
-            add(completion, reason, name, here=active, limit=limit)
-    add(BASE_COMPLETION, INSUFFICIENT_CAPACITY, HOST, here=True)
-    add(HELD_COMPLETION, ROOM_HELD, None, here=bool(profile.implementing("postfilter")))
-    none = choose_waiting_message((), (), runtime)
-    words[none.text] = LastWord(message=none.text, reason=none.reason, plugin=HOST, overrules=blind)
+            add(completion, reason, name, active=active, limit=limit)
+    add(BASE_COMPLETION, INSUFFICIENT_CAPACITY, HOST, active=True)
+    add(HELD_COMPLETION, ROOM_HELD, None, active=bool(profile.implementing("postfilter")))
+    no_pods = choose_waiting_message((), (), runtime)
+    words[no_pods.text] = LastWord(
+        message=no_pods.text, reason=no_pods.reason, plugin=HOST, overrules=lacks_objects
+    )
     return words
 
 
-def _kind(run: Run, message: str) -> tuple[object, ...]:
+def _tier_key(run: Run, message: str) -> tuple[object, ...]:
     """Return what Runs must have in common for the tier in the Event of one to be valid for the others."""
     return run.namespace, run.runtime, run.request, message
 
 
-def _undeclared(message: str) -> LastWord:
+def _undeclared_word(message: str) -> LastWord:
     """Interpret a message that no plugin declares. It may report that watched objects are missing."""
     if missing := missing_objects_in(message):
         return LastWord(message=message, reason=missing.reason, plugin=missing.plugin, tier=Tier.ERROR)

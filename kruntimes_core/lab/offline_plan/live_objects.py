@@ -48,7 +48,10 @@ async def read_live(transport: Transport, namespace: str | None, clock: Clock) -
 
     runs: tuple[RunObservation, ...] = await listed(RUNS)
     needed = any(seen.run.workspace and seen.phase is Phase.PENDING for seen in runs)
-    workspaces = await listed(WORKSPACES, FailureKind.MISSING, *(() if needed else [FailureKind.FORBIDDEN]))
+    tolerated = [FailureKind.MISSING]
+    if not needed:
+        tolerated.append(FailureKind.FORBIDDEN)
+    workspaces = await listed(WORKSPACES, *tolerated)
     # Pods come last, right after the time: their heartbeats must not age while a long list of Runs is read.
     time = DumpTime(taken=await _server_time(transport) or clock.now().wall)
     pods = await listed(PODS)
@@ -66,18 +69,22 @@ def needed_sources(world: PlanInput, profiles: Profiles) -> list[Source]:
     """Return the sources that plugins watch in the profiles that have Runs."""
     needed = {profiles.of(runtime).name for runtime in {seen.run.runtime for seen in world.runs}}
     return list(
-        dict.fromkeys(source_of(one.watch) for one in declared_watches(profiles) if one.profile in needed)
+        dict.fromkeys(
+            source_of(declared.watch) for declared in declared_watches(profiles) if declared.profile in needed
+        )
     )
 
 
 async def read_watched(transport: Transport, sources: Iterable[Source], clock: Clock) -> WatchedInput:
     """List what plugins watch. Raises `ApiFailure`, unless the failure concerns only one resource."""
-    told: list[events.WatchEvent] = []
+    results: list[events.WatchEvent] = []
     for source in sources:
         handler = watched_object_handler(source, lambda _: None)
         try:
             listed = await ListerWatcher(transport, handler, clock).list()
-            told.append(events.ObjectsListed(source, {object_key(one): one for one in listed.observations}))
+            results.append(
+                events.ObjectsListed(source, {object_key(obj): obj for obj in listed.observations})
+            )
         except ApiFailure as failure:
             # The API server returns 503 for an aggregated server that is down, and serves all else.
             failing = handler.may_be_aggregated and failure.code == 503
@@ -85,10 +92,10 @@ async def read_watched(transport: Transport, sources: Iterable[Source], clock: C
                 raise
             detail = f"the server of {source.group} is unavailable" if failing else failure.detail
             forbidden = failure.kind is FailureKind.FORBIDDEN
-            told.append(
+            results.append(
                 events.ObjectsUnavailable(source, forbidden, for_user=True, detail=detail, failing=failing)
             )
-    return WatchedInput(listed=tuple(told))
+    return WatchedInput(listed=tuple(results))
 
 
 async def list_runs(
@@ -96,7 +103,8 @@ async def list_runs(
 ) -> list[T]:
     """List the Runs of a namespace (None: of all), converted by `decode`. Raises `ApiFailure`."""
     handlers = resource_event_handlers(Decoder(), [namespace] if namespace else None, lambda _: None)
-    handler = replace(next(one for one in handlers if one.resource == RUNS), decode=decode)
+    run_handler = next(handler for handler in handlers if handler.resource == RUNS)
+    handler = replace(run_handler, decode=decode)
     return list((await ListerWatcher(transport, handler, clock).list()).observations)
 
 

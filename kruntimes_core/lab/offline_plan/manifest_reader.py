@@ -23,7 +23,7 @@ from kruntimes_core.engine.dump_format import (
 from kruntimes_core.lab.offline_plan.as_stored import store
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, ObjectTimes
 from kruntimes_core.lab.offline_plan.dumped_history import DumpedHistory
-from kruntimes_core.lab.offline_plan.field_lines import Place, name_place, name_places, steps
+from kruntimes_core.lab.offline_plan.field_lines import Place, name_location, name_locations, steps
 from kruntimes_core.lab.offline_plan.manifests import (
     POD,
     RUN,
@@ -55,7 +55,7 @@ class Known:
 
     identity: Identity
     observation: Observation
-    place: Place
+    location: Place
 
     def is_same_as(self, other: Known) -> bool:
         """Return whether both are the same version of an object, or look the same to the scheduler."""
@@ -83,25 +83,28 @@ class KnownObjects:
 
     def add(self, new: Known) -> bool:
         """Add an object, and return whether it is new. Raise `InputError` if it contradicts a known one."""
-        who = new.identity
-        known = self._by_name.setdefault((who.kind, who.namespace, who.name), new)
+        identity = new.identity
+        known = self._by_name.setdefault((identity.kind, identity.namespace, identity.name), new)
         if known is not new:
             if not known.is_same_as(new):
-                raise _contradiction(f"{who} is given twice, and differs: leave one of them out", known, new)
+                raise _contradiction(
+                    f"{identity} is given twice, and differs: leave one of them out", known, new
+                )
             return False
-        namesake = self._by_uid.setdefault((who.kind, who.namespace, who.uid), new)
-        if namesake is not new:
-            problem = f"{who} has the uid of {namesake.identity}: give each object a uid of its own, or none"
-            raise _contradiction(problem, namesake, new)
+        same_uid = self._by_uid.setdefault((identity.kind, identity.namespace, identity.uid), new)
+        if same_uid is not new:
+            advice = "give each object a uid of its own, or none"
+            problem = f"{identity} has the uid of {same_uid.identity}: {advice}"
+            raise _contradiction(problem, same_uid, new)
         return True
 
 
 def _contradiction(problem: str, known: Known, new: Known) -> InputError:
-    names = name_places([known.place, new.place])
-    return InputError(f"{names[new.place]}: {problem} (the other: {names[known.place]})")
+    names = name_locations([known.location, new.location])
+    return InputError(f"{names[new.location]}: {problem} (the other: {names[known.location]})")
 
 
-_OTHER_PEOPLES_POD = f"{POD} without the label {RUNTIME_LABEL}"
+_NOT_A_RUNTIME_POD = f"{POD} without the label {RUNTIME_LABEL}"
 
 T = TypeVar("T", bound=Observation)
 
@@ -152,7 +155,7 @@ class Reader:
         self._namespaces: set[str] = set()
         self._documents = 0
         self._sources: list[InputSource] = []
-        self._taken: datetime | None = None
+        self._dumped_at: datetime | None = None
         self._forbidden: list[str | None] = []
         self._dumped_plugins: set[str] = set()
         self._history = DumpedHistory()
@@ -168,10 +171,11 @@ class Reader:
             if content is None:
                 continue
             self._documents += 1
-            place = Place(source, number, line)
-            if (dump := as_dump(content)) is not None:
-                self._note_dump(dump, place)
-            for manifest in manifests_in(content, place):
+            location = Place(source, number, line)
+            dump = as_dump(content)
+            if dump is not None:
+                self._note_dump(dump, location)
+            for manifest in manifests_in(content, location):
                 self._times.note(manifest.content)
                 if manifest.other is None:
                     self._add(manifest)
@@ -183,58 +187,63 @@ class Reader:
         """Return what was read. Raises: `InputError` if all sources were empty."""
         if not self._documents:
             raise InputError(f"the input is empty: give what {DUMP_COMMAND} prints")
-        pods = self._of(PodObservation)
+        pods = self._observations(PodObservation)
+        workspaces = self._observations(WorkspaceObservation)
         world = PlanInput(
-            runs=self._of(RunObservation),
+            runs=self._observations(RunObservation),
             pods=pods,
-            workspaces=self._of(WorkspaceObservation),
+            workspaces=workspaces,
             # If the user adds workspaces to such a dump, plan as if the permission were granted.
-            workspaces_forbidden_in=() if self._of(WorkspaceObservation) else tuple(self._forbidden),
+            workspaces_forbidden_in=() if workspaces else tuple(self._forbidden),
             time=DumpTime(
                 max((pod.probed_at for pod in pods if pod.probed_at), default=None),
                 self._times.newest,
-                self._taken,
+                self._dumped_at,
             ),
             invented_uids=frozenset(known.identity.uid for known in self._known if known.identity.invented),
             watched=WatchedInput(tuple(self._sources), self._namespace),
             history=self._history,
         )
         refused = [*self._refused, *self._unknown.problems()]
-        names = name_places([*(place for _, place in self._unreadable), *(place for place, _ in refused)])
-        unreadable = tuple(Unreadable(observation, names[place]) for observation, place in self._unreadable)
+        locations = [location for _, location in self._unreadable]
+        locations += [location for location, _ in refused]
+        names = name_locations(locations)
+        unreadable = tuple(
+            Unreadable(observation, names[location]) for observation, location in self._unreadable
+        )
         return Reading(
             world=world,
             unreadable=unreadable,
             skipped=self._skipped,
             namespaces=frozenset(self._namespaces),
-            refused=tuple(f"{names[place]}: {problem}" for place, problem in refused),
+            refused=tuple(f"{names[location]}: {problem}" for location, problem in refused),
             dumped_plugins=frozenset(filter(None, self._dumped_plugins)),
             pods_created=self._pods_created,
         )
 
-    def _note_dump(self, dump: DumpDocument, place: Place) -> None:
+    def _note_dump(self, dump: DumpDocument, location: Place) -> None:
         """Record what a dump has besides its objects. Raise `InputError` if it is partial or invalid."""
         if "synced" in dump and dump["synced"] is False:
             problem = "the scheduler had not listed all objects yet: take another dump when it is ready"
-            raise InputError(f"{name_place(place)}: {problem}")
+            raise InputError(f"{name_location(location)}: {problem}")
         now: str | None = dump.get("now")
-        self._taken = parse_time(now)
-        if self._taken is None and now is not None:
+        self._dumped_at = parse_time(now)
+        if self._dumped_at is None and now is not None:
             raise InputError(
-                f"{name_place(place.at('now'))}: now is not a time: write it as 2026-01-02T03:04:05Z"
+                f"{name_location(location.at('now'))}: now is not a time: write it as 2026-01-02T03:04:05Z"
             )
-        self._history.read_head(dump, place)
+        self._history.read_head(dump, location)
         namespaces: list[str] | None = dump.get("workspacesForbiddenIn")
         if isinstance(namespaces, list):
-            self._forbidden += [None if one == ALL_NAMESPACES else text(one) for one in namespaces]
+            self._forbidden += [None if name == ALL_NAMESPACES else text(name) for name in namespaces]
         profiles: dict[str, list[PluginDocument]] | None = dump.get("plugins")
         if isinstance(profiles, dict):
             for plugins in profiles.values():
                 if isinstance(plugins, list):
-                    named = (one for one in plugins if "name" in members(one))
-                    self._dumped_plugins.update(text(one["name"]) for one in named)
+                    named = (plugin for plugin in plugins if "name" in members(plugin))
+                    self._dumped_plugins.update(text(plugin["name"]) for plugin in named)
 
-    def _of(self, kind: type[T]) -> tuple[T, ...]:
+    def _observations(self, kind: type[T]) -> tuple[T, ...]:
         return tuple(known.observation for known in self._known if isinstance(known.observation, kind))
 
     def _add(self, manifest: Manifest) -> None:
@@ -244,20 +253,22 @@ class Reader:
             self._refused.append(refused)
         observation = self._decoded(manifest)
         if observation is None:
-            self._skip(manifest, _OTHER_PEOPLES_POD)
+            self._skip(manifest, _NOT_A_RUNTIME_POD)
             return
         self._namespaces.add(identity.namespace)
-        if not self._known.add(Known(identity, observation, manifest.place)):
+        if not self._known.add(Known(identity, observation, manifest.location)):
             return
         if isinstance(observation, RunObservation):
             self._unknown.note(manifest, identity)
-        if isinstance(observation, PodObservation) and (created := _created(manifest.content)):
-            self._pods_created[observation.pod.uid] = created
+        if isinstance(observation, PodObservation):
+            created = _created(manifest.content)
+            if created:
+                self._pods_created[observation.pod.uid] = created
         if isinstance(observation, RunObservation) and observation.phase is Phase.PENDING:
-            self._history.read_run(observation.run, _notes(manifest.content), manifest.place.at(NOTES_KEY))
+            self._history.read_run(observation.run, _notes(manifest.content), manifest.location.at(NOTES_KEY))
         if isinstance(observation, RunObservation) and observation.invalid and observation.invalid.unreadable:
-            place = manifest.place.at(*steps(manifest.content, observation.invalid.path))
-            self._unreadable.append((observation, place))
+            location = manifest.location.at(*steps(manifest.content, observation.invalid.path))
+            self._unreadable.append((observation, location))
 
     def _skip(self, manifest: Manifest, reason: str) -> None:
         self._skipped[reason] += 1

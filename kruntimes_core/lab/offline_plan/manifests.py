@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any, cast
 
 from kruntimes_core.engine.dump_format import DUMP_API_VERSION, DumpDocument
-from kruntimes_core.lab.offline_plan.field_lines import Place, name_place
+from kruntimes_core.lab.offline_plan.field_lines import Place, name_location
 from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND
 from kruntimes_core.model.fields import members
 from kruntimes_core.model.messages import InputError, other_format
@@ -20,7 +20,7 @@ VERSION = "v1alpha1"
 RUN = "Run"
 POD = "Pod"
 WORKSPACE = "PersistentWorkspace"
-_WORDS = {list: "a list", str: "a string", bool: "a boolean", type(None): "null"}
+_TYPE_NAMES = {list: "a list", str: "a string", bool: "a boolean", type(None): "null"}
 _WHAT_TO_WRITE = {
     list: "make it the items of a List (apiVersion: v1, kind: List, items: ...)",
     type(None): "remove it",
@@ -37,7 +37,7 @@ class Manifest:
 
     kind: str
     content: dict[str, Any] = field(repr=False)
-    place: Place
+    location: Place
     other: str | None = None
 
 
@@ -49,52 +49,52 @@ def as_dump(content: object) -> DumpDocument | None:
     return cast("DumpDocument", content) if members(content).get("apiVersion") == DUMP_API_VERSION else None
 
 
-def manifests_in(content: object, place: Place) -> Iterator[Manifest]:
+def manifests_in(content: object, location: Place) -> Iterator[Manifest]:
     """Yield the objects of one document in their order.
 
     Raises: `InputError` with file and line for anything but a Kubernetes object, and for another version of
     our API.
     """
-    parts = [(content, place)]
+    parts = [(content, location)]
     if isinstance(content, list):  # as `jq .items` prints it
-        parts = [(item, place.at(position)) for position, item in enumerate(content)]
+        parts = [(item, location.at(position)) for position, item in enumerate(content)]
     for part in parts:
         for kind, item, where in _objects(*part):
-            yield Manifest(kind, item, where, _other(kind, item["apiVersion"], where))
+            yield Manifest(kind, item, where, _skipped_as(kind, item["apiVersion"], where))
 
 
 def _objects(
-    content: object, place: Place, version: str = "", kind: str = ""
+    content: object, location: Place, version: str = "", kind: str = ""
 ) -> Iterator[tuple[str, dict[str, Any], Place]]:
     """Yield an object, or each item of a list, with its kind and location.
 
     version, kind: the defaults that the enclosing list gives to its items.
     """
     if not isinstance(content, dict):
-        found = _WORDS.get(type(content), "a number")
+        found = _TYPE_NAMES.get(type(content), "a number")
         advice = _WHAT_TO_WRITE.get(type(content), _WHAT_TO_GIVE)
         problem = f"expected an object with apiVersion and kind, found {found}: {advice}"
-        raise InputError(f"{name_place(place)}: {problem}")
-    if later := other_format(content.get("apiVersion"), DUMP_API_VERSION):
-        raise InputError(f"{name_place(place.at('apiVersion'))}: apiVersion: {later}")
-    _check_response(content, place)
-    version = _header_text(content, "apiVersion", version, place)
-    kind = _header_text(content, "kind", kind, place)
+        raise InputError(f"{name_location(location)}: {problem}")
+    if mismatch := other_format(content.get("apiVersion"), DUMP_API_VERSION):
+        raise InputError(f"{name_location(location.at('apiVersion'))}: apiVersion: {mismatch}")
+    _check_response(content, location)
+    version = _header_text(content, "apiVersion", version, location)
+    kind = _header_text(content, "kind", kind, location)
     content |= {"apiVersion": version, "kind": kind}
     if not kind.endswith("List") or "items" not in content:
-        yield kind, content, place
+        yield kind, content, location
         return
-    _check_complete(content, kind, place)
+    _check_complete(content, kind, location)
     items = content["items"] or []
     kind = kind.removesuffix("List")
     if not isinstance(items, list):
-        where = name_place(place.at("items"))
+        where = name_location(location.at("items"))
         raise InputError(f"{where}: the items of a list must be a list: write a dash before each")
     for position, item in enumerate(items):
-        yield from _objects(item, place.at("items", position), version if kind else "", kind)
+        yield from _objects(item, location.at("items", position), version if kind else "", kind)
 
 
-def _check_response(content: dict[str, Any], place: Place) -> None:
+def _check_response(content: dict[str, Any], location: Place) -> None:
     """Raise `InputError` for a response of an API server that is neither an object nor a list.
 
     Otherwise, an error that was saved instead of a list would count as an input without Runs.
@@ -102,34 +102,36 @@ def _check_response(content: dict[str, Any], place: Place) -> None:
     version = content.get("apiVersion")
     kind = content.get("kind")
     if version == "v1" and kind == "Status":
-        said = content.get("message") or content.get("reason") or content.get("status") or "no message"
-        problem = f"a Status of an API server, not objects: {said}"
-        raise InputError(f"{name_place(place)}: {problem}: correct the request that printed it")
+        message = content.get("message") or content.get("reason") or content.get("status") or "no message"
+        problem = f"a Status of an API server, not objects: {message}"
+        raise InputError(f"{name_location(location)}: {problem}: correct the request that printed it")
     if isinstance(version, str) and version.startswith("meta.k8s.io/"):
         problem = f"a {kind} has no whole objects: {_WHAT_TO_GIVE}"
-        raise InputError(f"{name_place(place)}: {problem}")
+        raise InputError(f"{name_location(location)}: {problem}")
     if kind is None and isinstance(content.get("object"), dict) and "type" in content:
         problem = f"a watch event has one change, not all objects: {_WHAT_TO_GIVE}"
-        raise InputError(f"{name_place(place)}: {problem}")
+        raise InputError(f"{name_location(location)}: {problem}")
 
 
-def _check_complete(content: dict[str, Any], kind: str, place: Place) -> None:
+def _check_complete(content: dict[str, Any], kind: str, location: Place) -> None:
     """Raise `InputError` if a list is only one page, because without the others the plan would be wrong."""
     metadata = content.get("metadata")
     if isinstance(metadata, dict) and metadata.get("continue"):
-        where = name_place(place.at("metadata", "continue"))
+        where = name_location(location.at("metadata", "continue"))
         problem = f"the {kind} is one page, and more follow: ask without a limit"
         raise InputError(f"{where}: {problem}")
 
 
-def _header_text(content: dict[str, Any], key: str, implied: str, place: Place) -> str:
+def _header_text(content: dict[str, Any], key: str, implied: str, location: Place) -> str:
     value = content.get(key) or implied
     if not isinstance(value, str) or not value:
-        raise InputError(f"{name_place(place)}: an object without {key}: every Kubernetes object names it")
+        raise InputError(
+            f"{name_location(location)}: an object without {key}: every Kubernetes object names it"
+        )
     return value
 
 
-def _other(kind: str, api_version: str, place: Place) -> str | None:
+def _skipped_as(kind: str, api_version: str, location: Place) -> str | None:
     """Return the name under which a skipped object is counted, or None if the plan uses the object.
 
     Raise `InputError` for a known kind in the wrong case, and for another version of our API.
@@ -139,11 +141,11 @@ def _other(kind: str, api_version: str, place: Place) -> str | None:
         return None
     for known in {"": (POD,), GROUP: (RUN, WORKSPACE)}.get(group, ()):
         if kind != known and kind.lower() == known.lower():
-            raise InputError(f"{name_place(place.at('kind'))}: there is no kind {kind}: write {known}")
+            raise InputError(f"{name_location(location.at('kind'))}: there is no kind {kind}: write {known}")
     if group != GROUP or kind not in (RUN, WORKSPACE):
         return kind if kind not in (RUN, POD, WORKSPACE) else f"{kind} of {api_version}"
     if version != VERSION:
-        where = name_place(place.at("apiVersion"))
+        where = name_location(location.at("apiVersion"))
         raise InputError(f"{where}: {kind} of {group}/{version}: only {GROUP}/{VERSION} is understood")
     return None
 
@@ -188,5 +190,5 @@ def _text(manifest: Manifest, metadata: dict[str, Any], key: str) -> str:
 
 
 def _metadata_error(manifest: Manifest, path: str, problem: str) -> InputError:
-    where = name_place(manifest.place.at(*path.split(".")))
+    where = name_location(manifest.location.at(*path.split(".")))
     return InputError(f"{where}: {manifest.kind}: {path} {problem}")

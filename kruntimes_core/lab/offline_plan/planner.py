@@ -78,8 +78,8 @@ class PlanInput:
 
     def find(self, namespace: str | None, name: str) -> Run:
         """Find a Run by name in a namespace (None: in any). Raise `InputError` unless exactly one matches."""
-        inside = [seen.run for seen in self.runs if namespace in (None, seen.run.namespace)]
-        found = [run for run in inside if run.name == name]
+        in_scope = [seen.run for seen in self.runs if namespace in (None, seen.run.namespace)]
+        found = [run for run in in_scope if run.name == name]
         if len(found) > 1:
             raise InputError(
                 f"several namespaces have a Run {quoted(name)}: write {found[0].namespace}/{name}"
@@ -87,7 +87,7 @@ class PlanInput:
         if not found:
             where = f" in the namespace {namespace}" if namespace else ""
             raise NoSuchRunError(
-                f"there is no Run {quoted(name)}{where}{object_hint(name, {run.name for run in inside})}"
+                f"there is no Run {quoted(name)}{where}{object_hint(name, {run.name for run in in_scope})}"
             )
         return found[0]
 
@@ -126,7 +126,7 @@ class Planner:
         self._now = Now(now, 0) if now is not None else None
         self._settings = replace(Settings.of(configuration), dry_run=DryRun.LIVE if live else DryRun.OFFLINE)
         self._namespace = namespace
-        self._driver: _Moment | None = None
+        self._driver: _PlanDriver | None = None
         self._current = current or CurrentCall()
         self._decisions: dict[tuple[str, str], Decision] = {}
         self.plugin_errors: list[PluginError] = []
@@ -134,12 +134,14 @@ class Planner:
 
     def decisions(self) -> Iterator[int]:
         """Run the plan. Yields the number of Runs with a decision whenever it grows."""
-        if (now := self._now) is None:
+        now = self._now
+        if now is None:
             return
-        self._driver = driver = _Moment(self._profiles, self._settings, now.wall, current=self._current)
-        driver.engine.journal.listeners.append(self._collect)
-        driver.engine.journal.error_listeners.append(self._note)
-        for event in self._lists():
+        driver = _PlanDriver(self._profiles, self._settings, now.wall, current=self._current)
+        self._driver = driver
+        driver.engine.journal.listeners.append(self._record_decision)
+        driver.engine.journal.error_listeners.append(self._record_error)
+        for event in self._initial_events():
             driver.tell(event)
         driver.work()  # `keep` sees every object before the first decision
         self._world.history.restore_durations(driver.engine)
@@ -150,10 +152,11 @@ class Planner:
         self._world.history.restore_queue(driver.engine)
         decided = 0
         while driver.step():
-            if decided != (decided := len(self._decisions)):
+            if decided != len(self._decisions):
+                decided = len(self._decisions)
                 yield decided
         for error in driver.unreserve_all():
-            self._note(error)
+            self._record_error(error)
 
     @property
     def skipped_reserves(self) -> list[str]:
@@ -187,7 +190,7 @@ class Planner:
         questions = Questions(self._driver.engine)
         now = self._now
         counts = (questions.missing_pods(*runtime, now) for runtime in waiting_runtimes(groups))
-        missing = [self._computed(count, count.profile) for count in counts]
+        missing = [self._compute(count, count.profile) for count in counts]
         standings = Competition(self._driver.engine).standings()
         listed = list(listing.runs)
         for group, names in others:
@@ -218,7 +221,7 @@ class Planner:
         """Yield the decisions of the plan document, one after the other."""
         never = NeverFits()
         for decision in self._decisions.values():
-            yield decision_document(decision, self._uid, never.of(decision))
+            yield decision_document(decision, self._shown_uid, never.of(decision))
 
     def explained_decisions(self) -> Iterator[ExplainedDecision]:
         """Yield the same decisions with their candidates.
@@ -245,9 +248,9 @@ class Planner:
             raise InputError(
                 f"the Run {run.name} is not Pending, so a plan's what-if options do not apply to it"
             )
-        return self._computed(Answer(question, options, self._uid, assumed), question.profile)
+        return self._compute(Answer(question, options, self._shown_uid, assumed), question.profile)
 
-    def _computed(self, answer: Sliced[_Document], profile: Profile) -> _Document:
+    def _compute(self, answer: Sliced[_Document], profile: Profile) -> _Document:
         document = None
         while document is None:  # each step has the time limit of one call
             document = self._current.call(profile.plugins, lambda: answer.advance(profile, lambda: True))
@@ -257,38 +260,38 @@ class Planner:
         plugins = decision.profile.plugins if decision.profile is not None else ()
         return self._current.call(plugins, lambda: candidates_document(decision, runners.explainer))
 
-    def _lists(self) -> tuple[events.Event, ...]:
+    def _initial_events(self) -> tuple[events.Event, ...]:
         """Return the events that give the engine all objects of the plan."""
         world = self._world
-        inside = self._inside
+        in_scope = self._in_scope
         return (
             *world.watched.events(self._profiles),
             events.PodsListed(observations=self._pods()),
             events.WorkspacesListed(
-                observations=tuple(o for o in world.workspaces if inside(o.workspace.namespace))
+                observations=tuple(seen for seen in world.workspaces if in_scope(seen.workspace.namespace))
             ),
             *(
                 events.WorkspacesListed(observations=(), namespace=namespace, forbidden=True)
                 for namespace in world.workspaces_forbidden_in
             ),
-            *world.history.run_events(o for o in world.runs if inside(o.run.namespace)),
+            *world.history.run_events(seen for seen in world.runs if in_scope(seen.run.namespace)),
         )
 
     def _pods(self) -> tuple[PodObservation, ...]:
-        return tuple(seen for seen in self._world.pods if self._inside(seen.pod.namespace))
+        return tuple(seen for seen in self._world.pods if self._in_scope(seen.pod.namespace))
 
-    def _inside(self, namespace: str) -> bool:
+    def _in_scope(self, namespace: str) -> bool:
         return self._namespace in (None, namespace)
 
-    def _collect(self, decision: Decision) -> None:
+    def _record_decision(self, decision: Decision) -> None:
         """Keep the last decision of each Run, in the order in which these decisions were made."""
         key = (decision.run.namespace, decision.run.uid)
         self._decisions.pop(key, None)
         self._decisions[key] = decision
         if decision.error is not None:
-            self._note(decision.error)
+            self._record_error(decision.error)
 
-    def _note(self, error: PluginError) -> None:
+    def _record_error(self, error: PluginError) -> None:
         # The same failure for another Pod is not reported again.
         if (error.args, error.place) not in {(known.args, known.place) for known in self.plugin_errors}:
             self.plugin_errors.append(error)
@@ -303,7 +306,7 @@ class Planner:
             for plugin in profile.plugins
         ]
 
-    def _uid(self, uid: str) -> str | None:
+    def _shown_uid(self, uid: str) -> str | None:
         """Return a UID for the output, or None if it was invented for an object that had none."""
         return None if uid in self._world.invented_uids else uid
 
@@ -317,15 +320,15 @@ def _by_urgency(
         return not groups[index].outage, URGENCY[groups[index].tier], -groups[index].count
 
     order = sorted(range(len(groups)), key=urgency)
-    moved = {old: new for new, old in enumerate(order)}
-    return [groups[old] for old in order], [run._replace(group=moved[run.group]) for run in runs]
+    new_index = {old: new for new, old in enumerate(order)}
+    return [groups[old] for old in order], [run._replace(group=new_index[run.group]) for run in runs]
 
 
 def _packed(obj: Object) -> PackedObject:
     return obj if isinstance(obj, PackedObject) else PackedObject(dict(obj))
 
 
-class _Moment(VirtualTimeDriver):
+class _PlanDriver(VirtualTimeDriver):
     """A cluster that applies every write. Only the watches of plugins see it, so all reservations stay."""
 
     def __init__(self, profiles: Profiles, settings: Settings, wall: datetime, current: CurrentCall) -> None:

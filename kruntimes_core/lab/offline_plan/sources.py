@@ -13,7 +13,7 @@ from kruntimes_core.model.yaml_files import MANIFEST_BYTES, read_file, read_stre
 DUMP_COMMAND = "kubectl get runs.kruntimes.io,pods,persistentworkspaces.kruntimes.io -A -o yaml"
 """The command that prints everything a plan needs from a cluster."""
 STANDARD_INPUT = "-"
-_ITS_NAME = "<stdin>"
+_STDIN_NAME = "<stdin>"
 # What a folder is searched for, as kubectl does.
 MANIFEST_SUFFIXES = frozenset({".yaml", ".yml", ".json"})
 _WHAT_TO_NAME = "name a file, a folder, or - for standard input"
@@ -36,13 +36,13 @@ def read_sources(
     name. Standard input is read once, however often `-` is given.
     recursive: whether to read subfolders too, as with kubectl's `-R`.
     """
-    unread = True
+    stdin_unread = True
     for filename in filenames:
         if filename != STANDARD_INPUT:
             yield from _files(filename, recursive)
-        elif unread:
-            unread = False
-            yield InputSource(_ITS_NAME, read_stream(standard_input, _ITS_NAME, MANIFEST_BYTES))
+        elif stdin_unread:
+            stdin_unread = False
+            yield InputSource(_STDIN_NAME, read_stream(standard_input, _STDIN_NAME, MANIFEST_BYTES))
 
 
 def _files(filename: str, recursive: bool) -> Iterator[InputSource]:

@@ -39,26 +39,26 @@ class UnknownFields:
             for path, known in _unknown(spec[key], _spec_schema()[key], ("spec", key)):
                 field = tuple(step for step in path if isinstance(step, str))
                 if field not in self._first:
-                    self._first[field] = manifest.place.at(*path), run, known
+                    self._first[field] = manifest.location.at(*path), run, known
                 found.add(field)
         if found:
             self._runs.update(found)
 
     def problems(self) -> Iterator[tuple[Place, str]]:
         """Yield the first location of each unknown field, and the warning about it."""
-        for field, (place, run, known) in self._first.items():
+        for field, (location, run, known) in self._first.items():
             *parents, name = map(str, field)
             others = self._runs[field] - 1
             runs = f"{run} and {counted(others, 'other Run')}" if others else run
             unknown = f"{'.'.join(parents)} has no field {quoted(name)}"
             effect = "so kubectl refuses the Run and this plan ignores the field"
-            yield place, f"{runs}: {unknown}, {effect}{did_you_mean(name, known)}"
+            yield location, f"{runs}: {unknown}, {effect}{did_you_mean(name, known)}"
 
 
 @cache
 def _spec_schema() -> Any:
     """Return the schema of each field of a Run's spec."""
-    (crd,) = (one["spec"] for one in crds() if one["spec"]["names"]["kind"] == RUN)
+    (crd,) = (definition["spec"] for definition in crds() if definition["spec"]["names"]["kind"] == RUN)
     return crd["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]
 
 
@@ -67,7 +67,8 @@ def _unknown(value: object, schema: Any, path: _Path) -> Iterator[tuple[_Path, C
     if isinstance(value, list) and "items" in schema:
         for position, item in enumerate(value):
             yield from _unknown(item, schema["items"], (*path, position))
-    elif isinstance(value, dict) and (known := schema.get("properties")):
+    elif isinstance(value, dict) and schema.get("properties"):
+        known = schema["properties"]
         for key, item in value.items():
             if key in known:
                 yield from _unknown(item, known[key], (*path, key))

@@ -17,7 +17,7 @@ from kruntimes_core.engine.dump_format import DumpDocument
 from kruntimes_core.engine.watches import FORBIDDEN, NOT_LISTED
 from kruntimes_core.framework.profile import Profiles
 from kruntimes_core.lab.offline_plan.as_stored import DEFINITION, has_namespaces, store_watched
-from kruntimes_core.lab.offline_plan.field_lines import Place, name_place, name_places
+from kruntimes_core.lab.offline_plan.field_lines import Place, name_location, name_locations
 from kruntimes_core.lab.offline_plan.manifests import Manifest, as_dump, manifests_in
 from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.fields import Object, members, text
@@ -54,7 +54,7 @@ def declared_watches(profiles: Profiles) -> list[DeclaredWatch]:
     ]
 
 
-class _Dumped(NamedTuple):
+class _DumpedWatch(NamedTuple):
     """An entry of a state dump's `watches`."""
 
     profile: str
@@ -64,6 +64,11 @@ class _Dumped(NamedTuple):
     values: Mapping[str, Any]
     configuration: Mapping[str, Any]
     """The configuration of the scheduler that wrote the dump."""
+
+
+class _Contents(NamedTuple):
+    manifests: list[Manifest]
+    dumped: list[_DumpedWatch]
 
 
 @dataclass(frozen=True, eq=False)
@@ -91,13 +96,13 @@ class WatchedInput:
         lacking: list[events.WatchEvent] = []
         given: list[events.WatchEvent] = []
         changed: dict[object, events.WatchEvent] = {}
-        for one in declared_watches(profiles):
-            source = source_of(one.watch)
-            dumped = self._dumped(one)
-            objects = self._objects(one.watch)
+        for declared in declared_watches(profiles):
+            source = source_of(declared.watch)
+            dumped = self._find_dumped(declared)
+            objects = self._objects(declared.watch)
             if dumped is None or not dumped.missing or objects or not self.follows_dump:
                 values = dumped.values if dumped is not None else {}
-                given.append(events.ValuesGiven(one.profile, one.plugin, one.name, values))
+                given.append(events.ValuesGiven(declared.profile, declared.plugin, declared.name, values))
             elif dumped.missing != NOT_LISTED:
                 lacking.append(events.ObjectsUnavailable(source, forbidden=dumped.missing == FORBIDDEN))
             for manifest in objects:
@@ -107,12 +112,14 @@ class WatchedInput:
 
     def lacking(self, profiles: Profiles) -> list[DeclaredWatch]:
         """Return the watches for which the files have nothing."""
-        return [
-            one
-            for one in declared_watches(profiles)
-            if not self._objects(one.watch)
-            and ((dumped := self._dumped(one)) is None or (dumped.missing and not self.follows_dump))
-        ]
+        lacking = []
+        for declared in declared_watches(profiles):
+            if self._objects(declared.watch):
+                continue
+            dumped = self._find_dumped(declared)
+            if dumped is None or (dumped.missing and not self.follows_dump):
+                lacking.append(declared)
+        return lacking
 
     def absent(self, profiles: Profiles, supplied: Callable[[Watch], bool] = lambda _: False) -> list[str]:
         """Return a note for each watch for which the files have nothing.
@@ -120,25 +127,28 @@ class WatchedInput:
         supplied: tells whether the command itself has objects for a watch, which then needs no note.
         """
         lines = []
-        for one in self.lacking(profiles):
-            if not supplied(watch := one.watch):
+        for declared in self.lacking(profiles):
+            watch = declared.watch
+            if not supplied(watch):
                 what = source_of(watch).title + (f" with {watch.selector}" if watch.selector else "")
                 lines.append(
-                    f"the input has no {what}, which the plugin {one.plugin} watches: if the cluster has"
+                    f"the input has no {what}, which the plugin {declared.plugin} watches: if the cluster has"
                     f" some, add {_listing(watch)}"
                 )
         return list(dict.fromkeys(lines))
 
     def guessed_keys(self, profiles: Profiles) -> list[str]:
         """Return a note for each custom resource whose objects get no namespace, but may need one."""
-        lines = [
-            f"no {found[0].kind} of the input names a namespace, so plugins find each by its name alone:"
-            f" add a namespace, or the CustomResourceDefinition {one.watch.resource}"
-            for one in declared_watches(profiles)
-            if (found := self._objects(one.watch))
-            and "namespace" not in found[0].content["metadata"]
-            and has_namespaces(found[0].content, self._definitions) is None
-        ]
+        lines = []
+        for declared in declared_watches(profiles):
+            found = self._objects(declared.watch)
+            if not found or "namespace" in found[0].content["metadata"]:
+                continue
+            if has_namespaces(found[0].content, self._definitions) is None:
+                lines.append(
+                    f"no {found[0].kind} of the input names a namespace, so plugins find each by its name"
+                    f" alone: add a namespace, or the CustomResourceDefinition {declared.watch.resource}"
+                )
         return list(dict.fromkeys(lines))
 
     def doubtful(self, profiles: Profiles, configuration: Callable[[], Mapping[str, Any]]) -> list[str]:
@@ -150,101 +160,112 @@ class WatchedInput:
         configuration: returns the effective configuration of `profiles` as a document.
         """
         lines = []
-        for one in declared_watches(profiles):
-            if (problem := self._wrong_version(one.watch)) is not None:
-                lines.append(f"warning: {problem}: check the version in the watch of the plugin {one.plugin}")
-            dumped = self._dumped(one)
-            if dumped and dumped.values and dumped.configuration and not self._objects(one.watch):
-                theirs = _arguments(dumped.configuration, dumped.profile, one.plugin)
-                if theirs != _arguments(configuration(), one.profile, one.plugin):
-                    what = source_of(one.watch).title
+        for declared in declared_watches(profiles):
+            problem = self._wrong_version(declared.watch)
+            if problem is not None:
+                lines.append(
+                    f"warning: {problem}: check the version in the watch of the plugin {declared.plugin}"
+                )
+            dumped = self._find_dumped(declared)
+            if dumped and dumped.values and dumped.configuration and not self._objects(declared.watch):
+                dumped_arguments = _arguments(dumped.configuration, dumped.profile, declared.plugin)
+                if dumped_arguments != _arguments(configuration(), declared.profile, declared.plugin):
+                    what = source_of(declared.watch).title
                     lines.append(
-                        f"warning: the dump has what the plugin {one.plugin} kept of {what}"
-                        f" with other arguments, which may be too little: add {_listing(one.watch)}"
+                        f"warning: the dump has what the plugin {declared.plugin} kept of {what}"
+                        f" with other arguments, which may be too little: add {_listing(declared.watch)}"
                     )
         return list(dict.fromkeys(lines))
 
     def used(self, profiles: Profiles) -> Counter[str]:
         """Count, by kind, the objects that only watches read."""
         found = {
-            id(manifest.place): manifest.other  # a file that is given twice has equal locations
-            for one in declared_watches(profiles)
-            for manifest in self._objects(one.watch)
+            id(manifest.location): manifest.other  # a file that is given twice has equal locations
+            for declared in declared_watches(profiles)
+            for manifest in self._objects(declared.watch)
         }
         return Counter(kind for kind in found.values() if kind is not None)
 
     @property
     def has_nodes(self) -> bool:
         """Whether a plugin could tell Pods apart by their Nodes."""
-        manifests, dumped = self._read
-        return any(one.kind == "Node" for one in manifests) or any("nodes" in one.identity for one in dumped)
+        manifests, dumped = self._contents
+        if any(manifest.kind == "Node" for manifest in manifests):
+            return True
+        return any("nodes" in entry.identity for entry in dumped)
 
     def _wrong_version(self, watch: Watch) -> str | None:
         """Describe how a CRD or the input's objects contradict a watch's version, or return None."""
         version = source_of(watch).version
-        read = [one.content for one in self._read[0]]
+        objects = [manifest.content for manifest in self._contents.manifests]
         if not version:
             return None
-        if (problem := wrong_version(watch, read)) is not None:
+        problem = wrong_version(watch, objects)
+        if problem is not None:
             return problem
-        given = {text(one.content["apiVersion"]).rpartition("/")[2] for one in self._objects(watch)}
+        given = {text(manifest.content["apiVersion"]).rpartition("/")[2] for manifest in self._objects(watch)}
         if others := ", ".join(sorted(given - {version})):
             return f"the input has {watch.resource} in version {others}, which are not converted to {version}"
         return None
 
-    def _dumped(self, one: DeclaredWatch) -> _Dumped | None:
+    def _find_dumped(self, declared: DeclaredWatch) -> _DumpedWatch | None:
         """Find the dump's entry for a watch, or return None.
 
         The entry of the same profile is preferred. Any other will do, because the plan may have other
         profiles than the scheduler.
         """
-        identity = (one.plugin, one.name, *declaration_of(one.watch).values())
-        same = [kept for kept in self._read[1] if kept.identity == identity]
-        return min(same, key=lambda kept: kept.profile != one.profile, default=None)
+        identity = (declared.plugin, declared.name, *declaration_of(declared.watch).values())
+        same = [entry for entry in self._contents.dumped if entry.identity == identity]
+        return min(same, key=lambda entry: entry.profile != declared.profile, default=None)
 
     def _objects(self, watch: Watch) -> list[Manifest]:
-        if (asked := (source_of(watch), watch.kind)) not in self._selected:
-            self._selected[asked] = self._select(watch)
-        return self._selected[asked]
+        key = (source_of(watch), watch.kind)
+        if key not in self._selected:
+            self._selected[key] = self._select(watch)
+        return self._selected[key]
 
     def _select(self, watch: Watch) -> list[Manifest]:
         """Return copies of the objects that a watch selects, as an API server would store them."""
         any_of_kind = replace(watch, namespace=None, selector="")
-        of_kind = [one for one in self._read[0] if selects(any_of_kind, one.content)]
+        of_kind = [
+            manifest for manifest in self._contents.manifests if selects(any_of_kind, manifest.content)
+        ]
         # Without its definition, only these signs tell that a custom resource has namespaces.
-        named = watch.namespace or any(
-            members(one.content.get("metadata")).get("namespace") for one in of_kind
+        seems_namespaced = watch.namespace or any(
+            members(manifest.content.get("metadata")).get("namespace") for manifest in of_kind
         )
-        stored = [replace(one, content=_copy(one.content)) for one in of_kind]
-        for one in stored:
-            known = has_namespaces(one.content, self._definitions)
-            store_watched(one, self.namespace, namespaced=bool(named) if known is None else known)
-        found = [one for one in stored if selects(watch, one.content)]
+        stored = [replace(manifest, content=_copy(manifest.content)) for manifest in of_kind]
+        for manifest in stored:
+            known = has_namespaces(manifest.content, self._definitions)
+            namespaced = bool(seems_namespaced) if known is None else known
+            store_watched(manifest, self.namespace, namespaced=namespaced)
+        found = [manifest for manifest in stored if selects(watch, manifest.content)]
         _check_repeats(found)
         return found
 
     @cached_property
     def _definitions(self) -> list[Object]:
-        return [one.content for one in self._read[0] if one.kind == DEFINITION]
+        return [manifest.content for manifest in self._contents.manifests if manifest.kind == DEFINITION]
 
     @cached_property
-    def _read(self) -> tuple[list[Manifest], list[_Dumped]]:
+    def _contents(self) -> _Contents:
         """The objects that a watch may select, and the watches of all dumps."""
         manifests: list[Manifest] = []
-        dumped: list[_Dumped] = []
+        dumped: list[_DumpedWatch] = []
         for source in self.sources:
             for number, (line, content) in enumerate(load_documents(source.content, source.name)):
-                place = Place(source, number, line)
-                if dump := as_dump(content):
-                    dumped += _dumped_watches(dump, place.at("watches"))
+                location = Place(source, number, line)
+                dump = as_dump(content)
+                if dump:
+                    dumped += _dumped_watches(dump, location.at("watches"))
                 if content is None:
                     continue
-                for one in manifests_in(content, place):
-                    secret = (one.content["apiVersion"], one.kind) == ("v1", "Secret")
+                for manifest in manifests_in(content, location):
+                    secret = (manifest.content["apiVersion"], manifest.kind) == ("v1", "Secret")
                     # The Runs, Pods and workspaces of a dump have only the fields that the scheduler reads.
-                    if not secret and not (dump and one.other is None):
-                        manifests.append(one)
-        return manifests, dumped
+                    if not secret and not (dump and manifest.other is None):
+                        manifests.append(manifest)
+        return _Contents(manifests, dumped)
 
 
 def _listing(watch: Watch) -> str:
@@ -254,27 +275,29 @@ def _listing(watch: Watch) -> str:
 
 
 def _arguments(configuration: Mapping[str, Any], profile: str, plugin: str) -> object:
-    section = _named(configuration.get("profiles"), profile) or configuration
-    return _named(members(section.get("plugins")).get("enabled"), plugin).get("arguments")
+    section = _entry_named(configuration.get("profiles"), profile) or configuration
+    return _entry_named(members(section.get("plugins")).get("enabled"), plugin).get("arguments")
 
 
-def _named(entries: object, name: str) -> Mapping[str, Any]:
-    found = map(members, entries if isinstance(entries, list) else ())
-    return next((one for one in found if one.get("name") == name), {})
+def _entry_named(entries: object, name: str) -> Mapping[str, Any]:
+    if not isinstance(entries, list):
+        return {}
+    return next((entry for entry in map(members, entries) if entry.get("name") == name), {})
 
 
 def _check_repeats(manifests: list[Manifest]) -> None:
     """Raise `InputError` if an object is given twice with different content."""
     first: dict[str, Manifest] = {}
     for new in manifests:
-        known = first.setdefault(key := object_key(new.content), new)
+        key = object_key(new.content)
+        known = first.setdefault(key, new)
         if known.content != new.content:
-            names = name_places([known.place, new.place])
+            names = name_locations([known.location, new.location])
             problem = f"{new.kind} {key} is given twice, and differs: leave one of them out"
-            raise InputError(f"{names[new.place]}: {problem} (the other: {names[known.place]})")
+            raise InputError(f"{names[new.location]}: {problem} (the other: {names[known.location]})")
 
 
-def _dumped_watches(dump: DumpDocument, place: Place) -> Iterator[_Dumped]:
+def _dumped_watches(dump: DumpDocument, location: Place) -> Iterator[_DumpedWatch]:
     configuration = members(dump["configuration"]) if "configuration" in dump else {}
     try:
         for entry in dump.get("watches") or ():
@@ -284,10 +307,10 @@ def _dumped_watches(dump: DumpDocument, place: Place) -> Iterator[_Dumped]:
                 values[key] = KeepFailure(text(failure["problem"]), text(failure["place"]), row=row)
             source = (entry["resource"], entry["version"], entry["namespace"], entry["selector"])
             identity = (entry["plugin"], entry["name"], *source)
-            yield _Dumped(entry["profile"], identity, text(entry["missing"]), values, configuration)
+            yield _DumpedWatch(entry["profile"], identity, text(entry["missing"]), values, configuration)
     except (TypeError, KeyError, AttributeError, ValueError) as error:
         problem = "watches is not as a scheduler writes it: take another dump"
-        raise InputError(f"{name_place(place)}: {problem}") from error
+        raise InputError(f"{name_location(location)}: {problem}") from error
 
 
 def _copy(obj: Object) -> Any:

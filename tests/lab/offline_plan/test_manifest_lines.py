@@ -2,7 +2,7 @@ import json
 
 import pytest
 
-from kruntimes_core.lab.offline_plan.field_lines import Place, name_place, name_places
+from kruntimes_core.lab.offline_plan.field_lines import Place, name_location, name_locations
 from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.line_search import Step
 
@@ -34,8 +34,8 @@ spec:
 
 def line(text: str | bytes, path: tuple[Step, ...], document: int = 0) -> int:
     content = text if isinstance(text, bytes) else text.encode()
-    place = Place(InputSource("f.yaml", content), document, 99, path)
-    name, _, number = name_place(place).rpartition(":")
+    location = Place(InputSource("f.yaml", content), document, 99, path)
+    name, _, number = name_location(location).rpartition(":")
     assert name == "f.yaml"
     return int(number)
 
@@ -104,10 +104,10 @@ def test_byte_order_marks_do_not_hide_a_field() -> None:
 
 
 def test_places_of_several_sources_are_named_at_once() -> None:
-    places = [
+    locations = [
         Place(InputSource(f"{name}.yaml", b"x: 1\ny: 2\n"), 0, 1, (key,)) for name in "ab" for key in "xy"
     ]
-    assert [name_places(places)[place] for place in places] == [
+    assert [name_locations(locations)[location] for location in locations] == [
         "a.yaml:1",
         "a.yaml:2",
         "b.yaml:1",

@@ -59,12 +59,12 @@ class BenchRun:
 
     def patched(self, write: Write, version: str) -> None:
         """Apply a status patch of the scheduler, and give the Run the new version."""
-        self._become({**self._object["status"], **write.body["status"]}, version)
+        self._set_status({**self._object["status"], **write.body["status"]}, version)
         self.pod = self._object["status"].get("assignedPod")
 
     def ended(self) -> RunObserved:
         """Mark a bound Run as Succeeded, and return the watch event for that."""
-        self._become(on_pod(self.pod or "", "Succeeded"), self._next_version())
+        self._set_status(on_pod(self.pod or "", "Succeeded"), self._next_version())
         return self.seen()
 
     def gone(self) -> RunGone:
@@ -76,7 +76,7 @@ class BenchRun:
             version=self._next_version(),
         )
 
-    def _become(self, status: Mapping[str, Any], version: str) -> None:
+    def _set_status(self, status: Mapping[str, Any], version: str) -> None:
         metadata = {**self._object["metadata"], "resourceVersion": version}
         self._object = {**self._object, "metadata": metadata, "status": dict(status)}
 
@@ -111,8 +111,8 @@ class MeasuredCluster:
         """Yield a new version of every Pod, with a heartbeat at `probed_at`."""
         capacity = self._capacity
         status = alive(probed_at)["status"]
-        for place in range(self.pods_in_all):
-            pool, name = self._pod(place)
+        for index in range(self.pods_in_all):
+            pool, name = self._pod(index)
             observed = self._decoder.pod(self._stored(pool, pod_object(name, pool.runtime, capacity), status))
             if observed is not None:
                 yield observed
@@ -121,34 +121,36 @@ class MeasuredCluster:
         """Yield the active Runs, spread evenly over the Pods. The seed decides where each cohort is."""
         slots = _BUSY_SLOTS * self.pods_in_all
         number = slots if self.full else min(slots, self.shape.known)
-        cohorts = [place % self.shape.cohorts for place in range(number)]
+        cohorts = [index % self.shape.cohorts for index in range(number)]
         Random(self.shape.seed).shuffle(cohorts)  # noqa: S311 - an arrangement, not a secret
-        for place, cohort in enumerate(cohorts):
-            pool, pod = self._pod(place % self.pods_in_all)
+        for index, cohort in enumerate(cohorts):
+            pool, pod = self._pod(index % self.pods_in_all)
             yield self.new_run(pool, cohort, {"cpu": 1}, status=on_pod(pod, "Running"))
 
     def others(self, running: int) -> Iterator[BenchRun]:
         """Yield as many ended Runs as are needed to reach `shape.known`. No workload touches them."""
-        for place in range(max(self.shape.known - running, 0)):
-            pool, pod = self._pod(place % self.pods_in_all)
-            yield self.new_run(pool, place, {"cpu": 1}, status=on_pod(pod, "Succeeded"))
+        for index in range(max(self.shape.known - running, 0)):
+            pool, pod = self._pod(index % self.pods_in_all)
+            yield self.new_run(pool, index, {"cpu": 1}, status=on_pod(pod, "Succeeded"))
 
     def waiting(self) -> Iterator[BenchRun]:
         """Yield the waiting Runs. They wait for a slot in a full cluster, and otherwise for a GPU."""
         resource = "cpu" if self.full else "gpu"
-        for place in range(self.shape.waiting):
-            yield self.arrival(place, {resource: 1 + self._kind(place) % self.shape.requests})
+        for index in range(self.shape.waiting):
+            yield self.arrival(index, {resource: 1 + self._kind(index) % self.shape.requests})
 
     def arrival(
-        self, place: int, request: dict[str, int] | None = None, affinity: ObjectDict | None = None
+        self, index: int, request: dict[str, int] | None = None, affinity: ObjectDict | None = None
     ) -> BenchRun:
         """Create the Run with a given index in the order of arrival. Arrivals go to each pool in turn."""
-        asked = request or {"cpu": 1 + self._kind(place) % self.shape.requests}
-        return self.new_run(self.pools[place % len(self.pools)], self._kind(place), asked, affinity=affinity)
+        requested = request or {"cpu": 1 + self._kind(index) % self.shape.requests}
+        return self.new_run(
+            self.pools[index % len(self.pools)], self._kind(index), requested, affinity=affinity
+        )
 
-    def cohort(self, place: int) -> str:
+    def cohort(self, index: int) -> str:
         """Return the cohort of the Run with a given index in the order of arrival."""
-        return f"c{self._kind(place) % self.shape.cohorts}"
+        return f"c{self._kind(index) % self.shape.cohorts}"
 
     def new_run(
         self,
@@ -181,14 +183,14 @@ class MeasuredCluster:
         }
         return {**obj, "metadata": metadata, "status": dict(status)}
 
-    def _pod(self, place: int) -> tuple[Pool, str]:
+    def _pod(self, index: int) -> tuple[Pool, str]:
         """Return the pool and the name of the Pod with this index."""
-        number = place % len(self.pools)
-        return self.pools[number], f"pod-{number}-{place // len(self.pools):05}"
+        number = index % len(self.pools)
+        return self.pools[number], f"pod-{number}-{index // len(self.pools):05}"
 
-    def _kind(self, place: int) -> int:
+    def _kind(self, index: int) -> int:
         """Return the kind of the Run with this index, so that each pool gets every kind in turn."""
-        return place // len(self.pools)
+        return index // len(self.pools)
 
 
 def on_pod(pod: str, phase: str) -> ObjectDict:

@@ -19,7 +19,7 @@ from kruntimes_core.model.times import format_time
 BACKFILL = {"name": "Backfill", "arguments": {"afterSeconds": 0}}
 FAIR_SHARE = {"name": "FairShare", "arguments": {"tenantLabel": COHORT_LABEL}}
 _PODS = 4
-_RUNS_A_POD = 8
+_RUNS_PER_POD = 8
 _GIB = 2**30
 _DAY_SECONDS = 86_400
 
@@ -51,8 +51,8 @@ class Crowd:
         configuration = Configuration.model_validate({"plugins": {"enabled": list(self.plugins)}})
         profiles = build_profiles(configuration, PluginRegistry())
         cluster = CrowdedCluster(self, runs, kinds, profiles)
-        own = replace(setup, profiles=profiles, settings=Settings.of(configuration))
-        return leading(cluster, own), cluster
+        crowd_setup = replace(setup, profiles=profiles, settings=Settings.of(configuration))
+        return leading(cluster, crowd_setup), cluster
 
 
 def many_kinds(shape: Shape) -> int:
@@ -70,44 +70,45 @@ class CrowdedCluster(MeasuredCluster):
 
     def __init__(self, crowd: Crowd, runs: int, kinds: int, profiles: Profiles) -> None:
         super().__init__(Shape(pods=_PODS, waiting=runs), profiles, full=True)
-        self._difference = crowd.difference
+        self._distinction = crowd.difference
         self._kinds = kinds
         self._kind_by_name: dict[str, int] = {}
-        slots, gibs = (2, 1) if crowd.scarce_memory else (1, 2)
-        memory = gibs * _RUNS_A_POD * (_GIB + kinds)
-        self._capacity = {"runs": slots * _RUNS_A_POD, "cpu": _RUNS_A_POD, "memory": memory}
+        slots = 2 if crowd.scarce_memory else 1
+        gibs = 1 if crowd.scarce_memory else 2
+        memory = gibs * _RUNS_PER_POD * (_GIB + kinds)
+        self._capacity = {"runs": slots * _RUNS_PER_POD, "cpu": _RUNS_PER_POD, "memory": memory}
         self._has_hold = crowd.difference is Distinction.TIMEOUT
 
     def running(self) -> Iterator[BenchRun]:
         """Yield the active Runs that a workload may end."""
         if self._has_hold:
-            yield from (self._of_kind(0, self._started(0)) for _ in range(_RUNS_A_POD - 1))
+            yield from (self._new_run_of_kind(0, self._running_status(0)) for _ in range(_RUNS_PER_POD - 1))
             return
-        for place in range(_PODS * _RUNS_A_POD):
-            yield self._of_kind(place % self._kinds, self._started(place % _PODS))
+        for index in range(_PODS * _RUNS_PER_POD):
+            yield self._new_run_of_kind(index % self._kinds, self._running_status(index % _PODS))
 
     def others(self, running: int) -> Iterator[BenchRun]:
         """Yield the active Runs that never end. They exist only if there is a hold."""
         if self._has_hold:
-            yield self._run({"cpu": 1}, self._started(0), timeout=f"{_DAY_SECONDS}s")
-            for pod in list(range(1, _PODS)) * _RUNS_A_POD:
-                yield self._run({"cpu": 1}, self._started(pod), mode={"function": {}})
+            yield self._run({"cpu": 1}, self._running_status(0), timeout=f"{_DAY_SECONDS}s")
+            for pod in list(range(1, _PODS)) * _RUNS_PER_POD:
+                yield self._run({"cpu": 1}, self._running_status(pod), mode={"function": {}})
 
     def waiting(self) -> Iterator[BenchRun]:
         """Yield the waiting Runs, taking the kinds in turn."""
         if self._has_hold:
-            yield self._run({"cpu": _RUNS_A_POD}, {"phase": "Pending"})
-        for place in range(self.shape.waiting):
-            yield self._of_kind(place % self._kinds, {"phase": "Pending"})
+            yield self._run({"cpu": _RUNS_PER_POD}, {"phase": "Pending"})
+        for index in range(self.shape.waiting):
+            yield self._new_run_of_kind(index % self._kinds, {"phase": "Pending"})
 
     def successor(self, placed: BenchRun) -> BenchRun:
         """Create a Pending Run of the same kind as one that has left the queue."""
-        return self._of_kind(self._kind_by_name.pop(placed.name), {"phase": "Pending"})
+        return self._new_run_of_kind(self._kind_by_name.pop(placed.name), {"phase": "Pending"})
 
-    def _of_kind(self, kind: int, status: Mapping[str, Any]) -> BenchRun:
-        if self._difference is Distinction.TENANT:
+    def _new_run_of_kind(self, kind: int, status: Mapping[str, Any]) -> BenchRun:
+        if self._distinction is Distinction.TENANT:
             run = self._run({}, status, tenant=kind)
-        elif self._difference is Distinction.REQUEST:
+        elif self._distinction is Distinction.REQUEST:
             run = self._run({"memory": _GIB + kind}, status)
         else:
             seconds = _DAY_SECONDS // 2 + kind + (_DAY_SECONDS if kind % 3 else 0)
@@ -118,10 +119,11 @@ class CrowdedCluster(MeasuredCluster):
     def _run(
         self, request: dict[str, int], status: Mapping[str, Any], tenant: int = 0, **spec: object
     ) -> BenchRun:
-        (pool,), name = self.pools, f"run-{next(self._names):07}"
+        (pool,) = self.pools
+        name = f"run-{next(self._names):07}"
         obj = run_object(name, pool.runtime, {COHORT_LABEL: f"c{tenant}"}, {"runs": 1, **request})
         obj["spec"] |= spec
         return BenchRun(pool, self._stored(pool, obj, status), self._decoder, self.next_version)
 
-    def _started(self, pod: int) -> Mapping[str, Any]:
+    def _running_status(self, pod: int) -> Mapping[str, Any]:
         return {**on_pod(self._pod(pod)[1], "Running"), "startTime": format_time(START)}

@@ -95,13 +95,13 @@ class EngineDriver(VirtualTimeDriver):
         """How many Runs were bound."""
         self._written: deque[tuple[Write, str]] = deque()
         """The writes that the engine has not seen on a watch yet, each with its new version."""
-        self._begin(START)
+        self._start_engine(START)
 
     def restart(self) -> None:
         """Begin again with an engine that knows nothing."""
-        self._begin(self.now.wall)
+        self._start_engine(self.now.wall)
 
-    def _begin(self, wall: datetime) -> None:
+    def _start_engine(self, wall: datetime) -> None:
         setup = self._setup
         settings = replace(setup.settings, dry_run=DryRun.OFFLINE)
         super().__init__(setup.profiles, settings, wall, current=setup.under_way)
@@ -118,7 +118,7 @@ class EngineDriver(VirtualTimeDriver):
         follow: whether to keep the objects of the Runs that may still be bound or end. Otherwise only the
         engine keeps anything, as in the scheduler, which drops each object at once.
         """
-        self.tell(RunsListed(observations=tuple(run.observation() for run in self._listed(follow))))
+        self.tell(RunsListed(observations=tuple(run.observation() for run in self._all_runs(follow))))
 
     def known(self, runs: list[BenchRun]) -> list[BenchRun]:
         """Keep track of Runs that may still be bound or end, and return them."""
@@ -131,12 +131,12 @@ class EngineDriver(VirtualTimeDriver):
         """Make the engine the leader, so that it starts to decide."""
         self.engine.lead(self.now)
 
-    def work_for(self, names: Container[str], watch: Stopwatch) -> None:
+    def work_for(self, names: Container[str], stopwatch: Stopwatch) -> None:
         """Do all work, timing the work for these Runs (`decide`) apart from that for others (`offer`)."""
         while (work := self.work_once()) is not None:
-            others = isinstance(work, RunWork) and work.run.name not in names
-            watch.lap("offer" if others else "decide")
-        watch.lap("decide")
+            for_other_run = isinstance(work, RunWork) and work.run.name not in names
+            stopwatch.lap("offer" if for_other_run else "decide")
+        stopwatch.lap("decide")
 
     def send_all(self) -> list[tuple[Write, str]]:
         """Let the API server apply all that is to be written. The workload tells the engine of the result."""
@@ -172,26 +172,26 @@ class EngineDriver(VirtualTimeDriver):
                     self.placed += 1
                     yield run
 
-    def free(self, ending: BenchRun, watch: Stopwatch) -> list[BenchRun]:
+    def free(self, ending: BenchRun, stopwatch: Stopwatch) -> list[BenchRun]:
         """End a Run and delete it, timing the engine's work. Return the Runs that got its capacity."""
         ended = ending.ended()
-        watch.start()
+        stopwatch.start()
         self.tell(ended)
-        watch.lap("end")
+        stopwatch.lap("end")
         self.work()
-        watch.lap("decide")
+        stopwatch.lap("decide")
         written = self.send_all()
-        watch.lap("send")
-        taken = list(self.bound(written))
-        for run in taken:
+        stopwatch.lap("send")
+        placed = list(self.bound(written))
+        for run in placed:
             echo = run.seen()
-            watch.start()
+            stopwatch.start()
             self.tell(echo)
             self.work()
-            watch.lap("echo")
+            stopwatch.lap("echo")
         self.tell(ending.gone())
         del self.runs[ending.name]
-        return taken
+        return placed
 
     def check(self) -> None:
         """Raise `InputError` if a plugin has failed, because the bench would then measure backoff."""
@@ -199,7 +199,7 @@ class EngineDriver(VirtualTimeDriver):
             if decision.error is not None:
                 raise InputError(f"{decision.error}: correct it, or disable it with --config")
 
-    def _listed(self, follow: bool) -> Iterator[BenchRun]:
+    def _all_runs(self, follow: bool) -> Iterator[BenchRun]:
         """Yield every Run of the cluster for `list_runs`, which explains `follow`."""
         running = 0
         for run in self.cluster.running():
@@ -231,7 +231,7 @@ def leading(cluster: MeasuredCluster, setup: EngineSetup) -> EngineDriver:
 
 
 @contextmanager
-def calmed() -> Iterator[None]:
+def scheduler_gc_thresholds() -> Iterator[None]:
     """Use the garbage collector's thresholds of a scheduler that has listed everything, during the block."""
     before = gc.get_threshold()
     collect_young_objects()
@@ -242,7 +242,7 @@ def calmed() -> Iterator[None]:
 
 
 @contextmanager
-def laid_aside() -> Iterator[None]:
+def frozen_objects() -> Iterator[None]:
     """Freeze all existing objects, so that the garbage collector skips them."""
     freeze_objects()
     try:

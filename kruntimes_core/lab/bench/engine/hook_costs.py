@@ -44,7 +44,7 @@ class HookClocks:
     def __init__(self, clock: ReadNanoseconds) -> None:
         self._clock = clock
         self._totals: dict[HookName, _Total] = {}
-        self._overhead = self._calibrated()
+        self._overhead = self._measure_overhead()
 
     def around(self, plugin: ActivePlugin, name: str, hook: Hook) -> Callable[..., Any]:
         """Wrap the function of a hook so that its calls are timed. This is the wrapper for `wrap_hooks`."""
@@ -84,14 +84,14 @@ class HookClocks:
 
         return timed
 
-    def _calibrated(self) -> float:
+    def _measure_overhead(self) -> float:
         """Measure the nanoseconds that the clocks report for an empty function."""
-        seen = []
+        readings = []
         for _ in range(_CALIBRATIONS):
             total = _Total()
             self._timed(lambda *_: None, total)(None, None)
-            seen.append(total.nanoseconds)
-        return median(seen)
+            readings.append(total.nanoseconds)
+        return median(readings)
 
 
 def hook_pass(workload: Timed, shape: Shape, setup: EngineSetup) -> Mapping[str, Any]:
@@ -108,9 +108,10 @@ def hook_pass(workload: Timed, shape: Shape, setup: EngineSetup) -> Mapping[str,
         clocks.reset()
         begun.append((setup.clock(), setup.fine_clock()))
 
-    (done,) = workload.repeats(shape, observed, 1, begin=begin)
-    processor = setup.clock() - begun[0][0]
-    wall = setup.fine_clock() - begun[0][1]
+    (repeat,) = workload.repeats(shape, observed, 1, begin=begin)
+    processor_start, wall_start = begun[0]
+    processor = setup.clock() - processor_start
+    wall = setup.fine_clock() - wall_start
     waited = max(1 - processor / wall, 0.0) if wall else 0.0
-    hooks = clocks.costs(done.units)
-    return {"units": done.units, "placed": done.placed, "waited": waited, "hooks": hooks}
+    hooks = clocks.costs(repeat.units)
+    return {"units": repeat.units, "placed": repeat.placed, "waited": waited, "hooks": hooks}

@@ -10,7 +10,7 @@ from typing import Any
 
 from kruntimes_core import __version__
 from kruntimes_core.engine.decisions import plugin_document
-from kruntimes_core.lab.bench.engine.driver import EngineSetup, calmed
+from kruntimes_core.lab.bench.engine.driver import EngineSetup, scheduler_gc_thresholds
 from kruntimes_core.lab.bench.engine.hook_costs import NO_HOOKS, hook_pass
 from kruntimes_core.lab.bench.engine.shape import Shape
 from kruntimes_core.lab.bench.engine.workloads import Timed, Workload
@@ -27,7 +27,7 @@ API_VERSION = "kruntimes.io/bench-engine/v1"
 Document = dict[str, Any]
 """The report, or a part of it; docs/reference/formats.md says what each key means."""
 _DIGITS = 3
-_SMALLEST_LARGEST = 8
+_MIN_LARGEST_SIZE = 8
 
 
 class EngineBench:
@@ -51,7 +51,7 @@ class EngineBench:
         self._setup = setup
         self._repeat = repeat
         self._growth = growth
-        self._done = 0
+        self._steps_done = 0
         self.measured: list[Document] = []
         """The result of each workload, as in the report, but not rounded."""
         self.growth: list[Document] = []
@@ -60,18 +60,19 @@ class EngineBench:
     @property
     def steps(self) -> int:
         """How many steps `run` takes."""
-        sizes = sum(len(workload.grows_with) for workload in self._timed) * len(sizes_up_to(1)) * self._growth
-        return (len(self._workloads) + sizes) * self._repeat + len(self._timed) + sizes
+        dimensions = sum(len(workload.grows_with) for workload in self._timed_workloads)
+        sizes = dimensions * len(sizes_up_to(1)) if self._growth else 0
+        return (len(self._workloads) + sizes) * self._repeat + len(self._timed_workloads) + sizes
 
     def run(self) -> Iterator[int]:
         """Measure all workloads. After each step, yield the number of steps that are done."""
-        with calmed():
+        with scheduler_gc_thresholds():
             for workload in self._workloads:
                 yield from self._measure(workload)
             if self._growth:
-                for timed in self._timed:
+                for timed in self._timed_workloads:
                     for dimension in timed.grows_with:
-                        yield from self._grow(timed, dimension)
+                        yield from self._measure_growth(timed, dimension)
 
     def document(self) -> Document:
         """Build the report (`kruntimes.io/bench-engine/v1`)."""
@@ -95,7 +96,7 @@ class EngineBench:
         return document
 
     @property
-    def _timed(self) -> list[Timed]:
+    def _timed_workloads(self) -> list[Timed]:
         return [workload for workload in self._workloads if isinstance(workload, Timed)]
 
     def _measure(self, workload: Workload) -> Iterator[int]:
@@ -113,29 +114,29 @@ class EngineBench:
             yield self._step()
         self.measured.append({"name": workload.name, "each": workload.each, "figures": figures, **hooks})
 
-    def _grow(self, workload: Timed, dimension: str) -> Iterator[int]:
+    def _measure_growth(self, workload: Timed, dimension: str) -> Iterator[int]:
         """Measure a workload at several sizes of one dimension, and add the result to `growth`."""
         sizes = sizes_up_to(getattr(self.shape, dimension))
         shapes = [self.shape.sized(dimension, size) for size in sizes]
         samples: list[list[Sample]] = [[] for _ in sizes]
-        running = [workload.samples(shape, self._setup, self._repeat) for shape in shapes]
+        samplers = [workload.samples(shape, self._setup, self._repeat) for shape in shapes]
         for _ in range(self._repeat):
             # The sizes take turns, so that whatever slows the machine for a while slows all of them.
-            for taken, more in zip(samples, running, strict=True):
-                taken.append(next(more))
+            for size_samples, sampler in zip(samples, samplers, strict=True):
+                size_samples.append(next(sampler))
                 yield self._step()
         costs = []
         for shape in shapes:
             costs.append(hook_pass(workload, shape, self._setup)["hooks"])
             yield self._step()
-        figures = grown_figures(sizes, [figures_of(taken) for taken in samples])
-        hooks = [_grown_hook(sizes, each) for each in zip(*costs, strict=True)]
-        about = {"workload": workload.name, "with": dimension, "sizes": sizes}
-        self.growth.append({**about, "figures": figures, "hooks": hooks})
+        figures = grown_figures(sizes, [figures_of(size_samples) for size_samples in samples])
+        hooks = [_hook_growth(sizes, hook_costs) for hook_costs in zip(*costs, strict=True)]
+        head = {"workload": workload.name, "with": dimension, "sizes": sizes}
+        self.growth.append({**head, "figures": figures, "hooks": hooks})
 
     def _step(self) -> int:
-        self._done += 1
-        return self._done
+        self._steps_done += 1
+        return self._steps_done
 
 
 # How cost grows with the cluster: a power of its size, fitted over several sizes
@@ -143,7 +144,7 @@ class EngineBench:
 
 def sizes_up_to(largest: int) -> tuple[int, ...]:
     """Return four sizes, each twice the one before. They end at `largest`, or at 8 if that is more."""
-    largest = max(largest, _SMALLEST_LARGEST)
+    largest = max(largest, _MIN_LARGEST_SIZE)
     return tuple(largest // part for part in (8, 4, 2, 1))
 
 
@@ -153,12 +154,12 @@ def exponent(sizes: Sequence[float], values: Sequence[float]) -> float:
     This is the least-squares slope of log(1 + value) over log(size). Adding 1 allows values of 0, and hardly
     matters for nanoseconds or many calls. The sizes must be positive, and not all equal.
     """
-    places = [log(size) for size in sizes]
-    heights = [log1p(value) for value in values]
-    middle = sum(places) / len(places)
-    level = sum(heights) / len(heights)
-    slope = sum((x - middle) * (y - level) for x, y in zip(places, heights, strict=True))
-    return slope / sum((x - middle) ** 2 for x in places)
+    log_sizes = [log(size) for size in sizes]
+    log_values = [log1p(value) for value in values]
+    mean_x = sum(log_sizes) / len(log_sizes)
+    mean_y = sum(log_values) / len(log_values)
+    covariation = sum((x - mean_x) * (y - mean_y) for x, y in zip(log_sizes, log_values, strict=True))
+    return covariation / sum((x - mean_x) ** 2 for x in log_sizes)
 
 
 def grown_figures(sizes: Sequence[int], found: Sequence[Figures]) -> list[Document]:
@@ -174,9 +175,10 @@ def grown_figures(sizes: Sequence[int], found: Sequence[Figures]) -> list[Docume
     return grown
 
 
-def _grown_hook(sizes: Sequence[int], costs: Sequence[Document]) -> Document:
+def _hook_growth(sizes: Sequence[int], costs: Sequence[Document]) -> Document:
     """Describe how the calls and the time of one hook grow, given its cost at each size."""
-    calls, spent = ([cost[key] for cost in costs] for key in ("calls", "microseconds"))
+    calls = [cost["calls"] for cost in costs]
+    spent = [cost["microseconds"] for cost in costs]
     return {
         "plugin": costs[0]["plugin"],
         "hook": costs[0]["hook"],

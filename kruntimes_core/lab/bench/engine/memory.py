@@ -36,43 +36,43 @@ class Memory:
     def samples(self, shape: Shape, setup: EngineSetup, repeat: int) -> Iterator[Sample]:
         """Measure `repeat` times, each in a new process. Raise `InputError` if a process fails."""
         for _ in range(repeat):
-            found = _measured_by_a_process(shape, setup.config)
-            pods = found["pods"] - found["start"]
-            runs = found["runs"] - found["pods"]
+            readings = _measure_in_subprocess(shape, setup.config)
+            pods = readings["pods"] - readings["start"]
+            runs = readings["runs"] - readings["pods"]
             yield {
-                Quantity("a Pod", BYTES): _each(pods, found["podsKnown"]),
-                Quantity("a Run", BYTES): _each(runs, found["runsKnown"]),
-                Quantity("before the lists", MEGABYTES): found["start"] / _MEGABYTE,
-                Quantity("in all", MEGABYTES): found["runs"] / _MEGABYTE,
+                Quantity("a Pod", BYTES): _bytes_per_object(pods, readings["podsKnown"]),
+                Quantity("a Run", BYTES): _bytes_per_object(runs, readings["runsKnown"]),
+                Quantity("before the lists", MEGABYTES): readings["start"] / _MEGABYTE,
+                Quantity("in all", MEGABYTES): readings["runs"] / _MEGABYTE,
             }
 
 
-def _each(taken: int, number: int) -> float:
+def _bytes_per_object(total: int, number: int) -> float:
     """Return the bytes per object. Memory that was freed meanwhile can hide the cost of a few objects."""
-    return max(taken / number, 0.0) if number else 0.0
+    return max(total / number, 0.0) if number else 0.0
 
 
-def _measured_by_a_process(shape: Shape, config: str | None) -> dict[str, int]:
-    asked = json.dumps({"shape": asdict(shape), "config": config})
+def _measure_in_subprocess(shape: Shape, config: str | None) -> dict[str, int]:
+    arguments = json.dumps({"shape": asdict(shape), "config": config})
     # -P: a file in the working directory, such as a plugin's `queue.py`, must not replace a module.
-    command = [sys.executable, "-P", "-m", _MODULE, asked]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603 - ourselves
-    if done.returncode:
-        last = (done.stderr.strip().splitlines() or [f"exit code {done.returncode}"])[-1]
-        raise InputError(f"the process that measures memory failed: {last}")
-    found: dict[str, int] = json.loads(done.stdout)
-    return found
+    command = [sys.executable, "-P", "-m", _MODULE, arguments]
+    process = subprocess.run(command, capture_output=True, text=True, check=False)  # noqa: S603 - ourselves
+    if process.returncode:
+        last_line = (process.stderr.strip().splitlines() or [f"exit code {process.returncode}"])[-1]
+        raise InputError(f"the process that measures memory failed: {last_line}")
+    readings: dict[str, int] = json.loads(process.stdout)
+    return readings
 
 
 # The child process
 
 
-def _measured(shape: Shape, setup: EngineSetup) -> Iterator[dict[str, int]]:
+def _measure(shape: Shape, setup: EngineSetup) -> Iterator[dict[str, int]]:
     """Yield one result: the resident bytes at the start and after each list, and the numbers of objects."""
     driver = EngineDriver(MeasuredCluster(shape, setup.profiles), setup)
-    start = _resident()
+    start = _resident_bytes()
     driver.list_pods()
-    pods = _resident()
+    pods = _resident_bytes()
     driver.list_runs(follow=False)
     driver.lead()
     driver.settle()
@@ -80,13 +80,13 @@ def _measured(shape: Shape, setup: EngineSetup) -> Iterator[dict[str, int]]:
     yield {
         "start": start,
         "pods": pods,
-        "runs": _resident(),
+        "runs": _resident_bytes(),
         "podsKnown": driver.cluster.pods_in_all,
         "runsKnown": driver.engine.sizes["runs"],
     }
 
 
-def _resident() -> int:
+def _resident_bytes() -> int:
     gc.collect()
     if _STATM.exists():
         return int(_STATM.read_text().split()[1]) * resource.getpagesize()
@@ -101,7 +101,7 @@ def _main(shape: dict[str, int], config: str | None) -> None:
     calls = AttendedCalls(registry.current)
     profiles = calls.call(lambda: build_profiles(configuration, registry))
     setup = EngineSetup(profiles, Settings.of(configuration), under_way=registry.current)
-    (measured,) = calls.values(_measured(Shape(**shape), setup))
+    (measured,) = calls.values(_measure(Shape(**shape), setup))
     print(json.dumps(measured))  # noqa: T201 - the parent process reads this
 
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from kruntimes_core.explanation import Answer, AnswerOptions, BasisSource, Competition, Questions, Sliced
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.lab.bench.engine.crowd import BACKFILL, FAIR_SHARE, Crowd, Distinction, many_kinds
-from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup, ReadNanoseconds, laid_aside
+from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup, ReadNanoseconds, frozen_objects
 from kruntimes_core.lab.bench.engine.shape import Shape
 from kruntimes_core.lab.bench.figures import MILLISECONDS, NANOSECONDS, Quantity, Sample
 
@@ -21,7 +21,7 @@ _VARIED = (
     Crowd("requests", Distinction.REQUEST),
     Crowd("tenants, both plugins", Distinction.TENANT, (BACKFILL, FAIR_SHARE)),
 )
-_RUNS_A_KIND = 10
+_RUNS_PER_KIND = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,20 +34,20 @@ class QuestionSteps:
     def samples(self, shape: Shape, setup: EngineSetup, repeat: int) -> Iterator[Sample]:
         """Measure `repeat` times. Raise `InputError` if a plugin fails."""
         kinds = many_kinds(shape)
-        runs = _RUNS_A_KIND * kinds
+        runs = _RUNS_PER_KIND * kinds
         drivers = {_EQUAL.name: _EQUAL.prepared(runs, 1, setup)[0]}
         drivers |= {crowd.name: crowd.prepared(runs, kinds, setup)[0] for crowd in _VARIED}
         for _ in range(repeat):
-            with laid_aside():
+            with frozen_objects():
                 sample = {
-                    Quantity(f"{name}: {question}", MILLISECONDS): _longest(steps(driver), setup.clock)
+                    Quantity(f"{name}: {question}", MILLISECONDS): _longest_step(steps(driver), setup.clock)
                     for name, driver in drivers.items()
                     for question, steps in QUESTIONS.items()
                 }
             yield sample
 
 
-def _longest(steps: Iterator[None], clock: ReadNanoseconds) -> float:
+def _longest_step(steps: Iterator[None], clock: ReadNanoseconds) -> float:
     """Run all steps, and return the milliseconds of the longest. The work after the last pause is one too."""
     longest = 0
     began = clock()
@@ -64,7 +64,7 @@ def _why(driver: EngineDriver) -> Iterator[None]:
     namespace = last.pool.namespace
     question = yield from questions.about_in_steps(namespace, last.name, driver.now, BasisSource.HOST)
     if question is not None:
-        yield from _computed(Answer(question, AnswerOptions()), question.profile)
+        yield from _compute_in_steps(Answer(question, AnswerOptions()), question.profile)
 
 
 def _queue(driver: EngineDriver) -> Iterator[None]:
@@ -77,10 +77,10 @@ def _missing_pods(driver: EngineDriver) -> Iterator[None]:
     (pool,) = driver.cluster.pools
     questions = Questions(driver.engine)
     count = yield from questions.missing_pods_in_steps(pool.namespace, pool.runtime, driver.now)
-    yield from _computed(count, count.profile)
+    yield from _compute_in_steps(count, count.profile)
 
 
-def _computed(document: Sliced[object], profile: Profile) -> Iterator[None]:
+def _compute_in_steps(document: Sliced[object], profile: Profile) -> Iterator[None]:
     """Compute a document, pausing at every opportunity."""
     while document.advance(profile, lambda: True) is None:
         yield

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from kruntimes_core.framework.configuration import Configuration
-from kruntimes_core.lab.bench.engine.driver import EngineSetup, laid_aside
+from kruntimes_core.lab.bench.engine.driver import EngineSetup, frozen_objects
 from kruntimes_core.lab.bench.engine.shape import Shape
 from kruntimes_core.lab.bench.figures import BYTES, MICROSECONDS, NANOSECONDS, TIMES, Quantity, Sample, ratio
 from kruntimes_core.lab.simulation.results import simulation_document
@@ -21,10 +21,11 @@ from kruntimes_core.lab.simulation.simulator import Simulator
 from kruntimes_core.lab.simulation.workload import Arrival, RunTemplate, Workload, equal_pods
 
 _SLOTS = 4
-_SHORT, _LONG = 4.5, 400.5
+_SHORT_SECONDS = 4.5
+_LONG_SECONDS = 400.5
 """Seconds that Runs last. One arrives each second, so most of the long ones wait if there is one Pod."""
-_MORE = 10
-_FILLING = 100
+_GROWTH_FACTOR = 10
+_WARM_UP_RUNS = 100
 """So many Runs fill the bounded logs of a few Pods, and even out the steps in which tables grow."""
 
 
@@ -39,11 +40,11 @@ class SimulationWorkload:
 
     def samples(self, shape: Shape, setup: EngineSetup, repeat: int) -> Iterator[Sample]:
         """Measure `repeat` times. Raise `InputError` if a plugin fails."""
-        memory = _bytes_each(shape.runs, setup)
-        sizes = (shape.runs, _MORE * shape.runs)
+        memory = _bytes_per_run(shape.runs, setup)
+        sizes = (shape.runs, _GROWTH_FACTOR * shape.runs)
         for placement in self.placement(shape, setup, repeat):
-            few, many = (_microseconds(shape.pods, runs, _SHORT, setup) for runs in sizes)
-            short, long = (_microseconds(1, runs, _LONG, setup) for runs in sizes)
+            few, many = (_microseconds(shape.pods, runs, _SHORT_SECONDS, setup) for runs in sizes)
+            short, long = (_microseconds(1, runs, _LONG_SECONDS, setup) for runs in sizes)
             yield {
                 Quantity("a Run", MICROSECONDS): few / shape.runs,
                 Quantity("a placement", MICROSECONDS): placement,
@@ -69,15 +70,15 @@ def _microseconds(pods: int, runs: int, duration: float, setup: EngineSetup) -> 
     simulator = _simulator(pods, runs, duration, setup)
     began = []
     simulator.later(0.5, lambda: began.append(setup.clock()))
-    with laid_aside():
+    with frozen_objects():
         list(simulator.steps())
         simulation_document(simulator.runs, simulator.capacity_changes)
         return (setup.clock() - began[0]) / NANOSECONDS[MICROSECONDS]
 
 
-def _bytes_each(runs: int, setup: EngineSetup) -> float:
+def _bytes_per_run(runs: int, setup: EngineSetup) -> float:
     """Measure the bytes that one Run takes in the workload and in the results."""
-    runs = max(runs, _FILLING)
+    runs = max(runs, _WARM_UP_RUNS)
     readings = []
 
     def read() -> None:
@@ -87,13 +88,13 @@ def _bytes_each(runs: int, setup: EngineSetup) -> float:
     tracemalloc.start()
     try:
         read()
-        simulator = _simulator(2, _FILLING + runs, _SHORT, setup)
+        simulator = _simulator(2, _WARM_UP_RUNS + runs, _SHORT_SECONDS, setup)
         simulator.engine.journal.most = 0  # it is bounded, but would grow for a thousand Runs
         read()
-        simulator.later(_FILLING, read)
-        simulator.later(_FILLING + runs, read)
+        simulator.later(_WARM_UP_RUNS, read)
+        simulator.later(_WARM_UP_RUNS + runs, read)
         list(simulator.steps())
     finally:
         tracemalloc.stop()
     empty, built, before, after = readings
-    return (built - empty) / (_FILLING + runs) + (after - before) / runs
+    return (built - empty) / (_WARM_UP_RUNS + runs) + (after - before) / runs

@@ -19,21 +19,21 @@ from kruntimes_core.lab.bench.engine.crowd import (
     Distinction,
     many_kinds,
 )
-from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup, Stopwatch, laid_aside
+from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup, Stopwatch, frozen_objects
 from kruntimes_core.lab.bench.engine.shape import Shape
 from kruntimes_core.lab.bench.figures import MICROSECONDS, NANOSECONDS, TIMES, Quantity, Sample, ratio
 
-_BOTH = (BACKFILL, FAIR_SHARE)
+_BOTH_PLUGINS = (BACKFILL, FAIR_SHARE)
 CROWDS = (
-    Crowd("tenants, both plugins", Distinction.TENANT, _BOTH),
+    Crowd("tenants, both plugins", Distinction.TENANT, _BOTH_PLUGINS),
     Crowd("requests", Distinction.REQUEST),
-    Crowd("requests, both plugins", Distinction.REQUEST, _BOTH),
+    Crowd("requests, both plugins", Distinction.REQUEST, _BOTH_PLUGINS),
     Crowd("scarce memory", Distinction.REQUEST, scarce_memory=True),
-    Crowd("scarce memory, both plugins", Distinction.REQUEST, _BOTH, scarce_memory=True),
+    Crowd("scarce memory, both plugins", Distinction.REQUEST, _BOTH_PLUGINS, scarce_memory=True),
     Crowd("timeouts, Backfill", Distinction.TIMEOUT, (BACKFILL,)),
 )
 _MANY_TO_FEW = 40
-_SECONDS_A_SLOT = 0.1
+_SECONDS_PER_SLOT = 0.1
 """Time passes between two freed slots, because shares and holds depend on it."""
 
 
@@ -49,31 +49,31 @@ class Variety:
         runs = many_kinds(shape)
         sizes = (max(runs // _MANY_TO_FEW, 1), runs)
         sides = {crowd.name: [crowd.prepared(runs, kinds, setup) for kinds in sizes] for crowd in CROWDS}
-        watch = Stopwatch(setup.clock)
+        stopwatch = Stopwatch(setup.clock)
         for _ in range(repeat):
             sample = {}
             for name, pair in sides.items():
-                with laid_aside():
-                    few, many = (free_slots(*side, shape.runs, watch) for side in pair)
+                with frozen_objects():
+                    few, many = (free_slots(*side, shape.runs, stopwatch) for side in pair)
                 sample[Quantity(f"{name}: few", MICROSECONDS)] = few
                 sample[Quantity(f"{name}: many", MICROSECONDS)] = many
                 sample[Quantity(f"{name}: many to few", TIMES)] = ratio(many, few)
             yield sample
 
 
-def free_slots(driver: EngineDriver, cluster: CrowdedCluster, slots: int, watch: Stopwatch) -> float:
+def free_slots(driver: EngineDriver, cluster: CrowdedCluster, slots: int, stopwatch: Stopwatch) -> float:
     """End `slots` Runs, the oldest first, and return the mean microseconds for a freed slot.
 
     Each Run that leaves the queue is replaced by one of its kind, so the queue stays the same.
     """
     for _ in range(slots):
-        taken = driver.free(driver.running.popleft(), watch)
-        driver.running.extend(taken)
-        for run in driver.known([cluster.successor(placed) for placed in taken]):
+        placed_runs = driver.free(driver.running.popleft(), stopwatch)
+        driver.running.extend(placed_runs)
+        for run in driver.known([cluster.successor(placed) for placed in placed_runs]):
             driver.tell(run.seen())
-        driver.pass_time(_SECONDS_A_SLOT)
+        driver.pass_time(_SECONDS_PER_SLOT)
         for heartbeat in cluster.pods(driver.now.wall):
             driver.tell(PodObserved(heartbeat))
         driver.settle()
     driver.check()
-    return sum(watch.taken().values()) / NANOSECONDS[MICROSECONDS] / slots
+    return sum(stopwatch.taken().values()) / NANOSECONDS[MICROSECONDS] / slots

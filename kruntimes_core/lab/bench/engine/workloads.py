@@ -20,7 +20,7 @@ from kruntimes_core.lab.bench.engine.driver import (
     EngineSetup,
     ReadNanoseconds,
     Stopwatch,
-    laid_aside,
+    frozen_objects,
     prepared,
 )
 from kruntimes_core.lab.bench.engine.memory import Memory
@@ -33,9 +33,9 @@ from kruntimes_core.lab.bench.objects import COHORT_LABEL, near, rather_near
 
 WHOLE = "whole"
 """The sum of the parts of a workload."""
-_AT_A_TIME = 4
+_CONCURRENT_RUNS = 4
 """How many measured Runs are active at a time. Earlier ones are ended, so that the load stays constant."""
-_BEAT_SECONDS = 5.0
+_HEARTBEAT_SECONDS = 5.0
 _ROUNDS = 20
 """`Pauses` keeps this many times the Runs of a repeat, because a collection scans what stays alive."""
 
@@ -72,10 +72,10 @@ class Timed:
 
         The first repeat only warms the caches, and is not counted.
         """
-        for done in self.repeats(shape, setup, repeat):
-            spent = done.spent
+        for result in self.repeats(shape, setup, repeat):
+            spent = result.spent
             parts = spent if len(spent) == 1 else {**spent, WHOLE: sum(spent.values())}
-            scale = NANOSECONDS[self.unit] * done.units
+            scale = NANOSECONDS[self.unit] * result.units
             yield {Quantity(part, self.unit): nanoseconds / scale for part, nanoseconds in parts.items()}
 
     def repeats(
@@ -86,16 +86,16 @@ class Timed:
         begin: called when everything is prepared, before the first repeat that counts.
         """
         driver = self.prepare(shape, setup)
-        watch = Stopwatch(setup.clock)
-        with laid_aside():
-            self.repeat(driver, watch)
+        stopwatch = Stopwatch(setup.clock)
+        with frozen_objects():
+            self.repeat(driver, stopwatch)
             driver.check()
-            watch.taken()
+            stopwatch.taken()
             begin()
             for _ in range(repeat):
                 placed = driver.placed
-                units = self.repeat(driver, watch)
-                yield Repeat(watch.taken(), units, driver.placed - placed)
+                units = self.repeat(driver, stopwatch)
+                yield Repeat(stopwatch.taken(), units, driver.placed - placed)
 
 
 # Runs that arrive and find free capacity
@@ -105,31 +105,31 @@ Arrive = Callable[[EngineDriver, int], BenchRun]
 """Makes the Run at a given position in the order of arrival."""
 
 
-def plain(driver: EngineDriver, place: int) -> BenchRun:
+def plain(driver: EngineDriver, index: int) -> BenchRun:
     """Create a Run without constraints, with a request that the engine has seen before."""
-    return driver.cluster.arrival(place)
+    return driver.cluster.arrival(index)
 
 
-def tied(driver: EngineDriver, place: int) -> BenchRun:
+def tied(driver: EngineDriver, index: int) -> BenchRun:
     """Create a Run that must share a Pod with its cohort."""
-    return driver.cluster.arrival(place, affinity=near(COHORT_LABEL, driver.cluster.cohort(place)))
+    return driver.cluster.arrival(index, affinity=near(COHORT_LABEL, driver.cluster.cohort(index)))
 
 
-def choosy(driver: EngineDriver, place: int) -> BenchRun:
+def with_preference(driver: EngineDriver, index: int) -> BenchRun:
     """Create a Run that prefers the Pods of a cohort, so that two scorers tell the Pods apart."""
-    kind = place % driver.cluster.shape.preferences
-    return driver.cluster.arrival(place, {"cpu": 1}, rather_near(COHORT_LABEL, f"c{kind}"))
+    kind = index % driver.cluster.shape.preferences
+    return driver.cluster.arrival(index, {"cpu": 1}, rather_near(COHORT_LABEL, f"c{kind}"))
 
 
-def new(driver: EngineDriver, place: int) -> BenchRun:
+def new(driver: EngineDriver, index: int) -> BenchRun:
     """Create a Run with a request that no Run has made before."""
-    return driver.cluster.arrival(place, {"memory": driver.cluster.fresh_amount()})
+    return driver.cluster.arrival(index, {"memory": driver.cluster.fresh_amount()})
 
 
 def with_cohorts(shape: Shape, setup: EngineSetup) -> EngineDriver:
     """Prepare a cluster in which each cohort already has a Run that others can join."""
     driver = prepared(shape, setup)
-    first = [tied(driver, place) for place in range(shape.cohorts * shape.pools)]
+    first = [tied(driver, index) for index in range(shape.cohorts * shape.pools)]
     for run in driver.known(first):
         driver.tell(run.seen())
     driver.settle()
@@ -139,68 +139,69 @@ def with_cohorts(shape: Shape, setup: EngineSetup) -> EngineDriver:
 def one_by_one(arrive: Arrive) -> Callable[[EngineDriver, Stopwatch], int]:
     """Return a repeat function in which Runs arrive, are bound and end, one after another."""
 
-    def repeat(driver: EngineDriver, watch: Stopwatch) -> int:
+    def repeat(driver: EngineDriver, stopwatch: Stopwatch) -> int:
         running: deque[BenchRun] = deque()
         number = driver.cluster.shape.runs
-        for place in range(number):
-            running.append(_place(driver, watch, arrive(driver, place)))
-            if len(running) > _AT_A_TIME:
-                _end(driver, watch, running.popleft())
+        for index in range(number):
+            run = arrive(driver, index)
+            running.append(_place(driver, stopwatch, run))
+            if len(running) > _CONCURRENT_RUNS:
+                _end_and_delete(driver, stopwatch, running.popleft())
         for run in running:
-            _end(driver, watch, run)
+            _end_and_delete(driver, stopwatch, run)
         return number
 
     return repeat
 
 
-def burst(driver: EngineDriver, watch: Stopwatch) -> int:
+def burst(driver: EngineDriver, stopwatch: Stopwatch) -> int:
     """Let all Runs of a repeat arrive at once, place them and end them. Return their number."""
-    runs = driver.known([plain(driver, place) for place in range(driver.cluster.shape.runs)])
+    runs = driver.known([plain(driver, index) for index in range(driver.cluster.shape.runs)])
     seen = [run.seen() for run in runs]
-    watch.start()
+    stopwatch.start()
     for event in seen:
         driver.tell(event)
-    watch.lap("arrive")
-    driver.work_for({run.name for run in runs}, watch)
+    stopwatch.lap("arrive")
+    driver.work_for({run.name for run in runs}, stopwatch)
     written = driver.send_all()
-    watch.lap("send")
+    stopwatch.lap("send")
     echoes = [run.seen() for run in driver.bound(written)]
-    watch.start()
+    stopwatch.start()
     for event in echoes:
         driver.tell(event)
-    watch.lap("echo")
+    stopwatch.lap("echo")
     for run in runs:
-        _end(driver, watch, run)
+        _end_and_delete(driver, stopwatch, run)
     return len(runs)
 
 
-def _place(driver: EngineDriver, watch: Stopwatch, run: BenchRun) -> BenchRun:
+def _place(driver: EngineDriver, stopwatch: Stopwatch, run: BenchRun) -> BenchRun:
     """Time the arrival of a Run, its decision, its bind and the bind's watch event. Return the Run."""
     driver.known([run])
     seen = run.seen()
-    watch.start()
+    stopwatch.start()
     driver.tell(seen)
-    watch.lap("arrive")
-    driver.work_for((run.name,), watch)
+    stopwatch.lap("arrive")
+    driver.work_for((run.name,), stopwatch)
     written = driver.send_all()
-    watch.lap("send")
+    stopwatch.lap("send")
     for bound in driver.bound(written):
         echo = bound.seen()
-        watch.start()
+        stopwatch.start()
         driver.tell(echo)
-        watch.lap("echo")
+        stopwatch.lap("echo")
     return run
 
 
-def _end(driver: EngineDriver, watch: Stopwatch, run: BenchRun) -> None:
+def _end_and_delete(driver: EngineDriver, stopwatch: Stopwatch, run: BenchRun) -> None:
     """Delete a Run. If it was bound, first time its success and the offer of its capacity to other Runs."""
     if run.pod is not None:
         ended = run.ended()
-        watch.start()
+        stopwatch.start()
         driver.tell(ended)
-        watch.lap("end")
+        stopwatch.lap("end")
         driver.work()
-        watch.lap("offer")
+        stopwatch.lap("offer")
     driver.tell(run.gone())
     driver.settle()
     del driver.runs[run.name]
@@ -214,23 +215,23 @@ def full(shape: Shape, setup: EngineSetup) -> EngineDriver:
     return prepared(shape, setup, full=True)
 
 
-def freed_slot(driver: EngineDriver, watch: Stopwatch) -> int:
+def freed_slot(driver: EngineDriver, stopwatch: Stopwatch) -> int:
     """End one Run after another, so that each slot goes to a waiting Run. Return the number of slots."""
     cluster = driver.cluster
-    for place in range(cluster.shape.runs):
+    for index in range(cluster.shape.runs):
         ending = driver.running.popleft()
-        taken = next(iter(driver.free(ending, watch)), None)
-        driver.running.append(taken or _intruder(driver, ending))
-        if taken is not None:
+        placed = next(iter(driver.free(ending, stopwatch)), None)
+        driver.running.append(placed or _fill_slot(driver, ending))
+        if placed is not None:
             # Replace the waiting Run that was placed, so that every pool keeps its number.
-            request = {"cpu": 1 + place % cluster.shape.requests}
-            (arrived,) = driver.known([cluster.new_run(taken.pool, place, request)])
+            request = {"cpu": 1 + index % cluster.shape.requests}
+            (arrived,) = driver.known([cluster.new_run(placed.pool, index, request)])
             driver.tell(arrived.seen())
         driver.settle()
     return cluster.shape.runs
 
 
-def _intruder(driver: EngineDriver, former: BenchRun) -> BenchRun:
+def _fill_slot(driver: EngineDriver, former: BenchRun) -> BenchRun:
     """Fill a slot that no waiting Run can use, so that the cluster stays full."""
     status = on_pod(former.pod or "", "Running")
     (run,) = driver.known([driver.cluster.new_run(former.pool, 0, {"cpu": 1}, status=status)])
@@ -241,17 +242,17 @@ def _intruder(driver: EngineDriver, former: BenchRun) -> BenchRun:
 # A quiet cluster, and a scheduler that starts
 
 
-def heartbeats(driver: EngineDriver, watch: Stopwatch) -> int:
+def heartbeats(driver: EngineDriver, stopwatch: Stopwatch) -> int:
     """Time one heartbeat of each Pod, which changes no decision. Return the number of heartbeats."""
-    driver.pass_time(_BEAT_SECONDS)
+    driver.pass_time(_HEARTBEAT_SECONDS)
     driver.settle()
     events = [PodObserved(observation) for observation in driver.cluster.pods(driver.now.wall)]
-    watch.start()
+    stopwatch.start()
     for event in events:
         driver.tell(event)
-    watch.lap("observe")
+    stopwatch.lap("observe")
     driver.work()
-    watch.lap("decide")
+    stopwatch.lap("decide")
     return len(events)
 
 
@@ -260,21 +261,21 @@ def nothing_listed(shape: Shape, setup: EngineSetup) -> EngineDriver:
     return EngineDriver(MeasuredCluster(shape, setup.profiles), setup)
 
 
-def restart(driver: EngineDriver, watch: Stopwatch) -> int:
+def restart(driver: EngineDriver, stopwatch: Stopwatch) -> int:
     """Time one start of the scheduler, with all waiting Runs and `shape.runs` more that fit."""
     pods, runs = _lists(driver)
     driver.restart()
-    watch.start()
+    stopwatch.start()
     driver.tell(pods)
-    watch.lap("list pods")
+    stopwatch.lap("list pods")
     driver.tell(WorkspacesListed(observations=()))
     driver.tell(runs)
-    watch.lap("list runs")
+    stopwatch.lap("list runs")
     driver.lead()
     driver.work_once()
-    watch.lap("first decision")
+    stopwatch.lap("first decision")
     driver.work()
-    watch.lap("decide all")
+    stopwatch.lap("decide all")
     driver.unreserve_all()  # no bind is sent, so no reservation would end
     return 1
 
@@ -283,7 +284,7 @@ def _lists(driver: EngineDriver) -> tuple[PodsListed, RunsListed]:
     cluster = driver.cluster
     running = list(cluster.running())
     runs = [*running, *cluster.others(len(running)), *cluster.waiting()]
-    runs += [cluster.arrival(place) for place in range(cluster.shape.runs)]
+    runs += [cluster.arrival(index) for index in range(cluster.shape.runs)]
     pods = tuple(cluster.pods(driver.now.wall))
     return PodsListed(observations=pods), RunsListed(observations=tuple(run.observation() for run in runs))
 
@@ -302,17 +303,17 @@ class Pauses:
         """Measure the longest pause during placements, and two full collections, `repeat` times."""
         driver = prepared(shape, setup)
         for _ in range(repeat):
-            with laid_aside():
-                with _noted(setup.clock) as placing:
-                    for place in range(_ROUNDS * shape.runs):
-                        _stay(driver, plain(driver, place))
-                with _noted(setup.clock) as aside:
+            with frozen_objects():
+                with _recorded_pauses(setup.clock) as placing:
+                    for index in range(_ROUNDS * shape.runs):
+                        _place_and_end(driver, plain(driver, index))
+                with _recorded_pauses(setup.clock) as while_frozen:
                     gc.collect()
-            with _noted(setup.clock) as everything:
+            with _recorded_pauses(setup.clock) as everything:
                 gc.collect()
             longest = {
                 "longest while placing": placing,
-                "full, what is known set aside": aside,
+                "full, what is known set aside": while_frozen,
                 "full, nothing set aside": everything,
             }
             yield {
@@ -321,7 +322,7 @@ class Pauses:
             }
 
 
-def _stay(driver: EngineDriver, run: BenchRun) -> None:
+def _place_and_end(driver: EngineDriver, run: BenchRun) -> None:
     """Place a Run and end it without deleting it, so that the engine keeps it."""
     driver.known([run])
     driver.tell(run.seen())
@@ -333,7 +334,7 @@ def _stay(driver: EngineDriver, run: BenchRun) -> None:
 
 
 @contextmanager
-def _noted(clock: ReadNanoseconds) -> Iterator[list[int]]:
+def _recorded_pauses(clock: ReadNanoseconds) -> Iterator[list[int]]:
     """Record the garbage collector's pauses during the block, in nanoseconds."""
     pauses: list[int] = []
     begun = 0
@@ -379,7 +380,7 @@ WORKLOADS: tuple[Workload, ...] = (
     Timed(
         name="preferences",
         each="placement",
-        repeat=one_by_one(choosy),
+        repeat=one_by_one(with_preference),
         grows_with=("pods", "preferences"),
     ),
     Timed(name="new-states", each="placement", repeat=one_by_one(new), grows_with=("pods", "known")),

@@ -50,7 +50,7 @@ class Api:
         self.transport = transport
         self.own_versions: set[str] = set()
         """The resourceVersions that writes of the bench made."""
-        self._places = asyncio.Semaphore(in_flight)
+        self._in_flight = asyncio.Semaphore(in_flight)
 
     def lane(self, in_flight: int) -> Api:
         """Create a second client, for requests that must not queue behind those of this one."""
@@ -92,14 +92,15 @@ class Api:
 
     async def delete_all(self, resource: ApiResource, namespace: str, query: Query = ()) -> None:
         """Delete the objects of a namespace that `query` selects, and retry while any remain."""
-        asked = (*query, ("gracePeriodSeconds", "0"))
+        options = (*query, ("gracePeriodSeconds", "0"))
         for _ in range(_ATTEMPTS):
             # A deletion that exceeds the server's timeout is only partly done.
             with suppress(MaybeSentError):
-                response = await self._send("DELETE", resource.path(namespace), None, asked, _METADATA_LIST)
+                response = await self._send("DELETE", resource.path(namespace), None, options, _METADATA_LIST)
                 if response.status != _TIMED_OUT:
                     _accepted("delete", resource, response)
-            if not (await self.list(resource, namespace, (*query, ("limit", "1")))).get("items"):
+            remaining = await self.list(resource, namespace, (*query, ("limit", "1")))
+            if not remaining.get("items"):
                 return
         raise InputError(f"{resource.title} of {namespace} still exist after {_ATTEMPTS} deletions")
 
@@ -123,12 +124,12 @@ class Api:
             timeout_seconds=TIMEOUT_SECONDS,
         )
         for _ in range(_ATTEMPTS):
-            async with self._places:
+            async with self._in_flight:
                 response = await self.transport.request(call)
             if response.status not in _BUSY:
                 break
-            asked = status_of(response, datetime.now(UTC)).retry_after
-            await asyncio.sleep(min(asked or 1.0, 5.0))
+            retry_after = status_of(response, datetime.now(UTC)).retry_after
+            await asyncio.sleep(min(retry_after or 1.0, 5.0))
         return response
 
     def _metadata(self, response: Response) -> ObjectDict:
@@ -171,7 +172,8 @@ def check_loopback(connection: Connection) -> None:
 async def check_crds(api: Api, kubectl: str) -> None:
     """Raise `InputError` if Runs are not served. Its advice uses `kubectl`, the command for this cluster."""
     response = await api.get(f"/apis/{RUNS.group}/{RUNS.version}")
-    names = [one["name"] for one in from_json(response.body)["resources"]] if response.status == 200 else []
+    resources = from_json(response.body)["resources"] if response.status == 200 else []
+    names = [resource["name"] for resource in resources]
     if not {RUNS.plural, f"{RUNS.plural}/status"} <= set(names):
         raise InputError(
             f"the API server does not serve {RUNS.title}:"
@@ -191,8 +193,8 @@ async def version_of(api: Api) -> str:
 async def together(work: Iterable[Coroutine[Any, Any, object]]) -> None:
     """Run the coroutines concurrently, and wait until all are done."""
     async with beside(()) as group:
-        for one in work:
-            group.create_task(one)
+        for coroutine in work:
+            group.create_task(coroutine)
 
 
 @asynccontextmanager
@@ -200,7 +202,7 @@ async def beside(endless: Iterable[Coroutine[Any, Any, None]]) -> AsyncIterator[
     """Run `endless` in the background during the block; if it fails, the block fails."""
     try:
         async with asyncio.TaskGroup() as group:
-            tasks = [group.create_task(one) for one in endless]
+            tasks = [group.create_task(coroutine) for coroutine in endless]
             yield group
             for task in tasks:
                 task.cancel()

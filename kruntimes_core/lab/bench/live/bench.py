@@ -55,10 +55,10 @@ from kruntimes_core.model.times import format_time
 Tell = Callable[[str], None]
 """Receives a line of progress."""
 _USER_AGENT = f"kruntimes-bench/{__version__}"
-_CREATING = 64
+_CREATES_IN_FLIGHT = 64
 """How many Runs and Pods are created at a time."""
 _CONNECTIONS = 160
-_ANY_NUMBER = 0
+_UNLIMITED = 0
 _NEVER_QUIET = "the scheduler keeps writing to waiting Runs: the figures include that load"
 
 
@@ -72,22 +72,25 @@ async def measure(settings: BenchSettings, folder: Path, tell: Tell, log: Log) -
     _check(settings)
     clock = SystemClock()
     name = secrets.token_hex(4)
-    way = connect_by_kubeconfig if _uses_kubeconfig(settings) else connect
-    connection = await way(settings.kubeconfig, settings.context, os.environ, clock)
+    connect_to_cluster = connect_by_kubeconfig if _uses_kubeconfig(settings) else connect
+    connection = await connect_to_cluster(settings.kubeconfig, settings.context, os.environ, clock)
     if not settings.anywhere:
         check_loopback(connection)
     async with (
         HttpTransport(connection, user_agent=_USER_AGENT, connections=_CONNECTIONS) as transport,
-        HttpTransport(connection, user_agent=_USER_AGENT, connections=_ANY_NUMBER) as watching,
+        HttpTransport(connection, user_agent=_USER_AGENT, connections=_UNLIMITED) as watch_transport,
     ):
         await try_connection(transport, connection, clock)
-        api = Api(transport, _CREATING)
+        api = Api(transport, _CREATES_IN_FLIGHT)
         kubectl = shlex.join(["kubectl", *cluster_flags(settings.kubeconfig, settings.context)])
         await check_crds(api, kubectl)
-        watch = BenchWatch(watching, clock, Random(), log, name)  # noqa: S311 - for jitter
+        watch = BenchWatch(watch_transport, clock, Random(), log, name)  # noqa: S311 - for jitter
         cluster = LoadedCluster(api, watch, settings.load, name)
-        ceiling = Ceiling(cluster, watching, settings.ceiling_patches, settings.in_flight)
-        async with _in_words(connection.server), _cleaned(cluster, settings.waits.namespaces, tell, kubectl):
+        ceiling = Ceiling(cluster, watch_transport, settings.ceiling_patches, settings.in_flight)
+        async with (
+            _reporting_lost_server(connection.server),
+            _cleaning_up(cluster, settings.waits.namespaces, tell, kubectl),
+        ):
             return await _Bench(settings, cluster, ceiling, folder, tell).run(connection.server)
 
 
@@ -112,7 +115,7 @@ def _check(settings: BenchSettings) -> None:
 
 
 @asynccontextmanager
-async def _in_words(server: str) -> AsyncIterator[None]:
+async def _reporting_lost_server(server: str) -> AsyncIterator[None]:
     """Report a lost server as an ordinary error, not as a defect of the bench."""
     try:
         yield
@@ -123,7 +126,9 @@ async def _in_words(server: str) -> AsyncIterator[None]:
 
 
 @asynccontextmanager
-async def _cleaned(cluster: LoadedCluster, seconds: float, tell: Tell, kubectl: str) -> AsyncIterator[None]:
+async def _cleaning_up(
+    cluster: LoadedCluster, seconds: float, tell: Tell, kubectl: str
+) -> AsyncIterator[None]:
     """Delete all created objects, however the block ends.
 
     seconds: see `remove_everything`. kubectl: how a command for this cluster begins.
@@ -150,7 +155,7 @@ class _Bench:
         self._cluster = cluster
         self._ceiling = ceiling
         self._folder = folder
-        self._tell = tell
+        self._report_progress = tell
         self._lateness = Lateness()
         self._command: list[str] = []
         self._kubeconfig: str | None = None
@@ -233,7 +238,7 @@ class _Bench:
     async def _measure_ceiling(self) -> None:
         samples = await self._ceiling.measure(alone=not self._settings.external)
         self._samples.append(samples)
-        self._tell(f"the reference rate is {harmonic_mean(samples):.0f} bare patches a second")
+        self._report_progress(f"the reference rate is {harmonic_mean(samples):.0f} bare patches a second")
 
     async def _measure_round(self, number: int) -> None:
         """Run a round, measure the reference rate after it, and record the figures."""
@@ -241,11 +246,13 @@ class _Bench:
         # Keep the collector from scanning existing objects during the measurement.
         gc.freeze()
         self._lateness.take()
-        self._tell(f"round {number} of {self._settings.repeat}")
+        self._report_progress(f"round {number} of {self._settings.repeat}")
         if self._settings.load.mode is not Mode.DRAIN:
-            round_ = await self._arrivals(number)
+            round_ = await self._arrivals_round(number)
+        elif self._pods_come_last:
+            round_ = await self._pods_last_round(number)
         else:
-            round_ = await (self._pods_last(number) if self._pods_come_last else self._drain(number))
+            round_ = await self._drain_round(number)
         late_seconds = self._lateness.take()
         await self._measure_ceiling()
         result = round_of(
@@ -260,31 +267,31 @@ class _Bench:
         self._rounds.append(result)
         per_second = result.figures["perSecond"]
         rate = f"{per_second:.0f} a second" if per_second is not None else "no rate"
-        self._tell(f"placed {result.placed} of {counted(result.expected, 'Run')}, {rate}")
+        self._report_progress(f"placed {result.placed} of {counted(result.expected, 'Run')}, {rate}")
 
-    async def _drain(self, number: int) -> LoadRound:
+    async def _drain_round(self, number: int) -> LoadRound:
         """Run a round in which the scheduler starts after all Runs are created."""
         async with loading(self._cluster, number, self._settings.patience_seconds) as round_:
             await round_.create()
             round_.release(self._usage)
-            async with self._running():
+            async with self._running_scheduler():
                 await round_.follow()
         return round_
 
-    async def _pods_last(self, number: int) -> LoadRound:
+    async def _pods_last_round(self, number: int) -> LoadRound:
         """Run a round in which the Pods are created after all Runs."""
         async with loading(self._cluster, number, self._settings.patience_seconds) as round_:
             await round_.create()
-            await self._quiet()
+            await self._wait_until_quiet()
             round_.release(self._usage)
             await self._cluster.add_pods()
             await round_.follow()
         await self._cluster.remove_pods()
         return round_
 
-    async def _arrivals(self, number: int) -> LoadRound:
+    async def _arrivals_round(self, number: int) -> LoadRound:
         """Run a round in which the Runs arrive while the scheduler is running."""
-        async with self._running():
+        async with self._running_scheduler():
             if not self._settings.external:
                 await self._wait_until_ready()
             async with loading(self._cluster, number, self._settings.patience_seconds) as round_:
@@ -294,7 +301,7 @@ class _Bench:
         return round_
 
     @asynccontextmanager
-    async def _running(self) -> AsyncIterator[None]:
+    async def _running_scheduler(self) -> AsyncIterator[None]:
         """Run the scheduler during the block, unless it is external. Fail if it exits early."""
         if self._settings.external:
             yield
@@ -307,7 +314,7 @@ class _Bench:
             ):
                 yield
                 # What a scheduler writes after the last placement is judged too.
-                await self._quiet()
+                await self._wait_until_quiet()
         finally:
             self._scheduler = None
 
@@ -318,12 +325,12 @@ class _Bench:
             raise InputError(
                 f"nothing placed a Run within {seconds:g} s: is the scheduler running against this server?"
             )
-        await self._quiet()
+        await self._wait_until_quiet()
 
-    async def _quiet(self) -> None:
+    async def _wait_until_quiet(self) -> None:
         waits = self._settings.waits
         if not await self._cluster.watch.quiet(waits.quiet, waits.longest_quiet):
-            self._tell(_NEVER_QUIET)
+            self._report_progress(_NEVER_QUIET)
 
     def _usage(self) -> ProcessUsage | None:
         """Return the processor time and memory that the scheduler has used, or None if that is unknown."""

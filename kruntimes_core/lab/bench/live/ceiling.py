@@ -27,7 +27,7 @@ from kruntimes_core.lab.bench.live.cluster import LoadedCluster
 ROLE = "bare"
 _SAMPLES = 3
 """The number of rates in one measurement. Their spread says how steady the server is."""
-_IN_TURN = 16
+_RUNS_PER_LANE = 16
 """How many Runs take turns for each patch in flight.
 
 A bind patches a Run that was left alone for a while. To patch one that was patched a moment ago takes an API
@@ -50,48 +50,50 @@ class Ceiling:
         self._patches = patches
         self._in_flight = in_flight
         self._versions: dict[tuple[str, str], str] = {}
-        self._number = 0
+        self._patches_sent = 0
 
     async def prepare(self) -> None:
         """Create the Runs: one for each patch in flight at least, and otherwise no more than patches."""
-        runs = max(min(self._in_flight * _IN_TURN, self._patches), self._in_flight)
-        await together(self._prepare(number) for number in range(runs))
+        runs = max(min(self._in_flight * _RUNS_PER_LANE, self._patches), self._in_flight)
+        await together(self._create_ended_run(number) for number in range(runs))
 
     async def measure(self, *, alone: bool) -> list[float]:
         """Take several samples in a row, and return the patches per second of each.
 
         alone: no scheduler is running, so open the watches that one would have.
         """
-        async with _stand_ins(self._cluster, self._transport) if alone else nullcontext():
+        async with _stand_in_watches(self._cluster, self._transport) if alone else nullcontext():
             return [await self._sample(ceil(self._patches / _SAMPLES)) for _ in range(_SAMPLES)]
 
     async def _sample(self, patches: int) -> float:
-        left = iter(range(patches))
+        remaining = iter(range(patches))
         runs = list(self._versions)
         began = time.perf_counter()
-        await together(self._patch(runs[lane :: self._in_flight], left) for lane in range(self._in_flight))
+        await together(
+            self._patch(runs[lane :: self._in_flight], remaining) for lane in range(self._in_flight)
+        )
         return patches / (time.perf_counter() - began)
 
-    async def _prepare(self, number: int) -> None:
+    async def _create_ended_run(self, number: int) -> None:
         cluster = self._cluster
         name = f"bare-{number:04}"
-        where = cluster.cells[number % len(cluster.cells)]
-        namespace = cluster.namespace(where)
-        await cluster.add_run(where, name, ROLE)
+        cell = cluster.cells[number % len(cluster.cells)]
+        namespace = cluster.namespace(cell)
+        await cluster.add_run(cell, name, ROLE)
         metadata = await cluster.api.patch_status(RUNS, namespace, name, objects.ended())
         self._versions[namespace, name] = metadata["resourceVersion"]
 
-    async def _patch(self, runs: Sequence[tuple[str, str]], left: Iterator[int]) -> None:
+    async def _patch(self, runs: Sequence[tuple[str, str]], remaining: Iterator[int]) -> None:
         """Patch some Runs in turn, until all patches together are done."""
-        for key, _ in zip(cycle(runs), left):
-            self._number += 1
-            body = objects.bare_bind(self._versions[key], "pod-0000", self._number)
+        for key, _ in zip(cycle(runs), remaining):
+            self._patches_sent += 1
+            body = objects.bare_bind(self._versions[key], "pod-0000", self._patches_sent)
             metadata = await self._api.patch_status(RUNS, *key, body)
             self._versions[key] = metadata["resourceVersion"]
 
 
 @asynccontextmanager
-async def _stand_ins(cluster: LoadedCluster, transport: Transport) -> AsyncIterator[None]:
+async def _stand_in_watches(cluster: LoadedCluster, transport: Transport) -> AsyncIterator[None]:
     """Keep a scheduler's watches open during the block, so that the server must send each patch."""
     opened: list[asyncio.Event] = []
     watches = []

@@ -16,16 +16,20 @@ from kruntimes_core.lab.bench.objects import BENCH_LABEL, COHORT_LABEL, ROLE_LAB
 from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.messages import InputError
 
-HOPELESS, ELSEWHERE, HOLDER, PROBE = "hopeless", "elsewhere", "holder", "probe"
-"""Roles of Runs beside the load."""
+# These are the roles of the Runs that are not part of the load.
+HOPELESS = "hopeless"
+ELSEWHERE = "elsewhere"
+HOLDER = "holder"
+PROBE = "probe"
+
 _ACCELERATOR = "accelerators"
 """A resource for Runs to wait for: each Pod has one unit, which is in use from the start."""
 _OTHER_RUNTIME = "bench-elsewhere"
 _PATIENCE_SECONDS = 60.0
 _PODS_IN_FLIGHT = 32
 _PAUSE_SECONDS = 0.25
-_PAUSES = 40
-_AHEAD = timedelta(hours=1)
+_POD_RETRIES = 40
+_HEARTBEAT_LEAD = timedelta(hours=1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,8 +64,8 @@ class LoadedCluster:
     async def open(self) -> None:
         """Create the namespaces."""
         for _ in range(self.load.namespaces):
-            made = await self.api.create(NAMESPACES, objects.namespace_object({BENCH_LABEL: self.bench}))
-            self.namespaces.append(str(made["name"]))
+            metadata = await self.api.create(NAMESPACES, objects.namespace_object({BENCH_LABEL: self.bench}))
+            self.namespaces.append(str(metadata["name"]))
 
     async def add_pods(self) -> None:
         """Create the Pods of the load, and wait until the watch shows them ready."""
@@ -79,10 +83,10 @@ class LoadedCluster:
         namespace = self.namespace(where)
         labels = {BENCH_LABEL: self.bench}
         body = objects.pod_object(name, runtime or _runtime_of(where), capacity, labels)
-        made = await self._create_pod(namespace, body)
-        probed_at = datetime.now(UTC) + (timedelta() if self.load.heartbeat_seconds else _AHEAD)
+        metadata = await self._create_pod(namespace, body)
+        probed_at = datetime.now(UTC) + (timedelta() if self.load.heartbeat_seconds else _HEARTBEAT_LEAD)
         await self.api.patch_status(PODS, namespace, name, objects.alive(probed_at))
-        pod = BenchPod(where, namespace, name, str(made["uid"]))
+        pod = BenchPod(where, namespace, name, str(metadata["uid"]))
         key = (namespace, name)
         await self.watch.until(lambda: key in self.watch.pods and self.watch.pods[key].ready)
         self.pods.append(pod)
@@ -102,13 +106,15 @@ class LoadedCluster:
         labels = {BENCH_LABEL: self.bench, ROLE_LABEL: role}
         affinity = None
         if cohort is not None:
-            labels[COHORT_LABEL], affinity = cohort, objects.near(COHORT_LABEL, cohort)
+            labels[COHORT_LABEL] = cohort
+            affinity = objects.near(COHORT_LABEL, cohort)
         body = objects.run_object(name, runtime or _runtime_of(where), labels, requests, affinity)
         return await self.api.create(RUNS, body, self.namespace(where))
 
     async def is_placed(self, where: Cell, name: str, seconds: float) -> bool:
         """Wait up to `seconds` for a Run to be placed, and return whether it was."""
-        runs, key = self.watch.runs, (self.namespace(where), name)
+        runs = self.watch.runs
+        key = (self.namespace(where), name)
         return await self.watch.until(lambda: key in runs and bool(runs[key].pod_uid), seconds)
 
     async def is_probe_placed(self, seconds: float) -> bool:
@@ -141,26 +147,26 @@ class LoadedCluster:
         else is deleted by then.
         """
         listed = await self.api.list(NAMESPACES, None, (("labelSelector", f"{BENCH_LABEL}={self.bench}"),))
-        left = [str(one["metadata"]["name"]) for one in listed["items"]]
+        remaining = [str(namespace["metadata"]["name"]) for namespace in listed["items"]]
         with self.watch.clearing():
             try:
                 for resource in (PODS, RUNS):
-                    await together(self.api.delete_all(resource, name) for name in left)
+                    await together(self.api.delete_all(resource, name) for name in remaining)
             finally:
-                await together(self.api.delete(NAMESPACES, None, name) for name in left)
-        given_up_at = time.monotonic() + seconds
-        while left := [name for name in left if await self._is_there(name)]:
-            if time.monotonic() >= given_up_at:
+                await together(self.api.delete(NAMESPACES, None, name) for name in remaining)
+        deadline = time.monotonic() + seconds
+        while remaining := [name for name in remaining if await self._namespace_exists(name)]:
+            if time.monotonic() >= deadline:
                 break
             await asyncio.sleep(_PAUSE_SECONDS)
-        return left
+        return remaining
 
-    async def _is_there(self, namespace: str) -> bool:
+    async def _namespace_exists(self, namespace: str) -> bool:
         return (await self.api.get(NAMESPACES.path(None, namespace))).status != GONE
 
     async def _create_pod(self, namespace: str, body: ObjectDict) -> ObjectDict:
         """Create a Pod, and retry while it is refused because its namespace has no ServiceAccount yet."""
-        for _ in range(_PAUSES):
+        for _ in range(_POD_RETRIES):
             try:
                 return await self.api.create(PODS, body, namespace)
             except RefusedError as error:
@@ -215,7 +221,8 @@ async def _occupy(
     other: whether the Pod belongs to the other Runtime.
     """
     name = f"holder-{number:04}"
-    requests, runtime = (None, _OTHER_RUNTIME) if other else ({_ACCELERATOR: 1}, None)
+    requests = None if other else {_ACCELERATOR: 1}
+    runtime = _OTHER_RUNTIME if other else None
     await cluster.add_run(pod.cell, name, HOLDER, runtime=runtime, requests=requests)
     if not scheduled:
         await cluster.api.patch_status(RUNS, pod.namespace, name, objects.occupying(pod.name, pod.uid))
@@ -230,19 +237,19 @@ async def _occupy(
 
 async def keep_alive(cluster: LoadedCluster) -> None:
     """Renew the `lastProbeTime` of each Pod, evenly over the period. Never returns."""
-    under_way: dict[str, asyncio.Task[None]] = {}
+    heartbeats: dict[str, asyncio.Task[None]] = {}
     async with asyncio.TaskGroup() as group:
         while True:
             # Pods come and go with a round: there may be none.
             for pod in list(cluster.pods):
-                if pod.uid not in under_way or under_way[pod.uid].done():
-                    under_way[pod.uid] = group.create_task(_beat(cluster, pod))
+                if pod.uid not in heartbeats or heartbeats[pod.uid].done():
+                    heartbeats[pod.uid] = group.create_task(_send_heartbeat(cluster, pod))
                 await asyncio.sleep(cluster.load.heartbeat_seconds / max(len(cluster.pods), 1))
             if not cluster.pods:
                 await asyncio.sleep(cluster.load.heartbeat_seconds)
 
 
-async def _beat(cluster: LoadedCluster, pod: BenchPod) -> None:
+async def _send_heartbeat(cluster: LoadedCluster, pod: BenchPod) -> None:
     try:
         status = objects.alive(datetime.now(UTC))
         await cluster.pods_api.patch_status(PODS, pod.namespace, pod.name, status)

@@ -66,9 +66,9 @@ class BenchLoad:
             )
         expected = self.rate * self.seconds if self.mode is Mode.OPEN else self.runs
         if expected > MOST_RUNS:
-            less = "a lower --rate or fewer --seconds" if self.mode is Mode.OPEN else "fewer --runs"
+            advice = "a lower --rate or fewer --seconds" if self.mode is Mode.OPEN else "fewer --runs"
             runs = f"{expected:.15g} {plural(expected, 'Run')}"
-            raise InputError(f"a round of {runs} is more than {MOST_RUNS}: give {less}")
+            raise InputError(f"a round of {runs} is more than {MOST_RUNS}: give {advice}")
         if expected < 1:
             raise InputError(
                 f"a round of {expected:.3g} {plural(expected, 'Run')} measures nothing:"
@@ -83,10 +83,11 @@ class BenchLoad:
 
     def _fewest_in_a_cell(self, runs: int) -> int:
         """Return the fewest Runs that a non-empty cell gets, out of `runs` in total."""
-        full, rest = divmod(runs, self.pods)
+        runs_per_pod, rest = divmod(runs, self.pods)
         pods = Counter(cell(self, pod) for pod in range(self.pods))
-        further = Counter(cell(self, pod) for pod in range(rest))
-        return min(filter(None, (full * number + further[one] for one, number in pods.items())), default=0)
+        extra_runs = Counter(cell(self, pod) for pod in range(rest))
+        totals = (runs_per_pod * number + extra_runs[pod_cell] for pod_cell, number in pods.items())
+        return min(filter(None, totals), default=0)
 
     def arrivals(self, round_number: int) -> list[float]:
         """Return the time at which each Run is created, in seconds from the start of the round."""

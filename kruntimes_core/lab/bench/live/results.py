@@ -105,7 +105,7 @@ class Results:
     @property
     def passed(self) -> bool:
         """Whether every Run was placed, nothing was broken, and everything was seen."""
-        placed = all(one.placed == one.expected for one in self.rounds)
+        placed = all(round_.placed == round_.expected for round_ in self.rounds)
         return placed and not self.violations and not self.gaps
 
     @property
@@ -115,11 +115,13 @@ class Results:
 
     def first_violation(self, invariant: Invariant) -> str | None:
         """Return the text of the first violation of an invariant, or None if there was none."""
-        return next((one.text for one in self.violations if one.invariant is invariant), None)
+        return next(
+            (violation.text for violation in self.violations if violation.invariant is invariant), None
+        )
 
     def summary(self) -> dict[str, Spread | None]:
         """Compute the spread of each figure over the rounds."""
-        return {key: spread(one.figures[key] for one in self.rounds) for key in self.rounds[0].figures}
+        return {key: spread(round_.figures[key] for round_ in self.rounds) for key in self.rounds[0].figures}
 
     def document(self, window_seconds: float) -> Document:
         """Build the bench document, in seconds and bytes. Rounds are cut into windows of the given length."""
@@ -133,13 +135,21 @@ class Results:
                 "server": {"url": self.server, "version": self.version, "real": self.real},
                 "machine": {"processors": self.processors, "loadAverage": self.load_average},
                 "scheduler": {"command": self.command, "pid": self.pid},
-                "load": _load(self.load),
-                "ceiling": {"inFlight": self.in_flight, "perSecond": _spread(bare), "samples": self.ceiling},
-                "summary": {key: _spread(found) for key, found in self.summary().items()},
-                "rounds": [one.document(window_seconds) for one in self.rounds],
+                "load": _load_document(self.load),
+                "ceiling": {
+                    "inFlight": self.in_flight,
+                    "perSecond": _spread_document(bare),
+                    "samples": self.ceiling,
+                },
+                "summary": {key: _spread_document(found) for key, found in self.summary().items()},
+                "rounds": [round_.document(window_seconds) for round_ in self.rounds],
                 "invariants": [
-                    {"name": one.value, "broken": self.broken[one.value], "first": self.first_violation(one)}
-                    for one in Invariant
+                    {
+                        "name": invariant.value,
+                        "broken": self.broken[invariant.value],
+                        "first": self.first_violation(invariant),
+                    }
+                    for invariant in Invariant
                 ],
                 "gaps": self.gaps,
             },
@@ -184,22 +194,22 @@ def round_of(
     began = (first or last) if waited else released
     per_second = rate(counted, seconds) if counted else None
     # The number of all bare patches divided by their total time.
-    bare = harmonic_mean(ceiling)
+    reference_rate = harmonic_mean(ceiling)
     waits = latency(wait for _, wait in placements)
-    used = _used(began, last)
+    used = _processor_seconds(began, last)
     figures = {
         "perSecond": per_second,
-        "ceilingPerSecond": bare,
+        "ceilingPerSecond": reference_rate,
         # If all Runs fit in flight at once, they finish almost together, and the rate means nothing.
-        "shareOfCeiling": per_second / bare if per_second and len(placements) > in_flight else None,
+        "shareOfCeiling": per_second / reference_rate if per_second and len(placements) > in_flight else None,
         "p50Seconds": waits.p50 if waits is not None else None,
         "p95Seconds": waits.p95 if waits is not None else None,
         "p99Seconds": waits.p99 if waits is not None else None,
         "firstSeconds": first.at - released.at if first is not None else None,
-        "writesPerRun": _mean([sum(one not in own_versions for one in run.versions) for run in runs]),
+        "writesPerRun": _mean([sum(version not in own_versions for version in run.versions) for run in runs]),
         "eventsPerRun": _mean([len(run.versions) for run in runs]),
-        "writesBeside": sum(one not in own_versions for one in round_.beside_versions),
-        "startProcessorSeconds": _used(released, first or last),
+        "writesBeside": sum(version not in own_versions for version in round_.beside_versions),
+        "startProcessorSeconds": _processor_seconds(released, first or last),
         "processorSecondsPerRun": used / counted if used is not None and counted else None,
         "residentBytes": last.scheduler.resident_bytes if last.scheduler is not None else None,
         "peakBytes": last.scheduler.peak_bytes if last.scheduler is not None else None,
@@ -234,7 +244,7 @@ def _moments(
     return sorted(placements), sorted(at - began for at in created)
 
 
-def _used(start: Mark, end: Mark) -> float | None:
+def _processor_seconds(start: Mark, end: Mark) -> float | None:
     """Return the scheduler's processor time between two moments, or None if it is unknown."""
     if start.scheduler is None or end.scheduler is None:
         return None
@@ -245,7 +255,7 @@ def _mean(values: Sequence[int]) -> float:
     return fmean(values) if values else 0.0
 
 
-def _load(load: BenchLoad) -> Document:
+def _load_document(load: BenchLoad) -> Document:
     is_open = load.mode is Mode.OPEN
     return {
         "mode": load.mode.value,
@@ -265,5 +275,5 @@ def _load(load: BenchLoad) -> Document:
     }
 
 
-def _spread(found: Spread | None) -> Document | None:
+def _spread_document(found: Spread | None) -> Document | None:
     return asdict(found) if found is not None else None

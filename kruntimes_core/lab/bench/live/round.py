@@ -97,11 +97,11 @@ class LoadRound:
         while not self.done:
             before = self.placed
             lull = min(_LULL_SECONDS, self._patience_seconds)
-            if await self._more_than(before, lull):
+            if await self._wait_for_placement(before, lull):
                 continue
             # That placement may be the last, and idle time after it must not count as its cost.
             self.last = self._mark()
-            if not await self._more_than(before, self._patience_seconds - lull):
+            if not await self._wait_for_placement(before, self._patience_seconds - lull):
                 break
         self.last = self.last or self._mark()
 
@@ -121,7 +121,7 @@ class LoadRound:
         # A quick Run may end before its placement is seen, because a reopened watch skips versions.
         if times.placed_at is None and (run.active or run.phase in ENDED) and run.pod_uid:
             times.placed_at = at
-            self._place(run)
+            self._record_placement(run)
 
     def stop(self) -> None:
         """Stop executing Runs, and leave the running ones as they are.
@@ -130,7 +130,7 @@ class LoadRound:
         """
         self._stopped.set()
 
-    def _place(self, run: RunVersion) -> None:
+    def _record_placement(self, run: RunVersion) -> None:
         self.placed += 1
         if self.first is None:
             self.first = self._mark()
@@ -153,7 +153,7 @@ class LoadRound:
             if error.code != GONE:
                 raise
 
-    async def _more_than(self, placed: int, seconds: float) -> bool:
+    async def _wait_for_placement(self, placed: int, seconds: float) -> bool:
         return await self._cluster.watch.until(lambda: self.placed > placed, seconds)
 
     def _mark(self) -> Mark:
@@ -182,16 +182,16 @@ async def create_load(cluster: LoadedCluster, round_number: int, arrivals: list[
     loop = asyncio.get_running_loop()
     load = cluster.load
     began = loop.time()
-    there = Counter[Cell]()
+    runs_by_cell = Counter[Cell]()
     async with beside(()) as group:
         for number, moment in enumerate(arrivals):
             if began + moment > loop.time():
                 await asyncio.sleep(began + moment - loop.time())
             where = cell(load, number % load.pods)
             # A cohort stays within one namespace and Runtime, or its Runs could not share a Pod.
-            place = f"{where.namespace}-{where.runtime}"
-            cohort = f"{place}-{there[where] % load.cohorts}" if load.cohorts else None
-            there[where] += 1
+            cell_name = f"{where.namespace}-{where.runtime}"
+            cohort = f"{cell_name}-{runs_by_cell[where] % load.cohorts}" if load.cohorts else None
+            runs_by_cell[where] += 1
             name = f"run-{round_number}-{number:06}"
             group.create_task(cluster.add_run(where, name, ROLE, cohort=cohort))
 
@@ -200,7 +200,7 @@ class Lateness:
     """The worst lag of the bench's own event loop, which delays what the bench observes."""
 
     def __init__(self) -> None:
-        self._most = 0.0
+        self._worst = 0.0
 
     async def watch(self) -> None:
         """Measure how late the loop wakes from short sleeps, until the task is cancelled."""
@@ -208,10 +208,10 @@ class Lateness:
         while True:
             due = loop.time() + _LATENESS_SECONDS
             await asyncio.sleep(_LATENESS_SECONDS)
-            self._most = max(self._most, loop.time() - due)
+            self._worst = max(self._worst, loop.time() - due)
 
     def take(self) -> float:
         """Return the worst lag since the last call, in seconds, and reset it."""
-        most = self._most
-        self._most = 0.0
-        return most
+        worst = self._worst
+        self._worst = 0.0
+        return worst

@@ -33,15 +33,15 @@ PLACEHOLDERS: Mapping[str, str] = {
 }
 """The placeholders that a command may contain in braces."""
 _PLACEHOLDER = re.compile(r"\{([a-z_-]+)\}")
-_STEADY = "heartbeatStalenessSeconds: 3600\n"
+_STEADY_CONFIGURATION = "heartbeatStalenessSeconds: 3600\n"
 _DEFAULT_KUBECONFIG = "~/.kube/config"
 _KUBECONFIG_PATHS = ("certificate-authority", "client-certificate", "client-key", "tokenFile")
 _STOP_SECONDS = 15.0
-_LINES = 20
+_TAIL_LINES = 20
 _TAIL_BYTES = 16_384
 _PROC = Path("/proc")
 _KIB = 1024
-_SCHEDULED = 2
+_CPUCLOCK_SCHED = 2
 """Linux derives a process's CPU clock from its ID (clock_getcpuclockid(3)). That clock is finer than the
 ticks of /proc, and includes threads that have ended.
 """
@@ -63,7 +63,10 @@ def command_of(text: str, kubeconfig: str | None, namespaces: Sequence[str]) -> 
         raise InputError(f"--scheduler-cmd: {error}: write it as for a shell") from error
     if not words:
         raise InputError("--scheduler-cmd is empty: write a command")
-    return [_PLACEHOLDER.sub(lambda found: _value(found[1], kubeconfig, namespaces), word) for word in words]
+    return [
+        _PLACEHOLDER.sub(lambda match: _placeholder_value(match[1], kubeconfig, namespaces), word)
+        for word in words
+    ]
 
 
 def check_command(text: str) -> None:
@@ -77,7 +80,8 @@ def check_command(text: str) -> None:
 
 def check_configuration(path: str) -> None:
     """Raise the `InputError` that `kruntimes scheduler` would give for this configuration, if any."""
-    configuration, registry = configuration_from(path), PluginRegistry()
+    configuration = configuration_from(path)
+    registry = PluginRegistry()
     with closing(AttendedCalls(registry.current)) as calls:
         calls.call(lambda: build_profiles(configuration, registry))
 
@@ -92,7 +96,7 @@ def our_command(
     """
     if config is None and steady:
         path = folder / "scheduler.yaml"
-        path.write_text(_STEADY)
+        path.write_text(_STEADY_CONFIGURATION)
         config = str(path)
     return [
         # -P: measure the installed scheduler, also in the folder of another checkout.
@@ -117,19 +121,20 @@ def kubeconfig_for(
     if ":" in chosen:
         raise InputError("$KUBECONFIG names several files: name one for the scheduler with --kubeconfig FILE")
     source = Path(os.path.expanduser(chosen)).absolute()
-    return str(source if context is None else _copy(source, context, folder / "kubeconfig"))
+    return str(source if context is None else _copy_kubeconfig(source, context, folder / "kubeconfig"))
 
 
-def _copy(source: Path, context: str, target: Path) -> Path:
+def _copy_kubeconfig(source: Path, context: str, target: Path) -> Path:
     """Copy a kubeconfig with another current context, and return `target`.
 
     Paths in a kubeconfig are relative to its folder, so the copy gets absolute ones.
     """
-    _, read = next(load_documents(read_file(source, SETTINGS_BYTES), str(source)))
+    _, document = next(load_documents(read_file(source, SETTINGS_BYTES), str(source)))
     # The bench already connected with this file, so it is a valid kubeconfig.
-    config: dict[str, Any] = dict(read)  # type: ignore[call-overload]
+    config: dict[str, Any] = dict(document)  # type: ignore[call-overload]
     for kind in ("cluster", "user"):
-        for entry in (one.get(kind) or {} for one in config.get(f"{kind}s") or ()):
+        for item in config.get(f"{kind}s") or ():
+            entry = item.get(kind) or {}
             entry.update(
                 {key: str(source.parent / entry[key]) for key in _KUBECONFIG_PATHS if entry.get(key)}
             )
@@ -137,15 +142,17 @@ def _copy(source: Path, context: str, target: Path) -> Path:
             if "/" in command:
                 entry["exec"]["command"] = str(source.parent / command)
             # An issuer may accept a refresh token only once, and the next one would be lost with the copy.
-            ((entry.get("auth-provider") or {}).get("config") or {}).pop("refresh-token", None)
+            provider = entry.get("auth-provider") or {}
+            provider_config = provider.get("config") or {}
+            provider_config.pop("refresh-token", None)
     target.touch(mode=0o600)
     target.write_text(json.dumps({**config, "current-context": context}, default=str))
     return target
 
 
-def _value(name: str, kubeconfig: str | None, namespaces: Sequence[str]) -> str:
+def _placeholder_value(name: str, kubeconfig: str | None, namespaces: Sequence[str]) -> str:
     if name not in PLACEHOLDERS:
-        known = ", ".join(f"{{{one}}}" for one in PLACEHOLDERS)
+        known = ", ".join(f"{{{placeholder}}}" for placeholder in PLACEHOLDERS)
         raise InputError(f"--scheduler-cmd: no such placeholder {{{name}}}: there are {known}")
     if name == "port":
         with socket.create_server(("127.0.0.1", 0)) as listening:
@@ -182,13 +189,11 @@ class Running:
     async def ended(self) -> None:
         """Wait until the scheduler exits, and then raise `SchedulerEndedError`."""
         code = await self._process.wait()
-        with self._output.open("rb") as said:
-            said.seek(max(self._output.stat().st_size - _TAIL_BYTES, 0))
-            lines = said.read().decode(errors="replace").splitlines()[-_LINES:]
-        said_last = "its last lines are above" if lines else "it said nothing"
-        raise SchedulerEndedError(
-            f"the scheduler ended with {code} before it was told to: {said_last}", lines
-        )
+        with self._output.open("rb") as file:
+            file.seek(max(self._output.stat().st_size - _TAIL_BYTES, 0))
+            lines = file.read().decode(errors="replace").splitlines()[-_TAIL_LINES:]
+        hint = "its last lines are above" if lines else "it said nothing"
+        raise SchedulerEndedError(f"the scheduler ended with {code} before it was told to: {hint}", lines)
 
     async def stop(self) -> None:
         """Ask the scheduler and its children to stop, and kill those that remain after a while."""
@@ -214,14 +219,16 @@ async def running(command: Sequence[str], kubeconfig: str | None, output: Path) 
     kubeconfig: the value for its $KUBECONFIG.
     output: the file that receives its standard output and standard error.
     """
-    environment = {**os.environ, **({"KUBECONFIG": kubeconfig} if kubeconfig is not None else {})}
-    with output.open("wb") as said:
+    environment = dict(os.environ)
+    if kubeconfig is not None:
+        environment["KUBECONFIG"] = kubeconfig
+    with output.open("wb") as file:
         try:
             process = await asyncio.create_subprocess_exec(
                 *command,
                 stdin=asyncio.subprocess.DEVNULL,
-                stdout=said,
-                stderr=said,
+                stdout=file,
+                stderr=file,
                 env=environment,
                 # Ctrl-C in the terminal is for the bench, which then ends the scheduler.
                 start_new_session=True,
@@ -272,29 +279,32 @@ def usage_of(pid: int) -> ProcessUsage | None:
     seconds = 0.0
     resident = 0
     peak = 0
-    for one in _family(pid):
+    for process in _process_tree(pid):
         # A child may end at any moment; what it used is then added to its parent's totals.
         with suppress(OSError):
-            stat, status = _stat(one), (_PROC / str(one) / "status").read_text()
+            stat = _stat(process)
+            status = (_PROC / str(process) / "status").read_text()
             ended_children = (int(stat[13]) + int(stat[14])) / os.sysconf("SC_CLK_TCK")
-            seconds += time.clock_gettime((~one << 3) | _SCHEDULED) + ended_children
+            seconds += time.clock_gettime((~process << 3) | _CPUCLOCK_SCHED) + ended_children
             sizes = {key: int(size) * _KIB for key, size in re.findall(r"(VmRSS|VmHWM):\s*(\d+)", status)}
             resident += sizes.get("VmRSS", 0)
             peak += sizes.get("VmHWM", 0)
     return ProcessUsage(seconds, resident, peak)
 
 
-def _family(pid: int) -> list[int]:
+def _process_tree(pid: int) -> list[int]:
     """Return the ID of a process, followed by those of all its descendants."""
     children: dict[int, list[int]] = {}
     for folder in _PROC.iterdir():
         if folder.name.isdigit():
             with suppress(OSError):
-                children.setdefault(int(_stat(int(folder.name))[1]), []).append(int(folder.name))
-    found = [pid]
-    for one in found:
-        found += children.get(one, [])
-    return found
+                child = int(folder.name)
+                parent = int(_stat(child)[1])
+                children.setdefault(parent, []).append(child)
+    tree = [pid]
+    for process in tree:
+        tree += children.get(process, [])
+    return tree
 
 
 def _stat(pid: int) -> list[str]:

@@ -42,11 +42,11 @@ class BenchWatch:
         """The newest version of each Run that exists, by namespace and name."""
         self.pods: dict[tuple[str, str], PodVersion] = {}
         self.listeners: list[RunListener] = []
-        self._cleared: set[str] = set()
+        self._deleted_uids: set[str] = set()
         """UIDs of what the bench deleted."""
         self._clearing = False
         self._lists = 0
-        self._heard_at = 0.0
+        self._last_run_change = 0.0
         self._changed = asyncio.Event()
         selector = (("labelSelector", f"{BENCH_LABEL}={bench}"),)
         self._reflectors = [
@@ -82,12 +82,12 @@ class BenchWatch:
 
     async def quiet(self, seconds: float, longest: float) -> bool:
         """Wait until no Run has changed for `seconds`. Return False if `longest` seconds pass first."""
-        given_up_at = time.monotonic() + longest
-        while time.monotonic() < given_up_at:
-            left = self._heard_at + seconds - time.monotonic()
-            if left <= 0:
+        deadline = time.monotonic() + longest
+        while time.monotonic() < deadline:
+            remaining = self._last_run_change + seconds - time.monotonic()
+            if remaining <= 0:
                 return True
-            await asyncio.sleep(left)
+            await asyncio.sleep(remaining)
         return False
 
     @contextmanager
@@ -112,8 +112,8 @@ class BenchWatch:
         checker = InvariantChecker(cohort_label=COHORT_LABEL)
         found: list[Violation] = []
         for seen in sorted(self.history, key=lambda seen: int(seen.version)):
-            ours = seen.version in own or (seen.gone and seen.uid in self._cleared)
-            found += checker.take(seen, judged=not ours)
+            by_bench = seen.version in own or (seen.gone and seen.uid in self._deleted_uids)
+            found += checker.take(seen, judged=not by_bench)
         return found
 
     # What the watches say
@@ -126,10 +126,10 @@ class BenchWatch:
             observe=lambda seen: seen,
             gone=partial(ObjectVersion, gone=True),
             listed=lambda *, observations, **_: observations,
-            handle=partial(self._take, known),
+            handle=partial(self._apply, known),
         )
 
-    def _take(self, known: _Known, seen: ObjectVersion | tuple[ObjectVersion, ...]) -> None:
+    def _apply(self, known: _Known, seen: ObjectVersion | tuple[ObjectVersion, ...]) -> None:
         """Apply a new version, a deletion, or a complete list."""
         if isinstance(seen, tuple):
             self._replace(known, seen)
@@ -137,18 +137,18 @@ class BenchWatch:
             last = known.pop((seen.namespace, seen.name), None)
             if last is not None and last.uid == seen.uid:
                 if self._clearing:
-                    self._cleared.add(seen.uid)
-                self._note(replace(last, version=seen.version, gone=True))
+                    self._deleted_uids.add(seen.uid)
+                self._record(replace(last, version=seen.version, gone=True))
         else:
             known[seen.namespace, seen.name] = seen
-            self._note(seen)
+            self._record(seen)
 
-    def _note(self, seen: ObjectVersion) -> None:
+    def _record(self, seen: ObjectVersion) -> None:
         at = time.monotonic()
         self.history.append(seen)
         if isinstance(seen, RunVersion):
             if not seen.gone:
-                self._heard_at = at
+                self._last_run_change = at
             for listener in self.listeners:
                 listener(seen, at)
         self._changed.set()
@@ -157,8 +157,8 @@ class BenchWatch:
         """Replace the known objects with a complete list. Any list after the first may hide versions."""
         self._lists += 1
         for key in known.keys() - {(seen.namespace, seen.name) for seen in listed}:
-            self._take(known, replace(known[key], gone=True))
+            self._apply(known, replace(known[key], gone=True))
         for seen in listed:
             last = known.get((seen.namespace, seen.name))
             if last is None or last.version != seen.version:
-                self._take(known, seen)
+                self._apply(known, seen)
