@@ -23,8 +23,8 @@ from kruntimes_core.testing.builders import NAMESPACE
 
 T = TypeVar("T")
 
-_SECONDS = 20
-_GROUPS = {
+_TIMEOUT_SECONDS = 20
+_GROUP_PATHS = {
     "Namespace": "api/v1",
     "Pod": "api/v1",
     "Event": "apis/events.k8s.io/v1",
@@ -48,21 +48,25 @@ class ServedApi:
     def create(self, obj: ObjectDict) -> ObjectDict:
         """Create an object, write its status if it has one, and return it with the server's UID."""
         metadata = {key: value for key, value in obj["metadata"].items() if key != "resourceVersion"}
-        path = _path(obj["kind"], metadata.get("namespace", NAMESPACE))
-        made = self._request("POST", path, obj | {"metadata": metadata})
+        path = _collection_path(obj["kind"], metadata.get("namespace", NAMESPACE))
+        created = self._request("POST", path, obj | {"metadata": metadata})
         # Every new object is Pending. To write that again could undo the bind of a fast scheduler.
         if obj.get("status") in (None, {"phase": "Pending"}):
-            return made
-        return self._request("PATCH", f"{path}/{made['metadata']['name']}/status", {"status": obj["status"]})
+            return created
+        return self._request(
+            "PATCH", f"{path}/{created['metadata']['name']}/status", {"status": obj["status"]}
+        )
 
     def get(self, kind: str, name: str, namespace: str = NAMESPACE) -> ObjectDict:
         """Read an object. `kind` is as in a manifest, such as `Run`."""
-        return self._request("GET", f"{_path(kind, namespace)}/{name}")
+        return self._request("GET", f"{_collection_path(kind, namespace)}/{name}")
 
     def _request(self, method: str, path: str, body: ObjectDict | None = None) -> ObjectDict:
         """Send a request and return the decoded response. Raise `ValueError` if the server refuses it."""
         media_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        with closing(HTTPConnection(self.url.removeprefix("http://"), timeout=_SECONDS)) as connection:
+        with closing(
+            HTTPConnection(self.url.removeprefix("http://"), timeout=_TIMEOUT_SECONDS)
+        ) as connection:
             connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": media_type})
             response = connection.getresponse()
             text = response.read().decode()
@@ -72,9 +76,9 @@ class ServedApi:
         return document
 
 
-def _path(kind: str, namespace: str) -> str:
+def _collection_path(kind: str, namespace: str) -> str:
     """Return the URL path of the collection that has the objects of this kind."""
-    namespaces = f"/{_GROUPS.get(kind, f'apis/{API_VERSION}')}/namespaces"
+    namespaces = f"/{_GROUP_PATHS.get(kind, f'apis/{API_VERSION}')}/namespaces"
     return namespaces if kind == "Namespace" else f"{namespaces}/{namespace}/{kind.lower()}s"
 
 
@@ -108,9 +112,9 @@ def in_thread(server: AbstractAsyncContextManager[T]) -> Iterator[T]:
 
     thread = threading.Thread(target=asyncio.run, args=(serve(),), daemon=True)
     thread.start()
-    entered, loop = started.result(_SECONDS)
+    entered, loop = started.result(_TIMEOUT_SECONDS)
     try:
         yield entered
     finally:
         loop.call_soon_threadsafe(ended.set)
-        thread.join(_SECONDS)
+        thread.join(_TIMEOUT_SECONDS)

@@ -225,8 +225,8 @@ def make_snapshot(
                 f" of {runtime} in {namespace}: give both the same"
             )
     workspaces = tuple(members_of("the workspaces", workspaces, Workspace))
-    for named in (pods, workspaces):
-        names = [one.name for one in named]
+    for objects in (pods, workspaces):
+        names = [obj.name for obj in objects]
         if len(set(names)) < len(names):
             raise ValueError(f"two objects are called {max(names, key=names.count)}: give each its own name")
     counts: Counter[LabelSet] = Counter(make_targets(elsewhere))

@@ -83,15 +83,17 @@ class Placement:
     @property
     def rejections(self) -> dict[str, str]:
         """Why each Pod was rejected, as `{pod: reason}`."""
-        return {one["pod"]: one["reason"] for one in self._candidates if one["reason"]}
+        return {
+            candidate["pod"]: candidate["reason"] for candidate in self._candidates if candidate["reason"]
+        }
 
     @property
     def scores(self) -> dict[str, dict[str, int]]:
         """The normalized scores of the feasible Pods before weights, as `{plugin: {pod: score}}`."""
         scores: dict[str, dict[str, int]] = {}
-        for one in self._candidates:
-            for plugin, score in one["scores"].items():
-                scores.setdefault(plugin, {})[one["pod"]] = score["normalized"]
+        for candidate in self._candidates:
+            for plugin, score in candidate["scores"].items():
+                scores.setdefault(plugin, {})[candidate["pod"]] = score["normalized"]
         return scores
 
     @cached_property
@@ -142,12 +144,13 @@ class Cluster:
         """Create an empty cluster. With `reuse=False`, the scheduler reuses no result of a hook."""
         self._plugins = {plugin.name: plugin for plugin in supplied_plugins()}
         self._scheduler = _FeedingScheduler(profiles_of(*self._plugins.values()), reuse=reuse)
-        self._scheduler.engine.journal.listeners.append(self._decided)
+        self._scheduler.engine.journal.listeners.append(self._record_decision)
         self._namespaces: dict[str, dict[str, str]] = {RUNS: {}, PODS: {}}
         self._decisions: dict[str, Decision] = {}
         self._errors: list[PluginError] = []
         self._scheduler.engine.journal.error_listeners.append(self._errors.append)
-        self._numbers, self._versions = count(1), count(1)
+        self._uid_numbers = count(1)
+        self._versions = count(1)
         self._objects: dict[tuple[str, str, str], ObjectDict] = {}
         """Copies of what `apply` got, by API group, kind and key."""
 
@@ -219,10 +222,10 @@ class Cluster:
         Here and in `pods`, the label `kruntimes.io/retired: "true"` retires the Pod as the guard does.
         """
         server = self._scheduler.server
-        place = (PODS, self._namespace(PODS, name), name)
-        pod = server.get(*place)
+        pod_key = (PODS, self._namespace(PODS, name), name)
+        pod = server.get(*pod_key)
         marks = pod_life.retire(pod, self.now)["metadata"] if is_retired(texts(labels)) else {}
-        server.change(*place, {"metadata": {**marks, "labels": dict(labels)}})
+        server.change(*pod_key, {"metadata": {**marks, "labels": dict(labels)}})
         self.settle()
 
     def set_ready(self, name: str, ready: bool) -> None:
@@ -259,24 +262,25 @@ class Cluster:
         check_text("the object's kind", obj.get("kind"))
         check_text("the object's metadata.name", members(obj.get("metadata")).get("name"))
         stored = json.loads(json.dumps(dict(obj)))
-        namespaced = has_namespaces(obj, (one for one in self._objects.values() if one["kind"] == DEFINITION))
+        definitions = (applied for applied in self._objects.values() if applied["kind"] == DEFINITION)
+        namespaced = has_namespaces(obj, definitions)
         if namespaced:
             stored["metadata"]["namespace"] = stored["metadata"].get("namespace") or NAMESPACE
         elif namespaced is not None:
             stored["metadata"].pop("namespace", None)
         identity = obj["apiVersion"].rpartition("/")[0], obj["kind"], object_key(stored)
         former = self._objects.get(identity, {}).get("metadata", {})
-        of_server = {
+        server_fields = {
             "uid": former.get("uid") or f"uid-{stored['metadata']['name']}-object-{next(self._versions)}",
             "creationTimestamp": former.get("creationTimestamp") or time_text(self.now),
             "resourceVersion": str(next(self._versions)),
         }
-        stored["metadata"] = of_server | stored["metadata"]
+        stored["metadata"] = server_fields | stored["metadata"]
         self._replace(identity, stored)
 
     def node(self, name: str, labels: Mapping[str, str] | None = None) -> None:
         """Add or replace a Node. `pods` puts Pods on `node-1` by default, but does not create that Node."""
-        metadata = {"name": name, **_texts("labels", labels)}
+        metadata = {"name": name, **_string_map_field("labels", labels)}
         status = self._objects.get(("", "Node", name), {}).get("status") or node_status(name, self.now)
         self.apply({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {}, "status": status})
 
@@ -289,20 +293,22 @@ class Cluster:
         labels: Mapping[str, str] | None = None,
     ) -> None:
         """Add or replace a ConfigMap. A watch with a selector sees it only if its labels match."""
-        metadata = {"name": name, "namespace": namespace, **_texts("labels", labels)}
-        self.apply({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, **_texts("data", data)})
+        metadata = {"name": name, "namespace": namespace, **_string_map_field("labels", labels)}
+        self.apply(
+            {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, **_string_map_field("data", data)}
+        )
 
     def delete(self, kind: str, key: str) -> None:
         """Delete what `apply`, `node` or `config_map` added, as in `delete("ConfigMap", "ops/switches")`."""
-        found = [one for one in self._objects if one[1:] == (kind, key)]
+        found = [identity for identity in self._objects if identity[1:] == (kind, key)]
         if not found and kind in self._namespaces:
             call = f"delete_{kind.lower()}({key.rpartition('/')[2]!r})"
             raise LookupError(f"`apply` has added no {kind} {key!r}: for other {kind}s, call {call}")
         if not found:
-            known = [one[2] for one in self._objects if one[1] == kind]
+            known = [identity[2] for identity in self._objects if identity[1] == kind]
             raise LookupError(f"the cluster has no {kind} {key!r}{did_you_mean(key, known)}")
-        for one in found:
-            self._replace(one, None)
+        for identity in found:
+            self._replace(identity, None)
 
     # Runs
 
@@ -435,8 +441,8 @@ class Cluster:
         """Give the engine the current plugins, and list the existing objects for any new watch."""
         self._scheduler.engine.reload(profiles_of(*self._plugins.values()), self._scheduler.now)
         if self._scheduler.engine.watches.unlisted:
-            own = [obj for kind in (RUNS, PODS, WORKSPACES) for obj in self._scheduler.server.all(kind)]
-            self._scheduler.tell(ObjectsGiven(tuple(deepcopy([*own, *self._objects.values()]))))
+            on_server = [obj for kind in (RUNS, PODS, WORKSPACES) for obj in self._scheduler.server.all(kind)]
+            self._scheduler.tell(ObjectsGiven(tuple(deepcopy([*on_server, *self._objects.values()]))))
         self.settle()
 
     def _replace(self, identity: tuple[str, str, str], obj: ObjectDict | None) -> None:
@@ -447,7 +453,7 @@ class Cluster:
         self._scheduler.feed.changed(former, obj)
         self.settle()
 
-    def _decided(self, decision: Decision) -> None:
+    def _record_decision(self, decision: Decision) -> None:
         self._decisions[decision.run.name] = decision
         if decision.error is not None:
             self._errors.append(decision.error)
@@ -465,7 +471,8 @@ class Cluster:
             max_attempts=whole("max_attempts", fields.get("max_attempts", 1), 1),
             function=function,
         )
-        if (source := fields.get("source")) is not None:
+        source = fields.get("source")
+        if source is not None:
             spec["source"] = _stored_source(source, spec)
         namespace = fields.get("namespace", NAMESPACE)
         annotations = dict(fields.get("annotations", {}))
@@ -495,7 +502,7 @@ class Cluster:
         if name in self._namespaces[kind]:
             raise ValueError(f"the cluster already has a {kind} {name!r}: give each its own name")
         self._namespaces[kind][name] = namespace
-        return f"uid-{name}-{next(self._numbers)}"
+        return f"uid-{name}-{next(self._uid_numbers)}"
 
     def _namespace(self, kind: str, name: str) -> str:
         known = self._namespaces[kind]
@@ -504,7 +511,7 @@ class Cluster:
         return known[name]
 
 
-def _texts(name: str, given: Mapping[str, str] | None) -> ObjectDict:
+def _string_map_field(name: str, given: Mapping[str, str] | None) -> ObjectDict:
     """Check a field such as `labels`, and return `{name: given}`. Omit an empty one, as the API does."""
     check_texts(name, mapping(name, given))
     return {name: dict(given)} if given else {}
@@ -541,15 +548,21 @@ def _affinity_object(affinity: Affinity) -> ObjectDict:
     return affinity_object(
         required=[_term_object(term) for term in affinity.required],
         required_anti=[_term_object(term) for term in affinity.required_anti],
-        preferred=[(one.weight, _term_object(one.term)) for one in affinity.preferred],
-        preferred_anti=[(one.weight, _term_object(one.term)) for one in affinity.preferred_anti],
+        preferred=[(weighted.weight, _term_object(weighted.term)) for weighted in affinity.preferred],
+        preferred_anti=[
+            (weighted.weight, _term_object(weighted.term)) for weighted in affinity.preferred_anti
+        ],
     )
 
 
 def _term_object(term: AffinityTerm) -> ObjectDict:
     return term_object(
         expressions=[
-            {"key": one.key, "operator": one.operator.value, "values": sorted(one.values)}
-            for one in term.selector.requirements
+            {
+                "key": requirement.key,
+                "operator": requirement.operator.value,
+                "values": sorted(requirement.values),
+            }
+            for requirement in term.selector.requirements
         ]
     )

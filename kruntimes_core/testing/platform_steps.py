@@ -18,7 +18,7 @@ from kruntimes_core.testing.platform_objects import Step, after_steps
 
 _REAPER_SECONDS = 30.0
 """The platform looks at the Pod of each Running Run this often, so it notices a loss by then."""
-_ENDS: dict[str, Step] = {
+_ENDING_STEPS: dict[str, Step] = {
     "Succeeded": run_life.succeed,
     "Failed": run_life.fail,
     "Timeout": run_life.time_out,
@@ -32,7 +32,8 @@ class PlatformSteps:
     """Writes to Runs what runtimed and the platform's controller would write."""
 
     def __init__(self, scheduler: VirtualScheduler) -> None:
-        self._scheduler, self._server = scheduler, scheduler.server
+        self._scheduler = scheduler
+        self._server = scheduler.server
         self._scheduled: dict[_Key, None] = {}
         """The Runs that were bound since the last call of `start_runs`, in that order."""
         self._server.api.observers.append(self._observe)
@@ -43,7 +44,7 @@ class PlatformSteps:
         self._scheduled.clear()
         starting = [run for run in runs if run["status"]["phase"] == "Scheduled" and self._has_pod(run)]
         for run in starting:
-            self._take(run, run_life.start)
+            self._take_steps(run, run_life.start)
         return bool(starting)
 
     def end(self, namespace: str, name: str, phase: str) -> None:
@@ -56,21 +57,21 @@ class PlatformSteps:
             request = {"metadata": {"generation": 2}, "spec": {"cancelRequested": True}}
             run = self._server.change(RUNS, namespace, name, request)
             if current != "Pending":  # the scheduler cancels a Pending Run
-                self._take(run, run_life.cancel)
+                self._take_steps(run, run_life.cancel)
         elif current == "Pending":
             # No platform does this, but a test may end any Run. Without a Pod, it cannot be retried.
             spec = {key: value for key, value in run["spec"].items() if key != "retryPolicy"}
-            self._take(run | {"spec": spec}, run_life.start, _ENDS[phase])
+            self._take_steps(run | {"spec": spec}, run_life.start, _ENDING_STEPS[phase])
         else:
             if current == "Scheduled":
-                run = self._take(run, run_life.start)
+                run = self._take_steps(run, run_life.start)
             elif run_life.awaits_retry(run):
-                run = self._take(run, run_life.begin_retry)
+                run = self._take_steps(run, run_life.begin_retry)
             self._end_attempt(run, phase)
 
     def _end_attempt(self, run: ObjectDict, phase: str) -> None:
         """End the running attempt in this phase, and set a timer if the Run is to be retried."""
-        run = self._take(run, _ENDS[phase])
+        run = self._take_steps(run, _ENDING_STEPS[phase])
         if run_life.awaits_retry(run):
             self._scheduler.later(run_life.backoff_seconds(run), partial(self._retry, run, phase))
 
@@ -81,7 +82,7 @@ class PlatformSteps:
         run = self._get(_key(failed))
         same_run = run["metadata"]["uid"] == failed["metadata"]["uid"]
         if same_run and run["status"] == failed["status"] and self._has_pod(run):
-            run = self._take(run, run_life.begin_retry)
+            run = self._take_steps(run, run_life.begin_retry)
             if phase == "Timeout":  # all attempts on one Pod share the deadline
                 self._end_attempt(run, phase)
 
@@ -98,17 +99,17 @@ class PlatformSteps:
         """Mark each Running Run of a deleted Pod as having lost its Pod."""
         for run in list(self._server.all(RUNS)):
             if (run["status"]["phase"], run["status"].get("assignedPodUID")) == ("Running", pod_uid):
-                self._take(run, run_life.lose_pod)
+                self._take_steps(run, run_life.lose_pod)
 
     def _has_pod(self, run: ObjectDict) -> bool:
-        place = PODS, run["metadata"]["namespace"], run["status"]["assignedPod"]
+        pod_key = PODS, run["metadata"]["namespace"], run["status"]["assignedPod"]
         uid = run["status"]["assignedPodUID"]
-        return self._server.exists(*place) and self._server.get(*place)["metadata"]["uid"] == uid
+        return self._server.exists(*pod_key) and self._server.get(*pod_key)["metadata"]["uid"] == uid
 
     def _get(self, key: _Key) -> ObjectDict:
         return self._server.get(RUNS, *key)
 
-    def _take(self, run: ObjectDict, *steps: Step) -> ObjectDict:
+    def _take_steps(self, run: ObjectDict, *steps: Step) -> ObjectDict:
         """Replace the Run's status with the status after these steps, and return the stored Run."""
         status = after_steps(run, self._scheduler.now.wall, *steps)["status"]
         return self._server.change(RUNS, *_key(run), {"status": dict.fromkeys(run["status"]) | status})

@@ -26,7 +26,7 @@ from kruntimes_core.model.selectors import Affinity, LabelSelector
 from kruntimes_core.model.watch import Watch
 from kruntimes_core.model.workspace import Workspace, WorkspacePhase
 
-_ENTRY = ("plugins", "enabled", 0)
+_ENTRY_PATH = ("plugins", "enabled", 0)
 
 
 def installed_plugins() -> tuple[str, ...]:
@@ -67,19 +67,20 @@ def build_alone(
     try:
         return build_profiles(Configuration.model_validate(alone), registry).all[0].plugins[0]
     except ConfigurationError as error:
-        if error.path[: len(_ENTRY)] != _ENTRY:
+        if error.path[: len(_ENTRY_PATH)] != _ENTRY_PATH:
             raise
         # The user never saw this configuration, so the path to the plugin's entry would mislead.
-        raise Origin().error(error.path[len(_ENTRY) :], error.problem) from None
+        raise Origin().error(error.path[len(_ENTRY_PATH) :], error.problem) from None
 
 
 def active_plugin(
     plugin: object, arguments: Mapping[str, Any] | None = None, weight: int = 1
 ) -> ActivePlugin:
     """Find and build a plugin, unless it is built already."""
-    return (
-        plugin if isinstance(plugin, ActivePlugin) else build_alone(*find_plugin(plugin), arguments, weight)
-    )
+    if isinstance(plugin, ActivePlugin):
+        return plugin
+    registry, name = find_plugin(plugin)
+    return build_alone(registry, name, arguments, weight)
 
 
 def supplied_plugins() -> list[ActivePlugin]:
@@ -92,20 +93,23 @@ def supplied_plugins() -> list[ActivePlugin]:
     if SUPPLIED[0] in registry.names:
         return built
     reasons = ["InsufficientCapacity", *Unavailability, "PodDrained"]
-    return [fake_plugin(SUPPLIED[0], reasons=reasons, prefilter=_needs, filter=_fit), *built]
+    return [
+        fake_plugin(SUPPLIED[0], reasons=reasons, prefilter=_stand_in_prefilter, filter=_stand_in_filter),
+        *built,
+    ]
 
 
 _Needs = tuple[Request, str | None, tuple[LabelSelector, ...]]
 """A Run's request, the Pod to which its workspace is bound, and the selectors of its required affinity."""
 
 
-def _needs(request: Request, affinity: Affinity, workspace: Workspace | None) -> _Needs:
+def _stand_in_prefilter(request: Request, affinity: Affinity, workspace: Workspace | None) -> _Needs:
     """Collect what the stand-in for RuntimePodAvailability needs to know about a Run."""
     bound_pod = workspace.bound_pod if workspace and workspace.phase is WorkspacePhase.BOUND else None
     return request, bound_pod, tuple(term.selector for term in affinity.required)
 
 
-def _fit(pod: RuntimePod, state: _Needs) -> Reject | None:
+def _stand_in_filter(pod: RuntimePod, state: _Needs) -> Reject | None:
     """Reject a Pod that is unavailable, drained or full, as RuntimePodAvailability does.
 
     A retired Pod that is still in use accepts the Runs that a workspace or required affinity ties to it.
@@ -117,7 +121,9 @@ def _fit(pod: RuntimePod, state: _Needs) -> Reject | None:
         closed = not (tied and any(pod.usage.values()))
     if pod.available and closed:
         return Reject("PodDrained")
-    return None if pod.available and pod.fits(request) else Reject(pod.unavailable or "InsufficientCapacity")
+    if pod.available and pod.fits(request):
+        return None
+    return Reject(pod.unavailable or "InsufficientCapacity")
 
 
 def fake_plugin(

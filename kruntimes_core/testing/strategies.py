@@ -68,8 +68,8 @@ def selectors(
 ) -> st.SearchStrategy[LabelSelector]:
     """Draw a selector of one or two requirements on such labels, with any operator."""
     key = st.sampled_from(keys)
-    some = st.frozensets(st.sampled_from(values), min_size=1)
-    by_value = st.builds(Requirement, key, st.sampled_from([Operator.IN, Operator.NOT_IN]), some)
+    value_sets = st.frozensets(st.sampled_from(values), min_size=1)
+    by_value = st.builds(Requirement, key, st.sampled_from([Operator.IN, Operator.NOT_IN]), value_sets)
     by_key = st.builds(Requirement, key, st.sampled_from([Operator.EXISTS, Operator.DOES_NOT_EXIST]))
     return st.lists(by_value | by_key, min_size=1, max_size=2).map(LabelSelector)
 
@@ -214,11 +214,11 @@ def histories(
     for the labels of Pods and Runs. By default, Runs have no `affinity`, and there are no `resources` other
     than `runs`.
     """
-    new = {"labels": (label_sets() if labels is None else labels).map(dict)}
-    new_pod = st.fixed_dictionaries(new | {"capacity": _amounts(resources, 2, 1, 4)})
-    near = {} if affinity is None else {"affinity": affinity}
+    label_field = {"labels": (label_sets() if labels is None else labels).map(dict)}
+    new_pod = st.fixed_dictionaries(label_field | {"capacity": _amounts(resources, 2, 1, 4)})
+    affinity_field = {} if affinity is None else {"affinity": affinity}
     new_run = st.fixed_dictionaries(
-        {**new, **near, "request": _amounts(resources, 1, 1, 1, 2)},
+        {**label_field, **affinity_field, "request": _amounts(resources, 1, 1, 1, 2)},
         optional={"timeout": st.sampled_from(_TIMEOUTS)},
     )
     methods = [
@@ -259,7 +259,8 @@ class _History:
 
     def add_pod(self, fields: Mapping[str, Any]) -> None:
         # Take the first free name, so that a deleted Pod comes back under its name.
-        name = next(name for number in count() if (name := f"py-{number}") not in self._pods)
+        names = (f"py-{number}" for number in count())
+        name = next(name for name in names if name not in self._pods)
         self._pods.append(name)
         self.steps.append(Step("pods", (name,), fields))
 
@@ -278,4 +279,6 @@ class _History:
         elif names and method == "set_ready":
             self.steps.append(Step(method, (draw(st.sampled_from(names)), draw(st.booleans()))))
         elif names:
-            self.steps.append(Step(method, (names.pop(draw(st.integers(0, len(names) - 1))),)))
+            index = draw(st.integers(0, len(names) - 1))
+            name = names.pop(index)
+            self.steps.append(Step(method, (name,)))

@@ -45,7 +45,9 @@ from kruntimes_core.testing.conformance.watched_objects import Texts
 
 _LARGEST = 2**63 - 1
 _ODD_VALUES = ("1", "0", "50", "high", "true", "", "1.5", "nan", "9" * 63)
-_MISSING = make_workspace("missing", uid="", runtime="", phase=WorkspacePhase.MISSING, bound_pod=None)
+_MISSING_WORKSPACE = make_workspace(
+    "missing", uid="", runtime="", phase=WorkspacePhase.MISSING, bound_pod=None
+)
 _MOST_KEYS = 8
 _MOST_WORDS = 16
 _MIXTURES = 12
@@ -91,12 +93,12 @@ class Vocabulary:
         ]
 
         def looked_up_in(*kinds: type) -> tuple[str, ...]:
-            return _first(_MOST_KEYS, (key for kind, key in legal if kind in kinds))
+            return _first_distinct(_MOST_KEYS, (key for kind, key in legal if kind in kinds))
 
         # Annotations and usage are both a plain FrozenMap, so its keys are tried as both.
         resources = looked_up_in(Request, Capacity, FrozenMap)
-        words = _first(_MOST_WORDS, (text for text in texts if text and is_label_value(text)))
-        names = _names(texts) if attributes & {"namespace", "runtime", "node"} else ()
+        words = _first_distinct(_MOST_WORDS, (text for text in texts if text and is_label_value(text)))
+        names = _valid_names(texts) if attributes & {"namespace", "runtime", "node"} else ()
         labels = looked_up_in(LabelSet)
         annotations = looked_up_in(FrozenMap)
         # A `keep` may return all labels, in which a hook then looks.
@@ -104,13 +106,13 @@ class Vocabulary:
         return cls(labels, annotations, resources, words if legal else (), names, fields)
 
 
-def _names(texts: Iterable[str]) -> tuple[str, ...]:
+def _valid_names(texts: Iterable[str]) -> tuple[str, ...]:
     """Select the texts that are valid names. A prefix such as `spot-`, or a suffix, is completed first."""
     completed = (re.sub("^(?=-)|(?<=-)$", "x", text) for text in texts)
-    return _first(_MOST_WORDS, filter(is_dns_1035_label, completed))
+    return _first_distinct(_MOST_WORDS, filter(is_dns_1035_label, completed))
 
 
-def _first(number: int, texts: Iterable[str]) -> tuple[str, ...]:
+def _first_distinct(number: int, texts: Iterable[str]) -> tuple[str, ...]:
     # An interned string is the same object as a hook's constant, and its copy is not: that exposes `is`.
     return tuple(map(sys.intern, dict.fromkeys(texts)))[:number]
 
@@ -136,6 +138,7 @@ class Case:
         """The arguments of hooks that follow from the Run and the snapshot."""
         run = self.run
         snapshot = self.snapshot
+        workspace = snapshot.workspaces.get(run.workspace, _MISSING_WORKSPACE) if run.workspace else None
         return {
             "run": run,
             "namespace": run.namespace,
@@ -143,7 +146,7 @@ class Case:
             "request": run.request,
             "labels": run.labels,
             "affinity": run.affinity,
-            "workspace": snapshot.workspaces.get(run.workspace, _MISSING) if run.workspace else None,
+            "workspace": workspace,
             "targets": snapshot.targets,
             "snapshot": snapshot,
             "now": snapshot.now,
@@ -161,29 +164,34 @@ class Case:
 
 def make_cases(vocabulary: Vocabulary) -> list[Case]:
     """Build the cases for a plugin, the plainest first. Equal vocabularies give equal cases."""
-    chance = Random(0)  # noqa: S311 - test data
-    marked = list(_marked(vocabulary, chance))
-    runs = list(_runs(vocabulary))
-    pods = _built(*_pods(vocabulary), *marked)
-    ladder = _built(*(_busy(number, 200) for number in (0, 1, 2, 3, 100, 101, 199)))
-    pairs = [(runs[0], pods[:1]), (runs[0], pods), (runs[0], ladder), (("whose Runtime has no Pods", {}), [])]
+    rng = Random(0)  # noqa: S311 - test data
+    marked = list(_metadata_variants(vocabulary, rng))
+    runs = list(_run_variants(vocabulary))
+    pods = _build_pods(*_pod_variants(vocabulary), *marked)
+    rising_loads = _build_pods(*(_busy_variant(number, 200) for number in (0, 1, 2, 3, 100, 101, 199)))
+    pairs = [
+        (runs[0], pods[:1]),
+        (runs[0], pods),
+        (runs[0], rising_loads),
+        (("whose Runtime has no Pods", {}), []),
+    ]
     for about, fields in marked:
         busy = {"capacity": {"runs": 8}, "usage": {"runs": 3}, "targets": [fields.get("labels", {})] * 3}
-        alike = _built((about, fields), (f"{about} and 3 such Runs", fields | busy))
-        pairs.append(((about, fields), [pods[0], *alike, *chance.sample(pods, _RANDOM_PODS)]))
-    pairs += [(run, [*pods[:4], *chance.sample(pods, _RANDOM_PODS)]) for run in runs[1:]]
+        alike = _build_pods((about, fields), (f"{about} and 3 such Runs", fields | busy))
+        pairs.append(((about, fields), [pods[0], *alike, *rng.sample(pods, _RANDOM_PODS)]))
+    pairs += [(run, [*pods[:4], *rng.sample(pods, _RANDOM_PODS)]) for run in runs[1:]]
     for name in vocabulary.names:
         scope = {"namespace": name, "runtime": name}
         about = f"on the node {name!r}"
-        there = [
+        on_node = [
             (f"{about} {load}", fields | scope | {"node": name})
-            for load, fields in (_busy(0, 2), _busy(1, 2))
+            for load, fields in (_busy_variant(0, 2), _busy_variant(1, 2))
         ]
-        pairs.append(((f"whose namespace and Runtime are {name!r}", scope), _built(*there)))
-    return [_case(number, *pair) for number, pair in enumerate(pairs)]
+        pairs.append(((f"whose namespace and Runtime are {name!r}", scope), _build_pods(*on_node)))
+    return [_build_case(number, *pair) for number, pair in enumerate(pairs)]
 
 
-def _built(*variants: _Variant) -> list[tuple[str, RuntimePod]]:
+def _build_pods(*variants: _Variant) -> list[tuple[str, RuntimePod]]:
     """Build the Pod of each variant, and pair it with its description."""
     return [
         (about, make_pod(**{"node": "node-1", "runs": active_runs(fields.get("usage", {})), **fields}))
@@ -202,12 +210,12 @@ def active_runs(usage: Mapping[str, int]) -> list[ActiveRun]:
     ]
 
 
-def _case(number: int, run: _Variant, variants: Sequence[tuple[str, RuntimePod]]) -> Case:
+def _build_case(number: int, run: _Variant, variants: Sequence[tuple[str, RuntimePod]]) -> Case:
     """Build a case from a Run and its Pods. The time moves on by five hours with each `number`."""
     # Names and UIDs repeat from case to case, as those of Pods that change do.
     pods = [
-        replace(pod, name=pod.name.replace("py-0", f"py-{place}"), uid=f"uid-py-{place}")
-        for place, (_, pod) in enumerate(variants)
+        replace(pod, name=pod.name.replace("py-0", f"py-{index}"), uid=f"uid-py-{index}")
+        for index, (_, pod) in enumerate(variants)
     ]
     phases = (WorkspacePhase.PENDING, WorkspacePhase.LOST, WorkspacePhase.UNKNOWN)
     unbound = [make_workspace(phase.name.lower(), phase=phase, bound_pod=None) for phase in phases]
@@ -215,36 +223,40 @@ def _case(number: int, run: _Variant, variants: Sequence[tuple[str, RuntimePod]]
     about_pods = {pod.name: about for pod, (about, _) in zip(pods, variants, strict=True)}
     fields: dict[str, Any] = {"name": f"run-{number}", "created": now} | run[1]
     built = make_run(**fields)
-    workspaces = [one for one in (make_workspace("bound"), *unbound) if one.namespace == built.namespace]
+    workspaces = [
+        workspace
+        for workspace in (make_workspace("bound"), *unbound)
+        if workspace.namespace == built.namespace
+    ]
     snapshot = make_snapshot(
         *pods, namespace=built.namespace, runtime=built.runtime, workspaces=workspaces, now=now
     )
     usage = snapshot.usage
     for pod in pods:  # all Runs on one of these Pods have the same labels
-        usage = usage.changed_by(next(iter(pod.targets)), pod.usage, 1) if pod.targets else usage
+        if pod.targets:
+            usage = usage.changed_by(next(iter(pod.targets)), pod.usage, 1)
     return Case(number, built, tuple(pods), replace(snapshot, usage=usage), run[0], about_pods)
 
 
-def _marked(vocabulary: Vocabulary, chance: Random) -> Iterator[_Variant]:
+def _metadata_variants(vocabulary: Vocabulary, rng: Random) -> Iterator[_Variant]:
     """Yield variants with the plugin's labels and annotations, for both Runs and Pods.
 
     First all keys have the same value, then each key stands alone, and then the values are mixed. Last come
     annotations with values that no label can have.
     """
-    keys = [("labels", key) for key in vocabulary.labels] + [
-        ("annotations", key) for key in vocabulary.annotations
-    ]
+    keys = [("labels", key) for key in vocabulary.labels]
+    keys += [("annotations", key) for key in vocabulary.annotations]
     values = vocabulary.values
     if keys:
-        yield from (_with(dict.fromkeys(keys, value)) for value in values)
+        yield from (_metadata_variant(dict.fromkeys(keys, value)) for value in values)
     if len(keys) > 1:
-        yield from (_with({key: values[0]}) for key in keys)
-        yield from (_with({key: chance.choice(values) for key in keys}) for _ in range(_MIXTURES))
+        yield from (_metadata_variant({key: values[0]}) for key in keys)
+        yield from (_metadata_variant({key: rng.choice(values) for key in keys}) for _ in range(_MIXTURES))
     for key in vocabulary.annotations:
-        yield from (_with({("annotations", key): value}) for value in ("-1", "{ü\n"))
+        yield from (_metadata_variant({("annotations", key): value}) for value in ("-1", "{ü\n"))
 
 
-def _with(values: Mapping[tuple[str, str], str]) -> _Variant:
+def _metadata_variant(values: Mapping[tuple[str, str], str]) -> _Variant:
     """Build a variant from values whose keys are `("labels", key)` or `("annotations", key)`."""
     fields: dict[str, Any] = {}
     for (kind, key), value in sorted(values.items()):
@@ -252,9 +264,9 @@ def _with(values: Mapping[tuple[str, str], str]) -> _Variant:
     return "with " + " and ".join(f"the {kind} {given}" for kind, given in fields.items()), fields
 
 
-def _runs(vocabulary: Vocabulary) -> Iterator[_Variant]:
+def _run_variants(vocabulary: Vocabulary) -> Iterator[_Variant]:
     yield "without labels", {}
-    yield _with({("labels", "app"): "web", ("labels", "example.com/empty"): ""})
+    yield _metadata_variant({("labels", "app"): "web", ("labels", "example.com/empty"): ""})
     for resource in dict.fromkeys(("runs", "cpu", *vocabulary.resources)):
         for amount in (2, _LARGEST):
             yield f"that requests {resource}={amount}", {"request": {resource: amount}}
@@ -281,7 +293,7 @@ def _runs(vocabulary: Vocabulary) -> Iterator[_Variant]:
     yield "that is a function with a timeout", {"timeout": 30, "function": True}
 
 
-def _pods(vocabulary: Vocabulary) -> Iterator[_Variant]:
+def _pod_variants(vocabulary: Vocabulary) -> Iterator[_Variant]:
     resources = list(dict.fromkeys(("runs", "cpu", *vocabulary.resources)))
     yield "that is idle, with only the label runtime", {}
     yield (
@@ -295,7 +307,7 @@ def _pods(vocabulary: Vocabulary) -> Iterator[_Variant]:
     )
     yield "with 2**63-1 of each resource", {"capacity": dict.fromkeys(resources, _LARGEST)}
     yield "with 2.5 of each resource", {"capacity": dict.fromkeys(resources, Fraction(5, 2))}
-    yield from (_busy(*load) for load in ((0, 1), (1, 3), (2, 2), (3, 2), (150, 1000)))
+    yield from (_busy_variant(*load) for load in ((0, 1), (1, 3), (2, 2), (3, 2), (150, 1000)))
     yield (
         "that uses a resource that it no longer advertises",
         {"usage": {"runs": 1, "gone": 1}, "targets": [{}]},
@@ -305,10 +317,11 @@ def _pods(vocabulary: Vocabulary) -> Iterator[_Variant]:
     yield "that has no node yet", {"node": None, "unavailable": Unavailability.NOT_RUNNING}
     samples = pod_samples()
     for about, runs in (("that is ready", 0), ("that is retired", 0), ("that is retired", 1)):
-        metadata, (load, fields) = samples[f"a Runtime Pod {about}"]["metadata"], _busy(runs, 4)
+        metadata = samples[f"a Runtime Pod {about}"]["metadata"]
+        load, fields = _busy_variant(runs, 4)
         yield f"{about}, {load}", fields | {name: metadata[name] for name in ("labels", "annotations")}
 
 
-def _busy(runs: int, slots: int) -> _Variant:
+def _busy_variant(runs: int, slots: int) -> _Variant:
     fields = {"capacity": {"runs": slots}, "usage": {"runs": runs} if runs else {}, "targets": [{}] * runs}
     return f"with {runs} of {counted(slots, 'Run')}", fields

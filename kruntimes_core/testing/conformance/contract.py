@@ -106,7 +106,9 @@ class PluginContract:
         # A plugin that cannot be loaded has passed nothing.
         checks = (check,) if report.passes(Check.LOAD) else (Check.LOAD,)
         if not report.passes(*checks, strict=self.strict):
-            raise AssertionError("\n".join(line for one in report.findings(*checks) for line in one.lines))
+            raise AssertionError(
+                "\n".join(line for finding in report.findings(*checks) for line in finding.lines)
+            )
 
     @classmethod
     @cache

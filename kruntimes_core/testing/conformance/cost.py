@@ -38,8 +38,8 @@ _SLOW_SECONDS = 0.2
 """A decision that takes more processor time gets a warning. Even hooks that log for each Pod need less."""
 _TOO_SLOW_SECONDS = 2.5
 """Half of the time after which the scheduler abandons a decision."""
-_CACHED = ("prefilter", "filter", "score")
-REUSED_HOOKS = (*_CACHED, *GROUP_HOOKS, "admit", "postfilter")
+_CACHED_HOOKS = ("prefilter", "filter", "score")
+REUSED_HOOKS = (*_CACHED_HOOKS, *GROUP_HOOKS, "admit", "postfilter")
 """The hooks whose results are reused until an argument changes."""
 
 
@@ -53,14 +53,16 @@ def check_cost(trial: Trial, played: Sequence[CaseResults]) -> None:
     _check_unused_arguments(trial)
     _check_states(trial, played)
     # A Run without labels takes the early exit of most plugins.
-    typical = max(played, key=lambda one: (bool(one.feasible), bool(one.case.run.labels)))
-    holder = next((one for one in played if _gets_a_hold(one)), typical)
+    typical = max(played, key=lambda results: (bool(results.feasible), bool(results.case.run.labels)))
+    holder = next((results for results in played if _gets_a_hold(results)), typical)
     run = typical.case.run
     like = (typical.feasible or typical.case.pods)[0]
-    loads = [_pod(like, run, runs) for runs in range(_SLOTS)]
+    loads = [_loaded_pod(like, run, runs) for runs in range(_SLOTS)]
     pods_of_runtime = [
-        replace(loads[at % _SLOTS], name=f"py-{at}", uid=f"uid-py-{at}", node=f"node-{at // _SLOTS}")
-        for at in range(_PODS)
+        replace(
+            loads[index % _SLOTS], name=f"py-{index}", uid=f"uid-py-{index}", node=f"node-{index // _SLOTS}"
+        )
+        for index in range(_PODS)
     ]
     snapshot = make_snapshot(
         *pods_of_runtime, namespace=run.namespace, runtime=run.runtime, now=typical.case.snapshot.now
@@ -87,7 +89,7 @@ def _gets_a_hold(results: CaseResults) -> bool:
     return getattr(nomination, "pod", None) is not None
 
 
-def _pod(like: RuntimePod, run: Run, runs: int) -> RuntimePod:
+def _loaded_pod(like: RuntimePod, run: Run, runs: int) -> RuntimePod:
     """Build a Pod that resembles `like`, and has `runs` active Runs with the labels of `run`."""
     return make_pod(
         namespace=like.namespace,
@@ -134,28 +136,28 @@ class _Meter:
             # A full collection in a large process would count as the plugin's time.
             with no_garbage_collection():
                 self._runner.plan(run, snapshot)
-                self._compete(snapshot)
+                self._call_competing_hooks(snapshot)
         except PluginError as error:
             if self._seconds > _TOO_SLOW_SECONDS:
-                self._slow(trial.report.fail, "more than ")
+                self._report_slow(trial.report.fail, "more than ")
             else:
                 problem = f"{error.hook} fails: {error.problem}"
                 trial.report.fail(
-                    Check.OBJECTS, trial.place(error.hook), problem, example=counted(_PODS, "Pod")
+                    Check.OBJECTS, trial.location(error.hook), problem, example=counted(_PODS, "Pod")
                 )
             return False
         if self._seconds > _SLOW_SECONDS:
-            self._slow(trial.report.warn)
+            self._report_slow(trial.report.warn)
         return True
 
-    def _compete(self, snapshot: Snapshot) -> None:
+    def _call_competing_hooks(self, snapshot: Snapshot) -> None:
         """Call the hooks that a plan on Pods with free capacity does not reach."""
         plugin = self._trial.plugin
         case = self._holder
         for hook in filter(plugin.hooks.__contains__, GROUP_HOOKS):
-            self._call(
-                hook, snapshot, [*situations.shares(hook, plugin.group_label or "", case).values()][-1]
-            )
+            shares = situations.shares(hook, plugin.group_label or "", case)
+            largest_share = list(shares.values())[-1]
+            self._call(hook, snapshot, largest_share)
         if "postfilter" in plugin.hooks:
             now = case.snapshot.now + situations.YEAR
             capacity = make_pod(capacity=case.run.request).capacity
@@ -174,7 +176,7 @@ class _Meter:
         except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
             raise plugin_error(plugin, name, error) from None
 
-    def _slow(self, add: Callable[[Check, str, str, str], None], bound: str = "") -> None:
+    def _report_slow(self, add: Callable[[Check, str, str, str], None], bound: str = "") -> None:
         """Report a slow decision through `add`, at the hook that took the most time."""
         ((hook, _),) = self._nanoseconds.most_common(1)
         problem = (
@@ -182,7 +184,7 @@ class _Meter:
         )
         add(
             Check.SPEED,
-            self._trial.place(hook),
+            self._trial.location(hook),
             problem,
             "do what is the same for all Pods once, in prefilter",
         )
@@ -204,15 +206,17 @@ class _Meter:
 
 def _costly_arguments(plugin: ActivePlugin) -> list[tuple[str, str]]:
     """Return each `(hook, argument)` that keeps the scheduler from reusing results for other Runs."""
-    hooks = [hook for hook in _CACHED if hook in plugin.hooks]
+    hooks = [hook for hook in _CACHED_HOOKS if hook in plugin.hooks]
     return [
         (hook, name) for hook in hooks for name in ("run", "snapshot") if name in plugin.hooks[hook].names
     ]
 
 
 def _why_not_reused(plugin: ActivePlugin) -> str:
-    named = ", ".join(f"{hook} names {name}" for hook, name in _costly_arguments(plugin))
-    return " (stateful)" if plugin.stateful else f" ({named})" if named else ""
+    if plugin.stateful:
+        return " (stateful)"
+    causes = ", ".join(f"{hook} names {name}" for hook, name in _costly_arguments(plugin))
+    return f" ({causes})" if causes else ""
 
 
 def _check_unused_arguments(trial: Trial) -> None:
@@ -223,21 +227,26 @@ def _check_unused_arguments(trial: Trial) -> None:
             continue
         # Since Python 3.13 one instruction may load two variables.
         used = [
-            step.argrepr.split(", ") for step in dis.get_instructions(code) if step.opcode in dis.haslocal
+            instruction.argrepr.split(", ")
+            for instruction in dis.get_instructions(code)
+            if instruction.opcode in dis.haslocal
         ]
         if not any(name in names for names in used):
             advice = "remove the argument: it keeps the scheduler from reusing the results for other Runs"
             trial.report.warn(
-                Check.REUSE, trial.place(hook), f"{hook} names `{name}`, and never uses it", advice
+                Check.REUSE, trial.location(hook), f"{hook} names `{name}`, and never uses it", advice
             )
 
 
 def _check_states(trial: Trial, played: Sequence[CaseResults]) -> None:
     """Warn if `prefilter` returns a state that equal Runs cannot share."""
-    for state in (results.state for results in played if not trial.plugin.stateful):
+    if trial.plugin.stateful:
+        return
+    for results in played:
+        state = results.state
         if state is not NO_RESULT and share_key(state) != share_key(state):
             problem = (
                 f"Runs cannot share the {type(state).__name__} that prefilter returns, so each asks all Pods"
             )
             advice = "build the state from tuples, frozensets, FrozenMaps or frozen dataclasses"
-            trial.report.warn(Check.REUSE, trial.place("prefilter"), problem, advice)
+            trial.report.warn(Check.REUSE, trial.location("prefilter"), problem, advice)

@@ -33,7 +33,9 @@ def check_attributes(trial: Trial, declared_by: object) -> None:
     """Warn of misspelt and misplaced declarations. `declared_by` is the plugin's class, module or object."""
     owner = getattr(next(iter(trial.plugin.hooks.values())).function, "__self__", declared_by)
     suspects = list(_suspects(owner))
-    read, assigned = _names(trial.own) if suspects else (set(), {})
+    if not suspects:
+        return
+    read, assigned = _read_and_assigned_names(trial.own)
     for name, problem, advice in suspects:
         # What the plugin reads itself has a purpose of its own.
         if name in assigned and name not in read:
@@ -46,12 +48,12 @@ def _suspects(owner: object) -> Iterator[tuple[str, str, str]]:
     It has the right type, but its name is only similar or it is outside the plugin's class.
     """
     missing = {
-        _plain(name): name
+        _normalized(name): name
         for name in _DECLARATIONS
         if inspect.getattr_static(owner, name, _ABSENT) is _ABSENT
     }
     for name in dir(owner):
-        for similar in get_close_matches(_plain(name), missing, cutoff=_SIMILARITY):
+        for similar in get_close_matches(_normalized(name), missing, cutoff=_SIMILARITY):
             meant = missing[similar]
             if not name.startswith("_") and _has_type_of(meant, owner, name):
                 yield name, f"the scheduler ignores the attribute {name}", f"write {meant}, or remove it"
@@ -70,22 +72,22 @@ def _has_type_of(declaration: str, owner: object, name: str) -> bool:
     return isinstance(inspect.getattr_static(owner, name, None), _DECLARATIONS[declaration])
 
 
-def _plain(name: str) -> str:
+def _normalized(name: str) -> str:
     return name.replace("_", "").lower()
 
 
-def _names(own: OwnCode) -> tuple[set[str], dict[str, str]]:
+def _read_and_assigned_names(own: OwnCode) -> tuple[set[str], dict[str, str]]:
     """Return the names that the plugin's source reads, and a location for each name that it assigns."""
     read: set[str] = set()
     assigned: dict[str, str] = {}
     for file, tree in own.trees():
         for node in ast.walk(tree):
             if isinstance(node, ast.ClassDef):
-                assigned.setdefault(node.name, own.place(file, node.lineno))
+                assigned.setdefault(node.name, own.location(file, node.lineno))
             elif isinstance(node, ast.Name | ast.Attribute):
                 name = node.id if isinstance(node, ast.Name) else node.attr
                 if isinstance(node.ctx, ast.Load):
                     read.add(name)
                 else:
-                    assigned.setdefault(name, own.place(file, node.lineno))
+                    assigned.setdefault(name, own.location(file, node.lineno))
     return read, assigned

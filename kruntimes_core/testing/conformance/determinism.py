@@ -49,7 +49,7 @@ def _copied_case(case: Case) -> Case:
 def check_determinism(trial: Trial, expected: Sequence[CaseResults]) -> None:
     """Repeat the calls on copies, in reverse order, sharing equal states as the result cache does."""
     # The Run is copied by itself, so that it shares no text with the Pods either.
-    cases = [_copied_case(one.case) for one in reversed(expected)]
+    cases = [_copied_case(results.case) for results in reversed(expected)]
     states = [trial.call("prefilter", case) for case in cases]
     shared: dict[Hashable, Any] = {}
     again = [
@@ -87,13 +87,13 @@ def _play_beside_another(trial: Trial, expected: Sequence[CaseResults]) -> None:
 
 def _switch_threads_often(own: OwnCode) -> None:
     """Let other threads run before each line of the plugin: Python alone switches only every 5 ms."""
-    left = _FORCED_SWITCHES
+    switches_left = _FORCED_SWITCHES
 
     def trace(frame: FrameType, event: str, argument: object) -> Any:
-        nonlocal left
-        if not left or not own.has(frame.f_code):
+        nonlocal switches_left
+        if not switches_left or not own.has(frame.f_code):
             return None
-        left -= 1
+        switches_left -= 1
         time.sleep(1e-5)
         return trace
 
@@ -105,14 +105,14 @@ def _compare(
 ) -> None:
     """Report the first difference. States are compared only by the results that follow from them."""
     for first, second in zip(expected, again, strict=True):
-        for hook, one, other, example in _pairs(first, second):
-            if one != other:
-                problem = f"{hook} returns {brief(one)}, then {brief(other)}, for equal arguments"
-                trial.report.fail(check, trial.place(hook), problem, _ADVICE[check], example)
+        for hook, result, repeated, example in _result_pairs(first, second):
+            if result != repeated:
+                problem = f"{hook} returns {brief(result)}, then {brief(repeated)}, for equal arguments"
+                trial.report.fail(check, trial.location(hook), problem, _ADVICE[check], example)
                 return
 
 
-def _pairs(first: CaseResults, second: CaseResults) -> Iterator[tuple[str, object, object, str]]:
+def _result_pairs(first: CaseResults, second: CaseResults) -> Iterator[tuple[str, object, object, str]]:
     """Yield the hook, its two results and the example for each call to compare in two plays of a case."""
     case = first.case
     if (first.state is NO_RESULT) != (second.state is NO_RESULT):

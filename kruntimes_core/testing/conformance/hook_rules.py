@@ -27,11 +27,11 @@ from kruntimes_core.testing.conformance.situations import (
 from kruntimes_core.testing.conformance.trial import NO_RESULT, CaseResults, Trial, brief
 
 _LATER = timedelta(days=3, hours=12)
-_CHANGING = frozenset({"workspace", "targets", "snapshot", "watched"})
+_CHANGING_ARGUMENTS = frozenset({"workspace", "targets", "snapshot", "watched"})
 """The arguments of `prefilter` and `admit` that change while a Run waits."""
 FORGOTTEN_AFTER = timedelta(weeks=5)
 """After this time, a `reserve` that takes `now` is expected to have forgotten a start."""
-_RESERVATIONS = 16
+_MOST_RESERVATIONS = 16
 """The most reservations that exist at once. A leak adds up across cases, so it hits higher limits too."""
 
 
@@ -44,11 +44,11 @@ def check_queue_keys(trial: Trial, cases: Sequence[Case]) -> None:
     surroundings = cycle(product(DURATIONS.items(), (None, "", "red")))
     for case in cases:
         # The keys of two Runs that differ only in name begin alike, so their later parts are compared.
-        for one in (case, _another_run(case, "twin")):
+        for variant in (case, _another_run(case, "twin")):
             (about, durations), group = next(surroundings)
             key = trial.call(
                 "queue_key",
-                one,
+                variant,
                 last=last,
                 last_of_runtime=last,
                 last_of_group=None if group else last,  # a group may be new when others are not
@@ -82,7 +82,7 @@ def check_prefilter_result(trial: Trial, results: CaseResults) -> None:
         return
     if results.feasible and ("reserve" not in hooks or Reservations(trial, results, False).accepts_one()):
         problem = f"prefilter returns {brief(state)}, but the Run is placed all the same"
-        trial.report.warn(Check.ANSWERS, trial.place("prefilter"), problem, advice, results.case.example())
+        trial.report.warn(Check.ANSWERS, trial.location("prefilter"), problem, advice, results.case.example())
 
 
 def _resembles_a_verdict(state: object) -> bool:
@@ -101,7 +101,7 @@ def check_capacity(trial: Trial, results: CaseResults) -> None:
         if results.verdicts[pod.name] is None and not pod.fits(case.run.request):
             problem = "it provides capacity, but filter accepts a full Pod"
             advice = "reject unless pod.fits(request), or remove `provides`"
-            trial.report.fail(Check.ANSWERS, trial.place("filter"), problem, advice, case.example(pod))
+            trial.report.fail(Check.ANSWERS, trial.location("filter"), problem, advice, case.example(pod))
 
 
 def check_retry_at(trial: Trial, results: CaseResults) -> None:
@@ -115,7 +115,7 @@ def check_retry_at(trial: Trial, results: CaseResults) -> None:
     if lasting and None in trial.decide(later, trial.call("prefilter", later), lasting).verdicts.values():
         problem = "filter rejects a Pod until a later time, and does not say when"
         advice = "return Reject(reason, retry_at=...), so that the scheduler wakes the Run at that time"
-        trial.report.warn(Check.ANSWERS, trial.place("filter"), problem, advice, case.example())
+        trial.report.warn(Check.ANSWERS, trial.location("filter"), problem, advice, case.example())
 
 
 # Runs that compete
@@ -124,19 +124,19 @@ def check_retry_at(trial: Trial, results: CaseResults) -> None:
 def check_groups(trial: Trial, results: CaseResults) -> None:
     """Warn if a group moves ahead in the queue by using more."""
     for hook in GROUP_HOOKS:
-        for (_, less), (about, more) in pairwise(_valid(results, hook).items()):
+        for (_, less), (about, more) in pairwise(_valid_results(results, hook).items()):
             if more < less:
                 problem = f"{hook} falls from {less:g} to {more:g} when the group uses more"
                 advice = "a smaller result lets a group go earlier, so this group would starve the others"
                 example = f"{results.case.example()}; {about}"
-                trial.report.warn(Check.ANSWERS, trial.place(hook), problem, advice, example)
+                trial.report.warn(Check.ANSWERS, trial.location(hook), problem, advice, example)
 
 
 def check_admissions(trial: Trial, results: CaseResults) -> None:
     """Check that `admit` calls a rejection `permanent` if and only if waiting does not help."""
-    said = _valid(results, "admit")
+    by_situation = _valid_results(results, "admit")
     plugin = trial.plugin
-    verdicts = [one for about, one in said.items() if about not in LATER_TIMES]
+    verdicts = [verdict for about, verdict in by_situation.items() if about not in LATER_TIMES]
     if not verdicts or plugin.stateful:
         return
     names = {
@@ -144,38 +144,43 @@ def check_admissions(trial: Trial, results: CaseResults) -> None:
     }
     example = results.case.example()
     if None in verdicts:
-        if any(one is not None and one.permanent for one in verdicts):
+        if any(verdict is not None and verdict.permanent for verdict in verdicts):
             problem = "admit calls a rejection permanent, but admits the Run at another usage"
             advice = "give permanent=True only if the Run alone is too much"
-            trial.report.fail(Check.ANSWERS, trial.place("admit"), problem, advice, example)
-    elif None in said.values():
+            trial.report.fail(Check.ANSWERS, trial.location("admit"), problem, advice, example)
+    elif None in by_situation.values():
         return  # the Run is admitted at a later time, which `time_rules` checks
-    elif not any(one.permanent or one.retry_at for one in verdicts) and _CHANGING.isdisjoint(names):
+    elif any(verdict.permanent or verdict.retry_at for verdict in verdicts):
+        return  # the rejection says whether or when it ends
+    elif _CHANGING_ARGUMENTS.isdisjoint(names):
         problem = "admit rejects a Run even if nothing is in use, and does not say that this is permanent"
         advice = "return Reject(reason, permanent=True), so that its owner learns that waiting does not help"
-        trial.report.warn(Check.ANSWERS, trial.place("admit"), problem, advice, example)
+        trial.report.warn(Check.ANSWERS, trial.location("admit"), problem, advice, example)
 
 
 def check_nominations(trial: Trial, results: CaseResults) -> None:
     """Warn if `postfilter` delays a hold without `retry_at`, or gives up a new hold at once."""
-    said = _valid(results, "postfilter")
-    if AT_ONCE not in said or trial.plugin.stateful:
+    by_situation = _valid_results(results, "postfilter")
+    if AT_ONCE not in by_situation or trial.plugin.stateful:
         return
-    if said[AT_ONCE] == Nomination() and said[LATER].pod is not None:
+    if by_situation[AT_ONCE] == Nomination() and by_situation[LATER].pod is not None:
         problem = "postfilter gives a hold only at a later time, and does not say when"
         advice = "return Nomination(retry_at=...), so that the scheduler asks again at that time"
-    elif said[HOLDING].pod is None and said[AT_ONCE].pod == holds(results.case)[HOLDING]["hold"].pod.name:
+    elif (
+        by_situation[HOLDING].pod is None
+        and by_situation[AT_ONCE].pod == holds(results.case)[HOLDING]["hold"].pod.name
+    ):
         problem = "postfilter gives up a hold that it has just made"
         advice = "a hold lasts only as long as each call returns its Pod: return Nomination(hold.pod.name)"
     else:
         return
-    trial.report.warn(Check.ANSWERS, trial.place("postfilter"), problem, advice, results.case.example())
+    trial.report.warn(Check.ANSWERS, trial.location("postfilter"), problem, advice, results.case.example())
 
 
-def _valid(results: CaseResults, hook: str) -> dict[str, Any]:
+def _valid_results(results: CaseResults, hook: str) -> dict[str, Any]:
     """Return a hook's results by situation. They are empty if a call failed, which is reported already."""
-    said = results.in_situations.get(hook, {})
-    return {} if NO_RESULT in said.values() else said
+    by_situation = results.in_situations.get(hook, {})
+    return {} if NO_RESULT in by_situation.values() else by_situation
 
 
 # Scores
@@ -190,7 +195,7 @@ def check_scores(trial: Trial, results: CaseResults) -> None:
     except Exception as error:  # noqa: BLE001 - the comparison is the plugin's
         problem = f"scores cannot be ordered: {describe(error)}"
         advice = "return numbers, or tuples of them"
-        trial.report.fail(Check.SCORES, trial.place("score"), problem, advice, results.case.example())
+        trial.report.fail(Check.SCORES, trial.location("score"), problem, advice, results.case.example())
         return
     for chosen in _selections(ranked):
         ranks, scores = zip(*chosen, strict=True)
@@ -232,11 +237,15 @@ def _check_order(trial: Trial, ranks: Sequence[int], scores: Sequence[Any], norm
     pairs = sorted(zip(ranks, normalized, strict=True))
     best_rank = max(ranks)
     best = max(normalized)
-    if trial.plugin.normalize_keeps_best and any((rank == best_rank) != (one == best) for rank, one in pairs):
+    best_differs = any((rank == best_rank) != (score == best) for rank, score in pairs)
+    if trial.plugin.normalize_keeps_best and best_differs:
         add = trial.report.fail
         problem = "normalize_keeps_best is not true"
         advice = "give the highest result to the best raw scores and to no others, or remove the declaration"
-    elif any(a[1] > b[1] or (a[0] == b[0] and a[1] != b[1]) for a, b in pairwise(pairs)):
+    elif any(
+        score > next_score or (rank == next_rank and score != next_score)
+        for (rank, score), (next_rank, next_score) in pairwise(pairs)
+    ):
         add = trial.report.warn
         problem = "normalize does not keep the order of the scores"
         advice = (
@@ -246,7 +255,7 @@ def _check_order(trial: Trial, ranks: Sequence[int], scores: Sequence[Any], norm
         return
     add(
         Check.SCORES,
-        trial.place("normalize"),
+        trial.location("normalize"),
         problem,
         advice,
         f"{brief(list(scores))} gives {brief(normalized)}",
@@ -270,12 +279,13 @@ class Reservations:
 
     def __init__(self, trial: Trial, results: CaseResults, dry_run: bool) -> None:
         self._trial = trial
-        self._more = {
+        self._extra_arguments = {
             "state": results.state,
             "dry_run": dry_run,
             "situation": "dry_run=True" if dry_run else "",
         }
-        self._case, self._pod = results.case, results.feasible[0]
+        self._case = results.case
+        self._pod = results.feasible[0]
 
     def check(self) -> None:
         """Check that `unreserve` releases a reservation, is idempotent, and changes no reused result.
@@ -299,8 +309,10 @@ class Reservations:
         if "unreserve" in self._trial.plugin.hooks:
             problem = "unreserve changes what filter or score return, but the scheduler reuses their results"
             advice = "declare stateful = True, or read where Runs ran from a watch of Runs"
-            place = self._trial.place("unreserve")
-            self._trial.report.warn(Check.DETERMINISM, place, problem, advice, self._case.example(self._pod))
+            location = self._trial.location("unreserve")
+            self._trial.report.warn(
+                Check.DETERMINISM, location, problem, advice, self._case.example(self._pod)
+            )
 
     def _check_idempotence(self) -> None:
         """Check that `unreserve` changes nothing for a Run that has no reservation."""
@@ -317,7 +329,7 @@ class Reservations:
         """Check that as many reservations are possible after some have ended without a bind as before."""
         before = self._fill("early")
         if self._trial.takes_now("reserve"):  # a start may go on counting for a while after `unreserve`
-            self._more["now"] = self._case.snapshot.now + FORGOTTEN_AFTER
+            self._extra_arguments["now"] = self._case.snapshot.now + FORGOTTEN_AFTER
         after = self._fill("late")
         if after < before:
             problem = f"reserve accepted {counted(before, 'Run')}, and after unreserve only {after}"
@@ -327,12 +339,12 @@ class Reservations:
         """Reserve until a rejection or the limit, unreserve all, and return how many were accepted."""
         before = self._reusable_results()
         accepted = 0
-        while self._reserve(f"{prefix}-{accepted}") and accepted < _RESERVATIONS:
+        while self._reserve(f"{prefix}-{accepted}") and accepted < _MOST_RESERVATIONS:
             accepted += 1
         if self._reusable_results() != before:
             problem = "reserve changes what filter or score return, but the scheduler reuses their results"
             self._trial.report.fail(
-                Check.DETERMINISM, self._trial.place("reserve"), problem, "declare stateful = True"
+                Check.DETERMINISM, self._trial.location("reserve"), problem, "declare stateful = True"
             )
         for number in range(accepted + 1):
             self._unreserve(f"{prefix}-{number}", bound=False)
@@ -348,28 +360,29 @@ class Reservations:
 
     def _expect_no_change(self, name: str, which: str, bound: bool = False) -> None:
         """Unreserve a Run, and report if that changes the plugin. `which` describes the Run."""
-        before = self._reserved()
+        before = self._plugin_state()
         self._unreserve(name, bound, which)
-        if self._reserved() != before:
+        if self._plugin_state() != before:
             advice = "keep a set of the UIDs of the Runs that have a reservation, and discard from it"
             self._fail(f"unreserve changes the plugin's state for a Run {which}", advice)
 
-    def _reserved(self) -> Hashable:
+    def _plugin_state(self) -> Hashable:
         """Return a comparable copy of the plugin's instance, or of its globals if it has no instance."""
         own = self._trial.own
         instance = getattr(self._trial.plugin.hooks["reserve"].function, "__self__", None)
         return own.contents(instance) if instance is not None else tuple(own.shared().items())
 
     def _reserve(self, name: str) -> bool:
-        return self._trial.call("reserve", _another_run(self._case, name), self._pod, **self._more) is None
+        case = _another_run(self._case, name)
+        return self._trial.call("reserve", case, self._pod, **self._extra_arguments) is None
 
     def _unreserve(self, name: str, bound: bool, which: str = "") -> None:
         case = replace(_another_run(self._case, name), about=which or self._case.about)
-        self._trial.call("unreserve", case, self._pod, bound=bound, **self._more)
+        self._trial.call("unreserve", case, self._pod, bound=bound, **self._extra_arguments)
 
     def _fail(self, problem: str, advice: str) -> None:
-        place = self._trial.place("unreserve" if "unreserve" in self._trial.plugin.hooks else "reserve")
-        self._trial.report.fail(Check.UNRESERVE, place, problem, advice)
+        location = self._trial.location("unreserve" if "unreserve" in self._trial.plugin.hooks else "reserve")
+        self._trial.report.fail(Check.UNRESERVE, location, problem, advice)
 
 
 def _another_run(case: Case, suffix: str) -> Case:

@@ -25,7 +25,7 @@ from kruntimes_core.testing.conformance.own_code import OwnCode
 from kruntimes_core.testing.conformance.watched_objects import Texts
 
 WATCH_IT = "keep what changes in a ConfigMap or another object, declare it in `watches`, and take `watched`"
-_BEFOREHAND = f"{WATCH_IT}; do the rest once in the constructor"
+_BEFOREHAND_ADVICE = f"{WATCH_IT}; do the rest once in the constructor"
 
 
 class Effect(Enum):
@@ -41,8 +41,8 @@ class Effect(Enum):
     )
     HASH = ("takes a hash", "the hash of a string differs between replicas and restarts: use zlib.crc32")
     FILE = ("uses a file", f"{WATCH_IT}; take fixed values as Arguments")
-    NETWORK = ("uses the network", _BEFOREHAND)
-    PROCESS = ("starts a program", _BEFOREHAND)
+    NETWORK = ("uses the network", _BEFOREHAND_ADVICE)
+    PROCESS = ("starts a program", _BEFOREHAND_ADVICE)
     THREAD = ("starts a thread", "compute the result in the hook itself")
     DEBUGGER = ("stops in a debugger", "remove that line when you are done")
     SLEEP = ("sleeps", "all Runs of the profile wait meanwhile: return Reject(reason, retry_at=...)")
@@ -52,15 +52,15 @@ class Effect(Enum):
 class SideEffect:
     """A side effect that was observed in a call.
 
-    `by` is the function or audit event that showed it, and `place` is the innermost line of the plugin.
+    `by` is the function or audit event that showed it, and `location` is the innermost line of the plugin.
     """
 
     effect: Effect
     by: str
-    place: str
+    location: str
 
 
-_FUNCTIONS = {
+_FUNCTION_EFFECTS = {
     # `perf_counter` and `process_time` are allowed: they tell no time, and plugins log durations with them.
     **{
         f"time.{name}{unit}": Effect.CLOCK
@@ -79,7 +79,7 @@ _NOW_BY_DEFAULT = {
     "time.asctime": 0,
     "time.strftime": 1,
 }
-_AUDITED = {
+_AUDIT_EFFECTS = {
     "builtins.breakpoint": Effect.DEBUGGER,
     **dict.fromkeys(
         ("open", "os.listdir", "os.scandir", "os.remove", "os.mkdir", "sqlite3.connect"), Effect.FILE
@@ -89,7 +89,7 @@ _AUDITED = {
     **dict.fromkeys(("_thread.start_new_thread", "_thread.start_joinable_thread"), Effect.THREAD),
 }
 # What these packages do changes no result: logs, metrics, debuggers, late imports, and the scheduler itself.
-_HARMLESS = frozenset(
+_HARMLESS_PACKAGES = frozenset(
     {"logging", "warnings", "_py_warnings", "traceback", "structlog", "loguru", "prometheus_client"}
     | {"opentelemetry", "bdb", "pdb", "importlib", "_frozen_importlib", "zoneinfo", "kruntimes_core"}
 )
@@ -143,15 +143,15 @@ class CallObserver:
 
     def note(self, effect: Effect, by: str, innermost: FrameType) -> None:
         """Note an effect, unless it happens inside a harmless package."""
-        own: tuple[str, int] | None = None
+        own_line: tuple[str, int] | None = None
         for frame, line in traceback.walk_stack(innermost):
             if frame.f_code is CallObserver.call.__code__:
                 break
-            if str(frame.f_globals.get("__name__")).partition(".")[0] in _HARMLESS:
+            if str(frame.f_globals.get("__name__")).partition(".")[0] in _HARMLESS_PACKAGES:
                 return
-            if own is None and self._own.has(frame.f_code):
-                own = (frame.f_code.co_filename, line)
-        self.effects.append(SideEffect(effect, by, self._own.place(*own) if own else ""))
+            if own_line is None and self._own.has(frame.f_code):
+                own_line = (frame.f_code.co_filename, line)
+        self.effects.append(SideEffect(effect, by, self._own.location(*own_line) if own_line else ""))
 
     def _python_call(self, frame: FrameType) -> None:
         """Record a call of the plugin's own code, a lookup of a key, or the seeding of a generator."""
@@ -168,15 +168,14 @@ class CallObserver:
         owner = getattr(function, "__self__", None)
         name = function.__name__
         module = getattr(function, "__module__", None)
-        effect = _of_function(f"{module}.{name}", frame) if module else self._of_method(owner, name)
+        effect = _function_effect(f"{module}.{name}", frame) if module else self._method_effect(owner, name)
         if function is hash and self._own.has(frame.f_code) and frame.f_code.co_name != "__hash__":
             effect = Effect.HASH
         if effect is not None:
-            self.note(
-                effect, f"{module}.{name}".replace("posix", "os") if module else function.__qualname__, frame
-            )
+            by = f"{module}.{name}".replace("posix", "os") if module else function.__qualname__
+            self.note(effect, by, frame)
 
-    def _of_method(self, owner: object, name: str) -> Effect | None:
+    def _method_effect(self, owner: object, name: str) -> Effect | None:
         if name in ("now", "utcnow", "today") and isinstance(owner, type) and issubclass(owner, date):
             return Effect.CLOCK
         if name in ("random", "getrandbits") and isinstance(owner, random.Random):
@@ -201,11 +200,11 @@ def _is_database_file(owner: Any) -> bool:
         return False
 
 
-def _of_function(name: str, caller: FrameType) -> Effect | None:
+def _function_effect(name: str, caller: FrameType) -> Effect | None:
     if name in _NOW_BY_DEFAULT:
         # A profiler gets no arguments of a function in C, but the instruction CALL has their number.
         return Effect.CLOCK if caller.f_code.co_code[caller.f_lasti + 1] == _NOW_BY_DEFAULT[name] else None
-    return _FUNCTIONS.get(name)
+    return _FUNCTION_EFFECTS.get(name)
 
 
 @cache
@@ -216,9 +215,14 @@ def _install_audit_hook() -> None:
 
 def _audit(event: str, arguments: tuple[Any, ...]) -> None:
     """Pass an audit event that shows a side effect to the observer of this thread, if there is one."""
-    if event in _AUDITED and isinstance(observer := sys.getprofile(), CallObserver):
-        if event == "open" and isinstance(arguments[0], int):
-            return  # a pipe or a socket, whose creation has its own event
-        named = arguments and isinstance(arguments[0], str | os.PathLike) and _AUDITED[event] is Effect.FILE
-        by = f"{event} {arguments[0]}" if named else event.removesuffix(".__new__")
-        observer.note(_AUDITED[event], by, sys._getframe(1))
+    if event not in _AUDIT_EFFECTS:
+        return
+    observer = sys.getprofile()
+    if not isinstance(observer, CallObserver):
+        return
+    if event == "open" and isinstance(arguments[0], int):
+        return  # This is a pipe or a socket, whose creation has its own event.
+    effect = _AUDIT_EFFECTS[event]
+    has_path = arguments and isinstance(arguments[0], str | os.PathLike) and effect is Effect.FILE
+    by = f"{event} {arguments[0]}" if has_path else event.removesuffix(".__new__")
+    observer.note(effect, by, sys._getframe(1))

@@ -29,7 +29,7 @@ from kruntimes_core.framework.plugin_registry import LoadedPlugin
 from kruntimes_core.plugin_execution.code_owners import CORE_PACKAGE
 from kruntimes_core.plugin_execution.gc_pause import current_frames
 
-_DEEPEST = 30
+_MAX_DEPTH = 30
 
 
 class OwnCode:
@@ -42,7 +42,7 @@ class OwnCode:
         self._loaded = loaded
         definitions = [loaded.value, *(hook.function for hook in loaded.hooks.values())]
         self._definitions = definitions
-        self._packages = {_package(getattr(one, "__module__", "")) for one in definitions}
+        self._packages = {_package(getattr(definition, "__module__", "")) for definition in definitions}
         folder = loaded.file and str(loaded.file.path.parent)
         self._modules: dict[str, ModuleType] = {}
         for name, module in list(sys.modules.items()):
@@ -81,16 +81,17 @@ class OwnCode:
         while values:
             name = _module_name(values.pop())
             if name in files and files[name] not in used and _package(name) != CORE_PACKAGE:
-                module = used[files[name]] = self._modules[files[name]]
+                module = self._modules[files[name]]
+                used[files[name]] = module
                 values += vars(module).values()
         return ((used[file], file, tree) for file, tree in _trees(used))
 
-    def place(self, file: str, line: int | None) -> str:
+    def location(self, file: str, line: int | None) -> str:
         """Format a location as `FILE:LINE`, relative to site-packages or the working directory if inside."""
         path = Path(file.rpartition("/site-packages/")[2])
         return f"{path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path}:{line}"
 
-    def place_of(self, function: Callable[..., Any]) -> str:
+    def location_of(self, function: Callable[..., Any]) -> str:
         """Return the location of a function's `def`, or an empty string if it is not written in Python."""
         code = code_of(function)
         if code is None:
@@ -100,23 +101,27 @@ class OwnCode:
             linecache.getlines(code.co_filename)[code.co_firstlineno - 1 :], code.co_firstlineno
         )
         line = next((number for number, text in below if f"def {code.co_name}" in text), code.co_firstlineno)
-        return self.place(code.co_filename, line)
+        return self.location(code.co_filename, line)
 
-    def place_of_use(self, name: str, codes: Iterable[CodeType]) -> str:
+    def location_of_use(self, name: str, codes: Iterable[CodeType]) -> str:
         """Return the first location in `codes` that uses this global or attribute, or an empty string."""
         for code in codes:
-            for step in dis.get_instructions(code):
-                if step.opcode in dis.hasname and step.argval == name and step.positions is not None:
-                    return self.place(code.co_filename, step.positions.lineno)
+            for instruction in dis.get_instructions(code):
+                if (
+                    instruction.opcode in dis.hasname
+                    and instruction.argval == name
+                    and instruction.positions is not None
+                ):
+                    return self.location(code.co_filename, instruction.positions.lineno)
         return ""
 
-    def place_of_thread(self, thread: Thread) -> str:
+    def location_of_thread(self, thread: Thread) -> str:
         """Return the location of the plugin's outermost function on a thread's stack, or an empty string."""
         top = current_frames().get(thread.ident or 0)
-        own = (
-            [frame.f_code for frame, _ in traceback.walk_stack(top) if self.has(frame.f_code)] if top else []
-        )
-        return self.place(own[-1].co_filename, own[-1].co_firstlineno) if own else ""
+        if not top:
+            return ""
+        own = [frame.f_code for frame, _ in traceback.walk_stack(top) if self.has(frame.f_code)]
+        return self.location(own[-1].co_filename, own[-1].co_firstlineno) if own else ""
 
     def texts(self, codes: Iterable[CodeType]) -> Iterator[str]:
         """Yield the strings in these functions, and in the globals and class attributes that they use."""
@@ -152,7 +157,7 @@ class OwnCode:
             return value
         if isinstance(value, Number | date | timedelta | bytearray | count):
             return (type(value), repr(value))
-        if id(value) in above or len(above) > _DEEPEST:
+        if id(value) in above or len(above) > _MAX_DEPTH:
             return (type(value),)
         parts = [self.contents(part, (*above, id(value))) for part in self._parts(value)]
         return frozenset(parts) if isinstance(value, dict | set | frozenset) else (type(value), *parts)
@@ -182,7 +187,8 @@ def texts_in(value: object) -> Iterator[str]:
     elif isinstance(value, frozenset):
         yield from sorted(texts_in(list(value)))
     elif isinstance(value, dict | list | tuple):
-        for part in value.items() if isinstance(value, dict) else value:
+        parts = value.items() if isinstance(value, dict) else value
+        for part in parts:
             yield from texts_in(part)
 
 

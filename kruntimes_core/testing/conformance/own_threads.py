@@ -15,7 +15,7 @@ from kruntimes_core.testing.conformance.trial import Trial
 
 _GRACE_SECONDS = 2.0
 """How long a thread may take to end after its instance was dropped."""
-_SHARE_IT = (
+_SHARE_THREAD_ADVICE = (
     "let all instances share one thread: start it in a function with functools.cache, and call that under a"
     " lock in the constructor"
 )
@@ -43,10 +43,13 @@ def check_thread_ends(trial: Trial, declared_by: object, build: Callable[[], obj
     # Whether a plugin must allow a second instance is decided by another check.
     with suppress(LoadError):
         build()
-    if left := _still_running(set(threading.enumerate()) - before):
-        name = min(thread.name for thread in left)
+    remaining = _still_running(set(threading.enumerate()) - before)
+    if remaining:
+        name = min(thread.name for thread in remaining)
         problem = f"the constructor's thread {name!r} outlives its instance, so each reload adds another one"
-        trial.report.warn(Check.THREADS, trial.own.place_of(declared_by.__init__), problem, _SHARE_IT)
+        trial.report.warn(
+            Check.THREADS, trial.own.location_of(declared_by.__init__), problem, _SHARE_THREAD_ADVICE
+        )
 
 
 def _still_running(threads: set[threading.Thread]) -> set[threading.Thread]:
@@ -55,6 +58,8 @@ def _still_running(threads: set[threading.Thread]) -> set[threading.Thread]:
         gc.collect()  # an instance in a cycle of references is freed only by a collection
     deadline = time.monotonic() + _GRACE_SECONDS
     # A thread that C code has started cannot be joined.
-    while (threads := threads & set(threading.enumerate())) and time.monotonic() < deadline:
+    while True:
+        threads = threads & set(threading.enumerate())
+        if not threads or time.monotonic() >= deadline:
+            return threads
         time.sleep(0.01)
-    return threads

@@ -36,7 +36,7 @@ def run_samples() -> dict[str, ObjectDict]:
     timed = run_spec(timeout=_STEP_SECONDS)
     cancelled = {"cancelRequested": True}
     pinned = _REPOSITORY | {"commitSHA": "0123abcd" * 5}
-    again = (bind, start, fail, begin_retry)
+    until_retry = (bind, start, fail, begin_retry)
     lives: dict[str, tuple[ObjectDict, tuple[Step, ...]]] = {
         "is Running": ({}, (bind, start)),
         "is Pending": ({}, ()),
@@ -49,9 +49,9 @@ def run_samples() -> dict[str, ObjectDict]:
         "was cancelled without a Pod": (cancelled, (partial(_end_unplaced, Phase.CANCELLED, "Cancelled"),)),
         "has failed without a Pod": ({}, (partial(_end_unplaced, Phase.FAILED, "InvalidRun"),)),
         "waits for a retry on its Pod": (retried, (bind, start, fail)),
-        "is in its second attempt": (retried, again),
-        "has succeeded in its second attempt": (retried, (*again, succeed)),
-        "has failed twice": (retried, (*again, fail)),
+        "is in its second attempt": (retried, until_retry),
+        "has succeeded in its second attempt": (retried, (*until_retry, succeed)),
+        "has failed twice": (retried, (*until_retry, fail)),
         "has failed because it lost its Pod": ({}, (bind, start, lose_pod)),
         "is Pending because it lost its Pod": (retried, (bind, start, lose_pod)),
         "is Scheduled on its second Pod": (retried, (bind, start, lose_pod, bind_again)),

@@ -155,18 +155,19 @@ class ConformanceReport:
     def findings(self, *checks: Check) -> list[Finding]:
         """Return the findings of these checks, or of all checks if none is given."""
         found = list(self._findings.values())  # in the check of threads, another thread may add one meanwhile
-        return [one for check in checks or Check for one in found if one.check is check]
+        return [finding for check in checks or Check for finding in found if finding.check is check]
 
     def outcome(self, check: Check) -> tuple[CheckStatus, str]:
         """Return the status of a check and a short text to show beside it."""
-        if found := self.findings(check):
+        found = self.findings(check)
+        if found:
             status = CheckStatus.WARNING if self.passes(check) else CheckStatus.FAILED
             return status, counted(len(found), "finding")
         return self._outcomes.get(check, (CheckStatus.SKIPPED, "correct the other findings first"))
 
     def passes(self, *checks: Check, strict: bool = False) -> bool:
         """Return whether these checks pass, by default all. With `strict`, a warning counts as a failure."""
-        return not any(strict or one.status is CheckStatus.FAILED for one in self.findings(*checks))
+        return not any(strict or finding.status is CheckStatus.FAILED for finding in self.findings(*checks))
 
     def document(self, *, strict: bool = False) -> dict[str, Any]:
         """Convert the report to a JSON document for other programs."""
@@ -175,6 +176,11 @@ class ConformanceReport:
             "name": self.plugin,
             "origin": self.origin,
             "passed": self.passes(strict=strict),
-            "checks": [{"check": key, "status": one[0], "detail": one[1]} for key, one in outcomes.items()],
-            "findings": [{key: text or None for key, text in asdict(one).items()} for one in self.findings()],
+            "checks": [
+                {"check": check, "status": status, "detail": detail}
+                for check, (status, detail) in outcomes.items()
+            ],
+            "findings": [
+                {key: text or None for key, text in asdict(finding).items()} for finding in self.findings()
+            ],
         }

@@ -27,13 +27,13 @@ AT_ONCE = "Pods that lack capacity"
 LATER = "Pods that lack capacity, a year later"
 HOLDING = "a hold on the first candidate, made just now"
 YEAR = timedelta(days=365)
-_ACTIVE = {
+_ACTIVE_RUN_COUNTS = {
     "no active Run": 0,
     "1 such Run active": 1,
     "3 such Runs active": 3,
     "10**6 such Runs active": 10**6,
 }
-IDLE = next(iter(_ACTIVE))
+IDLE = next(iter(_ACTIVE_RUN_COUNTS))
 LATER_TIMES = {f"{hours} hours later": timedelta(hours=hours) for hours in (5, 10, 15, 20, 33, 57, 81)}
 """Other times of the day, a weekend, and the next working day."""
 _MINUTE = timedelta(minutes=1)
@@ -74,7 +74,7 @@ def usages(case: Case) -> Situations:
     request = case.run.request
     return {
         about: {"usage": ReadUsage(NO_USAGE.changed_by(labels, request, number) if number else NO_USAGE)}
-        for about, number in _ACTIVE.items()
+        for about, number in _ACTIVE_RUN_COUNTS.items()
     }
 
 
@@ -93,11 +93,12 @@ def shares(hook: str, group_label: str, case: Case) -> Situations:
     """
     total: dict[str, Any] = {}
     for pod in case.pods:
-        total = added(total, pod.capacity) if offers_capacity(pod) else total
+        if offers_capacity(pod):
+            total = added(total, pod.capacity)
     given = {"group": case.run.labels.get(group_label, ""), "capacity": Capacity(total)}
     return {
         about: given | {"used": FrozenMap(added({}, case.run.request, number))}
-        for about, number in _ACTIVE.items()
+        for about, number in _ACTIVE_RUN_COUNTS.items()
         if number or hook == "group_key"  # a group that uses nothing has no cost
     }
 
@@ -112,10 +113,9 @@ def holds(case: Case) -> Situations:
     situations = {"no Pod that could be held": holding(run, [], later)}
     if not large:
         return situations
-    pods, later_pods = (
-        [filled(pod, moment - age, timeout) for pod, (age, timeout) in zip(large, _STAYS, strict=False)]
-        for moment in (now, later)
-    )
+    stays = list(zip(large, _STAYS, strict=False))
+    pods = [filled(pod, now - age, timeout) for pod, (age, timeout) in stays]
+    later_pods = [filled(pod, later - age, timeout) for pod, (age, timeout) in stays]
     old = Hold(run=run, pod=later_pods[0], since=now, renewed=now, expected_duration=_MINUTE)
     other = replace(old, run=replace(run, name="other", uid="uid-other"))
     staying = {
@@ -135,9 +135,9 @@ def holds(case: Case) -> Situations:
         | {"holds": (other,), "replaceable": (other,)},
         **{about: holding(run, [pod], later) for about, pod in staying.items()},
         **{
-            about: holding(run, later_pods, later) | {"durations": one}
-            for about, one in DURATIONS.items()
-            if one
+            about: holding(run, later_pods, later) | {"durations": durations}
+            for about, durations in DURATIONS.items()
+            if durations
         },
     }
 

@@ -67,7 +67,9 @@ def check_conformance(
     for an unknown name or refused arguments.
     """
     claims = registry.discovered(name)
-    report = ConformanceReport(name, " and ".join(f"{one.distribution} {one.version}" for one in claims))
+    report = ConformanceReport(
+        name, " and ".join(f"{claim.distribution} {claim.version}" for claim in claims)
+    )
     threads = set(threading.enumerate())
     try:
         if claims:
@@ -88,19 +90,21 @@ def check_conformance(
 def _check_omissions(registry: PluginRegistry, name: str, report: ConformanceReport) -> None:
     """Add the registry's warnings about an incomplete plugin to the report."""
     for problem, advice, function in registry.omissions(name):
-        place = "" if function is None else OwnCode(registry.load(name)).place_of(function)
-        report.warn(Check.LOAD, place, problem, advice)
+        location = "" if function is None else OwnCode(registry.load(name)).location_of(function)
+        report.warn(Check.LOAD, location, problem, advice)
 
 
 def _check_import(registry: PluginRegistry, name: str, report: ConformanceReport) -> None:
     """Load the plugin, and report how long its import takes."""
     # Processor time does not grow on a busy machine. A full collection in a large process would add to it.
     with no_garbage_collection():
-        before, began = set(sys.modules), time.thread_time()
+        modules_before = set(sys.modules)
+        began = time.thread_time()
         loaded = registry.load(name)
-        seconds, new = time.thread_time() - began, set(sys.modules) - before
-    cost = f"{seconds * 1e3:,.0f} ms, {counted(len(new), 'new module')}"
-    if not new and loaded.file is None:
+        seconds = time.thread_time() - began
+        new_modules = set(sys.modules) - modules_before
+    cost = f"{seconds * 1e3:,.0f} ms, {counted(len(new_modules), 'new module')}"
+    if not new_modules and loaded.file is None:
         report.skip(Check.IMPORT, "this process had imported it before")
     elif seconds > _SLOW_IMPORT_SECONDS:
         limit = f"{LOAD_LIMIT_SECONDS:g} s"
@@ -127,8 +131,8 @@ class _Suite:
         self._report = report
         self._own = OwnCode(loaded)
         self._observer = CallObserver(self._own)
-        self._watched = Trial(plugin, self._own, report, current, self._observer)
-        self._unwatched = Trial(plugin, self._own, report, current)
+        self._observed = Trial(plugin, self._own, report, current, self._observer)
+        self._unobserved = Trial(plugin, self._own, report, current)
 
     def run(self, started: Collection[threading.Thread]) -> None:
         """Run the checks. `started` has the threads that the import and the constructor left running."""
@@ -136,22 +140,22 @@ class _Suite:
         before = self._own.shared()
         played = self._explore()
         self._check_globals(before, played)
-        self._sum_up(played)
+        self._record_outcomes(played)
         # A plugin that failed one of these would fail the rest for the same mistake.
         if self._report.passes(Check.OBJECTS, Check.ANSWERS, Check.SCORES, Check.PURITY, Check.MUTATION):
             self._check_reached(played)
             self._check_background(started)
             self._check_other_instances(played)
-            check_loops(self._watched, played)
-            check_cost(self._unwatched, played)
+            check_loops(self._observed, played)
+            check_cost(self._unobserved, played)
             # This comes last, because such a `reserve` may change what the plugin returns from then on.
-            if self._watched.takes_now("reserve"):
+            if self._observed.takes_now("reserve"):
                 before = self._own.shared()
-                time_rules.check_timed_reservations(self._watched, played)
+                time_rules.check_timed_reservations(self._observed, played)
                 self._check_globals(before, played)
             if started:
                 check_thread_ends(
-                    self._watched, self._loaded.value, lambda: self._new_trial(self._watched.current)
+                    self._observed, self._loaded.value, lambda: self._new_trial(self._observed.current)
                 )
 
     def _check_source(self) -> None:
@@ -160,23 +164,23 @@ class _Suite:
         hooks = ", ".join(hook for hook in hook_names() if hook in self._plugin.hooks)
         sources = ", ".join(source_of(watch).title for watch in self._plugin.watches.values())
         report.done(Check.LOAD, f"{hooks}; watches {sources}" if sources else hooks)
-        watch_rules.check_declaration(self._watched, self._loaded.value)
-        watch_rules.check_versions(self._watched)
-        check_attributes(self._watched, self._loaded.value)
+        watch_rules.check_declaration(self._observed, self._loaded.value)
+        watch_rules.check_versions(self._observed)
+        check_attributes(self._observed, self._loaded.value)
         check_names(self._own, report)
         self._check_host_api()
         for name, function in unmarked(self._loaded.value, self._plugin.hooks):
             problem = f"{name} is not marked as a hook, so the scheduler never calls it"
             advice = "mark it with hookimpl, or rename it if it is not meant as the hook"
-            report.warn(Check.LOAD, self._own.place_of(function), problem, advice)
+            report.warn(Check.LOAD, self._own.location_of(function), problem, advice)
         for hook, problem, advice in never_called(self._plugin.hooks):
-            report.warn(Check.LOAD, self._watched.place(hook), problem, advice)
+            report.warn(Check.LOAD, self._observed.location(hook), problem, advice)
         for file, number, text in self._own.lines():
             if _TEMPLATE_MARK in text:
                 problem = text.partition(_TEMPLATE_MARK)[2].strip(':" \n')
                 report.warn(
                     Check.TEMPLATE,
-                    self._own.place(file, number),
+                    self._own.location(file, number),
                     problem,
                     f"then remove the {_TEMPLATE_MARK}",
                 )
@@ -195,7 +199,8 @@ class _Suite:
                 self._report.warn(Check.LOAD, "", "it does not say which host API it works with", advice)
             return
         needed = lowest_host_api(used)
-        if too_old := [one for one in HOST_APIS[: HOST_APIS.index(needed)] if accepts(plugin, one)]:
+        too_old = [version for version in HOST_APIS[: HOST_APIS.index(needed)] if accepts(plugin, version)]
+        if too_old:
             newest = next(name for name in used if lowest_host_api([name]) == needed)
             problem = f"host_api includes {too_old[0]}, but {newest} needs {needed}"
             self._report.warn(Check.LOAD, "", problem, advice)
@@ -210,14 +215,14 @@ class _Suite:
             self._observer.keys[LabelSet, label] = None  # the scheduler looks it up for the plugin
         for _ in range(_ROUNDS):
             cases = make_cases(vocabulary)
-            reads = len(self._watched.reads)
-            played = self._play([*cases, *watch_rules.with_objects(self._watched, cases, vocabulary)])
+            reads = len(self._observed.reads)
+            played = self._play([*cases, *watch_rules.with_objects(self._observed, cases, vocabulary)])
             attributes = {name for code in self._observer.executed for name in code.co_names}
             known = vocabulary
             vocabulary = Vocabulary.of(self._observer.keys, self._texts(), attributes)
-            if vocabulary == known and len(self._watched.reads) == reads:
+            if vocabulary == known and len(self._observed.reads) == reads:
                 break
-        watch_rules.check_keys(self._watched)
+        watch_rules.check_keys(self._observed)
         self._check_watch_names()
         return played
 
@@ -227,13 +232,13 @@ class _Suite:
         # If the constructor chooses the watches, a hook may ask for one by name to learn whether it exists.
         fixed = watches and self._loaded.declaration.watches.keys() == watches.keys()
         optional = [] if fixed else list(self._own.texts(self._observer.executed))
-        for place, name in self._watched.unknown_watches.items():
+        for location, name in self._observed.unknown_watches.items():
             if name not in optional:
                 problem = (
                     f"a hook looks up {brief(name)} in `watched`, whose keys are the names of the watches"
                 )
                 advice = f'write watched["{next(iter(watches), "NAME")}"].get(KEY): this lookup finds nothing'
-                self._report.warn(Check.OBJECTS, self._own.place(*place), problem, advice)
+                self._report.warn(Check.OBJECTS, self._own.location(*location), problem, advice)
 
     def _texts(self) -> list[str]:
         """Collect the strings of the plugin's arguments and of the code that ran.
@@ -241,18 +246,18 @@ class _Suite:
         Secrets are left out, because a finding may show these strings.
         """
         model = self._loaded.declaration.arguments
-        defaults = {name: one.default for name, one in model.model_fields.items()} if model else {}
+        defaults = {name: field.default for name, field in model.model_fields.items()} if model else {}
         given = masked(model, defaults | dict(self._arguments or {}))
         texts = [text for text in texts_in(list(given.values())) if not from_environment(text)]
         words = re.findall(r"[-\w.]+", " ".join(texts))
         return [
             *words,
-            *(one for one in self._own.texts(self._observer.executed) if one not in self._plugin.reasons),
+            *(text for text in self._own.texts(self._observer.executed) if text not in self._plugin.reasons),
         ]
 
     def _play(self, cases: Sequence[Case]) -> list[CaseResults]:
         """Call the hooks for each case, check the rules of each hook, and return the results."""
-        trial = self._watched
+        trial = self._observed
         originals = [repr(case) for case in cases]
         hook_rules.check_queue_keys(trial, cases)
         played = trial.play(cases)
@@ -273,11 +278,14 @@ class _Suite:
 
     def _report_forced_change(self, case: Case) -> None:
         """Report that a hook has changed an immutable Run or Pod, at the line that probably did it."""
-        places = (self._own.place_of_use(way, self._observer.executed) for way in ("__setattr__", "_items"))
+        locations = (
+            self._own.location_of_use(attribute, self._observer.executed)
+            for attribute in ("__setattr__", "_items")
+        )
         advice = "the scheduler and all plugins share these objects: use dataclasses.replace, or dict(...)"
         self._report.fail(
             Check.MUTATION,
-            next(filter(None, places), ""),
+            next(filter(None, locations), ""),
             "a hook changes a Run or a Pod",
             advice,
             case.example(),
@@ -294,17 +302,17 @@ class _Suite:
             self._report.skip(Check.GLOBALS, "a module keeps its state in globals")
             return
         after = self._own.shared()
-        self._unwatched.play([played[0].case])
-        hook_rules.check_queue_keys(self._unwatched, [played[0].case])
-        for path, now in self._own.shared().items():
-            set_once = before.get(path) is None and after.get(path) == now
-            if not set_once and not before.get(path) == after.get(path) == now:
-                place = self._own.place_of_use(path[-1], self._observer.executed)
+        self._unobserved.play([played[0].case])
+        hook_rules.check_queue_keys(self._unobserved, [played[0].case])
+        for path, latest in self._own.shared().items():
+            set_once = before.get(path) is None and after.get(path) == latest
+            if not set_once and not before.get(path) == after.get(path) == latest:
+                location = self._own.location_of_use(path[-1], self._observer.executed)
                 problem = f"a hook changes {'.'.join(path[1:])}, which all profiles and their threads share"
                 advice = (
                     "remember results with functools.lru_cache; keep state in `self`, with stateful = True"
                 )
-                self._report.fail(Check.GLOBALS, place, problem, advice)
+                self._report.fail(Check.GLOBALS, location, problem, advice)
         self._report.done(Check.GLOBALS, "globals and class attributes are unchanged")
 
     def _check_reached(self, played: Sequence[CaseResults]) -> None:
@@ -312,23 +320,23 @@ class _Suite:
         if all(results.state is NO_RESULT for results in played):
             problem = "prefilter raises InvalidRun for every made-up Run, so what follows is not checked"
             advice = 'put a valid value in its own string, as in f"write it as {EXAMPLE}": the check tries it'
-            self._report.warn(Check.OBJECTS, self._watched.place("prefilter"), problem, advice)
+            self._report.warn(Check.OBJECTS, self._observed.location("prefilter"), problem, advice)
 
     def _check_background(self, started: Iterable[threading.Thread]) -> None:
         """Warn of a thread that runs the plugin's code. It can change results even if all hooks are pure."""
-        for place in sorted(map(self._own.place_of_thread, started)):
-            if place and self._results_are_reused:
+        for location in sorted(map(self._own.location_of_thread, started)):
+            if location and self._results_are_reused:
                 problem = (
                     "this runs on a thread of its own, but the scheduler reuses the results of the hooks"
                 )
                 advice = f"{WATCH_IT}; if the thread must change what a hook reads, declare stateful = True"
-                self._report.warn(Check.DETERMINISM, place, problem, advice)
+                self._report.warn(Check.DETERMINISM, location, problem, advice)
 
     @property
     def _results_are_reused(self) -> bool:
         return not (self._plugin.stateful or self._plugin.hooks.keys().isdisjoint(REUSED_HOOKS))
 
-    def _sum_up(self, played: Sequence[CaseResults]) -> None:
+    def _record_outcomes(self, played: Sequence[CaseResults]) -> None:
         """Mark the checks that the played cases cover as done or skipped."""
         report = self._report
         report.done(Check.OBJECTS, "no exception for odd but legal Runs and Pods")
@@ -372,18 +380,18 @@ class _Suite:
             self._report.done(Check.THREADS, "two instances work side by side")
             return
         # These are only warnings, because such a module still works in one profile.
-        apart = ConformanceReport(self._report.plugin, self._report.origin)
-        check_threads(lambda current: replace(self._new_trial(current), report=apart), played)
+        separate_report = ConformanceReport(self._report.plugin, self._report.origin)
+        check_threads(lambda current: replace(self._new_trial(current), report=separate_report), played)
         advice = "all profiles share a module: make it a class, and keep what the hooks use in `self`"
-        for one in apart.findings():
-            self._report.warn(Check.THREADS, one.place, one.problem, advice, one.example)
+        for finding in separate_report.findings():
+            self._report.warn(Check.THREADS, finding.place, finding.problem, advice, finding.example)
         self._report.done(Check.THREADS, "two profiles can share it")
 
     def _check_determinism(self, played: Sequence[CaseResults]) -> None:
         if not self._results_are_reused:
             self._report.skip(Check.DETERMINISM, "the scheduler reuses none of its results")
         else:
-            check_determinism(self._new_trial(self._watched.current), played)
+            check_determinism(self._new_trial(self._observed.current), played)
             self._report.done(Check.DETERMINISM, "equal arguments give equal results")
 
     def _new_trial(self, current: CurrentCall) -> Trial:

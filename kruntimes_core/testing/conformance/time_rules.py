@@ -23,27 +23,28 @@ from kruntimes_core.testing.conformance.trial import CaseResults, Trial
 
 _MOST_STARTS = 256
 """A rate limit that allows more starts than this at one moment is not reached in the check."""
-_SAY_WHEN = "return Reject(reason, retry_at=...) with the first time at which the Run is admitted"
+_RETRY_AT_ADVICE = "return Reject(reason, retry_at=...) with the first time at which the Run is admitted"
 
 
 def check_admission_times(trial: Trial, results: CaseResults) -> None:
     """Report a rejection by `admit` that ends with time, unless it says correctly when."""
-    said = results.in_situations.get("admit", {})
+    verdicts = results.in_situations.get("admit", {})
     start = results.case.snapshot.now
-    if not said or not trial.takes_now("admit"):
+    if not verdicts or not trial.takes_now("admit"):
         return
     times = {IDLE: start} | {about: start + delay for about, delay in LATER_TIMES.items()}
     for earlier, later in combinations(times, 2):
-        if isinstance(reject := said[earlier], Reject) and said[later] is None:
+        reject = verdicts[earlier]
+        if isinstance(reject, Reject) and verdicts[later] is None:
             _check_end(trial, reject, times[earlier], times[later], f"{results.case.example()}; {earlier}")
 
 
 def _check_end(trial: Trial, reject: Reject, now: datetime, admitted: datetime, example: str) -> None:
     """Report a rejection at the time `now` that would not wake the Run by the time `admitted`."""
-    place = trial.place("admit")
+    location = trial.location("admit")
     if reject.permanent:
         problem = "admit calls a rejection permanent, but admits the Run at a later time"
-        trial.report.fail(Check.ANSWERS, place, problem, _SAY_WHEN, example)
+        trial.report.fail(Check.ANSWERS, location, problem, _RETRY_AT_ADVICE, example)
         return
     if reject.retry_at is None:
         problem = "admit rejects a Run until a later time, and does not say when"
@@ -53,7 +54,7 @@ def _check_end(trial: Trial, reject: Reject, now: datetime, admitted: datetime, 
         problem = "admit gives a retry_at that is later than a time at which it admits the Run"
     else:
         return
-    trial.report.warn(Check.ANSWERS, place, problem, _SAY_WHEN, example)
+    trial.report.warn(Check.ANSWERS, location, problem, _RETRY_AT_ADVICE, example)
 
 
 def check_timed_reservations(trial: Trial, played: Sequence[CaseResults]) -> None:
@@ -61,38 +62,42 @@ def check_timed_reservations(trial: Trial, played: Sequence[CaseResults]) -> Non
     feasible = [results for results in played if results.feasible]
     if feasible and trial.plugin.counts_starts and not trial.plugin.stateful:
         # A Run without labels takes the early exit of most plugins.
-        _check_rate_limit(trial, max(feasible, key=lambda one: bool(one.case.run.labels)))
+        _check_rate_limit(trial, max(feasible, key=lambda results: bool(results.case.run.labels)))
     # Only `admit` may depend on what `reserve` recorded.
-    others = replace(trial, plugin=trial.plugin.without("admit"))
+    without_admit = replace(trial, plugin=trial.plugin.without("admit"))
     for number, results in enumerate(feasible):
         later = results.case.later((4 * number + 2) * FORGOTTEN_AFTER)
-        check_reservations(others, replace(results, case=later))
+        check_reservations(without_admit, replace(results, case=later))
 
 
 def _check_rate_limit(trial: Trial, results: CaseResults) -> None:
     """Start Runs until `admit` rejects one, and report if nothing would wake that Run in time."""
-    case, pod, state = results.case, results.feasible[0], results.state
+    case = results.case
+    pod = results.feasible[0]
+    state = results.state
 
     def admit(now: datetime) -> Any:
         return trial.call("admit", case, state=state, usage=ReadUsage(NO_USAGE), now=now)
 
     now = case.snapshot.now
     started: list[Case] = []
-    while (reject := admit(now)) is None and len(started) < _MOST_STARTS:
+    reject = admit(now)
+    while reject is None and len(started) < _MOST_STARTS:
         started.append(replace(case, run=replace(case.run, uid=f"uid-started-{len(started)}")))
         trial.call("reserve", started[-1], pod, state=state, dry_run=False)
-    for one in started:
-        trial.call("unreserve", one, pod, state=state, bound=False, dry_run=False)
+        reject = admit(now)
+    for started_case in started:
+        trial.call("unreserve", started_case, pod, state=state, bound=False, dry_run=False)
     if not started or not isinstance(reject, Reject):
         return
     example = f"{case.example()}; after {counted(len(started), 'call')} of reserve"
     if "unreserve" in trial.plugin.hooks and admit(now) is None:
         problem = "unreserve ends a rejection by admit, but the waiting Runs are not woken for that"
         advice = "let a start count even if its bind fails, or declare stateful = True"
-        trial.report.warn(Check.DETERMINISM, trial.place("unreserve"), problem, advice, example)
+        trial.report.warn(Check.DETERMINISM, trial.location("unreserve"), problem, advice, example)
     elif admit(now + FORGOTTEN_AFTER) is None:
         _check_end(trial, reject, now, now + FORGOTTEN_AFTER, example)
     elif reject.retry_at is None:
         problem = "reserve changes what admit returns, and the rejection has no retry_at"
         advice = "count active Runs with `usage`, give the rejection a retry_at, or declare stateful = True"
-        trial.report.warn(Check.DETERMINISM, trial.place("admit"), problem, advice, example)
+        trial.report.warn(Check.DETERMINISM, trial.location("admit"), problem, advice, example)

@@ -48,15 +48,15 @@ _LEAST_PROCESSOR_SHARE = 0.01
 """Even a busy machine gives a thread this share of a processor. Hooks that use less wait for something."""
 
 _LONGEST_VALUE = 100
-_BLOCKING = frozenset({Effect.NETWORK, Effect.PROCESS, Effect.SLEEP, Effect.DEBUGGER})
-_RESERVING = ("reserve", "unreserve")
-_OF_RESERVING = frozenset({Effect.FILE, Effect.NETWORK, Effect.RANDOM})
+_BLOCKING_EFFECTS = frozenset({Effect.NETWORK, Effect.PROCESS, Effect.SLEEP, Effect.DEBUGGER})
+_RESERVING_HOOKS = ("reserve", "unreserve")
+_ALLOWED_WHEN_RESERVING = frozenset({Effect.FILE, Effect.NETWORK, Effect.RANDOM})
 """`reserve` may use files and the network: its purpose is to claim external resources."""
-_IMMUTABLE = re.compile(
+_MUTATION_ERROR = re.compile(
     r"^FrozenInstanceError|support item (assignment|deletion)|'tuple' .* '(sort|reverse)'"
 )
-_COPY = "the scheduler shares the arguments of a hook with other calls: change a copy"
-_KEEP_TIMES = "keep the times that the object has, and compare them with snapshot.now in a hook"
+_COPY_ADVICE = "the scheduler shares the arguments of a hook with other calls: change a copy"
+_KEEP_TIMES_ADVICE = "keep the times that the object has, and compare them with snapshot.now in a hook"
 
 
 class TrialAbortedError(Exception):
@@ -111,9 +111,9 @@ class Trial:
     _elapsed_seconds: float = 0.0
     _processor_seconds: float = 0.0
 
-    def place(self, hook: str) -> str:
+    def location(self, hook: str) -> str:
         """Return the location at which a hook is defined."""
-        return self.own.place_of(self.plugin.hooks[hook].function)
+        return self.own.location_of(self.plugin.hooks[hook].function)
 
     def takes_now(self, hook: str) -> bool:
         """Return whether the plugin has this hook with the parameter `now`."""
@@ -130,16 +130,21 @@ class Trial:
         """
         results = CaseResults(case, state)
         for hook in GROUP_HOOKS:
-            self._ask(results, hook, partial(situations.shares, hook, self.plugin.group_label or ""))
+            self._call_in_situations(
+                results, hook, partial(situations.shares, hook, self.plugin.group_label or "")
+            )
         if state is NO_RESULT:
             return results
         timed = self.takes_now("admit")
-        admissions = self._ask(results, "admit", situations.usages_and_times if timed else situations.usages)
+        admissions = self._call_in_situations(
+            results, "admit", situations.usages_and_times if timed else situations.usages
+        )
         if admissions and None not in admissions.values():
             return results
-        self._ask(results, "postfilter", situations.holds)
+        self._call_in_situations(results, "postfilter", situations.holds)
         for pod in pods:
-            verdict = results.verdicts[pod.name] = self.call("filter", case, pod, state=state)
+            verdict = self.call("filter", case, pod, state=state)
+            results.verdicts[pod.name] = verdict
             if verdict is None and pod.available and pod.fits(case.run.request):
                 results.feasible.append(pod)
                 score = self.call("score", case, pod, state=state)
@@ -150,7 +155,7 @@ class Trial:
             results.normalized = self.call("normalize", case, state=state, scores=scores)
         return results
 
-    def _ask(
+    def _call_in_situations(
         self, results: CaseResults, hook: str, make: Callable[[Case], situations.Situations]
     ) -> dict[str, Any]:
         """Call a hook in each situation that `make` builds. Add its results to `results` and return them."""
@@ -175,12 +180,13 @@ class Trial:
         given = case.arguments | {"pod": pod, "watched": noting} | more
         arguments = [given[name] for name in self.plugin.hooks[hook].names]
         example = f"the scores {brief(list(more['scores']))}" if "scores" in more else case.example(pod)
-        example += f"; {more['situation']}" if more.get("situation") else ""
+        if more.get("situation"):
+            example += f"; {more['situation']}"
         with closing(watched):
             result = self.call_with(hook, arguments, more, example)
         for (_, watch), kind in wrong_keys.items():
             problem = f"{hook} {WRONG_KEY.format(kind=kind, watch=watch)}"
-            self.report.fail(Check.OBJECTS, self.place(hook), problem, USE_A_STRING, example)
+            self.report.fail(Check.OBJECTS, self.location(hook), problem, USE_A_STRING, example)
         self.reads.update(watched.reads)
         for _, watch, key in watched.reads:
             if key is None:
@@ -190,15 +196,14 @@ class Trial:
     def call_with(self, hook: str, arguments: Sequence[object], more: dict[str, Any], example: str) -> Any:
         """Call a hook as `call` does, with all arguments given. `example` describes them for a finding."""
         attempt = partial(self._attempt, hook, arguments, more, example)
-        result = (
-            self._watch(self.observer, hook, attempt, more.get("state"), example)
-            if self.observer
-            else attempt()
-        )
+        if self.observer:
+            result = self._observe(self.observer, hook, attempt, more.get("state"), example)
+        else:
+            result = attempt()
         if self._seconds > _PATIENCE_SECONDS:
             problem = f"{counted(self._calls, 'call')} of its hooks took {self._seconds:.0f} s"
             self.report.fail(
-                Check.SPEED, self.place(hook), problem, "a decision may call a hook for each Pod: do less"
+                Check.SPEED, self.location(hook), problem, "a decision may call a hook for each Pod: do less"
             )
             raise TrialAbortedError
         return result
@@ -210,19 +215,20 @@ class Trial:
         self._calls += 1
         try:
             return self.current.call(
-                [self.plugin], lambda: self._valid(hook, self._result(hook, arguments), more)
+                [self.plugin], lambda: self._validate(hook, self._call_function(hook, arguments), more)
             )
         except (KeyboardInterrupt, InterruptedCallError):
             raise
         except PluginError as error:
             returned_at = self.observer and self.observer.returned_at
             if returned_at or self.report.passes(Check.ANSWERS):
-                place = self.own.place(*returned_at) if returned_at else self.place(hook)
+                location = self.own.location(*returned_at) if returned_at else self.location(hook)
                 problem = error.problem
                 advice = ""
                 if isinstance(error, InvalidResultError):
-                    problem, advice = error.mistake, error.advice
-                self.report.fail(Check.ANSWERS, place, f"{hook} {problem}", advice, example)
+                    problem = error.mistake
+                    advice = error.advice
+                self.report.fail(Check.ANSWERS, location, f"{hook} {problem}", advice, example)
         except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
             self._report_raised(hook, error, example)
         finally:
@@ -240,7 +246,7 @@ class Trial:
         waited = self._processor_seconds < _LEAST_PROCESSOR_SHARE * self._elapsed_seconds
         return self._elapsed_seconds if waited else self._processor_seconds
 
-    def _result(self, hook: str, arguments: Sequence[object]) -> Any:
+    def _call_function(self, hook: str, arguments: Sequence[object]) -> Any:
         """Call the hook's function. Return `NO_RESULT` if `prefilter` says that the Run is invalid."""
         function = self.plugin.hooks[hook].function
         try:
@@ -251,7 +257,7 @@ class Trial:
             plugin_calls.check_invalid_run(self.plugin, invalid)
             return NO_RESULT
 
-    def _valid(self, hook: str, result: Any, more: dict[str, Any]) -> Any:
+    def _validate(self, hook: str, result: Any, more: dict[str, Any]) -> Any:
         """Validate a result as the scheduler does, and return it. Raise `PluginError` if it is invalid."""
         if hook in ("admit", "filter", "reserve"):
             return plugin_calls.check_rejection(self.plugin, result, hook)
@@ -260,25 +266,25 @@ class Trial:
         if hook == "group_cost":
             return plugin_calls.check_group_cost(self.plugin, result)
         if hook == "postfilter":
-            return self._valid_nomination(result, more["candidates"].names)
+            return self._validate_nomination(result, more["candidates"].names)
         if hook == "score":
             return plugin_calls.check_scores(self.plugin, [result])[0]
         if hook == "normalize":
             return plugin_calls.check_normalized_scores(self.plugin, result, len(more["scores"]))
         if hook == "keep":
-            return self._valid_value(result)
+            return self._validate_kept_value(result)
         if hook == "queue_key":
             check_key(self.plugin, result, *more["others"])
         return result
 
-    def _valid_value(self, result: Any) -> Any:
+    def _validate_kept_value(self, result: Any) -> Any:
         try:
             return frozen_value(result)
         except (TypeError, ValueError) as error:
             problem = f"returned {brief(result)}, but {error}"
             raise InvalidResultError(self.plugin, "keep", problem, "return a small JSON value") from None
 
-    def _valid_nomination(self, result: Any, candidates: Sequence[str]) -> Nomination:
+    def _validate_nomination(self, result: Any, candidates: Sequence[str]) -> Nomination:
         nomination = plugin_calls.check_nomination(self.plugin, result)
         name = nomination.pod
         if name is not None and name not in candidates:
@@ -292,13 +298,13 @@ class Trial:
         """Report a hook's exception at the plugin's innermost line, with advice for its likely cause."""
         frames = list(traceback.walk_tb(error.__traceback__))
         own = [(frame.f_code.co_filename, line) for frame, line in frames if self.own.has(frame.f_code)]
-        place = self.own.place(*own[-1]) if own else self.place(hook)
+        location = self.own.location(*own[-1]) if own else self.location(hook)
         check = self.blamed
         described = plugin_calls.describe(error)
         advice = "return a result for this case too, or the Run stays Pending"
-        if _IMMUTABLE.search(described):
+        if _MUTATION_ERROR.search(described):
             check = Check.MUTATION
-            advice = _COPY
+            advice = _COPY_ADVICE
         elif check is Check.THREADS:
             advice = "each profile has its own thread: create what the hooks use in the constructor"
         elif isinstance(error, InvalidRun):
@@ -312,18 +318,21 @@ class Trial:
         elif "'Candidates'" in described:
             advice = "candidates can only be iterated: take the first with next(iter(candidates), None)"
         add = self.report.warn if self.lenient and isinstance(error, KeyError) else self.report.fail
-        add(check, place, f"{hook} raises {described}", advice, example)
+        add(check, location, f"{hook} raises {described}", advice, example)
 
-    def _watch(
+    def _observe(
         self, observer: CallObserver, hook: str, attempt: Callable[[], Any], state: Any, example: str
     ) -> Any:
         """Make a call and return its result. Report its side effects, and any change to `state`."""
         before = self.own.contents(state)
         result = attempt()
-        if hook not in _RESERVING and {one.effect for one in observer.effects} == {Effect.FILE}:
+        effects = {observed.effect for observed in observer.effects}
+        if hook not in _RESERVING_HOOKS and effects == {Effect.FILE}:
             attempt()  # a file that is read once and remembered, as a time zone is, does no harm
         if self.own.contents(state) != before:
-            self.report.fail(Check.MUTATION, self.place(hook), f"{hook} changes the state", _COPY, example)
+            self.report.fail(
+                Check.MUTATION, self.location(hook), f"{hook} changes the state", _COPY_ADVICE, example
+            )
         self._report_effects(hook, observer.effects, example)
         return result
 
@@ -333,17 +342,19 @@ class Trial:
         Raises `TrialAbortedError` if a hook whose results are reused does something that blocks.
         """
         # The scheduler never reuses these results.
-        fresh = hook in _RESERVING or (
+        never_reused = hook in _RESERVING_HOOKS or (
             self.plugin.stateful and hook not in ("queue_key", *GROUP_HOOKS, "keep")
         )
-        for one in sorted(effects, key=lambda one: one.effect not in _BLOCKING):
-            if hook in _RESERVING and one.effect in _OF_RESERVING:
+        for observed in sorted(effects, key=lambda observed: observed.effect not in _BLOCKING_EFFECTS):
+            if hook in _RESERVING_HOOKS and observed.effect in _ALLOWED_WHEN_RESERVING:
                 continue
-            does, advice = one.effect.value
-            advice = _KEEP_TIMES if hook == "keep" and one.effect is Effect.CLOCK else advice
-            add = self.report.warn if fresh or one.effect is Effect.HASH else self.report.fail
-            add(Check.PURITY, one.place or self.place(hook), f"{hook} {does} ({one.by})", advice, example)
-        if not fresh and any(one.effect in _BLOCKING for one in effects):
+            action, advice = observed.effect.value
+            if hook == "keep" and observed.effect is Effect.CLOCK:
+                advice = _KEEP_TIMES_ADVICE
+            add = self.report.warn if never_reused or observed.effect is Effect.HASH else self.report.fail
+            location = observed.location or self.location(hook)
+            add(Check.PURITY, location, f"{hook} {action} ({observed.by})", advice, example)
+        if not never_reused and any(observed.effect in _BLOCKING_EFFECTS for observed in effects):
             raise TrialAbortedError
 
 

@@ -21,7 +21,7 @@ def check_names(own: OwnCode, report: ConformanceReport) -> None:
     for module, file, tree in own.used_trees():
         for name, line in undefined_names(tree, vars(module).keys()).items():
             problem = f"the file never defines {name}, so this line raises NameError when it runs"
-            report.warn(Check.LOAD, own.place(file, line), problem, "import it, or correct its spelling")
+            report.warn(Check.LOAD, own.location(file, line), problem, "import it, or correct its spelling")
 
 
 def undefined_names(tree: ast.Module, present: Set[str]) -> dict[str, int]:
@@ -33,12 +33,12 @@ def undefined_names(tree: ast.Module, present: Set[str]) -> dict[str, int]:
         return {}
     # The compiler knows the scope of each name. With this flag it emits no code for annotations.
     module = compile(tree, "<plugin>", "exec", __future__.annotations.compiler_flag, dont_inherit=True)
-    steps = {code: list(dis.get_instructions(code)) for code in _with_nested(module)}
-    defined = {*present, *vars(builtins), *_names(steps[module], "STORE_NAME")}
-    defined.update(name for own in steps.values() for name in _names(own, "STORE_GLOBAL"))
+    by_code = {code: list(dis.get_instructions(code)) for code in _with_nested(module)}
+    defined = {*present, *vars(builtins), *_names(by_code[module], "STORE_NAME")}
+    defined.update(name for instructions in by_code.values() for name in _names(instructions, "STORE_GLOBAL"))
     exempt = {line for node in ast.walk(tree) for line in _guarded_lines(node)}
     found: dict[str, int] = {}
-    for line, name in sorted(use for own in steps.values() for use in _global_uses(own)):
+    for line, name in sorted(use for instructions in by_code.values() for use in _global_uses(instructions)):
         # Python itself provides names such as `__annotations__`, and each release has other ones.
         if name not in defined and line not in exempt and not name[:2] == name[-2:] == "__":
             found.setdefault(name, line)
@@ -61,17 +61,19 @@ def _with_nested(code: CodeType) -> Iterator[CodeType]:
             yield from _with_nested(constant)
 
 
-def _names(steps: list[dis.Instruction], operation: str) -> set[str]:
-    return {step.argval for step in steps if step.opname == operation}
+def _names(instructions: list[dis.Instruction], operation: str) -> set[str]:
+    return {instruction.argval for instruction in instructions if instruction.opname == operation}
 
 
-def _global_uses(steps: list[dis.Instruction]) -> Iterator[tuple[int, str]]:
+def _global_uses(instructions: list[dis.Instruction]) -> Iterator[tuple[int, str]]:
     """Yield the line and the name of each read of a global. The body of a class first reads its own names."""
-    own = _names(steps, "STORE_NAME")
-    for step in steps:
-        reads = step.opname == "LOAD_GLOBAL" or (step.opname == "LOAD_NAME" and step.argval not in own)
-        if reads and step.positions and step.positions.lineno:
-            yield step.positions.lineno, step.argval
+    local_names = _names(instructions, "STORE_NAME")
+    for instruction in instructions:
+        reads = instruction.opname == "LOAD_GLOBAL" or (
+            instruction.opname == "LOAD_NAME" and instruction.argval not in local_names
+        )
+        if reads and instruction.positions and instruction.positions.lineno:
+            yield instruction.positions.lineno, instruction.argval
 
 
 def _guarded_lines(node: ast.AST) -> range:

@@ -17,7 +17,7 @@ from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
 from kruntimes_core.testing.conformance.trial import NO_RESULT, CaseResults, HookCall, Trial
 
-_PILING_UP = frozenset({"runs.kruntimes.io", "events", "events.events.k8s.io"})
+_ACCUMULATING_RESOURCES = frozenset({"runs.kruntimes.io", "events", "events.events.k8s.io"})
 """These objects stay after their work is done, so even one namespace or label may have thousands."""
 _SIZES = (10, 30, 100, 300, 1_000, 3_000, 10_000)
 _LONG_SECONDS = 0.05
@@ -36,28 +36,28 @@ def check_loops(trial: Trial, played: Sequence[CaseResults]) -> None:
         if _is_large(watch):
             problem = (
                 f"{hook} loops over or counts the whole watch {name}, so it depends on each of the"
-                f" {watch.resource}{_cost(trial, name, call, played)}"
+                f" {watch.resource}{_measure_cost(trial, name, call, played)}"
             )
             advice = _ADD_INDEX if watch.index is None else _USE_INDEX
-            trial.report.warn(Check.SPEED, trial.place(hook), problem, advice.format(name=name))
+            trial.report.warn(Check.SPEED, trial.location(hook), problem, advice.format(name=name))
 
 
 def _is_large(watch: Watch) -> bool:
     all_pods = watch.resource == "pods" and watch.namespace is None and not watch.selector
-    return all_pods or watch.resource in _PILING_UP
+    return all_pods or watch.resource in _ACCUMULATING_RESOURCES
 
 
-def _cost(trial: Trial, name: str, call: HookCall, played: Sequence[CaseResults]) -> str:
+def _measure_cost(trial: Trial, name: str, call: HookCall, played: Sequence[CaseResults]) -> str:
     """Repeat a call with more and more objects. Return its time in words, or nothing if it is unknown."""
     plugin = trial.plugin
     snapshot = call.case.snapshot
-    examples = (one.case.snapshot.watched.values.get((plugin.name, name)) for one in played)
+    examples = (results.case.snapshot.watched.values.get((plugin.name, name)) for results in played)
     value = next((value for kept in examples if kept for value in kept.by_key.each_value()), None)
     # Another call of `reserve` or `unreserve` could claim or release something.
     if value is None or call.hook in ("reserve", "unreserve"):
         return ""
     # No cluster has so many equal objects, so a hook that fails for them is not reported.
-    apart = replace(trial, report=ConformanceReport("", ""), observer=None, reads_of_all={})
+    unreported = replace(trial, report=ConformanceReport("", ""), observer=None, reads_of_all={})
     kept = KeptValues(plugin.watches[name].index)
     cost = ""
     for size in _SIZES:
@@ -66,7 +66,7 @@ def _cost(trial: Trial, name: str, call: HookCall, played: Sequence[CaseResults]
         case = replace(call.case, snapshot=replace(snapshot, watched=watched))
         with no_garbage_collection():
             began = time.thread_time()
-            result = apart.call(call.hook, case, call.pod, **call.more)
+            result = unreported.call(call.hook, case, call.pod, **call.more)
             seconds = time.thread_time() - began
         if result is NO_RESULT:
             break

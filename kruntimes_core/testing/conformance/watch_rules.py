@@ -43,7 +43,9 @@ _Kept = list[tuple[Sample, Any]]
 _MOST_TURNS = 64
 """Runs have hundreds of samples. Each goes to `keep`, but the hooks need not see them all."""
 _LONGEST_ROW = 3
-_LITTLE = "return only the fields that the hooks need: each change of the value wakes the Runs that read it"
+_KEEP_LESS_ADVICE = (
+    "return only the fields that the hooks need: each change of the value wakes the Runs that read it"
+)
 
 
 def check_declaration(trial: Trial, declared_by: object) -> None:
@@ -56,7 +58,7 @@ def check_declaration(trial: Trial, declared_by: object) -> None:
     declared = inspect.getattr_static(owner, "watches", None)
     members = declared.values() if isinstance(declared, dict) else declared
     found = list(members) if isinstance(declared, dict | list | tuple) else [declared]
-    if any(type(one) is Watch for one in found) and not trial.plugin.watches:
+    if any(type(member) is Watch for member in found) and not trial.plugin.watches:
         problem = "it declares watches, but no hook takes `watched`, so nothing is watched"
         advice = "add the argument `watched` to a hook such as filter, or remove watches"
         trial.report.warn(Check.LOAD, "", problem, advice)
@@ -65,12 +67,15 @@ def check_declaration(trial: Trial, declared_by: object) -> None:
 def check_versions(trial: Trial) -> None:
     """Warn of a watch of a version or resource that the platform lacks. It would stop the whole profile."""
     for name, watch in trial.plugin.watches.items():
-        if (problem := wrong_version(watch)) is not None:
+        problem = wrong_version(watch)
+        if problem is not None:
             advice = f"leave version out of the watch {name}"
-            trial.report.warn(Check.LOAD, trial.own.place_of(watch.keep), problem, advice)
-        elif (similar := misspelt_resource(watch)) is not None:
+            trial.report.warn(Check.LOAD, trial.own.location_of(watch.keep), problem, advice)
+            continue
+        similar = misspelt_resource(watch)
+        if similar is not None:
             problem = f"the platform has no resource {watch.resource}"
-            trial.report.warn(Check.LOAD, trial.own.place_of(watch.keep), problem, f"write {similar}")
+            trial.report.warn(Check.LOAD, trial.own.location_of(watch.keep), problem, f"write {similar}")
 
 
 def check_keys(trial: Trial) -> None:
@@ -87,7 +92,7 @@ def check_keys(trial: Trial) -> None:
             advice = f"{watch.resource} are in no namespace: write the name alone"
         else:
             continue
-        trial.report.warn(Check.OBJECTS, trial.own.place_of(watch.keep), problem, advice)
+        trial.report.warn(Check.OBJECTS, trial.own.location_of(watch.keep), problem, advice)
 
 
 def with_objects(trial: Trial, cases: Sequence[Case], vocabulary: Vocabulary) -> Iterator[Case]:
@@ -112,7 +117,7 @@ def with_objects(trial: Trial, cases: Sequence[Case], vocabulary: Vocabulary) ->
 
 def _choose(values: _Kept, turn: int, text: str | None, watch: Watch) -> _Kept:
     """Return what a lookup is to find: one value, or with an index a row of one or more."""
-    equal = (one for one in values if text is not None and one[0].text == text)
+    equal = ((sample, value) for sample, value in values if text is not None and sample.text == text)
     others = 0 if watch.index is None else turn % _LONGEST_ROW
     first, *rest = (values[(turn + step) % len(values)] for step in range(1 + others))
     return [next(equal, first), *rest]
@@ -122,7 +127,8 @@ def _watched(trial: Trial, chosen: Mapping[str, _Kept]) -> Watched:
     """Build the kept values so that each key which the hooks have looked up finds the chosen ones."""
     values = {}
     for name, found in chosen.items():
-        index, (sample, value) = trial.plugin.watches[name].index, found[0]
+        index = trial.plugin.watches[name].index
+        sample, value = found[0]
         if index is None:
             by_key = dict.fromkeys([object_key(sample.decoded()), *_keys_read(trial, name)], value)
         else:
@@ -146,36 +152,41 @@ def _keys_read(trial: Trial, watch: str) -> list[str]:
 def _check_keep(trial: Trial, watch: Watch, vocabulary: Vocabulary) -> _Kept:
     """Check `keep` with each sample, and return the samples that it keeps, each with its value."""
     plugin = replace(trial.plugin, hooks={"keep": Hook(watch.keep, ("obj",))})
-    keeping = replace(trial, plugin=plugin, lenient=not has_known_fields(watch))
+    keep_trial = replace(trial, plugin=plugin, lenient=not has_known_fields(watch))
     kept = []
     for sample in samples(watch, vocabulary.fields, vocabulary.values):
         obj = sample.decoded()
-        value = keeping.call_with("keep", [obj], {}, sample.about)
-        if value is not NO_RESULT and type(unfit := checked_for_index(value, watch.index)) is KeepFailure:
-            problem, _, advice = unfit.problem.rpartition("; ")
-            trial.report.fail(Check.ANSWERS, keeping.place("keep"), f"keep {problem}", advice, sample.about)
-        elif value is not NO_RESULT and value is not None:
-            kept.append((sample, value))
+        value = keep_trial.call_with("keep", [obj], {}, sample.about)
+        if value is not NO_RESULT:
+            checked = checked_for_index(value, watch.index)
+            if type(checked) is KeepFailure:
+                problem, _, advice = checked.problem.rpartition("; ")
+                trial.report.fail(
+                    Check.ANSWERS, keep_trial.location("keep"), f"keep {problem}", advice, sample.about
+                )
+            elif value is not None:
+                kept.append((sample, value))
         if obj != sample.decoded():
             advice = "build a new value from the fields that the hooks need"
-            trial.report.fail(Check.MUTATION, keeping.place("keep"), "keep changes its object", advice)
+            trial.report.fail(Check.MUTATION, keep_trial.location("keep"), "keep changes its object", advice)
         elif value is not NO_RESULT:
-            _check_stability(keeping, sample, value, trial.report)
+            _check_stability(keep_trial, sample, value, trial.report)
     return kept
 
 
-def _check_stability(keeping: Trial, sample: Sample, value: Any, report: ConformanceReport) -> None:
+def _check_stability(keep_trial: Trial, sample: Sample, value: Any, report: ConformanceReport) -> None:
     """Check that `keep` returns only a part of the object, and the same for a copy or after a heartbeat."""
-    again, later = (
-        keeping.call_with("keep", [sample.decoded(later=later)], {}, sample.about) for later in (False, True)
-    )
-    place = keeping.place("keep")
+    again = keep_trial.call_with("keep", [sample.decoded()], {}, sample.about)
+    later = keep_trial.call_with("keep", [sample.decoded(later=True)], {}, sample.about)
+    location = keep_trial.location("keep")
     if not same_value(value, again):
         if report.passes(Check.PURITY):
             problem = f"keep returns {brief(value)}, then {brief(again)}, for equal objects"
-            report.fail(Check.DETERMINISM, place, problem, "compute it from the object alone", sample.about)
+            report.fail(
+                Check.DETERMINISM, location, problem, "compute it from the object alone", sample.about
+            )
     elif plain_value(value) == sample.decoded():
-        report.warn(Check.REUSE, place, "keep returns the whole object", _LITTLE)
+        report.warn(Check.REUSE, location, "keep returns the whole object", _KEEP_LESS_ADVICE)
     elif not same_value(value, later):
         problem = "what keep returns changes with each heartbeat or resourceVersion of the object"
-        report.warn(Check.REUSE, place, problem, _LITTLE, sample.about)
+        report.warn(Check.REUSE, location, problem, _KEEP_LESS_ADVICE, sample.about)

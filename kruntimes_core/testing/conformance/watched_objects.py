@@ -127,17 +127,19 @@ def samples(watch: Watch, keys: Sequence[str], values: Sequence[str]) -> Iterato
             texts = dict.fromkeys(keys, value)
             for about, obj in usual.items():
                 data = {"data": obj["data"] | texts} if "data" in obj else {}
-                sample = _sample(watch, selector, f"{about} with {texts}", _marked(obj, texts) | data)
+                sample = _sample(watch, selector, f"{about} with {texts}", _with_texts(obj, texts) | data)
                 yield sample._replace(text=value)
 
 
-def _marked(obj: ObjectDict, texts: dict[str, str]) -> ObjectDict:
+def _with_texts(obj: ObjectDict, texts: dict[str, str]) -> ObjectDict:
     """Return a copy of the object with `texts` added to both its labels and its annotations."""
     metadata = obj.get("metadata", {})
     if obj["kind"] == "Pod":
         # The guard writes its marks together with the owner, and a `keep` may rely on that.
-        of_guard = {RETIRED, RETIRED_AT, *([UNSCHEDULABLE] if is_retired(metadata["labels"]) else [])}
-        texts = {key: value for key, value in texts.items() if key not in of_guard}
+        guard_keys = {RETIRED, RETIRED_AT}
+        if is_retired(metadata["labels"]):
+            guard_keys.add(UNSCHEDULABLE)
+        texts = {key: value for key, value in texts.items() if key not in guard_keys}
     marked = {name: metadata.get(name, {}) | texts for name in ("labels", "annotations")}
     return obj | {"metadata": metadata | marked}
 
@@ -147,24 +149,28 @@ def _objects(watch: Watch, selector: LabelSelector) -> tuple[dict[str, ObjectDic
     if watch.resource == _RUNS:
         runs = run_samples()
         # The observer sees a lookup only in labels and annotations that exist.
-        labelled = {f"{about}, with a label": _marked(run, _USUAL_LABELS) for about, run in runs.items()}
+        labelled = {f"{about}, with a label": _with_texts(run, _USUAL_LABELS) for about, run in runs.items()}
         return runs | labelled, {f"{about},": run for about, run in runs.items()}
     if watch.resource == _PODS:
         # Only the label tells a retired Pod from the others, so `_selected` must not add or remove it.
-        by_retirement = LabelSelector([one for one in selector.requirements if one.key == RETIRED])
+        by_retirement = LabelSelector(
+            [requirement for requirement in selector.requirements if requirement.key == RETIRED]
+        )
         pods = {
             about: pod
             for about, pod in pod_samples().items()
             if LabelSet(pod["metadata"]["labels"]).satisfies(by_retirement)
         }
-        only_runtimes = any(one.key in (RUNTIME_LABEL, "app") for one in selector.requirements)
+        only_runtimes = any(
+            requirement.key in (RUNTIME_LABEL, "app") for requirement in selector.requirements
+        )
         only_runtimes |= not LabelSet().satisfies(by_retirement)
         others = {} if only_runtimes else {"a Pod of no Runtime, without optional fields": _OTHER_POD}
         return pods | others, {f"{about},": pod for about, pod in pods.items()}
     empty: ObjectDict = {"spec": {}, "status": {}}
     kind = (_KINDS | _PARTLY_KNOWN).get(watch.resource) or _Kind(watch.kind or "Object", empty, empty)
     title = f"a {kind.name}" if has_known_fields(watch) else f"one of the {watch.resource}"
-    usual = _marked(kind.usual | {"kind": kind.name}, {**_USUAL_LABELS, **kind.labels})
+    usual = _with_texts(kind.usual | {"kind": kind.name}, {**_USUAL_LABELS, **kind.labels})
     bare = kind.bare | {"kind": kind.name}
     plain = {
         f"{title} as a cluster has it": usual,
@@ -178,7 +184,8 @@ def _sample(watch: Watch, selector: LabelSelector, about: str, obj: ObjectDict) 
     name = "node-1" if obj["kind"] == "Node" else "x"
     metadata = {"name": name, "uid": "uid-x", "resourceVersion": "1", "creationTimestamp": _TIME}
     metadata |= obj.get("metadata", {})
-    metadata |= {"namespace": watch.namespace or NAMESPACE} if is_namespaced(watch) else {}
+    if is_namespaced(watch):
+        metadata["namespace"] = watch.namespace or NAMESPACE
     labels = _selected(obj.get("metadata", {}).get("labels", {}), selector)
     version = f"{source_of(watch).group}/{watch.version}".lstrip("/")
     stored = omit_empty(**{**metadata, "labels": labels})

@@ -42,9 +42,9 @@ class SimulatedCluster:
         """Create a PersistentWorkspace, or update its status. `fields` go to `workspace_object`."""
         fields.setdefault("uid", f"uid-{name}")
         if self.server.exists(WORKSPACES, fields.get("namespace", NAMESPACE), name):
-            made = workspace_object(name, **fields)
+            workspace = workspace_object(name, **fields)
             return self.server.change(
-                WORKSPACES, made["metadata"]["namespace"], name, {"status": made["status"]}
+                WORKSPACES, workspace["metadata"]["namespace"], name, {"status": workspace["status"]}
             )
         return self.server.create(workspace_object(name, **fields))
 
@@ -56,20 +56,23 @@ class SimulatedCluster:
         """Send a heartbeat of a Pod. Its time is `probed_at`, or the present by default."""
         conditions = self.server.get(PODS, namespace, name)["status"]["conditions"]
         text = time_text(probed_at or self._wall())
-        beaten = [c | {"lastProbeTime": text} if c["type"].startswith("kruntimes") else c for c in conditions]
-        self.server.change(PODS, namespace, name, {"status": {"conditions": beaten}})
+        updated = [
+            condition | {"lastProbeTime": text} if condition["type"].startswith("kruntimes") else condition
+            for condition in conditions
+        ]
+        self.server.change(PODS, namespace, name, {"status": {"conditions": updated}})
 
     def ready(self, name: str, ready: bool, namespace: str = NAMESPACE) -> None:
         """Set whether a Pod and its containers are ready."""
         status = self.server.get(PODS, namespace, name)["status"]
         changed = {"status": str(ready), "lastTransitionTime": time_text(self._wall())}
         conditions = [
-            one | changed
-            if one["type"] in ("Ready", "ContainersReady") and one["status"] != str(ready)
-            else one
-            for one in status["conditions"]
+            condition | changed
+            if condition["type"] in ("Ready", "ContainersReady") and condition["status"] != str(ready)
+            else condition
+            for condition in status["conditions"]
         ]
-        containers = [one | {"ready": ready} for one in status.get("containerStatuses", ())]
+        containers = [container | {"ready": ready} for container in status.get("containerStatuses", ())]
         patch = {"conditions": conditions, "containerStatuses": containers or None}
         self.server.change(PODS, namespace, name, {"status": patch})
 

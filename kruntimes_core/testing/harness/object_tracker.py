@@ -80,7 +80,7 @@ class ObjectTracker:
         self.invariants = InvariantChecker(pods_may_go=pods_may_go, now=now)
         self.accepted: list[Write] = []
         """Every write of `patch_status` that changed something, in order."""
-        self._spell = spell
+        self._format_version = spell
 
     # What a client may do
 
@@ -90,13 +90,13 @@ class ObjectTracker:
         metadata = obj["metadata"]
         if self.exists(kind, metadata["namespace"], metadata["name"]):
             self.delete(kind, metadata["namespace"], metadata["name"])
-        return self._spelled(self.api.accept(self._resources[kind], "", None, deepcopy(obj)).object)
+        return self._with_test_version(self.api.accept(self._resources[kind], "", None, deepcopy(obj)).object)
 
     def change(self, kind: str, namespace: str, name: str, patch: Mapping[str, Any]) -> ObjectDict:
         """Change an object by an unguarded merge patch."""
         before = self._stored(kind, namespace, name)
         after = merge_patched(before, deepcopy(dict(patch)))
-        return self._spelled(self.api.accept(self._resources[kind], "", before, after).object)
+        return self._with_test_version(self.api.accept(self._resources[kind], "", before, after).object)
 
     def delete(self, kind: str, namespace: str, name: str) -> None:
         """Delete an object at once."""
@@ -107,16 +107,16 @@ class ObjectTracker:
 
         Raises `BrokenInvariantError` after applying a patch that breaks an invariant.
         """
-        place = (self._resources[RUNS], write.namespace, write.name)
+        run_key = (self._resources[RUNS], write.namespace, write.name)
         try:
-            before = self.api.get(*place)
-            body = self._with_true_version(write.body, before)
-            after = self.api.patch(*place, Patch(MERGE, body), "status").object
+            before = self.api.get(*run_key)
+            body = self._with_server_version(write.body, before)
+            after = self.api.patch(*run_key, Patch(MERGE, body), "status").object
         except ApiError as error:
             return Refused(error.code)
         if after is not before:
             self.accepted.append(write)
-        return Applied(self._spelled(after)["metadata"]["resourceVersion"])
+        return Applied(self._with_test_version(after)["metadata"]["resourceVersion"])
 
     def add_namespace(self, name: str) -> None:
         """Create a Namespace. Runs, Pods and workspaces need none; Events do."""
@@ -132,13 +132,13 @@ class ObjectTracker:
 
     def list(self, kind: str) -> Listing:
         """List all objects of a kind, together with the server's current version."""
-        return Listing(self._spell(self.api.store.version), tuple(self.all(kind)))
+        return Listing(self._format_version(self.api.store.version), tuple(self.all(kind)))
 
     # What a test may look at
 
     def get(self, kind: str, namespace: str, name: str) -> ObjectDict:
         """Return an object, or raise `KeyError` if it does not exist."""
-        return self._spelled(self._stored(kind, namespace, name))
+        return self._with_test_version(self._stored(kind, namespace, name))
 
     def exists(self, kind: str, namespace: str, name: str) -> bool:
         """Return whether the server has this object."""
@@ -146,7 +146,7 @@ class ObjectTracker:
 
     def all(self, kind: str) -> Iterator[ObjectDict]:
         """Iterate over all objects of a kind, in the order of their names."""
-        return (self._spelled(stored.object) for stored in self._table(kind).now())
+        return (self._with_test_version(stored.object) for stored in self._table(kind).now())
 
     def changes(self, kind: str, since: int = 0) -> Sequence[StorageEvent]:
         """Return the changes to objects of a kind after the version `since`, in order."""
@@ -154,7 +154,7 @@ class ObjectTracker:
 
     def told(self, change: StorageEvent) -> ObjectDict:
         """Return the object of a change's watch event: its new state, or its last state if deleted."""
-        return self._spelled(change.told.object)
+        return self._with_test_version(change.told.object)
 
     # Helpers
 
@@ -167,12 +167,12 @@ class ObjectTracker:
             raise KeyError(f"{kind} {namespace}/{name}")
         return found.object
 
-    def _spelled(self, obj: ObjectDict) -> ObjectDict:
+    def _with_test_version(self, obj: ObjectDict) -> ObjectDict:
         """Return the object with its resourceVersion in the format that the test chose."""
-        version = self._spell(int(obj["metadata"]["resourceVersion"]))
-        return with_metadata(obj, resourceVersion=version) if self._spell is not str else obj
+        version = self._format_version(int(obj["metadata"]["resourceVersion"]))
+        return with_metadata(obj, resourceVersion=version) if self._format_version is not str else obj
 
-    def _with_true_version(self, body: Mapping[str, Any], before: ObjectDict) -> Mapping[str, Any]:
+    def _with_server_version(self, body: Mapping[str, Any], before: ObjectDict) -> Mapping[str, Any]:
         """Convert the resourceVersion in a patch from the test's format back to the server's.
 
         Raises `ApiError` if it is not the version of the stored object `before`.
@@ -180,7 +180,7 @@ class ObjectTracker:
         metadata = dict(body.get("metadata", {}))
         guard = metadata.get("resourceVersion")
         if guard is not None:
-            if guard != self._spelled(before)["metadata"]["resourceVersion"]:
+            if guard != self._with_test_version(before)["metadata"]["resourceVersion"]:
                 raise ApiError(409, "Conflict", "the object has been modified")
             metadata["resourceVersion"] = before["metadata"]["resourceVersion"]
         return {**body, "metadata": metadata}
@@ -195,7 +195,11 @@ class ObjectTracker:
             violations = self.invariants.take(version, judged=write.subresource == "status")
             # A scheduler does end Runs: those that are cancelled or cannot be read.
             ended = isinstance(version, RunVersion) and version.phase in ENDED
-            broken = [one.text for one in violations if not (ended and one.invariant is Invariant.RUN_LOST)]
+            broken = [
+                violation.text
+                for violation in violations
+                if not (ended and violation.invariant is Invariant.RUN_LOST)
+            ]
             if broken:
                 raise BrokenInvariantError("; ".join(broken))
 

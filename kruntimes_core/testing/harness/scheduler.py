@@ -80,8 +80,8 @@ class WatchStreams:
         """Deliver a list, and drop changes that were not delivered yet."""
         self.skip(kind)
         handler = self._cursors[kind].handler
-        found = (handler.decode(obj) for obj in listing.objects)
-        handler.on_replace(tuple(one for one in found if one is not None), listing.version)
+        decoded = (handler.decode(obj) for obj in listing.objects)
+        handler.on_replace(tuple(value for value in decoded if value is not None), listing.version)
 
     def skip(self, kind: str) -> None:
         """Drop changes that were not delivered yet, as after a list."""
@@ -91,9 +91,9 @@ class WatchStreams:
 
     def step(self) -> bool:
         """Deliver the next change of a kind that is not paused, and return whether there was one."""
-        return any(self._next(kind, cursor) for kind, cursor in self._cursors.items())
+        return any(self._deliver_next(kind, cursor) for kind, cursor in self._cursors.items())
 
-    def _next(self, kind: str, cursor: _Cursor) -> bool:
+    def _deliver_next(self, kind: str, cursor: _Cursor) -> bool:
         if not cursor.fetched:
             cursor.fetched.extend(self._server.changes(kind, cursor.version))
             cursor.version = self._server.api.store.version
@@ -165,7 +165,8 @@ class VirtualScheduler(SimulatedCluster, VirtualTimeDriver):
     def serve_write(self, write: Write) -> WriteResponse | None:
         """Pass a write to its Run's next fault, or else to the transport, and return the response."""
         faults = self._write_faults[write.name]
-        return (faults.popleft() if faults else self.transport)(self, write)
+        send = faults.popleft() if faults else self.transport
+        return send(self, write)
 
     def serve_read(self, read: Read) -> ReadResponse | None:
         """Return the server's response to a read."""
