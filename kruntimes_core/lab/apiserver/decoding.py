@@ -23,51 +23,51 @@ from kruntimes_core.model.fields import ObjectDict
 
 def read(resource: Resource, body: Any, old: ObjectDict | None, options: WriteOptions) -> Decoded:
     """Decode the body of a create or an update. Raises `ApiError` (400) if it does not fit the resource."""
-    body = _recognized(resource, body)
+    body = _with_checked_kind(resource, body)
     try:
-        shown = resource.strategy.from_storage(old) if old is not None else None
-        decoded = resource.strategy.decode(body, shown)
+        previous = resource.strategy.from_storage(old) if old is not None else None
+        decoded = resource.strategy.decode(body, previous)
     except Misshapen as problem:
         raise bad_request(f"the body is not a valid {resource.kind}: {problem}") from problem
-    complaints = _complaints(decoded, options)
-    if options.field_validation == STRICT and complaints:
-        raise bad_request(f"the body is not a valid {resource.kind}: {', '.join(complaints)}")
+    field_problems = _field_problems(decoded, options)
+    if options.field_validation == STRICT and field_problems:
+        raise bad_request(f"the body is not a valid {resource.kind}: {', '.join(field_problems)}")
     return decoded
 
 
-def _recognized(resource: Resource, body: Any) -> ObjectDict:
+def _with_checked_kind(resource: Resource, body: Any) -> ObjectDict:
     """Check the body's kind and apiVersion, and return the body with both. Raises `ApiError` (400).
 
     The body of a built-in kind may omit them, because the path of the request implies them.
     """
     if not isinstance(body, dict | None):
         raise bad_request(f"the body must be an object of the kind {resource.kind}, not {body!r}")
-    found: ObjectDict = body or {}
-    for name, wanted in (("apiVersion", resource.api_version), ("kind", resource.kind)):
-        given = found.get(name)
+    obj: ObjectDict = body or {}
+    for name, expected in (("apiVersion", resource.api_version), ("kind", resource.kind)):
+        given = obj.get(name)
         if resource.typed and not given:
-            found = {**found, name: wanted}
+            obj = {**obj, name: expected}
         # A custom resource with the wrong kind is invalid; its strategy reports that.
-        elif given != wanted and not (given and name == "kind" and not resource.typed):
-            raise bad_request(f"{name} must be {wanted}, not {given}" if given else f"{name} is required")
-    return found
+        elif given != expected and not (given and name == "kind" and not resource.typed):
+            raise bad_request(f"{name} must be {expected}, not {given}" if given else f"{name} is required")
+    return obj
 
 
 def read_patched(
-    resource: Resource, patched: ObjectDict, shown: ObjectDict, options: WriteOptions
+    resource: Resource, patched: ObjectDict, previous: ObjectDict, options: WriteOptions
 ) -> Decoded:
     """Decode a patched object. Raises `ApiError` (422, 500) if it no longer fits this resource."""
-    for name, wanted in (("kind", resource.kind), ("apiVersion", resource.api_version)):
+    for name, expected in (("kind", resource.kind), ("apiVersion", resource.api_version)):
         if not resource.typed and not patched.get(name):
             raise internal(f"the patch leaves the object without {name}")
-        if resource.typed and patched.get(name) != wanted:
-            raise _bad_patch(f"{name} must be {wanted}")
+        if resource.typed and patched.get(name) != expected:
+            raise _bad_patch(f"{name} must be {expected}")
     try:
-        decoded = resource.strategy.decode(patched, shown)
+        decoded = resource.strategy.decode(patched, previous)
     except Misshapen as problem:
         raise _bad_patch(str(problem)) from problem
     if decoded.unknown and options.field_validation == STRICT:
-        raise _bad_patch(", ".join(_complaints(decoded, options)))
+        raise _bad_patch(", ".join(_field_problems(decoded, options)))
     return decoded
 
 
@@ -75,7 +75,7 @@ def _bad_patch(problem: str) -> ApiError:
     return invalid_object("", "", "", [invalid("patch", OMITTED, problem)])
 
 
-def _complaints(decoded: Decoded, options: WriteOptions) -> tuple[str, ...]:
+def _field_problems(decoded: Decoded, options: WriteOptions) -> tuple[str, ...]:
     return (
         *(f'duplicate field "{path}"' for path in options.repeated),
         *(f'unknown field "{path}"' for path in decoded.unknown),
@@ -84,31 +84,31 @@ def _complaints(decoded: Decoded, options: WriteOptions) -> tuple[str, ...]:
 
 def warnings_of(decoded: Decoded, options: WriteOptions) -> tuple[str, ...]:
     """Return the warnings about duplicate and unknown fields, unless the client asked to ignore them."""
-    return () if options.field_validation == IGNORE else _complaints(decoded, options)
+    return () if options.field_validation == IGNORE else _field_problems(decoded, options)
 
 
 def repeated_fields(body: bytes) -> tuple[str, ...]:
     """Return the paths of the duplicate fields in a JSON text. Raises `ValueError` for invalid JSON."""
-    found: dict[int, list[str]] = {}
+    duplicates: dict[int, list[str]] = {}
 
     def read_pairs(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         obj = dict(pairs)
         if len(obj) != len(pairs):
             names = [name for name, _ in pairs]
-            found[id(obj)] = [name for place, name in enumerate(names) if name in names[:place]]
+            duplicates[id(obj)] = [name for position, name in enumerate(names) if name in names[:position]]
         return obj
 
     # The root keeps every object alive, so that no id is used twice.
     root = json.loads(body, object_pairs_hook=read_pairs)
-    return tuple(_paths(root, "", found)) if found else ()
+    return tuple(_duplicate_paths(root, "", duplicates)) if duplicates else ()
 
 
-def _paths(value: Any, path: str, found: Mapping[int, list[str]]) -> Iterator[str]:
+def _duplicate_paths(value: Any, path: str, duplicates: Mapping[int, list[str]]) -> Iterator[str]:
     """Yield the paths of the duplicate fields in a value, given their names by the `id` of each object."""
     if isinstance(value, dict):
-        yield from (child(path, name) for name in found.get(id(value), ()))
-        for name, below in value.items():
-            yield from _paths(below, child(path, name), found)
+        yield from (child(path, name) for name in duplicates.get(id(value), ()))
+        for name, field_value in value.items():
+            yield from _duplicate_paths(field_value, child(path, name), duplicates)
     elif isinstance(value, list):
-        for place, item in enumerate(value):
-            yield from _paths(item, index(path, place), found)
+        for position, item in enumerate(value):
+            yield from _duplicate_paths(item, index(path, position), duplicates)

@@ -38,14 +38,16 @@ def with_mark(resource: Resource, obj: ObjectDict, options: DeleteOptions, now: 
     grace = resource.strategy.grace_seconds(obj, options.grace_period_seconds)
     metadata = metadata_of(obj)
     if "deletionTimestamp" not in metadata:
-        return _begun(obj, grace or 0, now)
-    standing = metadata.get("deletionGracePeriodSeconds", 0)
-    wanted = options.grace_period_seconds
-    if grace is None or not standing or wanted is None or wanted >= standing:
+        return _with_deletion_timestamp(obj, grace or 0, now)
+    current_grace = metadata.get("deletionGracePeriodSeconds", 0)
+    requested_grace = options.grace_period_seconds
+    if grace is None or not current_grace or requested_grace is None or requested_grace >= current_grace:
         return obj
-    begun = parse_time(metadata["deletionTimestamp"]) or now
-    ends = max(begun + timedelta(seconds=wanted - standing), now)
-    return with_metadata(obj, deletionTimestamp=format_time(ends), deletionGracePeriodSeconds=wanted)
+    old_deadline = parse_time(metadata["deletionTimestamp"]) or now
+    deadline = max(old_deadline + timedelta(seconds=requested_grace - current_grace), now)
+    return with_metadata(
+        obj, deletionTimestamp=format_time(deadline), deletionGracePeriodSeconds=requested_grace
+    )
 
 
 def is_over(resource: Resource, obj: ObjectDict) -> bool:
@@ -59,7 +61,7 @@ def is_over(resource: Resource, obj: ObjectDict) -> bool:
     )
 
 
-def _begun(obj: ObjectDict, grace: int, now: datetime) -> ObjectDict:
+def _with_deletion_timestamp(obj: ObjectDict, grace: int, now: datetime) -> ObjectDict:
     generation = metadata_of(obj).get("generation")
     return with_metadata(
         obj,
@@ -81,8 +83,8 @@ def with_finalizer(obj: ObjectDict, wanted: str | None) -> ObjectDict:
 
     None removes the finalizers of both policies, as the garbage collector would. Other finalizers stay.
     """
-    standing = metadata_of(obj).get("finalizers", [])
-    kept = [name for name in standing if name not in _POLICY_FINALIZERS.values() or name == wanted]
+    finalizers = metadata_of(obj).get("finalizers", [])
+    kept = [name for name in finalizers if name not in _POLICY_FINALIZERS.values() or name == wanted]
     if wanted is not None and wanted not in kept:
         kept.append(wanted)
-    return obj if kept == standing else with_metadata(obj, finalizers=kept or None)
+    return obj if kept == finalizers else with_metadata(obj, finalizers=kept or None)

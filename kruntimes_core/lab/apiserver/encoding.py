@@ -39,7 +39,7 @@ def decode(body: bytes) -> Any:
 
 
 # These strings need quotes, because other YAML parsers, such as Go's, read them as numbers or booleans.
-_MISREAD = re.compile(r"[-+]?\.?[0-9][0-9_.]*([eE][-+]?[0-9]+)?|0[xob][0-9a-fA-F_]+|[yYnN]")
+_AMBIGUOUS_STRING = re.compile(r"[-+]?\.?[0-9][0-9_.]*([eE][-+]?[0-9]+)?|0[xob][0-9a-fA-F_]+|[yYnN]")
 
 
 class _Dumper(BaseDumper):
@@ -50,12 +50,12 @@ class _Dumper(BaseDumper):
         return True
 
 
-def _text(dumper: _Dumper, text: str) -> yaml.ScalarNode:
-    quoted = '"' if _MISREAD.fullmatch(text) else None
-    return dumper.represent_scalar("tag:yaml.org,2002:str", text, style=quoted)
+def _represent_string(dumper: _Dumper, text: str) -> yaml.ScalarNode:
+    style = '"' if _AMBIGUOUS_STRING.fullmatch(text) else None
+    return dumper.represent_scalar("tag:yaml.org,2002:str", text, style=style)
 
 
-_Dumper.add_representer(str, _text)
+_Dumper.add_representer(str, _represent_string)
 
 
 def encode_yaml(value: Any) -> bytes:
@@ -66,16 +66,16 @@ def encode_yaml(value: Any) -> bytes:
 
 def encode_stored(resource: Resource, stored: Stored) -> bytes:
     """Encode a stored object as JSON, in the API version of this resource."""
-    return _remembered(stored, resource.api_version, lambda: resource.strategy.from_storage(stored.object))
+    return _encode_cached(stored, resource.api_version, lambda: resource.strategy.from_storage(stored.object))
 
 
 def encode_item(resource: Resource, stored: Stored) -> bytes:
     """Encode a stored object as an item of a list, where built-in kinds omit `kind` and `apiVersion`."""
     if not resource.typed:
         return encode_stored(resource, stored)
-    shown = resource.strategy.from_storage
+    from_storage = resource.strategy.from_storage
     name = f"{resource.api_version} item"
-    return _remembered(stored, name, lambda: without(shown(stored.object), "kind", "apiVersion"))
+    return _encode_cached(stored, name, lambda: without(from_storage(stored.object), "kind", "apiVersion"))
 
 
 def encode_list(kind: str, api_version: str, metadata: ObjectDict, items: Iterable[bytes]) -> bytes:
@@ -89,12 +89,13 @@ def encode_event(kind: str, obj: bytes) -> bytes:
     return b'{"type":"%b","object":%b}\n' % (kind.encode(), obj)
 
 
-def _remembered(stored: Stored, name: str, make: Any) -> bytes:
+def _encode_cached(stored: Stored, name: str, make: Any) -> bytes:
     """Return the JSON that is cached under `name`. On the first call, encode the result of `make`."""
-    found = stored.encoded.get(name)
-    if found is None:
-        found = stored.encoded[name] = encode(make())
-    return found
+    encoded = stored.encoded.get(name)
+    if encoded is None:
+        encoded = encode(make())
+        stored.encoded[name] = encoded
+    return encoded
 
 
 META = "meta.k8s.io/v1"
@@ -127,7 +128,9 @@ class Renderer:
             return encode_stored(self.resource, stored)
         if self.form is Form.METADATA_LIST:
             raise ApiError(500, "", "a single object has no list of metadata")
-        return encode(self._metadata(stored.object) if self.form is Form.METADATA else self._table_of(stored))
+        if self.form is Form.METADATA:
+            return encode(self._partial_metadata(stored.object))
+        return encode(self._table_of(stored))
 
     def page(self, page: Page) -> bytes:
         """Encode a page of a list. Raises `ApiError` (406) if the client asked for one object's metadata."""
@@ -136,9 +139,9 @@ class Renderer:
             raise not_acceptable("a list has no PartialObjectMetadata: accept a PartialObjectMetadataList")
         if self.form is Form.TABLE:
             rows = [self._row(stored) for stored in page.items]
-            return encode(self._table(metadata, rows, heads=True))
+            return encode(self._table(metadata, rows, with_columns=True))
         if self.form is Form.METADATA_LIST:
-            items = [encode(self._metadata(stored.object)) for stored in page.items]
+            items = [encode(self._partial_metadata(stored.object)) for stored in page.items]
             return encode_list("PartialObjectMetadataList", META, metadata, items)
         if not self.resource.typed:
             metadata.setdefault("continue", "")
@@ -150,7 +153,7 @@ class Renderer:
         if self.form is not Form.TABLE:
             return encode_event(event.type, self.one(event.stored))
         metadata = {"resourceVersion": version_of(event.stored.object)}
-        table = self._table(metadata, [self._row(event.stored)], heads=first)
+        table = self._table(metadata, [self._row(event.stored)], with_columns=first)
         return encode_event(event.type, encode(table))
 
     def bookmark(self, version: int, *, initial_end: bool = False) -> bytes:
@@ -158,14 +161,14 @@ class Renderer:
         metadata: ObjectDict = {"resourceVersion": str(version)}
         if initial_end:
             metadata["annotations"] = {"k8s.io/initial-events-end": "true"}
-        bare = {"kind": self.resource.kind, "apiVersion": self.resource.api_version, "metadata": metadata}
-        bare |= self.resource.strategy.zero_fields
+        obj = {"kind": self.resource.kind, "apiVersion": self.resource.api_version, "metadata": metadata}
+        obj |= self.resource.strategy.zero_fields
         if self.form is Form.METADATA:
-            bare = self._metadata(bare)
+            obj = self._partial_metadata(obj)
         elif self.form is Form.TABLE:
             # The bookmark of a table is an empty row, which clients skip.
-            bare = self._table(metadata, [self._row(Stored(bare, version))], heads=False)
-        return encode_event("BOOKMARK", encode(bare))
+            obj = self._table(metadata, [self._row(Stored(obj, version))], with_columns=False)
+        return encode_event("BOOKMARK", encode(obj))
 
     def _list_metadata(self, page: Page) -> ObjectDict:
         metadata: ObjectDict = {"resourceVersion": str(page.version)}
@@ -175,19 +178,19 @@ class Renderer:
             metadata["remainingItemCount"] = page.remaining
         return metadata
 
-    def _metadata(self, obj: ObjectDict) -> ObjectDict:
+    def _partial_metadata(self, obj: ObjectDict) -> ObjectDict:
         return {"kind": Form.METADATA.value, "apiVersion": META, "metadata": metadata_of(obj)}
 
     def _table_of(self, stored: Stored) -> ObjectDict:
-        return self._table({"resourceVersion": str(stored.version)}, [self._row(stored)], heads=True)
+        return self._table({"resourceVersion": str(stored.version)}, [self._row(stored)], with_columns=True)
 
-    def _table(self, metadata: ObjectDict, rows: Sequence[ObjectDict], *, heads: bool) -> ObjectDict:
-        shown = [column.as_object() for column in self.resource.columns] if heads else None
+    def _table(self, metadata: ObjectDict, rows: Sequence[ObjectDict], *, with_columns: bool) -> ObjectDict:
+        columns = [column.as_object() for column in self.resource.columns] if with_columns else None
         return {
             "kind": "Table",
             "apiVersion": META,
             "metadata": metadata,
-            "columnDefinitions": shown,
+            "columnDefinitions": columns,
             "rows": rows,
         }
 
@@ -198,6 +201,10 @@ class Renderer:
         if self.include == "Object":
             obj = self.resource.strategy.from_storage(stored.object)
         elif self.include != "None":
-            obj = self._metadata(stored.object)
+            obj = self._partial_metadata(stored.object)
         conditions = self.resource.strategy.row_conditions(stored.object)
-        return {"cells": cells, **({"conditions": conditions} if conditions else {}), "object": obj}
+        row: ObjectDict = {"cells": cells}
+        if conditions:
+            row["conditions"] = conditions
+        row["object"] = obj
+        return row

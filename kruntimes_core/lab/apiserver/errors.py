@@ -91,7 +91,7 @@ def type_invalid(field: str, value: Any, detail: str) -> FieldError:
 
 def not_supported(field: str, value: Any, supported: Iterable[str]) -> FieldError:
     """Return the error for a value that is not among the supported ones."""
-    listed = ", ".join(f'"{one}"' for one in supported)
+    listed = ", ".join(f'"{choice}"' for choice in supported)
     return FieldError(StatusCause.NOT_SUPPORTED, field, value, f"supported values: {listed}")
 
 
@@ -159,8 +159,8 @@ def success(details: ObjectDict) -> ObjectDict:
 
 def details_of(group: str, kind: str, name: str = "", **more: Any) -> ObjectDict:
     """Build `Status.details`, omitting empty fields as a kube-apiserver does."""
-    found: ObjectDict = {"name": name, "group": group, "kind": kind, **more}
-    return {key: value for key, value in found.items() if value not in ("", None)}
+    details: ObjectDict = {"name": name, "group": group, "kind": kind, **more}
+    return {key: value for key, value in details.items() if value not in ("", None)}
 
 
 def qualified(group: str, resource: str) -> str:
@@ -248,8 +248,8 @@ def invalid_object(
     group: str, kind: str, name: str, errors: Sequence[FieldError], warnings: tuple[str, ...] = ()
 ) -> ApiError:
     """Return a 422 error for an invalid object, with one cause for each field error."""
-    texts = list(dict.fromkeys(map(str, errors)))
-    listed = texts[0] if len(texts) == 1 else "[" + ", ".join(texts) + "]"
+    messages = list(dict.fromkeys(map(str, errors)))
+    listed = messages[0] if len(messages) == 1 else "[" + ", ".join(messages) + "]"
     details = details_of(group, kind, name, causes=[error.as_cause() for error in errors])
     message = f'{qualified(group, kind)} "{name}" is invalid: {listed}'
     return ApiError(422, "Invalid", message, details, warnings=warnings)

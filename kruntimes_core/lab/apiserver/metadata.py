@@ -93,8 +93,8 @@ def problems_of_value(value: str) -> Iterator[str]:
 
 def generated(base: str, source: random.Random) -> str:
     """Generate a name from `generateName`: shorten the base if needed, and append five random characters."""
-    ending = "".join(source.choices(_RANDOM_CHARACTERS, k=5))
-    return base[: _GENERATED_LENGTH - len(ending)] + ending
+    suffix = "".join(source.choices(_RANDOM_CHARACTERS, k=5))
+    return base[: _GENERATED_LENGTH - len(suffix)] + suffix
 
 
 # Reading
@@ -156,13 +156,15 @@ def check_place(obj: Mapping[str, Any], namespace: str, name: str | None) -> Non
     name: None if the path has no name, as in a create.
     """
     metadata = metadata_of(obj)
-    said = metadata.get("name", "")
-    place = metadata.get("namespace") or namespace
-    if name is not None and said != name:
-        problem = f"metadata.name ({said}) must be the name in the path ({name})"
-        raise bad_request(problem if said else f"metadata.name is required: the path names {name}")
-    if namespace and place != namespace:
-        raise bad_request(f"metadata.namespace ({place}) must be the namespace in the path ({namespace})")
+    given_name = metadata.get("name", "")
+    given_namespace = metadata.get("namespace") or namespace
+    if name is not None and given_name != name:
+        problem = f"metadata.name ({given_name}) must be the name in the path ({name})"
+        raise bad_request(problem if given_name else f"metadata.name is required: the path names {name}")
+    if namespace and given_namespace != namespace:
+        raise bad_request(
+            f"metadata.namespace ({given_namespace}) must be the namespace in the path ({namespace})"
+        )
 
 
 # Validating
@@ -180,14 +182,14 @@ def problems_of_new(metadata: Mapping[str, Any], name_problems: NameProblems) ->
         yield required("metadata.name", "name or generateName is required")
     else:
         yield from (invalid("metadata.name", name, problem) for problem in name_problems(name))
-    yield from _problems_of_any(metadata)
+    yield from _common_problems(metadata)
     for finalizer in metadata.get("finalizers", ()):
         yield from (invalid("metadata.finalizers", finalizer, text) for text in problems_of_key(finalizer))
 
 
 def problems_of_changed(metadata: Mapping[str, Any], old: Mapping[str, Any]) -> Iterator[FieldError]:
     """Yield the errors in the metadata of an update, including changes that are not allowed."""
-    yield from _problems_of_any(metadata)
+    yield from _common_problems(metadata)
     added = set(metadata.get("finalizers", ())) - set(old.get("finalizers", ()))
     if "deletionTimestamp" in old and added:
         listed = ", ".join(sorted(added))
@@ -198,7 +200,7 @@ def problems_of_changed(metadata: Mapping[str, Any], old: Mapping[str, Any]) -> 
             yield invalid(f"metadata.{field}", metadata.get(field), "field is immutable")
 
 
-def _problems_of_any(metadata: Mapping[str, Any]) -> Iterator[FieldError]:
+def _common_problems(metadata: Mapping[str, Any]) -> Iterator[FieldError]:
     """Yield the errors in labels, annotations and owner references, for new and updated objects alike."""
     for key, value in metadata.get("labels", {}).items():
         yield from (invalid("metadata.labels", key, problem) for problem in problems_of_key(key))
@@ -210,7 +212,7 @@ def _problems_of_any(metadata: Mapping[str, Any]) -> Iterator[FieldError]:
         size += len(key.encode()) + len(value.encode())
     if size > _MAX_ANNOTATIONS_BYTES:
         yield too_long("metadata.annotations", _MAX_ANNOTATIONS_BYTES)
-    for place, owner in enumerate(metadata.get("ownerReferences", ())):
+    for position, owner in enumerate(metadata.get("ownerReferences", ())):
         for field in _OWNER_FIELDS:
             if not isinstance(owner, dict) or not owner.get(field):
-                yield required(f"metadata.ownerReferences[{place}].{field}", "must not be empty")
+                yield required(f"metadata.ownerReferences[{position}].{field}", "must not be empty")

@@ -31,32 +31,36 @@ def waiting(namespace: ObjectDict, remaining: Remaining, now: datetime) -> Objec
             "NamespaceDeletionGroupVersionParsingFailure", "ParsedGroupVersions", "all versions are known"
         ),
         _condition("NamespaceDeletionContentFailure", "ContentDeleted", "all objects are deleted or marked"),
-        *_remains(remaining),
+        *_remaining_conditions(remaining),
     ]
-    conditions = [_since(before.get(one["type"], {}), one, now) for one in wanted]
+    conditions = [
+        _with_transition_time(before.get(condition["type"], {}), condition, now) for condition in wanted
+    ]
     # Conditions that a client wrote itself are not ours to drop.
-    ours = {one["type"] for one in conditions}
-    others = [condition for kind, condition in before.items() if kind not in ours]
+    managed_types = {condition["type"] for condition in conditions}
+    others = [condition for kind, condition in before.items() if kind not in managed_types]
     return {**namespace, "status": {**status_of(namespace), "conditions": [*conditions, *others]}}
 
 
-def _remains(remaining: Remaining) -> Iterable[ObjectDict]:
+def _remaining_conditions(remaining: Remaining) -> Iterable[ObjectDict]:
     """Yield the two conditions that count the remaining objects and their finalizers."""
     objects: Counter[str] = Counter()
     finalizers: Counter[str] = Counter()
     for resource, obj in remaining:
         objects[qualified(resource.group, resource.plural)] += 1
         finalizers.update(metadata_of(obj).get("finalizers", ()))
-    yield _condition("NamespaceContentRemaining", "SomeResourcesRemain", _counted("objects", objects), "True")
+    yield _condition(
+        "NamespaceContentRemaining", "SomeResourcesRemain", _describe_counts("objects", objects), "True"
+    )
     if finalizers:
-        said = _counted("objects with finalizers", finalizers)
-        yield _condition("NamespaceFinalizersRemaining", "SomeFinalizersRemain", said, "True")
+        message = _describe_counts("objects with finalizers", finalizers)
+        yield _condition("NamespaceFinalizersRemaining", "SomeFinalizersRemain", message, "True")
     else:
         yield _condition("NamespaceFinalizersRemaining", "ContentHasNoFinalizers", "no finalizers remain")
 
 
-def _counted(what: str, numbers: Mapping[str, int]) -> str:
-    listed = ", ".join(f"{number} of {name}" for name, number in sorted(numbers.items()))
+def _describe_counts(what: str, counts: Mapping[str, int]) -> str:
+    listed = ", ".join(f"{number} of {name}" for name, number in sorted(counts.items()))
     return f"{what} remain: {listed}"
 
 
@@ -64,7 +68,7 @@ def _condition(kind: str, reason: str, message: str, status: str = "False") -> O
     return {"type": kind, "status": status, "reason": reason, "message": message}
 
 
-def _since(before: ObjectDict, condition: ObjectDict, now: datetime) -> ObjectDict:
+def _with_transition_time(before: ObjectDict, condition: ObjectDict, now: datetime) -> ObjectDict:
     """Return the former condition if nothing has changed, or else the new one with the current time."""
     same = all(before.get(name) == value for name, value in condition.items())
     return before if same else {**condition, "lastTransitionTime": format_time(now)}

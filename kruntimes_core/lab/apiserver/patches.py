@@ -48,7 +48,7 @@ _MERGE_KEYS: Mapping[str, str] = {
     "hostIPs": "ip",
     "resourceClaimStatuses": "name",
 }
-_MERGED_TEXTS = frozenset({"finalizers"})
+_MERGED_STRING_LISTS = frozenset({"finalizers"})
 _DELETE = "$deleteFromPrimitiveList/"
 _ORDER = "$setElementOrder/"
 _RETAIN = "$retainKeys"
@@ -75,12 +75,12 @@ def patched(patch: Patch, target: ObjectDict) -> ObjectDict:
     if patch.media_type != JSON_PATCH:
         return merge_patched(target, patch.document)
     try:
-        found = apply_patch(target, patch.document or [])
+        result = apply_patch(target, patch.document or [])
     except (JsonPatchException, JsonPointerException) as problem:
         raise cannot_apply(str(problem)) from problem
-    if not isinstance(found, dict):
+    if not isinstance(result, dict):
         raise cannot_apply("it leaves no object")
-    return found
+    return result
 
 
 def merge_patched(target: Any, patch: Mapping[str, Any]) -> ObjectDict:
@@ -133,61 +133,65 @@ def _merge_field(result: dict[str, Any], name: str, value: Any) -> None:
         result[name] = strategic_merged(result.get(name), value)
         if value.get(_PATCH) == "delete":
             del result[name]
-    elif isinstance(value, list) and name in _MERGED_TEXTS:
-        standing = result.get(name, [])
-        together = list(dict.fromkeys([*standing, *value]))
-        result[name] = _ordered(together, value, standing, None)
+    elif isinstance(value, list) and name in _MERGED_STRING_LISTS:
+        existing = result.get(name, [])
+        merged = list(dict.fromkeys([*existing, *value]))
+        result[name] = _ordered(merged, value, existing, None)
     elif isinstance(value, list) and name in _MERGE_KEYS:
         result[name] = _merged_list(result.get(name) or [], value, _MERGE_KEYS[name])
     else:
         result[name] = value
 
 
-def _merged_list(standing: list[Any], patch: list[Any], key: str) -> list[Any]:
+def _merged_list(existing: list[Any], patch: list[Any], key: str) -> list[Any]:
     """Return the merge of a list with its patch, matching their items by the field `key`."""
     if any(isinstance(item, dict) and item.get(_PATCH) == "replace" for item in patch):
         return [item for item in patch if not (isinstance(item, dict) and _PATCH in item)]
-    result = list(standing)
+    result = list(existing)
     for item in patch:
         if not isinstance(item, dict) or key not in item:
             raise _bad_patch(f"map: {item} does not contain declared merge key: {key}")
-        place = _place(result, key, item[key])
+        index = _index_of(result, key, item[key])
         if item.get(_PATCH) == "delete":
-            if place is not None:
-                del result[place]
-        elif place is None:
+            if index is not None:
+                del result[index]
+        elif index is None:
             result.append(strategic_merged({}, item))
         else:
-            result[place] = strategic_merged(result[place], item)
-    return _ordered(result, [item for item in patch if _PATCH not in item], standing, key)
+            result[index] = strategic_merged(result[index], item)
+    return _ordered(result, [item for item in patch if _PATCH not in item], existing, key)
 
 
-def _place(items: list[Any], key: str, value: Any) -> int | None:
-    found = (place for place, item in enumerate(items) if isinstance(item, dict) and item.get(key) == value)
-    return next(found, None)
+def _index_of(items: list[Any], key: str, value: Any) -> int | None:
+    matches = (index for index, item in enumerate(items) if isinstance(item, dict) and item.get(key) == value)
+    return next(matches, None)
 
 
-def _ordered(items: list[Any], wanted: Sequence[Any], standing: Sequence[Any], key: str | None) -> list[Any]:
+def _ordered(items: list[Any], wanted: Sequence[Any], existing: Sequence[Any], key: str | None) -> list[Any]:
     """Order the items as the patch lists them; other items keep their relative positions.
 
     key: the field that identifies items; None for strings. This is Kubernetes' `mergeSortedSlice`.
     """
 
-    def known(item: Any) -> Any:
+    def identity(item: Any) -> Any:
         return item.get(key) if key is not None and isinstance(item, dict) else item
 
-    order, before = [known(item) for item in wanted], [known(item) for item in standing]
-    named = sorted(
-        (item for item in items if known(item) in order), key=lambda item: order.index(known(item))
+    order = [identity(item) for item in wanted]
+    before = [identity(item) for item in existing]
+    in_patch = sorted(
+        (item for item in items if identity(item) in order), key=lambda item: order.index(identity(item))
     )
-    others = [item for item in items if known(item) not in order]
+    others = [item for item in items if identity(item) not in order]
     result: list[Any] = []
-    while named and others:
-        first = known(named[0])
-        other = known(others[0])
-        stays = first in before and other in before and before.index(other) < before.index(first)
-        result.append((others if stays else named).pop(0))
-    return [*result, *named, *others]
+    while in_patch and others:
+        first = identity(in_patch[0])
+        other = identity(others[0])
+        other_was_earlier = first in before and other in before and before.index(other) < before.index(first)
+        if other_was_earlier:
+            result.append(others.pop(0))
+        else:
+            result.append(in_patch.pop(0))
+    return [*result, *in_patch, *others]
 
 
 def _bad_patch(problem: str) -> ApiError:

@@ -97,12 +97,12 @@ class ListOptions:
         if self.resource_version and not is_version(self.resource_version):
             raise ApiError(500, "", f"resourceVersion must be a number, not {self.resource_version!r}")
 
-    def _check(self, matches: Sequence[str], *forbidding: tuple[bool, str, str]) -> None:
+    def _check(self, matches: Sequence[str], *rules: tuple[bool, str, str]) -> None:
         """Raise `ApiError` (422) if `resourceVersionMatch` is not in `matches`, or if a rule is broken.
 
-        Each further argument describes a rule: whether it is broken, its field, and the message.
+        rules: for each rule, whether it is broken, its field, and the message.
         """
-        errors = [forbidden(field, f"{field} {why}") for applies, field, why in forbidding if applies]
+        errors = [forbidden(field, f"{field} {why}") for broken, field, why in rules if broken]
         if self.resource_version_match not in matches:
             errors.append(not_supported(_MATCH, self.resource_version_match, matches))
         if errors:
@@ -171,8 +171,8 @@ class AcceptedWrite:
     after: ObjectDict | None
 
 
-_ON_OBJECT = {"GET": "get", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
-_ON_COLLECTION = {"GET": "list", "POST": "create", "DELETE": "deletecollection"}
+_OBJECT_VERBS = {"GET": "get", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
+_COLLECTION_VERBS = {"GET": "list", "POST": "create", "DELETE": "deletecollection"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -205,10 +205,10 @@ def request_info(
     segments: the parts of a path that begins with `api` or `apis` and goes beyond the API version.
     Raises `PlainNotFound`, or `ApiError` (400, 404, 405).
     """
-    group, version, rest = _split(segments)
+    group, version, rest = _split_path(segments)
     # The old way to watch a collection or an object is to put `watch` into the path.
-    by_path = rest[:1] == ["watch"] and len(rest) > 1
-    if by_path:
+    watch_in_path = rest[:1] == ["watch"] and len(rest) > 1
+    if watch_in_path:
         watch = True
         rest = rest[1:]
     namespace = ""
@@ -217,23 +217,25 @@ def request_info(
         rest = rest[2:]
     resource = resources.find(group, version, rest[0])
     if resource is None:
-        typed = any((one.group, one.version, one.typed) == (group, version, True) for one in resources)
+        typed = any(
+            (served.group, served.version, served.typed) == (group, version, True) for served in resources
+        )
         raise no_such_path() if typed else PlainNotFound
     if namespace and not resource.namespaced:
         raise no_such_path()
-    name = (rest[1:2] or [""])[0]
-    subresource = (rest[2:3] or [""])[0]
+    name = rest[1] if len(rest) > 1 else ""
+    subresource = rest[2] if len(rest) > 2 else ""
     if resource.namespaced and name and not namespace:
         raise no_such_path() if resource.typed else PlainNotFound
     if len(rest) > 3 or (subresource and subresource not in resource.subresources):
         raise no_such_path() if resource.typed else not_found(resource.group, resource.plural, name)
     verb = _verb(resource, method, namespace, name, subresource, watch=watch)
-    if by_path and verb == "get":
+    if watch_in_path and verb == "get":
         verb = "watch"
     return RequestInfo(verb, resource, namespace, name, subresource, continued)
 
 
-def _split(segments: list[str]) -> tuple[str, str, list[str]]:
+def _split_path(segments: list[str]) -> tuple[str, str, list[str]]:
     """Split a path into its API group, its version and the remaining segments."""
     if segments[0] == "api":
         return "", segments[1], segments[2:]
@@ -249,7 +251,7 @@ def _verb(
         method = "GET"
         watch = False
     if not name:
-        verb = _ON_COLLECTION.get(method)
+        verb = _COLLECTION_VERBS.get(method)
         if resource.namespaced and not namespace and verb != "list":
             raise method_not_allowed() if resource.typed else PlainNotFound
         if verb is None and not resource.typed and method in ("PUT", "PATCH"):
@@ -257,7 +259,7 @@ def _verb(
         if verb == "list" and watch:
             verb = "watch"
     else:
-        verb = _ON_OBJECT.get(method)
+        verb = _OBJECT_VERBS.get(method)
         if method == "POST" and not resource.typed and not subresource:
             # A kube-apiserver also accepts this, and takes the name from the body.
             verb = "create"
@@ -271,6 +273,8 @@ def _verb(
 def _not_supported(resource: Resource, method: str) -> ApiError:
     if resource.typed:
         return method_not_allowed()
-    what = qualified(resource.group, resource.plural)
+    resource_name = qualified(resource.group, resource.plural)
     details = details_of(resource.group, resource.plural)
-    return ApiError(405, "MethodNotAllowed", f"{method} is not supported on this path of {what}", details)
+    return ApiError(
+        405, "MethodNotAllowed", f"{method} is not supported on this path of {resource_name}", details
+    )

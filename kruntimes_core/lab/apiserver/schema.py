@@ -20,9 +20,9 @@ def child(path: str, name: str) -> str:
     return f"{path}.{name}" if path else name
 
 
-def index(path: str, place: int) -> str:
+def index(path: str, position: int) -> str:
     """Return the path of an item in the list at `path`."""
-    return f"{path}[{place}]"
+    return f"{path}[{position}]"
 
 
 _LIMITS = (
@@ -77,14 +77,14 @@ class Node:
 
 def read_schema(schema: Mapping[str, Any]) -> Node:
     """Convert an `openAPIV3Schema` to a tree of nodes, and return its root."""
-    properties = {name: read_schema(below) for name, below in schema.get("properties", {}).items()}
+    properties = {name: read_schema(subschema) for name, subschema in schema.get("properties", {}).items()}
     additional = schema.get("additionalProperties")
     values = read_schema(additional) if isinstance(additional, dict) else None
     items = read_schema(schema["items"]) if "items" in schema else None
     list_type = schema.get("x-kubernetes-list-type")
     pattern = schema.get("pattern", "")
     rules = tuple(map(_validation_rule, schema.get("x-kubernetes-validations", ())))
-    below = [*properties.values(), *(node for node in (values, items) if node is not None)]
+    children = [*properties.values(), *(node for node in (values, items) if node is not None)]
     return Node(
         types=_types(schema),
         nullable=bool(schema.get("nullable")),
@@ -96,7 +96,7 @@ def read_schema(schema: Mapping[str, Any]) -> Node:
             if least in schema or greatest in schema
         },
         pattern=pattern,
-        matcher=re.compile(_as_python(pattern)) if pattern else None,
+        matcher=re.compile(_python_pattern(pattern)) if pattern else None,
         required=tuple(schema.get("required", ())),
         properties=properties,
         values=values,
@@ -106,9 +106,9 @@ def read_schema(schema: Mapping[str, Any]) -> Node:
         is_set=list_type == "set",
         has_default="default" in schema,
         default=schema.get("default"),
-        defaults_below=any(node.has_default or node.defaults_below for node in below),
+        defaults_below=any(node.has_default or node.defaults_below for node in children),
         rules=rules,
-        has_rules=bool(rules) or any(node.has_rules for node in below),
+        has_rules=bool(rules) or any(node.has_rules for node in children),
     )
 
 
@@ -118,7 +118,7 @@ def _types(schema: Mapping[str, Any]) -> frozenset[str]:
     return frozenset({schema["type"]}) if "type" in schema else frozenset()
 
 
-def _as_python(pattern: str) -> str:
+def _python_pattern(pattern: str) -> str:
     """Translate an RE2 pattern for Python, whose `$` would also match before a final newline."""
     return _CLASS_OR_ESCAPE_OR_END.sub(
         lambda match: r"\Z" if match.group() == "$" else match.group(), pattern
@@ -148,7 +148,7 @@ def json_type(value: Any) -> str:
 
 # Pruning
 
-_NOTHING = Node(types=frozenset())
+_EMPTY_SCHEMA = Node(types=frozenset())
 
 
 def prune(node: Node, value: Any, old: Any, path: str, unknown: list[str]) -> Any:
@@ -160,10 +160,13 @@ def prune(node: Node, value: Any, old: Any, path: str, unknown: list[str]) -> An
     if value is old:
         return value
     if isinstance(value, dict):
-        return _object(node, value, old if isinstance(old, dict) else {}, path, unknown)
+        return _prune_object(node, value, old if isinstance(old, dict) else {}, path, unknown)
     if isinstance(value, list) and not (node.open and node.items is None):
-        below = node.items or _NOTHING
-        items = [prune(below, item, None, index(path, place), unknown) for place, item in enumerate(value)]
+        item_node = node.items or _EMPTY_SCHEMA
+        items = [
+            prune(item_node, item, None, index(path, position), unknown)
+            for position, item in enumerate(value)
+        ]
         changed = any(new is not item for new, item in zip(items, value, strict=True))
         return items if changed else value
     if type(value) is float and "integer" in node.types and value.is_integer():
@@ -172,23 +175,25 @@ def prune(node: Node, value: Any, old: Any, path: str, unknown: list[str]) -> An
     return value
 
 
-def _object(node: Node, value: ObjectDict, old: ObjectDict, path: str, unknown: list[str]) -> ObjectDict:
+def _prune_object(
+    node: Node, value: ObjectDict, old: ObjectDict, path: str, unknown: list[str]
+) -> ObjectDict:
     kept: ObjectDict = {}
     changed = False
-    for name, below in value.items():
-        known = node.properties.get(name, node.values)
-        if known is None:
+    for name, field_value in value.items():
+        field_node = node.properties.get(name, node.values)
+        if field_node is None:
             if node.open:
-                kept[name] = below
+                kept[name] = field_value
             else:
                 unknown.append(child(path, name))
                 changed = True
             continue
-        if below is None and not known.nullable and not known.has_default:
+        if field_value is None and not field_node.nullable and not field_node.has_default:
             changed = True
             continue
-        kept[name] = prune(known, below, old.get(name), child(path, name), unknown)
-        changed = changed or kept[name] is not below
+        kept[name] = prune(field_node, field_value, old.get(name), child(path, name), unknown)
+        changed = changed or kept[name] is not field_value
     return kept if changed else value
 
 
@@ -203,7 +208,7 @@ def fill(node: Node, value: Any, old: Any) -> Any:
     if value is old or not node.defaults_below:
         return value
     if isinstance(value, dict):
-        return _object_defaults(node, value, old if isinstance(old, dict) else {})
+        return _fill_object(node, value, old if isinstance(old, dict) else {})
     if isinstance(value, list) and node.items is not None:
         items = [fill(node.items, item, None) for item in value]
         changed = any(new is not item for new, item in zip(items, value, strict=True))
@@ -211,18 +216,18 @@ def fill(node: Node, value: Any, old: Any) -> Any:
     return value
 
 
-def _object_defaults(node: Node, value: ObjectDict, old: ObjectDict) -> ObjectDict:
+def _fill_object(node: Node, value: ObjectDict, old: ObjectDict) -> ObjectDict:
     changes: ObjectDict = {}
-    for name, known in node.properties.items():
-        below = value.get(name)
-        if below is None and known.has_default and (name not in value or not known.nullable):
-            below = deepcopy(known.default)
-        filled = fill(known, below, old.get(name)) if below is not None else below
-        if filled is not value.get(name) or (known.has_default and name not in value):
+    for name, field_node in node.properties.items():
+        field_value = value.get(name)
+        if field_value is None and field_node.has_default and (name not in value or not field_node.nullable):
+            field_value = deepcopy(field_node.default)
+        filled = fill(field_node, field_value, old.get(name)) if field_value is not None else field_value
+        if filled is not value.get(name) or (field_node.has_default and name not in value):
             changes[name] = filled
     if node.values is not None:
-        for name, below in value.items():
-            filled = fill(node.values, below, old.get(name))
-            if filled is not below:
+        for name, field_value in value.items():
+            filled = fill(node.values, field_value, old.get(name))
+            if filled is not field_value:
                 changes[name] = filled
     return {**value, **changes} if changes else value

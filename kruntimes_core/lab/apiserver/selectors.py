@@ -23,28 +23,28 @@ Requirement = Callable[[Labels], bool]
 def label_requirements(text: str) -> Iterator[Requirement]:
     """Parse a label selector into predicates on labels. Raises `ApiError` (400) if it is invalid."""
     try:
-        written = list(written_requirements(text))
+        parsed = list(written_requirements(text))
     except ValueError as error:
         raise bad_request(f"invalid label selector {text!r}: {error}") from None
-    return (_requirement(*one) for one in written)
+    return (_requirement(key, operator, values) for key, operator, values in parsed)
 
 
 def _requirement(key: str, operator: str, values: list[str]) -> Requirement:
-    _check(key, problems_of_key(key))
+    _raise_first_problem(key, problems_of_key(key))
     if operator in (Operator.EXISTS, Operator.DOES_NOT_EXIST):
-        there = operator == Operator.EXISTS
-        return lambda labels: (key in labels) is there
+        must_exist = operator == Operator.EXISTS
+        return lambda labels: (key in labels) is must_exist
     if operator in ("<", ">"):
         return _number_comparison(key, values[0], greater=operator == ">")
     for value in values:
-        _check(value, problems_of_value(value))
-    wanted = operator == Operator.IN
-    return lambda labels: (labels.get(key) in values) is wanted
+        _raise_first_problem(value, problems_of_value(value))
+    must_match = operator == Operator.IN
+    return lambda labels: (labels.get(key) in values) is must_match
 
 
 def _number_comparison(key: str, value: str, *, greater: bool) -> Requirement:
     if not re.fullmatch("[+-]?[0-9]+", value):
-        _check(value, ["the value of '<' and '>' must be an integer"])
+        _raise_first_problem(value, ["the value of '<' and '>' must be an integer"])
     limit = int(value)
 
     def requirement(labels: Labels) -> bool:
@@ -57,10 +57,10 @@ def _number_comparison(key: str, value: str, *, greater: bool) -> Requirement:
     return requirement
 
 
-def _check(shown: str, problems: Iterable[str]) -> None:
+def _raise_first_problem(text: str, problems: Iterable[str]) -> None:
     """Raise `ApiError` (400) for the first of the problems, if there is any."""
     for problem in problems:
-        raise bad_request(f"invalid label selector: {shown!r}: {problem}")
+        raise bad_request(f"invalid label selector: {text!r}: {problem}")
 
 
 # Fields
@@ -68,7 +68,7 @@ def _check(shown: str, problems: Iterable[str]) -> None:
 ReadField = Callable[[ObjectDict], str]
 Readers = Mapping[str, ReadField]
 
-_SPLIT = re.compile(r"(?<!\\),")
+_UNESCAPED_COMMA = re.compile(r"(?<!\\),")
 _TERM = re.compile(r"(.*?)(!=|==|=)(.*)", re.DOTALL)
 
 
@@ -96,7 +96,7 @@ def field_requirements(text: str, readers: Readers) -> Iterator[Callable[[Object
 
     readers: a function for each field by which objects of the kind can be selected.
     """
-    for part in filter(None, _SPLIT.split(text)):
+    for part in filter(None, _UNESCAPED_COMMA.split(text)):
         match = _TERM.fullmatch(part)
         if match is None:
             raise bad_request(f"invalid field selector {text!r}: cannot read {part!r}")

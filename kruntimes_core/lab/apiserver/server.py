@@ -91,7 +91,7 @@ class ApiServer:
         self.now = now
         self._uid = uid
         self._controllers = controllers
-        self._source = source if source is not None else random.Random(0)  # noqa: S311 - names, no secrets
+        self._random = source if source is not None else random.Random(0)  # noqa: S311 - names, no secrets
         self.store = Store(history_limit)
         self.resources = Resources(builtin_resources())
         self.observers: list[Observer] = []
@@ -99,9 +99,9 @@ class ApiServer:
         self.validating = True
         """Whether objects are validated. A test sets False to store objects that no API server would accept.
         """
-        self._begin(crds() if definitions_served is None else definitions_served)
+        self._create_initial_objects(crds() if definitions_served is None else definitions_served)
 
-    def _begin(self, served: Sequence[ObjectDict]) -> None:
+    def _create_initial_objects(self, served: Sequence[ObjectDict]) -> None:
         for name in ("default", "kube-system"):
             self.create(self.resources.named("namespaces"), None, {"metadata": {"name": name}})
         for definition in served:
@@ -115,10 +115,10 @@ class ApiServer:
 
     def stored(self, resource: Resource, namespace: str | None, name: str) -> Stored:
         """Return an object in its stored form. Raises `ApiError` (404) if it does not exist."""
-        found = self.table(resource).get((namespace or "", name))
-        if found is None:
+        stored = self.table(resource).get((namespace or "", name))
+        if stored is None:
             raise not_found(resource.group, resource.plural, name)
-        return found
+        return stored
 
     def page(self, resource: Resource, namespace: str | None, options: ListOptions) -> Page:
         """List stored objects, in all namespaces if `namespace` is None. See `list_page` for the errors."""
@@ -158,14 +158,16 @@ class ApiServer:
         if resource.strategy.table == DEFINITIONS_TABLE:
             for described in resources_of(stored.object):
                 self.resources.add(described)
-        self._tell(AcceptedWrite(resource.plural, resource.group, subresource, before, stored.object))
+        self._notify_observers(
+            AcceptedWrite(resource.plural, resource.group, subresource, before, stored.object)
+        )
         return stored
 
     def remove(self, resource: Resource, obj: ObjectDict) -> Stored:
         """Remove an object from the store, and call the observers."""
-        gone = self.table(resource).remove(key_of(obj))
-        self._tell(AcceptedWrite(resource.plural, resource.group, "", obj, None))
-        return gone
+        removed = self.table(resource).remove(key_of(obj))
+        self._notify_observers(AcceptedWrite(resource.plural, resource.group, "", obj, None))
+        return removed
 
     def identity(self, resource: Resource, namespace: str, metadata: ObjectDict) -> tuple[str, str]:
         """Return a UID and a name for a new object. Generate the name if only `generateName` is given."""
@@ -173,7 +175,7 @@ class ApiServer:
         if not name and metadata.get("generateName"):
             # With 4,500 generated names, a collision has even odds. A kube-apiserver also tries 8 times.
             for _ in range(8):
-                name = generated(metadata["generateName"], self._source)
+                name = generated(metadata["generateName"], self._random)
                 if self.table(resource).get((namespace if resource.namespaced else "", name)) is None:
                     break
         return self._uid(), name
@@ -182,12 +184,12 @@ class ApiServer:
         """Check that objects can be created in a namespace. Raises `ApiError`: 404; 403 if Terminating."""
         if not resource.namespaced:
             return
-        found = self.store.table("namespaces").get(("", namespace))
-        if found is None:
+        stored = self.store.table("namespaces").get(("", namespace))
+        if stored is None:
             raise not_found("", "namespaces", namespace)
-        check_takes(found.object, resource, name)
+        check_takes(stored.object, resource, name)
 
-    def _tell(self, write: AcceptedWrite) -> None:
+    def _notify_observers(self, write: AcceptedWrite) -> None:
         for observer in self.observers:
             observer(write)
 
@@ -207,8 +209,10 @@ class ApiServer:
             raise method_not_allowed()
         decoded = read(resource, body, None, options)
         check_place(decoded.object, namespace, None)
-        sent = metadata_of(decoded.object)
-        self.check_namespace(resource, namespace, sent.get("name") or sent.get("generateName", ""))
+        given_metadata = metadata_of(decoded.object)
+        self.check_namespace(
+            resource, namespace, given_metadata.get("name") or given_metadata.get("generateName", "")
+        )
         return self._create(resource, namespace, decoded, options)
 
     def _create(
@@ -216,14 +220,14 @@ class ApiServer:
     ) -> ApiResponse:
         """Complete a decoded object with the fields that the server sets, validate it, and store it."""
         strategy = resource.strategy
-        sent = metadata_of(decoded.object)
-        uid, name = self.identity(resource, namespace, dict(sent))
+        given_metadata = metadata_of(decoded.object)
+        uid, name = self.identity(resource, namespace, dict(given_metadata))
         now = format_time(self.now())
-        metadata = metadata_of_new(sent, namespace if resource.namespaced else "", uid, now, name)
+        metadata = metadata_of_new(given_metadata, namespace if resource.namespaced else "", uid, now, name)
         obj = strategy.to_storage({**decoded.object, "metadata": metadata})
         obj = strategy.prepare_create(obj)
         warnings = (*warnings_of(decoded, options), *strategy.warnings(obj, None))
-        self._judge(resource, obj, strategy.problems_of_new(obj), warnings)
+        self._raise_if_invalid(resource, obj, strategy.problems_of_new(obj), warnings)
         if self.table(resource).get((namespace if resource.namespaced else "", name)) is not None:
             raise already_exists(resource.group, resource.plural, name)
         stored = self.accept(resource, "", None, obj)
@@ -243,20 +247,20 @@ class ApiServer:
         namespace = namespace or ""
         if "update" not in resource.verbs:
             raise method_not_allowed()
-        found = self.table(resource).get((namespace, name))
-        decoded = read(resource, body, found.object if found else None, options)
+        existing = self.table(resource).get((namespace, name))
+        decoded = read(resource, body, existing.object if existing else None, options)
         check_place(decoded.object, namespace, name)
-        if found is None:
+        if existing is None:
             if not resource.strategy.creates_on_update or subresource:
                 raise not_found(resource.group, resource.plural, name)
             self.check_namespace(resource, namespace, name)
-            gone = {"metadata": {"namespace": namespace, "name": name, "uid": ""}}
-            _check_uid(resource, decoded.object, gone)
+            absent = {"metadata": {"namespace": namespace, "name": name, "uid": ""}}
+            _check_uid(resource, decoded.object, absent)
             # The version in the body is ignored.
             new = with_metadata(decoded.object, resourceVersion=None, uid=None)
             return self._create(resource, namespace, Decoded(new, decoded.unknown), options)
-        _check_uid(resource, decoded.object, found.object)
-        return self._replace(resource, subresource, found.object, decoded, options)
+        _check_uid(resource, decoded.object, existing.object)
+        return self._replace(resource, subresource, existing.object, decoded, options)
 
     def patch(
         self,
@@ -272,9 +276,9 @@ class ApiServer:
         namespace = namespace or ""
         check_patch(patch, resource.patch_types)
         old = self.stored(resource, namespace, name).object
-        shown = resource.strategy.from_storage(old)
-        after = patched(patch, shown)
-        decoded = read_patched(resource, after, shown, options)
+        current = resource.strategy.from_storage(old)
+        after = patched(patch, current)
+        decoded = read_patched(resource, after, current, options)
         check_place(decoded.object, namespace, name)
         return self._replace(resource, subresource, old, decoded, options)
 
@@ -298,10 +302,12 @@ class ApiServer:
         warnings = (*warnings_of(decoded, options), *strategy.warnings(obj, old))
         if obj == old:
             return ApiResponse(strategy.from_storage(old), 200, warnings)
-        self._judge(resource, obj, problems, warnings)
-        return ApiResponse(self._keep(resource, subresource, old, obj), 200, warnings)
+        self._raise_if_invalid(resource, obj, problems, warnings)
+        return ApiResponse(self._store_or_remove(resource, subresource, old, obj), 200, warnings)
 
-    def _keep(self, resource: Resource, subresource: str, old: ObjectDict, obj: ObjectDict) -> ObjectDict:
+    def _store_or_remove(
+        self, resource: Resource, subresource: str, old: ObjectDict, obj: ObjectDict
+    ) -> ObjectDict:
         """Store an updated object, or remove it if the update completes its deletion. Return the object."""
         if subresource != "status" and is_over(resource, obj):
             self.remove(resource, old)
@@ -312,7 +318,7 @@ class ApiServer:
             self._finish_namespace(metadata_of(obj).get("namespace"))
         return resource.strategy.from_storage(kept)
 
-    def _judge(
+    def _raise_if_invalid(
         self, resource: Resource, obj: ObjectDict, problems: Iterable[FieldError], warnings: tuple[str, ...]
     ) -> None:
         """Raise `ApiError` (422) if there are problems, unless validation is turned off."""
@@ -342,15 +348,15 @@ class ApiServer:
         if resource.plural == "namespaces":
             return ApiResponse(self._delete_namespace(resource, obj, options))
         check_preconditions(resource, obj, options)
-        after = self._marked(resource, obj, options)
+        after = self._mark_for_deletion(resource, obj, options)
         if not is_over(resource, after):
             self._finish_namespace(namespace)
             return ApiResponse(resource.strategy.from_storage(after))
-        gone = self.remove(resource, after)
+        removed = self.remove(resource, after)
         self._finish_namespace(namespace)
         if resource.strategy.returns_deleted:
-            return ApiResponse(resource.strategy.from_storage(gone.object))
-        uid = metadata_of(gone.object).get("uid")
+            return ApiResponse(resource.strategy.from_storage(removed.object))
+        uid = metadata_of(removed.object).get("uid")
         return ApiResponse(success(details_of(resource.group, resource.plural, name, uid=uid)))
 
     def delete_collection(
@@ -363,12 +369,12 @@ class ApiServer:
         """Delete the selected objects, and return them as they were before. Raises `ApiError`."""
         if "deletecollection" not in resource.verbs:
             raise method_not_allowed()
-        found = self.page(resource, namespace, selected)
-        for stored in found.items:
+        page = self.page(resource, namespace, selected)
+        for stored in page.items:
             self.delete(resource, *key_of(stored.object), options)
-        return found
+        return page
 
-    def _marked(self, resource: Resource, obj: ObjectDict, options: DeleteOptions) -> ObjectDict:
+    def _mark_for_deletion(self, resource: Resource, obj: ObjectDict, options: DeleteOptions) -> ObjectDict:
         """Mark an object for deletion, and return it. Store the mark if watches are to see it."""
         after = with_mark(resource, obj, options, self.now())
         if self._controllers:
@@ -387,24 +393,24 @@ class ApiServer:
         check_preconditions(resource, obj, options)
         if "deletionTimestamp" in metadata_of(obj):
             return obj
-        ending = with_mark(resource, obj, replace(options, grace_period_seconds=None), self.now())
-        ending = with_metadata(ending, deletionGracePeriodSeconds=None)
-        ending = {**ending, "status": {**status_of(obj), "phase": "Terminating"}}
+        terminating = with_mark(resource, obj, replace(options, grace_period_seconds=None), self.now())
+        terminating = with_metadata(terminating, deletionGracePeriodSeconds=None)
+        terminating = {**terminating, "status": {**status_of(obj), "phase": "Terminating"}}
         if self._controllers:
-            ending = with_finalizer(ending, None)
-        after = self.accept(resource, "", obj, ending).object
+            terminating = with_finalizer(terminating, None)
+        after = self.accept(resource, "", obj, terminating).object
         if self._controllers:
-            self._empty(name)
+            self._empty_namespace(name)
             self._finish_namespace(name)
         elif is_over(resource, after):
             self.remove(resource, after)
         return after
 
-    def _empty(self, namespace: str) -> None:
+    def _empty_namespace(self, namespace: str) -> None:
         """Delete all objects in a namespace. Objects with finalizers stay, marked for deletion."""
-        for resource, obj in self._content(namespace):
+        for resource, obj in self._objects_in(namespace):
             # The grace period is skipped, because there is no kubelet that would end the Pod.
-            after = self._marked(resource, obj, DeleteOptions(grace_period_seconds=0))
+            after = self._mark_for_deletion(resource, obj, DeleteOptions(grace_period_seconds=0))
             if is_over(resource, after):
                 self.remove(resource, after)
 
@@ -413,12 +419,12 @@ class ApiServer:
 
         This does nothing on a server without controllers.
         """
-        found = self.store.table("namespaces").get(("", namespace or ""))
-        if not self._controllers or found is None or not is_terminating(found.object):
+        stored = self.store.table("namespaces").get(("", namespace or ""))
+        if not self._controllers or stored is None or not is_terminating(stored.object):
             return
         resource = self.resources.named("namespaces")
-        obj = found.object
-        remaining = self._content(metadata_of(obj)["name"])
+        obj = stored.object
+        remaining = self._objects_in(metadata_of(obj)["name"])
         if remaining:
             after = waiting(obj, remaining, self.now())
         else:
@@ -428,9 +434,9 @@ class ApiServer:
         elif after != obj:
             self.accept(resource, "", obj, after)
 
-    def _content(self, namespace: str) -> Sequence[tuple[Resource, ObjectDict]]:
+    def _objects_in(self, namespace: str) -> Sequence[tuple[Resource, ObjectDict]]:
         """Return all objects in a namespace. An object that several resources serve is listed once."""
-        tables = {one.strategy.table: one for one in self.resources if one.namespaced}
+        tables = {resource.strategy.table: resource for resource in self.resources if resource.namespaced}
         return [
             (resource, stored.object)
             for resource in tables.values()
@@ -452,14 +458,14 @@ def _check_uid(resource: Resource, obj: ObjectDict, old: ObjectDict) -> None:
 
 def _check_version(resource: Resource, obj: ObjectDict, old: ObjectDict) -> None:
     """Check that a write was made from the stored version. Raises `ApiError`: 409, 422 without a version."""
-    said = version_of(obj)
+    version = version_of(obj)
     name = metadata_of(old)["name"]
-    if said in ("", "0"):
+    if version in ("", "0"):
         if resource.strategy.updates_unconditionally:
             return
         error = invalid("metadata.resourceVersion", 0, "must be specified for an update")
         raise invalid_object(resource.group, resource.plural, name, [error])
-    if not is_version(said):
-        raise ApiError(500, "", f"metadata.resourceVersion must be a number, not {said!r}")
-    if said != version_of(old):
+    if not is_version(version):
+        raise ApiError(500, "", f"metadata.resourceVersion must be a number, not {version!r}")
+    if version != version_of(old):
         raise conflict(resource.group, resource.plural, name)

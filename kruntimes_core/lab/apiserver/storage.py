@@ -45,7 +45,7 @@ class History:
         self._versions: list[int] = []
         self.forgotten = 0
         """Changes up to this version are no longer available; later ones are."""
-        self._cut = 0
+        self._trimmed_up_to = 0
         self.listeners: set[Callable[[], None]] = set()
         """The functions that are called after each change."""
 
@@ -57,7 +57,7 @@ class History:
             self.forgotten = self._versions[-self._limit - 1]
         # Trim in batches, because removing from the front of a list is expensive.
         if len(self._changes) > 2 * self._limit:
-            self._cut = self._versions[-self._limit - 1]
+            self._trimmed_up_to = self._versions[-self._limit - 1]
             del self._changes[: -self._limit]
             del self._versions[: -self._limit]
         for listener in tuple(self.listeners):
@@ -66,7 +66,7 @@ class History:
     def missed(self, version: int) -> bool:
         """Return whether any change after `version` has been forgotten."""
         seen = bisect_right(self._versions, version)
-        return version < self._cut or seen < bisect_right(self._versions, self.forgotten)
+        return version < self._trimmed_up_to or seen < bisect_right(self._versions, self.forgotten)
 
     def after(self, version: int) -> Sequence[StorageEvent]:
         """Return the changes after `version`, which must not be below `forgotten`."""
@@ -98,7 +98,7 @@ class Table:
         """Store an object under a new version, replacing any object with the same key."""
         key = key_of(obj)
         before = self._objects.get(key)
-        stored = self._versioned(obj)
+        stored = self._with_next_version(obj)
         self._objects[key] = stored
         self.history.add(StorageEvent(stored.version, key, before, stored, stored))
         return stored
@@ -106,13 +106,13 @@ class Table:
     def remove(self, key: Key) -> Stored:
         """Remove an object, and return it with the deletion's version. Raises `KeyError` if it is absent."""
         before = self._objects.pop(key)
-        told = self._versioned(before.object)
-        self.history.add(StorageEvent(told.version, key, before, None, told))
-        return told
+        last_state = self._with_next_version(before.object)
+        self.history.add(StorageEvent(last_state.version, key, before, None, last_state))
+        return last_state
 
     def now(self) -> list[Stored]:
         """Return the current objects, sorted by their keys."""
-        return _in_order(self._objects)
+        return _sorted_by_key(self._objects)
 
     def at(self, version: int) -> list[Stored]:
         """Return the objects as they were at `version`, which must not be below `history.forgotten`."""
@@ -122,9 +122,9 @@ class Table:
                 objects.pop(change.key, None)
             else:
                 objects[change.key] = change.before
-        return _in_order(objects)
+        return _sorted_by_key(objects)
 
-    def _versioned(self, obj: ObjectDict) -> Stored:
+    def _with_next_version(self, obj: ObjectDict) -> Stored:
         version = self._next_version()
         return Stored(with_metadata(obj, resourceVersion=str(version)), version)
 
@@ -140,10 +140,11 @@ class Store:
 
     def table(self, name: str) -> Table:
         """Return the table with this name, creating it on first use."""
-        found = self._tables.get(name)
-        if found is None:
-            found = self._tables[name] = Table(self._next_version, self._history_limit)
-        return found
+        table = self._tables.get(name)
+        if table is None:
+            table = Table(self._next_version, self._history_limit)
+            self._tables[name] = table
+        return table
 
     def _next_version(self) -> int:
         self.version += 1
@@ -155,6 +156,6 @@ class Store:
             table.history.forget(self.version if up_to is None else up_to)
 
 
-def _in_order(objects: Mapping[Key, Stored]) -> list[Stored]:
+def _sorted_by_key(objects: Mapping[Key, Stored]) -> list[Stored]:
     """Sort the objects by `namespace/name` as etcd does, so that `a-b/x` comes before `a/x`."""
     return [objects[key] for key in sorted(objects, key="/".join)]

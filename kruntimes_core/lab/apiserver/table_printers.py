@@ -27,7 +27,7 @@ def age(text: object, now: datetime) -> str:
 # Columns
 
 Cell = Callable[[ObjectDict, datetime], Any]
-_STEP = re.compile(r"\.([^.\[\]]+)|\[([0-9]+)\]|\['([^']+)'\]")
+_JSON_PATH_STEP = re.compile(r"\.([^.\[\]]+)|\[([0-9]+)\]|\['([^']+)'\]")
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,25 +64,29 @@ _CUSTOM_AGE = {"name": "Age", "type": "date", "jsonPath": ".metadata.creationTim
 
 def custom_columns(entries: Iterable[Mapping[str, Any]]) -> tuple[PrinterColumn, ...]:
     """Build the columns of a custom resource from its `additionalPrinterColumns`."""
-    return (_NAME, *map(_custom, entries or [_CUSTOM_AGE]))
+    return (_NAME, *map(_custom_column, entries or [_CUSTOM_AGE]))
 
 
-def _custom(entry: Mapping[str, Any]) -> PrinterColumn:
+def _custom_column(entry: Mapping[str, Any]) -> PrinterColumn:
     path = entry["jsonPath"]
-    words = entry.get("description") or f"Custom resource definition column (in JSONPath format): {path}"
-    steps = [first or third or int(second) for first, second, third in _STEP.findall(path)]
-    shown = _SHOWN[entry["type"]]
+    description = (
+        entry.get("description") or f"Custom resource definition column (in JSONPath format): {path}"
+    )
+    steps = [
+        field or quoted_field or int(index) for field, index, quoted_field in _JSON_PATH_STEP.findall(path)
+    ]
+    format_cell = _CELL_FORMATTERS[entry["type"]]
     return PrinterColumn(
         entry["name"],
-        lambda obj, now: shown(_at(obj, steps), now),
+        lambda obj, now: format_cell(_value_at(obj, steps), now),
         entry["type"],
         entry.get("format", ""),
-        words,
+        description,
         entry.get("priority", 0),
     )
 
 
-def _at(obj: Any, steps: list[str | int]) -> Any:
+def _value_at(obj: Any, steps: list[str | int]) -> Any:
     """Follow a path of field names and list indexes, and return the value at its end, or None."""
     for step in steps:
         if isinstance(step, int):
@@ -92,27 +96,32 @@ def _at(obj: Any, steps: list[str | int]) -> Any:
     return obj
 
 
-def _text(value: Any, _: datetime) -> str | None:
+def _string_cell(value: Any, _: datetime) -> str | None:
     if value is None:
         return None
     return str(value).lower() if isinstance(value, bool) else str(value)
 
 
-def _date(value: Any, now: datetime) -> str | None:
+def _date_cell(value: Any, now: datetime) -> str | None:
     if not isinstance(value, str):
         return None
     return age(value, now) if parse_time(value) is not None else "<invalid>"
 
 
-def _number(value: Any, _: datetime) -> Any:
+def _number_cell(value: Any, _: datetime) -> Any:
     return value if isinstance(value, int | float) and not isinstance(value, bool) else None
 
 
-_SHOWN: Mapping[str, Callable[[Any, datetime], Any]] = {
-    "string": _text,
-    "date": _date,
-    "integer": lambda value, now: None if (number := _number(value, now)) is None else int(number),
-    "number": _number,
+def _integer_cell(value: Any, now: datetime) -> int | None:
+    number = _number_cell(value, now)
+    return None if number is None else int(number)
+
+
+_CELL_FORMATTERS: Mapping[str, Callable[[Any, datetime], Any]] = {
+    "string": _string_cell,
+    "date": _date_cell,
+    "integer": _integer_cell,
+    "number": _number_cell,
     "boolean": lambda value, _: value if isinstance(value, bool) else None,
 }
 
@@ -140,67 +149,82 @@ CONFIG_MAP_COLUMNS = (
 _NONE = "<none>"
 
 
-def _containers(obj: ObjectDict) -> list[Any]:
+def _container_statuses(obj: ObjectDict) -> list[Any]:
     return [entry for entry in status_of(obj).get("containerStatuses", ()) if isinstance(entry, dict)]
 
 
-def _ready(obj: ObjectDict, _: datetime) -> str:
-    running = [one for one in _containers(obj) if one.get("ready") and "running" in one.get("state", {})]
+def _ready_containers(obj: ObjectDict, _: datetime) -> str:
+    running = [
+        container
+        for container in _container_statuses(obj)
+        if container.get("ready") and "running" in container.get("state", {})
+    ]
     return f"{len(running)}/{len(spec_of(obj).get('containers') or ())}"
 
 
-def _phase(obj: ObjectDict, _: datetime) -> str:
+def _pod_status(obj: ObjectDict, _: datetime) -> str:
     """Return a Pod's STATUS: `Terminating`, or else a container's reason, the Pod's reason, or its phase."""
     status = status_of(obj)
-    shown: str = status.get("reason") or status.get("phase", "")
-    for container in reversed(_containers(obj)):
+    summary: str = status.get("reason") or status.get("phase", "")
+    for container in reversed(_container_statuses(obj)):
         state = container.get("state", {})
         waiting = state.get("waiting", {})
         ended = state.get("terminated", {})
-        shown = waiting.get("reason") or ended.get("reason") or shown
+        summary = waiting.get("reason") or ended.get("reason") or summary
     if "deletionTimestamp" in metadata_of(obj) and status.get("phase") not in ("Succeeded", "Failed"):
         return "Terminating"
-    return shown
+    return summary
 
 
 def _restarts(obj: ObjectDict, _: datetime) -> str:
-    return str(sum(container.get("restartCount", 0) for container in _containers(obj)))
+    return str(sum(container.get("restartCount", 0) for container in _container_statuses(obj)))
 
 
-def _gates(obj: ObjectDict, _: datetime) -> str:
+def _readiness_gates(obj: ObjectDict, _: datetime) -> str:
     gates = [gate.get("conditionType") for gate in spec_of(obj).get("readinessGates", ())]
-    true = {one.get("type") for one in status_of(obj).get("conditions", ()) if one.get("status") == "True"}
-    return f"{sum(gate in true for gate in gates)}/{len(gates)}" if gates else _NONE
+    true_conditions = {
+        condition.get("type")
+        for condition in status_of(obj).get("conditions", ())
+        if condition.get("status") == "True"
+    }
+    return f"{sum(gate in true_conditions for gate in gates)}/{len(gates)}" if gates else _NONE
 
 
-def _address(obj: ObjectDict, _: datetime) -> str:
+def _pod_ip(obj: ObjectDict, _: datetime) -> str:
     addresses = status_of(obj).get("podIPs")
-    return addresses[0].get("ip") or _NONE if addresses else _NONE
+    if not addresses:
+        return _NONE
+    return addresses[0].get("ip") or _NONE
 
 
 POD_COLUMNS = (
     _NAME,
-    PrinterColumn("Ready", _ready),
-    PrinterColumn("Status", _phase),
+    PrinterColumn("Ready", _ready_containers),
+    PrinterColumn("Status", _pod_status),
     PrinterColumn("Restarts", _restarts),
     _AGE,
-    PrinterColumn("IP", _address, priority=1),
+    PrinterColumn("IP", _pod_ip, priority=1),
     PrinterColumn("Node", lambda obj, _: spec_of(obj).get("nodeName") or _NONE, priority=1),
     PrinterColumn(
         "Nominated Node", lambda obj, _: status_of(obj).get("nominatedNodeName") or _NONE, priority=1
     ),
-    PrinterColumn("Readiness Gates", _gates, priority=1),
+    PrinterColumn("Readiness Gates", _readiness_gates, priority=1),
 )
 
 # Nodes
 
 
 def _node_status(node: ObjectDict, _: datetime) -> str:
-    conditions = {one.get("type"): one.get("status") for one in status_of(node).get("conditions", ())}
-    shown = (
-        "Unknown" if "Ready" not in conditions else "Ready" if conditions["Ready"] == "True" else "NotReady"
-    )
-    return f"{shown},SchedulingDisabled" if spec_of(node).get("unschedulable") else shown
+    conditions = {
+        condition.get("type"): condition.get("status") for condition in status_of(node).get("conditions", ())
+    }
+    if "Ready" not in conditions:
+        summary = "Unknown"
+    elif conditions["Ready"] == "True":
+        summary = "Ready"
+    else:
+        summary = "NotReady"
+    return f"{summary},SchedulingDisabled" if spec_of(node).get("unschedulable") else summary
 
 
 def _roles(node: ObjectDict, _: datetime) -> str:
@@ -213,7 +237,9 @@ def _roles(node: ObjectDict, _: datetime) -> str:
 def _node_address(name: str, kind: str) -> PrinterColumn:
     def cell(node: ObjectDict, _: datetime) -> str:
         addresses = status_of(node).get("addresses", ())
-        return next((one.get("address", "") for one in addresses if one.get("type") == kind), _NONE)
+        return next(
+            (address.get("address", "") for address in addresses if address.get("type") == kind), _NONE
+        )
 
     return PrinterColumn(name, cell, priority=1)
 
@@ -255,10 +281,10 @@ def _count(event: ObjectDict, _: datetime) -> int:
     return series.get("count", 0) if series else event.get("count") or 1
 
 
-def _object(event: ObjectDict, _: datetime) -> str:
-    about = event.get("involvedObject", {})
-    kind = about.get("kind", "").lower()
-    return f"{kind}/{about['name']}" if about.get("name") else kind
+def _involved_object(event: ObjectDict, _: datetime) -> str:
+    involved = event.get("involvedObject", {})
+    kind = involved.get("kind", "").lower()
+    return f"{kind}/{involved['name']}" if involved.get("name") else kind
 
 
 def _source(event: ObjectDict, _: datetime) -> str:
@@ -272,7 +298,7 @@ EVENT_COLUMNS = (
     PrinterColumn("Last Seen", _last_seen),
     PrinterColumn("Type", lambda event, _: event.get("type", "")),
     PrinterColumn("Reason", lambda event, _: event.get("reason", "")),
-    PrinterColumn("Object", _object),
+    PrinterColumn("Object", _involved_object),
     PrinterColumn(
         "Subobject", lambda event, _: event.get("involvedObject", {}).get("fieldPath", ""), priority=1
     ),

@@ -58,21 +58,21 @@ class Checker:
             return
         if value is None:
             if node.types and not node.nullable:
-                self._wrong_type(node, value, path)
+                self._report_wrong_type(node, value, path)
             return
         self._check_type(node, value, path)
         if isinstance(value, str):
-            self._text(node, value, path)
+            self._check_string(node, value, path)
         elif isinstance(value, int | float) and not isinstance(value, bool):
-            self._number(node, value, path)
+            self._check_number(node, value, path)
         elif isinstance(value, list):
-            self._list(node, value, old, path)
+            self._check_list(node, value, old, path)
         elif isinstance(value, dict):
-            self._object(node, value, old if isinstance(old, dict) else {}, path)
+            self._check_object(node, value, old if isinstance(old, dict) else {}, path)
         if node.enum is not None and value not in node.enum:
             self.errors.append(not_supported(path, value, map(str, node.enum)))
 
-    def _wrong_type(self, node: Node, value: Any, path: str) -> None:
+    def _report_wrong_type(self, node: Node, value: Any, path: str) -> None:
         wanted = " or ".join(sorted(node.types))
         self.errors.append(type_invalid(path, value, f"must be of type {wanted}"))
 
@@ -86,58 +86,57 @@ class Checker:
             return
         # If the schema has a format, the format check handles strings and lists.
         if not (node.format and given in ("string", "array") and not node.types & {"integer", "number"}):
-            self._wrong_type(node, value, path)
+            self._report_wrong_type(node, value, path)
             if node.types == _INT_OR_STRING:
                 # A kube-apiserver also gives such a node an `anyOf`, which adds an error for the whole
                 # object.
                 self.errors.append(invalid("", "", f"{path} must be an integer or a string"))
 
-    def _check_limits(self, node: Node, name: str, size: float, value: Any, path: str) -> bool:
+    def _check_limits(self, node: Node, type_name: str, size: float, value: Any, path: str) -> bool:
         """Return whether a number, a length or a count is within its limits, and record an error if not."""
-        least, greatest = node.limits.get(name, (None, None))
+        least, greatest = node.limits.get(type_name, (None, None))
         if greatest is not None and size > greatest:
-            if name == "number":
+            if type_name == "number":
                 self.errors.append(invalid(path, value, f"should be less than or equal to {greatest}"))
-            elif name == "string":
+            elif type_name == "string":
                 self.errors.append(too_long(path, int(greatest)))
             else:
                 self.errors.append(too_many(path, int(size), int(greatest)))
             return False
         if least is not None and size < least:
-            kind = {"number": "", "string": " characters", "array": " items", "object": " fields"}[name]
-            self.errors.append(invalid(path, value, f"should be at least {least}{kind}"))
+            unit = {"number": "", "string": " characters", "array": " items", "object": " fields"}[type_name]
+            self.errors.append(invalid(path, value, f"should be at least {least}{unit}"))
             return False
         return True
 
-    def _text(self, node: Node, value: str, path: str) -> None:
-        if self._check_limits(node, "string", len(value), value, path) and (
-            node.matcher is not None and not node.matcher.search(value)
-        ):
+    def _check_string(self, node: Node, value: str, path: str) -> None:
+        within_limits = self._check_limits(node, "string", len(value), value, path)
+        if within_limits and node.matcher is not None and not node.matcher.search(value):
             self.errors.append(invalid(path, value, f"should match '{node.pattern}'"))
         if not _has_format(node.format, value):
             self.errors.append(type_invalid(path, value, f"must be of type {node.format}"))
 
-    def _number(self, node: Node, value: int | float, path: str) -> None:
+    def _check_number(self, node: Node, value: int | float, path: str) -> None:
         low, high = _RANGES.get(node.format, _RANGES["int64"])
         if "integer" in node.types and not (value == int(value) and low <= value <= high):
             # A kube-apiserver reports this error at the root of the validated part, and not at the field.
             self.errors.append(invalid(self._root, "", f"{path} must be an {node.format or 'int64'}"))
         self._check_limits(node, "number", value, value, path)
 
-    def _list(self, node: Node, value: list[Any], old: Any, path: str) -> None:
+    def _check_list(self, node: Node, value: list[Any], old: Any, path: str) -> None:
         if node.items is not None:
-            partner = partner_finder(node, old)
-            for place, item in enumerate(value):
-                before = partner(item)
-                self.check(node.items, item, ABSENT if before is None else before, index(path, place))
+            find_previous = partner_finder(node, old)
+            for position, item in enumerate(value):
+                before = find_previous(item)
+                self.check(node.items, item, ABSENT if before is None else before, index(path, position))
         self._check_limits(node, "array", len(value), len(value), path)
 
-    def _object(self, node: Node, value: ObjectDict, old: ObjectDict, path: str) -> None:
+    def _check_object(self, node: Node, value: ObjectDict, old: ObjectDict, path: str) -> None:
         self._check_limits(node, "object", len(value), len(value), path)
-        for name, below in value.items():
-            known = node.properties.get(name, node.values)
-            if known is not None:
-                self.check(known, below, old.get(name, ABSENT), child(path, name))
+        for name, field_value in value.items():
+            field_node = node.properties.get(name, node.values)
+            if field_node is not None:
+                self.check(field_node, field_value, old.get(name, ABSENT), child(path, name))
         self.errors += [required(child(path, name)) for name in node.required if name not in value]
 
 
@@ -185,15 +184,15 @@ def partner_finder(node: Node, old: Any) -> Callable[[Any], Any]:
     """
     if not node.list_keys or not isinstance(old, list):
         return lambda _: None
-    known = {_key(node, item): item for item in old if isinstance(item, dict)}
-    return lambda item: known.get(_key(node, item)) if isinstance(item, dict) else None
+    old_items = {_item_key(node, item): item for item in old if isinstance(item, dict)}
+    return lambda item: old_items.get(_item_key(node, item)) if isinstance(item, dict) else None
 
 
-def _key(node: Node, item: ObjectDict) -> str:
-    return _identity([item.get(name) for name in node.list_keys])
+def _item_key(node: Node, item: ObjectDict) -> str:
+    return _canonical_json([item.get(name) for name in node.list_keys])
 
 
-def _identity(value: Any) -> str:
+def _canonical_json(value: Any) -> str:
     return json.dumps(value, sort_keys=True)
 
 
@@ -203,32 +202,32 @@ def repeated(node: Node, value: Any, old: Any, path: str) -> Iterator[FieldError
         return
     before = old if isinstance(old, dict) else {}
     if isinstance(value, dict):
-        for name, below in value.items():
-            known = node.properties.get(name, node.values)
-            if known is not None:
-                yield from repeated(known, below, before.get(name), child(path, name))
+        for name, field_value in value.items():
+            field_node = node.properties.get(name, node.values)
+            if field_node is not None:
+                yield from repeated(field_node, field_value, before.get(name), child(path, name))
     elif isinstance(value, list):
-        yield from _repeated_here(node, value, path)
+        yield from _duplicate_items(node, value, path)
         if node.items is not None:
-            for place, item in enumerate(value):
-                yield from repeated(node.items, item, None, index(path, place))
+            for position, item in enumerate(value):
+                yield from repeated(node.items, item, None, index(path, position))
 
 
-def _repeated_here(node: Node, value: list[Any], path: str) -> Iterator[FieldError]:
+def _duplicate_items(node: Node, value: list[Any], path: str) -> Iterator[FieldError]:
     if not node.list_keys and not node.is_set:
         return
-    seen: dict[str, int] = {}
-    for place, item in enumerate(value):
+    counts: dict[str, int] = {}
+    for position, item in enumerate(value):
         if node.list_keys and item is not None and not isinstance(item, dict):
-            yield invalid(index(path, place), item, "must be an object: the list is a map")
+            yield invalid(index(path, position), item, "must be an object: the list is a map")
             return
-    for place, item in enumerate(value):
+    for position, item in enumerate(value):
         keys = {name: item[name] for name in node.list_keys if name in (item or {})}
         shown = keys if node.list_keys else item
-        text = _identity(shown)
-        seen[text] = seen.get(text, 0) + 1
-        if seen[text] == 2:
-            yield duplicate(index(path, place), shown)
+        text = _canonical_json(shown)
+        counts[text] = counts.get(text, 0) + 1
+        if counts[text] == 2:
+            yield duplicate(index(path, position), shown)
 
 
 # Rules (`x-kubernetes-validations`), in the Common Expression Language. A rule about a part that did not
@@ -252,20 +251,20 @@ def broken_rules(node: Node, value: Any, old: Any, path: str = "") -> Iterator[F
         return
     if old is not None and (value is old or value == old):
         return
-    yield from _broken_here(node, value, old, path)
+    yield from _check_node_rules(node, value, old, path)
     if isinstance(value, dict):
         before = old if isinstance(old, dict) else {}
-        for name, below in value.items():
-            known = node.properties.get(name, node.values)
-            if known is not None:
-                yield from broken_rules(known, below, before.get(name), child(path, name))
+        for name, field_value in value.items():
+            field_node = node.properties.get(name, node.values)
+            if field_node is not None:
+                yield from broken_rules(field_node, field_value, before.get(name), child(path, name))
     elif isinstance(value, list) and node.items is not None:
-        partner = partner_finder(node, old)
-        for place, item in enumerate(value):
-            yield from broken_rules(node.items, item, partner(item), index(path, place))
+        find_previous = partner_finder(node, old)
+        for position, item in enumerate(value):
+            yield from broken_rules(node.items, item, find_previous(item), index(path, position))
 
 
-def _broken_here(node: Node, value: Any, old: Any, path: str) -> Iterator[FieldError]:
+def _check_node_rules(node: Node, value: Any, old: Any, path: str) -> Iterator[FieldError]:
     for rule in node.rules:
         needs_old = "oldSelf" in rule.text
         if needs_old and old is None:
@@ -273,14 +272,14 @@ def _broken_here(node: Node, value: Any, old: Any, path: str) -> Iterator[FieldE
         context = {"self": value, "oldSelf": old} if needs_old else {"self": value}
         problem = _evaluate(rule, context)
         if problem is not None:
-            at = path + rule.field_path if path else rule.field_path.lstrip(".")
+            error_path = path + rule.field_path if path else rule.field_path.lstrip(".")
             shown = OMITTED if isinstance(value, dict | list) else value
-            yield FieldError(_CAUSES[rule.reason], at, shown, problem)
+            yield FieldError(_CAUSES[rule.reason], error_path, shown, problem)
 
 
 def _evaluate(rule: ValidationRule, context: dict[str, Any]) -> str | None:
     """Evaluate a rule. Return None if it is met, or else the message of the error."""
-    program = _program(rule.text)
+    program = _compile_rule(rule.text)
     try:
         return None if program.execute(context) is True else rule.message
     except (ArithmeticError, LookupError, TypeError, ValueError, RuntimeError) as error:
@@ -288,7 +287,7 @@ def _evaluate(rule: ValidationRule, context: dict[str, Any]) -> str | None:
 
 
 @cache
-def _program(text: str) -> Program:
+def _compile_rule(text: str) -> Program:
     # The import is deferred, because the library loads its command line too, in a quarter of a second.
     import cel
 

@@ -53,7 +53,9 @@ class Selection:
         if self._namespace is not None and metadata.get("namespace", "") != self._namespace:
             return False
         labels = metadata.get("labels", {})
-        return all(meant(labels) for meant in self._labels) and all(meant(obj) for meant in self._fields)
+        if not all(requirement(labels) for requirement in self._labels):
+            return False
+        return all(requirement(obj) for requirement in self._fields)
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,15 +84,17 @@ def list_page(table: Table, current: int, selection: Selection, options: ListOpt
         elif version < table.history.forgotten:
             raise expired(_TOO_OLD_TO_CONTINUE, write_token(_INCONSISTENT, start))
     else:
-        version = _version(table, current, options)
+        version = _list_version(table, current, options)
     everything = table.now() if version >= current else table.at(version)
-    meant = [one for one in everything if _path(one) >= start and selection.matches(one.object)]
+    selected = [
+        stored for stored in everything if _key_path(stored) >= start and selection.matches(stored.object)
+    ]
     # A real server serves version 0 from its cache, which ignores the limit.
     limit = 0 if options.resource_version == "0" and not options.continue_token else options.limit
-    return _cut(meant, version, limit, selection.selective)
+    return _first_page(selected, version, limit, selection.selective)
 
 
-def _version(table: Table, current: int, options: ListOptions) -> int:
+def _list_version(table: Table, current: int, options: ListOptions) -> int:
     """Choose the version of a new list: the requested one if it must be exact, or else the current one."""
     wanted = options.version_number()
     if wanted > current:
@@ -104,15 +108,15 @@ def _version(table: Table, current: int, options: ListOptions) -> int:
     return current
 
 
-def _cut(meant: Sequence[Stored], version: int, limit: int, selective: bool) -> Page:
+def _first_page(selected: Sequence[Stored], version: int, limit: int, selective: bool) -> Page:
     """Return the first `limit` objects as a page, with a continue token if more remain."""
-    if not limit or len(meant) <= limit:
-        return Page(meant, version)
-    token = write_token(version, _path(meant[limit - 1]) + "\0")
-    return Page(meant[:limit], version, token, None if selective else len(meant) - limit)
+    if not limit or len(selected) <= limit:
+        return Page(selected, version)
+    token = write_token(version, _key_path(selected[limit - 1]) + "\0")
+    return Page(selected[:limit], version, token, None if selective else len(selected) - limit)
 
 
-def _path(stored: Stored) -> str:
+def _key_path(stored: Stored) -> str:
     return "/".join(key_of(stored.object))
 
 
@@ -126,10 +130,10 @@ def read_token(token: str) -> tuple[int, str]:
     """Decode a continue token into its version and start key. Raises `ApiError` (400) if it is invalid."""
     try:
         text = base64.b64decode(token + "=" * (-len(token) % 4), altchars=b"-_", validate=True)
-        found = json.loads(text)
-        if found["v"] != _TOKEN_VERSION:
-            raise ValueError(f"the encoding {found['v']!r} is not known")
-        return int(found["rv"]), str(found["start"])
+        fields = json.loads(text)
+        if fields["v"] != _TOKEN_VERSION:
+            raise ValueError(f"the encoding {fields['v']!r} is not known")
+        return int(fields["rv"]), str(fields["start"])
     except (ValueError, KeyError, TypeError) as error:
         raise bad_request(f"the continue token is not valid: {error}") from error
 
@@ -160,7 +164,7 @@ class CacheWatcher:
         current: returns the version of the server's last write.
         wake: is called when there may be new events.
         """
-        self._current = current
+        self._current_version = current
         self._table = table
         self._selection = selection
         self._wake = wake
@@ -168,9 +172,9 @@ class CacheWatcher:
         """Everything up to this version has been sent."""
         self.advanced = False
         """Whether an object of the kind has changed since the watch began, selected or not."""
-        self._initial = list(self._now()) if since is None else []
+        self._initial = list(self._initial_events()) if since is None else []
         if self.version < table.history.forgotten:
-            raise self._lost()
+            raise self._expired_error()
         table.history.listeners.add(wake)
 
     def close(self) -> None:
@@ -180,43 +184,44 @@ class CacheWatcher:
     def pending(self) -> list[Event]:
         """Return the events since the last call. Raises `ApiError` (410) if some have left the history."""
         if self._table.history.missed(self.version):
-            raise self._lost()
+            raise self._expired_error()
         events = self._initial
         self._initial = []
         for change in self._table.history.after(self.version):
             self.version = change.version
             self.advanced = True
-            event = self._event(change)
+            event = self._event_for(change)
             if event is not None:
                 events.append(event)
         # Writes to other kinds produce no events here, so the watch is up to date with them too.
-        self.version = max(self.version, self._current())
+        self.version = max(self.version, self._current_version())
         return events
 
-    def _lost(self) -> ApiError:
+    def _expired_error(self) -> ApiError:
         return expired(f"too old resource version: {self.version} ({self._table.history.forgotten})")
 
-    def _now(self) -> Iterator[Event]:
+    def _initial_events(self) -> Iterator[Event]:
         for stored in self._table.now():
             if self._selection.matches(stored.object):
                 yield Event("ADDED", stored, stored.version)
 
-    def _event(self, change: StorageEvent) -> Event | None:
+    def _event_for(self, change: StorageEvent) -> Event | None:
         """Convert a change to an event, or return None if it does not concern this watch.
 
         An object that enters the selection is ADDED, and one that leaves it is DELETED.
         """
-        was = change.before is not None and self._selection.matches(change.before.object)
-        now = change.after is not None and self._selection.matches(change.after.object)
-        if now and change.after is not None:
-            return Event("MODIFIED" if was else "ADDED", change.after, change.version)
-        if not was or change.before is None:
+        was_selected = change.before is not None and self._selection.matches(change.before.object)
+        is_selected = change.after is not None and self._selection.matches(change.after.object)
+        if is_selected and change.after is not None:
+            return Event("MODIFIED" if was_selected else "ADDED", change.after, change.version)
+        if not was_selected or change.before is None:
             return None
-        told = change.told if change.after is None else _left(change.before, change.version)
-        return Event("DELETED", told, change.version)
+        if change.after is None:
+            return Event("DELETED", change.told, change.version)
+        return Event("DELETED", _last_selected_state(change.before, change.version), change.version)
 
 
-def _left(before: Stored, version: int) -> Stored:
+def _last_selected_state(before: Stored, version: int) -> Stored:
     """Return the last selected state of an object that left the selection, with the change's version."""
     metadata = {**before.object["metadata"], "resourceVersion": str(version)}
     return Stored({**before.object, "metadata": metadata}, version)

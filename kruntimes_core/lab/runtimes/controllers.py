@@ -35,14 +35,14 @@ from kruntimes_core.model.pod import RUNTIME_LABEL
 from kruntimes_core.model.times import format_time
 
 HEARTBEAT = "kruntimes.io/RuntimedReady"
-_ENDED = frozenset({"Succeeded", "Failed"})
+_TERMINAL_PHASES = frozenset({"Succeeded", "Failed"})
 
 
 def condition(obj: Object, kind: str) -> Object:
     """Return a copy of the object's condition of this type, or an empty mapping if it has none."""
-    for standing in obj.get("status", {}).get("conditions", ()):
-        if standing["type"] == kind:
-            return dict(standing)
+    for candidate in obj.get("status", {}).get("conditions", ()):
+        if candidate["type"] == kind:
+            return dict(candidate)
     return {}
 
 
@@ -70,22 +70,22 @@ def pod_step(behaviour: Behaviour, seen: KnownObject, world: ObjectIndex) -> Nex
         return NextRequest(
             seen.since + ticks(behaviour.stop_seconds), lambda _: delete(PODS, pod, grace_seconds=0)
         )
-    if _orphaned(pod, world):
+    if _is_orphaned(pod, world):
         return NextRequest(seen.since, lambda _: delete(PODS, pod))
-    if pod.get("status", {}).get("phase") in _ENDED:
+    if pod.get("status", {}).get("phase") in _TERMINAL_PHASES:
         return None
     wait = behaviour.heartbeat_seconds if is_ready(pod) else behaviour.start_seconds
-    return NextRequest(seen.since + ticks(wait), lambda now: _alive(pod, now))
+    return NextRequest(seen.since + ticks(wait), lambda now: _heartbeat_request(pod, now))
 
 
-def _orphaned(pod: Object, world: ObjectIndex) -> bool:
+def _is_orphaned(pod: Object, world: ObjectIndex) -> bool:
     """Return whether the Runtime that owns the Pod is gone."""
     uid = pod_life.owning_runtime_uid(pod)
     runtimes = world.objects(RUNTIMES, pod["metadata"]["namespace"])
-    return uid is not None and all(one["metadata"]["uid"] != uid for _, one in runtimes)
+    return uid is not None and all(runtime["metadata"]["uid"] != uid for _, runtime in runtimes)
 
 
-def _alive(pod: Object, now: datetime) -> WriteRequest:
+def _heartbeat_request(pod: Object, now: datetime) -> WriteRequest:
     """Build the status patch that makes a Pod Running and ready, with a fresh heartbeat."""
     return patch_status(PODS, pod, pod_life.run(pod, now)["status"])
 
@@ -117,23 +117,24 @@ def _next_request(runtime: Object, world: ObjectIndex) -> WriteRequest | None:
     if "deletionTimestamp" in metadata:
         return None
     replicas = runtime["spec"].get("replicas", 1)
-    staying = [pod for pod in owned.values() if "deletionTimestamp" not in pod["metadata"]]
-    wanted = _template_hash(runtime)
-    outdated = [pod for pod in staying if pod["metadata"]["labels"].get(TEMPLATE_HASH) != wanted]
-    current = len(staying) - len(outdated)
+    active = [pod for pod in owned.values() if "deletionTimestamp" not in pod["metadata"]]
+    template_hash = _template_hash(runtime)
+    outdated = [pod for pod in active if pod["metadata"]["labels"].get(TEMPLATE_HASH) != template_hash]
+    current = len(active) - len(outdated)
     surge = ceil(replicas * _ROLLOUT_SHARE) if outdated else 0
     # A Pod that is being deleted still counts here, so that its successor gets its name.
     if current < replicas and len(owned) < replicas + surge:
         for number in count():
-            if world.object(PODS, metadata["namespace"], name := f"{metadata['name']}-{number}") is None:
-                return _creation(runtime, name, NODES[number % len(NODES)])
+            name = f"{metadata['name']}-{number}"
+            if world.object(PODS, metadata["namespace"], name) is None:
+                return _create_pod_request(runtime, name, NODES[number % len(NODES)])
     ready = sum(is_ready(pod) for pod in owned.values())
     if outdated:
-        first = max(outdated, key=_deletion_priority)
-        if not is_ready(first) or ready > replicas - int(replicas * _ROLLOUT_SHARE):
-            return delete(PODS, first)
+        next_to_delete = max(outdated, key=_deletion_priority)
+        if not is_ready(next_to_delete) or ready > replicas - int(replicas * _ROLLOUT_SHARE):
+            return delete(PODS, next_to_delete)
     elif current > replicas:
-        return delete(PODS, max(staying, key=_deletion_priority))
+        return delete(PODS, max(active, key=_deletion_priority))
     if runtime.get("status", {}).get("readyReplicas") == ready:
         return None
     return patch_status(RUNTIMES, runtime, {"readyReplicas": ready})
@@ -141,10 +142,10 @@ def _next_request(runtime: Object, world: ObjectIndex) -> WriteRequest | None:
 
 def _template_hash(runtime: Object) -> str:
     """Return a label value that changes with everything that the Pods of a Runtime are made from."""
-    made_from = json.dumps(
+    template = json.dumps(
         [runtime["spec"]["template"]["spec"], _capacity_annotations(runtime)], sort_keys=True
     )
-    return f"{zlib.crc32(made_from.encode()):08x}"
+    return f"{zlib.crc32(template.encode()):08x}"
 
 
 def _deletion_priority(pod: Object) -> tuple[bool, int, int, str]:
@@ -156,7 +157,8 @@ def _deletion_priority(pod: Object) -> tuple[bool, int, int, str]:
     name = pod["metadata"]["name"]
     cost = pod["metadata"].get("annotations", {}).get(DELETION_COST, "")
     unready = condition(pod, "Ready").get("status") != "True"
-    return unready, -int(cost) if re.fullmatch(r"-?[0-9]{1,10}", cost) else 0, len(name), name
+    parsed_cost = int(cost) if re.fullmatch(r"-?[0-9]{1,10}", cost) else 0
+    return unready, -parsed_cost, len(name), name
 
 
 def _owns(runtime: Object, pod: Object) -> bool:
@@ -165,7 +167,7 @@ def _owns(runtime: Object, pod: Object) -> bool:
     return is_own and not is_retired(pod["metadata"]["labels"])
 
 
-def _creation(runtime: Object, name: str, node: str) -> WriteRequest:
+def _create_pod_request(runtime: Object, name: str, node: str) -> WriteRequest:
     owner = runtime["metadata"]
     spec = runtime["spec"]
     labels = {RUNTIME_LABEL: owner["name"], TEMPLATE_HASH: _template_hash(runtime)}
@@ -192,7 +194,7 @@ def _with_images(spec: Mapping[str, Any]) -> dict[str, Any]:
 
 
 # The Pods are followed by another watch, which may be behind.
-_BEHIND = 1 * SECOND
+_POD_WATCH_LAG = 1 * SECOND
 
 
 def workspace_stage(workspace: Object) -> Hashable:
@@ -205,12 +207,14 @@ def workspace_step(seen: KnownObject, world: ObjectIndex) -> NextRequest | None:
     workspace = seen.object
     namespace = workspace["metadata"]["namespace"]
     if _phase(workspace) == "Pending":
-        pod = _quietest(workspace, world)
-        return None if pod is None else NextRequest(seen.since, lambda now: _bound(workspace, pod, now))
+        pod = _least_used_pod(workspace, world)
+        if pod is None:
+            return None
+        return NextRequest(seen.since, lambda now: _bind_request(workspace, pod, now))
     bound_to = workspace.get("status", {}).get("boundPod", "")
     if _phase(workspace) == "Bound" and world.object(PODS, namespace, bound_to) is None:
         return NextRequest(
-            seen.since + _BEHIND, lambda _: patch_status(WORKSPACES, workspace, {"phase": "Lost"})
+            seen.since + _POD_WATCH_LAG, lambda _: patch_status(WORKSPACES, workspace, {"phase": "Lost"})
         )
     return None
 
@@ -219,7 +223,7 @@ def _phase(workspace: Object) -> str:
     return str(workspace.get("status", {}).get("phase") or "Pending")
 
 
-def _quietest(workspace: Object, world: ObjectIndex) -> str | None:
+def _least_used_pod(workspace: Object, world: ObjectIndex) -> str | None:
     """Return the name of the ready Pod with the fewest workspaces, or None. Names break a tie."""
     namespace = workspace["metadata"]["namespace"]
     bound = Counter(
@@ -235,7 +239,7 @@ def _quietest(workspace: Object, world: ObjectIndex) -> str | None:
     return min(ready, key=lambda name: (bound[name], name), default=None)
 
 
-def _bound(workspace: Object, pod: str, now: datetime) -> WriteRequest:
+def _bind_request(workspace: Object, pod: str, now: datetime) -> WriteRequest:
     status = {
         "phase": "Bound",
         "boundPod": pod,

@@ -31,20 +31,20 @@ Pod = Mapping[str, Any]
 TEMPLATE_HASH = "pod-template-hash"
 """The label that tells the Pods of a Runtime's old and new template apart."""
 
-_USUAL_HASH = "7d9f8b6c54"
+_DEFAULT_HASH = "7d9f8b6c54"
 _REPLICA_SET_OF = "-replicaset-of-"
 """No imitation has ReplicaSets. So the UID of one ends with this text and the UID of its Runtime."""
-_USUAL_PORT = 9091
+_DEFAULT_PORT = 9091
 _HEALTH_PORT = 9094
-_OF_KUBELET = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled")
+_KUBELET_CONDITIONS = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled")
 
 
 def platform_labels(runtime: str) -> dict[str, str]:
     """Return all labels that a Pod of this Runtime gets. A Runtime's template cannot add any."""
-    return {RUNTIME_LABEL: runtime, "app": f"kruntimes-{runtime}", TEMPLATE_HASH: _USUAL_HASH}
+    return {RUNTIME_LABEL: runtime, "app": f"kruntimes-{runtime}", TEMPLATE_HASH: _DEFAULT_HASH}
 
 
-def create(pod: Pod, runtime_uid: str = "", port: int = _USUAL_PORT) -> ObjectDict:
+def create(pod: Pod, runtime_uid: str = "", port: int = _DEFAULT_PORT) -> ObjectDict:
     """Add the platform's labels, owner, sidecar and defaults. The labels that the Pod has already stay.
 
     pod: has a name, the label `runtime` and the annotations of its capacity. Its `spec`, if it has one, is
@@ -67,7 +67,7 @@ def create(pod: Pod, runtime_uid: str = "", port: int = _USUAL_PORT) -> ObjectDi
     workers = metadata.get("annotations", {}).get(f"{CAPACITY_PREFIX}runs")
     containers = [
         _runtime_container(first, port),
-        *(one for one in others if one["name"] != "runtimed"),
+        *(container for container in others if container["name"] != "runtimed"),
         _runtimed_container(runtime, port, workers),
     ]
     account = spec.get("serviceAccountName", "kruntimes-runtimed")
@@ -82,7 +82,7 @@ def create(pod: Pod, runtime_uid: str = "", port: int = _USUAL_PORT) -> ObjectDi
         "spec": {
             **spec,
             "containers": containers,
-            "volumes": _with(spec.get("volumes"), {"name": "workspace", "emptyDir": {}}),
+            "volumes": _with_entry(spec.get("volumes"), {"name": "workspace", "emptyDir": {}}),
             "serviceAccountName": account,
             "serviceAccount": account,
         },
@@ -101,21 +101,21 @@ def run(pod: Pod, now: datetime, *, ready: bool = True) -> ObjectDict:
     """Let a Pod run and send a heartbeat. What others wrote into its status stays, and so do its times."""
     status = pod.get("status", {})
     moment = format_time(now)
-    standing = status.get("conditions", ())
+    old_conditions = status.get("conditions", ())
 
     def reported(kind: str, is_true: bool = True) -> ObjectDict:
-        former = condition(standing, kind)
+        former = condition(old_conditions, kind)
         since = former.get("lastTransitionTime") if former.get("status") == str(is_true) else None
         times = {"lastProbeTime": None, "lastTransitionTime": since or moment}
         return {"type": kind, "status": str(is_true), **times}
 
     heartbeat = {"reason": "Heartbeat", "message": "runtimed heartbeat is fresh", "lastProbeTime": moment}
     conditions = [
-        *(one for one in standing if one["type"] not in (*_OF_KUBELET, RUNTIMED_READY)),
-        *(reported(kind, ready or kind not in ("Ready", "ContainersReady")) for kind in _OF_KUBELET),
+        *(entry for entry in old_conditions if entry["type"] not in (*_KUBELET_CONDITIONS, RUNTIMED_READY)),
+        *(reported(kind, ready or kind not in ("Ready", "ContainersReady")) for kind in _KUBELET_CONDITIONS),
         reported(RUNTIMED_READY) | heartbeat,
     ]
-    started = {} if status.get("containerStatuses") else _started(pod, moment, ready)
+    started = {} if status.get("containerStatuses") else _startup_status(pod, moment, ready)
     return {**pod, "status": {**started, **status, "phase": "Running", "conditions": conditions}}
 
 
@@ -158,22 +158,25 @@ def owning_runtime_uid(pod: Pod) -> str | None:
 
 
 def _runtime_container(given: Pod, port: int) -> ObjectDict:
-    usual = _container({"tcpSocket": {"port": port}}, requests=("250m", "256Mi"), limits=("2", "2Gi"))
+    defaults = _container_defaults(
+        {"tcpSocket": {"port": port}}, requests=("250m", "256Mi"), limits=("2", "2Gi")
+    )
     return {
-        **usual,
+        **defaults,
         **given,
-        "resources": {**usual["resources"], **members(given.get("resources"))},
-        "ports": _with(given.get("ports"), {"name": "grpc", "containerPort": port}),
-        "volumeMounts": _with(given.get("volumeMounts"), *usual["volumeMounts"]),
+        "resources": {**defaults["resources"], **members(given.get("resources"))},
+        "ports": _with_entry(given.get("ports"), {"name": "grpc", "containerPort": port}),
+        "volumeMounts": _with_entry(given.get("volumeMounts"), *defaults["volumeMounts"]),
     }
 
 
 def _runtimed_container(runtime: str, port: int, workers: str | None) -> ObjectDict:
-    live, ready = ({"httpGet": {"path": path, "port": _HEALTH_PORT}} for path in ("/healthz", "/readyz"))
+    liveness = {"httpGet": {"path": "/healthz", "port": _HEALTH_PORT}}
+    readiness = {"httpGet": {"path": "/readyz", "port": _HEALTH_PORT}}
     variables = {"HOSTNAME": "metadata.name", "POD_NAMESPACE": "metadata.namespace"}
     arguments = [f"--runtime-endpoint=127.0.0.1:{port}", "--status-addr=:9093", f"--runtime-name={runtime}"]
     return {
-        **_container(live, ready, requests=("100m", "128Mi"), limits=("500m", "256Mi")),
+        **_container_defaults(liveness, readiness, requests=("100m", "128Mi"), limits=("500m", "256Mi")),
         "name": "runtimed",
         "image": "example.invalid/runtimed:1",
         "args": [*arguments, f"--workers={workers}"] if workers else arguments,
@@ -184,7 +187,9 @@ def _runtimed_container(runtime: str, port: int, workers: str | None) -> ObjectD
     }
 
 
-def _container(*probes: ObjectDict, requests: tuple[str, str], limits: tuple[str, str]) -> ObjectDict:
+def _container_defaults(
+    *probes: ObjectDict, requests: tuple[str, str], limits: tuple[str, str]
+) -> ObjectDict:
     """Return the fields that the runtime container and the runtimed container have in common.
 
     probes: the liveness probe and the readiness probe, or one probe for both.
@@ -205,30 +210,30 @@ def _container(*probes: ObjectDict, requests: tuple[str, str], limits: tuple[str
     }
 
 
-def _with(listed: object, entry: ObjectDict) -> list[object]:
+def _with_entry(listed: object, entry: ObjectDict) -> list[object]:
     """Return a list of the template with this entry, which replaces one of the same name."""
     given = listed if isinstance(listed, list) else []
-    return [*(one for one in given if members(one).get("name") != entry["name"]), entry]
+    return [*(item for item in given if members(item).get("name") != entry["name"]), entry]
 
 
-def _started(pod: Pod, moment: str, ready: bool) -> ObjectDict:
+def _startup_status(pod: Pod, moment: str, ready: bool) -> ObjectDict:
     """Return the fields of the status that the kubelet writes once. The addresses lead nowhere."""
-    node = _address("192.0.2", pod["spec"].get("nodeName", ""))
-    own = _address("198.51.100", pod["metadata"]["name"])
+    host_ip = _address("192.0.2", pod["spec"].get("nodeName", ""))
+    pod_ip = _address("198.51.100", pod["metadata"]["name"])
     containers = [
         {
-            "name": one["name"],
-            "image": one["image"],
-            "imageID": f"example.invalid/{one['name']}@sha256:{'0' * 64}",
+            "name": container["name"],
+            "image": container["image"],
+            "imageID": f"example.invalid/{container['name']}@sha256:{'0' * 64}",
             "ready": ready,
             "started": True,
             "restartCount": 0,
             "state": {"running": {"startedAt": moment}},
             "lastState": {},
         }
-        for one in pod["spec"]["containers"]
+        for container in pod["spec"]["containers"]
     ]
-    addresses = {"hostIP": node, "hostIPs": [{"ip": node}], "podIP": own, "podIPs": [{"ip": own}]}
+    addresses = {"hostIP": host_ip, "hostIPs": [{"ip": host_ip}], "podIP": pod_ip, "podIPs": [{"ip": pod_ip}]}
     return {"startTime": moment, "containerStatuses": containers, **addresses}
 
 

@@ -40,12 +40,12 @@ _LONGEST_BACKOFF_SECONDS = 60.0
 def start(run: Object, now: datetime) -> Status:
     """Begin to execute a Scheduled Run. In its first attempt, a Run has no `attempt` yet."""
     running = condition("Running", "True", "Claimed", "claimed by runtimed", now)
-    return _status(run, running, phase="Running", startTime=format_time(now))
+    return _updated_status(run, running, phase="Running", startTime=format_time(now))
 
 
 def succeed(run: Object, now: datetime) -> Status:
     """End a Run whose attempt has succeeded."""
-    return _status(
+    return _updated_status(
         run,
         condition("Running", "False", "Completed", "", now),
         condition("Completed", "True", "RunCompleted", "Completed successfully", now),
@@ -59,13 +59,15 @@ def succeed(run: Object, now: datetime) -> Status:
 def fail(run: Object, now: datetime, reason: str = "RuntimeError", message: str = "exit status 1") -> Status:
     """Fail the attempt. If the retry policy allows another, the Run stays Running and keeps its Pod."""
     if _is_retried(run, reason):
-        return _status(run, condition("Running", "False", reason, message, now), attempt=attempt(run) + 1)
-    return _ended(run, now, "Timeout" if reason == "Timeout" else "Failed", reason, message)
+        return _updated_status(
+            run, condition("Running", "False", reason, message, now), attempt=attempt(run) + 1
+        )
+    return _terminal_status(run, now, "Timeout" if reason == "Timeout" else "Failed", reason, message)
 
 
 def begin_retry(run: Object, now: datetime) -> Status:
     """Begin the next attempt on the same Pod. `startTime` remains that of the first attempt there."""
-    return _status(run, condition("Running", "True", "Retrying", "Retry after failure", now))
+    return _updated_status(run, condition("Running", "True", "Retrying", "Retry after failure", now))
 
 
 def time_out(run: Object, now: datetime) -> Status:
@@ -76,7 +78,7 @@ def time_out(run: Object, now: datetime) -> Status:
 
 def cancel(run: Object, now: datetime) -> Status:
     """End a Scheduled or Running Run that has `spec.cancelRequested`."""
-    return _ended(run, now, "Cancelled", "Cancelled", "cancelled by user")
+    return _terminal_status(run, now, "Cancelled", "Cancelled", "cancelled by user")
 
 
 def lose_pod(run: Object, now: datetime, reason: str = "PodGone") -> Status:
@@ -86,9 +88,9 @@ def lose_pod(run: Object, now: datetime, reason: str = "PodGone") -> Status:
     """
     message = POD_LOSSES[reason]
     if not _is_retried(run, reason):
-        return _ended(run, now, "Failed", reason, message)
+        return _terminal_status(run, now, "Failed", reason, message)
     stopped = condition("Running", "False", reason, message, now)
-    status = _status(run, stopped, phase="Pending", attempt=attempt(run) + 1)
+    status = _updated_status(run, stopped, phase="Pending", attempt=attempt(run) + 1)
     return {key: status[key] for key in status if key not in ("assignedPod", "assignedPodUID", "startTime")}
 
 
@@ -106,10 +108,10 @@ def awaits_retry(run: Object) -> bool:
 
 def backoff_seconds(run: Object) -> float:
     """Return how long a Run waits after a failed attempt. The time doubles with each retry."""
-    first = parse_duration(run["spec"].get("retryPolicy", {}).get("backoff")) or 0.0
+    initial_backoff = parse_duration(run["spec"].get("retryPolicy", {}).get("backoff")) or 0.0
     # After 64 doublings even a nanosecond is beyond the longest backoff, and a larger power could overflow.
     doublings = min(max(attempt(run) - 2, 0), 64)
-    return min((first if first > 0 else 1.0) * 2.0**doublings, _LONGEST_BACKOFF_SECONDS)
+    return min((initial_backoff if initial_backoff > 0 else 1.0) * 2.0**doublings, _LONGEST_BACKOFF_SECONDS)
 
 
 def deadline(run: Object) -> datetime | None:
@@ -129,8 +131,8 @@ def _is_retried(run: Object, reason: str) -> bool:
     return attempt(run) < policy.get("maxAttempts", 1) and reason in reasons
 
 
-def _ended(run: Object, now: datetime, phase: str, reason: str, message: str) -> Status:
-    return _status(
+def _terminal_status(run: Object, now: datetime, phase: str, reason: str, message: str) -> Status:
+    return _updated_status(
         run,
         *(condition(kind, "False", reason, message, now) for kind in ("Running", "Completed")),
         phase=phase,
@@ -140,7 +142,7 @@ def _ended(run: Object, now: datetime, phase: str, reason: str, message: str) ->
     )
 
 
-def _status(run: Object, *conditions: Mapping[str, str], **changes: object) -> Status:
+def _updated_status(run: Object, *conditions: Mapping[str, str], **changes: object) -> Status:
     status = run.get("status", {})
     return {**status, **changes, "conditions": with_conditions(status.get("conditions", ()), conditions)}
 
@@ -151,4 +153,8 @@ def _go_duration(seconds: float) -> str:
         return f"{seconds * 1000:g}ms"
     minutes, rest = divmod(max(seconds, 0), 60)
     hours, minutes = divmod(int(minutes), 60)
-    return (f"{hours}h" if hours else "") + (f"{minutes}m" if hours or minutes else "") + f"{rest:g}s"
+    if hours:
+        return f"{hours}h{minutes}m{rest:g}s"
+    if minutes:
+        return f"{minutes}m{rest:g}s"
+    return f"{rest:g}s"

@@ -26,7 +26,7 @@ from kruntimes_core.model.times import parse_time
 _Step = Callable[[Object, datetime], run_life.Status]
 
 # The Pods are followed by another watch, which may be behind.
-_BEHIND = 1 * SECOND
+_POD_WATCH_LAG = 1 * SECOND
 
 
 def run_stage(run: Object) -> Hashable:
@@ -41,7 +41,7 @@ def run_step(behaviour: Behaviour, seen: KnownObject, world: ObjectIndex) -> Nex
     run = seen.object
     phase = run.get("status", {}).get("phase")
     if phase in TERMINAL_PHASES:
-        return _removal(seen)
+        return _plan_deletion(seen)
     if phase not in ACTIVE_PHASES:
         return None
     pod = _assigned_pod(run, world)
@@ -50,15 +50,15 @@ def run_step(behaviour: Behaviour, seen: KnownObject, world: ObjectIndex) -> Nex
             # Only the runtimed of its Pod moves a Scheduled Run on. The scheduler takes this one back.
             return None
         lose_pod = partial(run_life.lose_pod, reason="PodGone" if pod is None else "PodUnhealthy")
-        return NextRequest(seen.since + _BEHIND, partial(_write, lose_pod, run))
+        return NextRequest(seen.since + _POD_WATCH_LAG, partial(_status_request, lose_pod, run))
     if "deletionTimestamp" in run["metadata"]:
         # runtimed drops a Run that is being deleted, and leaves its status as it is.
         return None
-    seconds, step = _on_its_pod(behaviour, run)
-    return NextRequest(seen.since + ticks(seconds), partial(_write, step, run))
+    seconds, step = _next_step_on_pod(behaviour, run)
+    return NextRequest(seen.since + ticks(seconds), partial(_status_request, step, run))
 
 
-def _on_its_pod(behaviour: Behaviour, run: Object) -> tuple[float, _Step]:
+def _next_step_on_pod(behaviour: Behaviour, run: Object) -> tuple[float, _Step]:
     """Return the next step of a Run whose Pod is alive, and how many seconds of its stage pass before it."""
     if run["spec"].get("cancelRequested"):
         return 0.0, run_life.cancel
@@ -87,12 +87,12 @@ def _seconds_left(run: Object) -> float | None:
     return None if deadline is None or began is None else (deadline - began).total_seconds()
 
 
-def _write(step: _Step, run: Object, now: datetime) -> WriteRequest:
+def _status_request(step: _Step, run: Object, now: datetime) -> WriteRequest:
     # In a merge patch, None removes the fields that the next status lacks.
     return patch_status(RUNS, run, dict.fromkeys(run["status"]) | step(run, now))
 
 
-def _removal(seen: KnownObject) -> NextRequest | None:
+def _plan_deletion(seen: KnownObject) -> NextRequest | None:
     """Plan the deletion of an ended Run after `ttlSecondsAfterFinished`. For the platform, 0 means never."""
     seconds = seen.object["spec"].get("ttlSecondsAfterFinished")
     if not seconds:

@@ -21,7 +21,7 @@ from kruntimes_core.lab.runtimes.objects import FOLLOWED, ObjectRef, WriteReques
 from kruntimes_core.lab.runtimes.simulation import RuntimeSimulation
 
 _TIMEOUT_SECONDS = 10.0
-_LONGEST_REST_SECONDS = 1.0
+_MAX_WAIT_SECONDS = 1.0
 _MERGE_PATCH = {"content-type": "application/merge-patch+json"}
 
 
@@ -47,7 +47,7 @@ class SimulatedRuntimes:
         self._transport = transport
         self._clock = clock
         self._log = log
-        self._in_flight = in_flight
+        self._max_in_flight = in_flight
         self._sending: set[asyncio.Task[None]] = set()
         self._wakeup = asyncio.Event()
         self._reflectors = [
@@ -69,10 +69,10 @@ class SimulatedRuntimes:
                 group.create_task(reflector.run())
             while True:
                 self._send_due(group)
-                await self._rest()
+                await self._wait_for_work()
 
     def _send_due(self, group: asyncio.TaskGroup) -> None:
-        while len(self._sending) < self._in_flight:
+        while len(self._sending) < self._max_in_flight:
             due = self._simulation.take(self._clock.now())
             if due is None:
                 return
@@ -80,11 +80,11 @@ class SimulatedRuntimes:
             self._sending.add(task)
             task.add_done_callback(self._sending.discard)
 
-    async def _rest(self) -> None:
+    async def _wait_for_work(self) -> None:
         """Wait until an event or a response arrives, or the next request is due."""
-        seconds = _LONGEST_REST_SECONDS
+        seconds = _MAX_WAIT_SECONDS
         wake_at = self._simulation.wake_at
-        if wake_at is not None and len(self._sending) < self._in_flight:
+        if wake_at is not None and len(self._sending) < self._max_in_flight:
             seconds = min(max((wake_at - self._clock.now().ticks) / SECOND, 0.0), seconds)
         timer = asyncio.get_running_loop().call_later(seconds, self._wakeup.set)
         await self._wakeup.wait()
@@ -98,10 +98,10 @@ class SimulatedRuntimes:
     async def _send(self, ref: ObjectRef, request: WriteRequest) -> None:
         """Send a request, and report the outcome to the simulation. After a conflict, reread the object."""
         try:
-            response = await self._transport.request(_call(request))
+            response = await self._transport.request(_write_call(request))
             if response.status == 409:
-                response = await self._transport.request(_read(request))
-            done = self._take(request, response)
+                response = await self._transport.request(_read_call(request))
+            done = self._observe_response(request, response)
         except TransportError as error:
             self._log.warning(f"a simulated Pod cannot write: {error}")
             done = False
@@ -111,7 +111,7 @@ class SimulatedRuntimes:
             self._simulation.failed(ref, self._clock.now())
         self._wakeup.set()
 
-    def _take(self, request: WriteRequest, response: Response) -> bool:
+    def _observe_response(self, request: WriteRequest, response: Response) -> bool:
         """Observe the object in a response. Return whether the response showed a change."""
         resource = request.resource
         now = self._clock.now()
@@ -133,7 +133,7 @@ class SimulatedRuntimes:
         return False
 
 
-def _call(request: WriteRequest) -> Call:
+def _write_call(request: WriteRequest) -> Call:
     return Call(
         method=request.method,
         path=request.resource.path(request.namespace, request.name, request.subresource),
@@ -143,7 +143,7 @@ def _call(request: WriteRequest) -> Call:
     )
 
 
-def _read(request: WriteRequest) -> Call:
+def _read_call(request: WriteRequest) -> Call:
     """Build the GET request for the object whose write was refused."""
     name = request.name or request.body["metadata"]["name"]
     return Call(

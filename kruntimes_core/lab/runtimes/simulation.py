@@ -67,8 +67,8 @@ class RuntimeSimulation:
         self._unlisted = {resource.plural for resource in FOLLOWED}
         self._steps: dict[ObjectRef, NextRequest] = {}
         self._queue: list[tuple[int, int, ObjectRef, NextRequest]] = []
-        self._numbers = count()
-        self._under_way: set[ObjectRef] = set()
+        self._sequence = count()
+        self._in_flight: set[ObjectRef] = set()
         self._not_before: dict[ObjectRef, int] = {}
 
     # Observations
@@ -82,21 +82,21 @@ class RuntimeSimulation:
             return
         stage_of, _ = self._rules[resource.plural]
         stage = stage_of(obj)
-        moved = known is None or known.stage != stage
-        since = now.ticks if known is None or moved else known.since
+        stage_changed = known is None or known.stage != stage
+        since = now.ticks if known is None or stage_changed else known.since
         self._world.put(ref, KnownObject(lean(resource, obj), stage, since))
-        self._reconsider(ref)
-        if moved:
-            self._reconsider_all(self._dependants(resource, obj))
+        self._replan(ref)
+        if stage_changed:
+            self._replan_all(self._dependants(resource, obj))
 
     def gone(self, resource: ApiResource, namespace: str, name: str) -> None:
         """Forget a deleted object, and plan again for the objects that depend on it."""
         ref = ObjectRef(resource.plural, namespace, name)
         last = self._world.remove(ref)
         self._not_before.pop(ref, None)
-        self._reconsider(ref)
+        self._replan(ref)
         if last is not None:
-            self._reconsider_all(self._dependants(resource, last.object))
+            self._replan_all(self._dependants(resource, last.object))
 
     def listed(self, resource: ApiResource, objects: Iterable[Object], now: Now) -> None:
         """Record a full list of a resource, and forget the known objects that are missing from it."""
@@ -117,9 +117,9 @@ class RuntimeSimulation:
             return None
         while self._queue and self._queue[0][0] <= now.ticks:
             _, _, ref, step = heapq.heappop(self._queue)
-            if self._steps.get(ref) is step and ref not in self._under_way:
+            if self._steps.get(ref) is step and ref not in self._in_flight:
                 del self._steps[ref]
-                self._under_way.add(ref)
+                self._in_flight.add(ref)
                 return ref, step.make(now.wall)
         return None
 
@@ -130,33 +130,34 @@ class RuntimeSimulation:
 
     def settled(self, ref: ObjectRef) -> None:
         """Note that a request has got its response, and that its effects have been observed."""
-        self._under_way.discard(ref)
+        self._in_flight.discard(ref)
         self._not_before.pop(ref, None)
-        self._reconsider(ref)
+        self._replan(ref)
 
     def failed(self, ref: ObjectRef, now: Now) -> None:
         """Note that a request changed nothing, and delay the object's next request by the backoff."""
-        self._under_way.discard(ref)
+        self._in_flight.discard(ref)
         self._not_before[ref] = now.ticks + _BACKOFF
-        self._reconsider(ref)
+        self._replan(ref)
 
     # Planning
 
-    def _reconsider(self, ref: ObjectRef) -> None:
+    def _replan(self, ref: ObjectRef) -> None:
         """Plan the object's next request, and queue it unless another one is in flight."""
-        seen, (_, next_step) = self._world.find(ref), self._rules[ref.plural]
-        step = None if seen is None else next_step(seen, self._world)
+        known = self._world.find(ref)
+        _, next_step = self._rules[ref.plural]
+        step = None if known is None else next_step(known, self._world)
         if step is None:
             self._steps.pop(ref, None)
             return
         self._steps[ref] = step
-        if ref not in self._under_way:
-            at = max(step.at, self._not_before.get(ref, step.at))
-            heapq.heappush(self._queue, (at, next(self._numbers), ref, step))
+        if ref not in self._in_flight:
+            due_at = max(step.at, self._not_before.get(ref, step.at))
+            heapq.heappush(self._queue, (due_at, next(self._sequence), ref, step))
 
-    def _reconsider_all(self, refs: Iterable[ObjectRef]) -> None:
+    def _replan_all(self, refs: Iterable[ObjectRef]) -> None:
         for ref in list(refs):
-            self._reconsider(ref)
+            self._replan(ref)
 
     def _dependants(self, resource: ApiResource, obj: Object) -> Iterator[ObjectRef]:
         """Yield the objects whose next request may change because this object has changed."""

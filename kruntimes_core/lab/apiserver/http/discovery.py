@@ -80,13 +80,17 @@ def _group(name: str, resources: Iterable[Resource]) -> ObjectDict:
 
 def resource_list(group_name: str, version: str, resources: Iterable[Resource]) -> ObjectDict | None:
     """Build the document at `/api/v1` or `/apis/<group>/<version>`, or return None if it is not served."""
-    found = [one for one in resources if (one.group, one.version) == (group_name, version)]
-    if not found:
+    served = [
+        resource for resource in resources if (resource.group, resource.version) == (group_name, version)
+    ]
+    if not served:
         return None
-    listed = [entry for resource in found for entry in _entries(resource)]
+    listed = [entry for resource in served for entry in _entries(resource)]
     # The oldest of these documents has no `apiVersion`.
-    head = {"kind": "APIResourceList", **({"apiVersion": "v1"} if group_name else {})}
-    return {**head, "groupVersion": found[0].api_version, "resources": listed}
+    head = {"kind": "APIResourceList"}
+    if group_name:
+        head["apiVersion"] = "v1"
+    return {**head, "groupVersion": served[0].api_version, "resources": listed}
 
 
 def _entries(resource: Resource) -> Iterable[ObjectDict]:
@@ -98,7 +102,7 @@ def _entries(resource: Resource) -> Iterable[ObjectDict]:
         "kind": resource.kind,
         "verbs": list(resource.verbs),
     }
-    yield entry | _other_names(resource)
+    yield entry | _aliases(resource)
     for name, verbs in resource.subresources.items():
         yield {
             "name": f"{resource.plural}/{name}",
@@ -109,9 +113,9 @@ def _entries(resource: Resource) -> Iterable[ObjectDict]:
         }
 
 
-def _other_names(resource: Resource) -> ObjectDict:
-    found = {"shortNames": list(resource.short_names), "categories": list(resource.categories)}
-    return {key: names for key, names in found.items() if names}
+def _aliases(resource: Resource) -> ObjectDict:
+    aliases = {"shortNames": list(resource.short_names), "categories": list(resource.categories)}
+    return {key: names for key, names in aliases.items() if names}
 
 
 def aggregated(resources: Iterable[Resource], *, core: bool) -> ObjectDict:
@@ -144,7 +148,7 @@ def _aggregated_entry(resource: Resource) -> ObjectDict:
         "singularResource": resource.singular,
         "verbs": list(resource.verbs),
     }
-    entry |= _other_names(resource)
+    entry |= _aliases(resource)
     if resource.subresources:
         entry["subresources"] = [
             {"subresource": name, "responseKind": kind, "verbs": list(verbs)}
@@ -158,7 +162,7 @@ def _aggregated_entry(resource: Resource) -> ObjectDict:
 V2_EMPTY = b"\x0a\x032.0"
 """A v2 document without any definition, as protocol buffers: older clients then check nothing."""
 V2_TYPE = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
-_V2_TYPE_BEFORE = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
+_LEGACY_V2_TYPE = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 """Clients also request this type, but cannot parse it in a response: `@` is invalid in a media type."""
 
 _INFO = {"title": "Kubernetes", "version": "v1.37.2"}
@@ -172,50 +176,50 @@ def openapi_index(resources: Iterable[Resource]) -> ObjectDict:
 
 def openapi_document(path: str, resources: Iterable[Resource]) -> ObjectDict | None:
     """Build the OpenAPI document for a path like `apis/kruntimes.io/v1alpha1`, or return None if unknown."""
-    found = [resource for resource in resources if resource.path == path]
-    if not found:
+    served = [resource for resource in resources if resource.path == path]
+    if not served:
         return None
     return {
         "openapi": "3.0.0",
         "info": _INFO,
-        "paths": {_url(resource): {"patch": _patch(resource)} for resource in found},
-        "components": {"schemas": {_name(resource): _schema(resource) for resource in found}},
+        "paths": {_url(resource): {"patch": _patch_operation(resource)} for resource in served},
+        "components": {"schemas": {_schema_name(resource): _schema(resource) for resource in served}},
     }
 
 
 def _url(resource: Resource) -> str:
-    place = "/namespaces/{namespace}" if resource.namespaced else ""
-    return f"/{resource.path}{place}/{resource.plural}/{{name}}"
+    scope = "/namespaces/{namespace}" if resource.namespaced else ""
+    return f"/{resource.path}{scope}/{resource.plural}/{{name}}"
 
 
-def _patch(resource: Resource) -> ObjectDict:
+def _patch_operation(resource: Resource) -> ObjectDict:
     names = ("dryRun", "fieldManager", "fieldValidation", "force")
     parameters = [
         {"name": name, "in": "query", "schema": {"type": "boolean" if name == "force" else "string"}}
         for name in names
     ]
-    schema = {"schema": {"$ref": f"#/components/schemas/{_name(resource)}"}}
+    schema = {"schema": {"$ref": f"#/components/schemas/{_schema_name(resource)}"}}
     return {
         "parameters": parameters,
         "requestBody": {"content": {JSON_PATCH: schema, MERGE: schema}, "required": True},
         "responses": {"200": {"description": "OK", "content": {"application/json": schema}}},
         "x-kubernetes-action": "patch",
-        "x-kubernetes-group-version-kind": _kind(resource),
+        "x-kubernetes-group-version-kind": _group_version_kind(resource),
     }
 
 
-def _kind(resource: Resource) -> ObjectDict:
+def _group_version_kind(resource: Resource) -> ObjectDict:
     return {"group": resource.group, "version": resource.version, "kind": resource.kind}
 
 
-def _name(resource: Resource) -> str:
-    backwards = ".".join(reversed((resource.group or "core.k8s.io").split(".")))
-    return f"{backwards}.{resource.version}.{resource.kind}"
+def _schema_name(resource: Resource) -> str:
+    reversed_domain = ".".join(reversed((resource.group or "core.k8s.io").split(".")))
+    return f"{reversed_domain}.{resource.version}.{resource.kind}"
 
 
 def _schema(resource: Resource) -> ObjectDict:
     schema = dict(resource.schema or {"type": "object", "x-kubernetes-preserve-unknown-fields": True})
-    return {**schema, "x-kubernetes-group-version-kind": [_kind(resource)]}
+    return {**schema, "x-kubernetes-group-version-kind": [_group_version_kind(resource)]}
 
 
 # Paths
@@ -226,7 +230,7 @@ NOT_FOUND = "404 page not found\n"
 
 def about(resources: Resources, segments: list[str], request: ReceivedRequest, address: str) -> Sent | None:
     """Return the response for a path about the server itself, or None for the path of a resource."""
-    first = (segments or [""])[0]
+    first = segments[0] if segments else ""
     rest = segments[1:]
     if first in _HEALTH:
         return sent_text("ok")
@@ -234,21 +238,25 @@ def about(resources: Resources, segments: list[str], request: ReceivedRequest, a
         return _openapi(resources, rest, request.accept)
     if first not in ("api", "apis") and segments != ["version"]:
         return sent_text(NOT_FOUND, 404)
-    if len(rest) > (1 if first == "api" else 2):
+    # A path that goes on after the group and version addresses a resource. The core group has no name.
+    discovery_depth = 1 if first == "api" else 2
+    if len(rest) > discovery_depth:
         return None
     try:
-        return _document(resources, segments, request, address)
+        return _serve_document(resources, segments, request, address)
     except ApiError as error:
         return in_encoding_of(sent_error(error), request.accept)
 
 
-def _document(resources: Resources, segments: list[str], request: ReceivedRequest, address: str) -> Sent:
+def _serve_document(
+    resources: Resources, segments: list[str], request: ReceivedRequest, address: str
+) -> Sent:
     """Respond with a discovery document or the server's version. Raises `ApiError` (404, 405, 406)."""
     first, *rest = segments
-    found = dict(VERSION) if first == "version" else _discovered(resources, first, rest, address)
-    if found is None and first == "apis":
+    document = dict(VERSION) if first == "version" else _discovery_document(resources, first, rest, address)
+    if document is None and first == "apis":
         return sent_text(NOT_FOUND, 404)
-    if found is None:
+    if document is None:
         raise no_such_path()
     # A kube-apiserver looks at the method of some of its documents only.
     if request.method != "GET" and first != "apis":
@@ -256,13 +264,13 @@ def _document(resources: Resources, segments: list[str], request: ReceivedReques
     if first == "version":
         if best_of(request.accept, (JSON,)) is None:
             raise not_acceptable(f"the version is of the media type {JSON}")
-        return sent_object(found)
+        return sent_object(document)
     if negotiated_document(request.accept, aggregated=not rest) == AGGREGATED_TYPE:
         return Sent(200, encode(aggregated(resources, core=first == "api")), AGGREGATED_TYPE)
-    return in_encoding_of(sent_object(found), request.accept)
+    return in_encoding_of(sent_object(document), request.accept)
 
 
-def _discovered(resources: Resources, first: str, rest: list[str], address: str) -> ObjectDict | None:
+def _discovery_document(resources: Resources, first: str, rest: list[str], address: str) -> ObjectDict | None:
     if first == "api":
         return resource_list("", rest[0], resources) if rest else api_versions(address)
     if not rest:
@@ -278,14 +286,14 @@ def _openapi(resources: Resources, rest: list[str], accept: str) -> Sent:
         return Sent(200, encode(openapi_index(resources)), "text/plain; charset=utf-8")
     if rest[:1] != ["v3"]:
         return sent_text(NOT_FOUND, 404)
-    found = openapi_document("/".join(rest[1:]), resources)
-    if found is None:
+    document = openapi_document("/".join(rest[1:]), resources)
+    if document is None:
         return sent_text("", 404)
-    return sent_object(found) if best_of(accept, (JSON,)) else sent_text("", 406)
+    return sent_object(document) if best_of(accept, (JSON,)) else sent_text("", 406)
 
 
 def _openapi_v2(accept: str) -> Sent:
-    wanted = best_of(accept, (JSON, V2_TYPE, _V2_TYPE_BEFORE))
+    wanted = best_of(accept, (JSON, V2_TYPE, _LEGACY_V2_TYPE))
     if wanted is None:
         return sent_text("", 406)
     if wanted != JSON:

@@ -21,9 +21,9 @@ from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.lab.apiserver.http.handler import Authorizer, Handler
 from kruntimes_core.lab.apiserver.server import ApiServer
 
-_GOODBYE_SECONDS = 0.5
+_SHUTDOWN_SECONDS = 0.5
 """How long requests may still take when the server stops."""
-_CONNECTIONS = 1_000
+_MAX_CONNECTIONS = 1_000
 _SILENCE_SECONDS = 300.0
 
 
@@ -57,7 +57,7 @@ class EmbeddedServer:
         self._server = BoundedServer(
             self._handler.handle,
             RequestProblems(log or Log(sys.stderr, clock), clock),
-            connections=_CONNECTIONS,
+            connections=_MAX_CONNECTIONS,
             silence_seconds=_SILENCE_SECONDS,
         )
         self._runner: web.ServerRunner | None = None
@@ -77,7 +77,7 @@ class EmbeddedServer:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         """End all watches and close all connections."""
-        await self._handler.stop(_GOODBYE_SECONDS)
+        await self._handler.stop(_SHUTDOWN_SECONDS)
         if self._runner is not None:
             await self._runner.cleanup()
 

@@ -75,10 +75,11 @@ class Handler:
             content_type=http.content_type if http.headers.get("Content-Type") else "",
         )
         try:
-            if self._loopback and (why := foreign_page(http)):
-                raise ApiError(403, "Forbidden", why)
+            refusal = foreign_page(http) if self._loopback else None
+            if refusal:
+                raise ApiError(403, "Forbidden", refusal)
             request = replace(request, body=await _body_of(http))
-            request = replace(request, info=self._info(http))
+            request = replace(request, info=self._parse_and_authorize(http))
             if request.info is not None and request.info.verb == "watch":
                 return await self._watch(http, request, request.info)
             sent = self._serve(http, request)
@@ -88,11 +89,15 @@ class Handler:
             sent = sent_text(NOT_FOUND, 404)
         return _response_of(sent)
 
-    def _info(self, http: web.BaseRequest) -> RequestInfo | None:
+    def _parse_and_authorize(self, http: web.BaseRequest) -> RequestInfo | None:
         """Parse the path and authorize the request. Return None for a path about the server itself."""
         user = self._authorizer.user(http.headers.get("Authorization", "")) if self._authorizer else ""
         segments = _segments_of(http)
-        if segments[:1] not in (["api"], ["apis"]) or len(segments) < (3 if segments[0] == "api" else 4):
+        if segments[:1] not in (["api"], ["apis"]):
+            return None
+        # The shortest paths of resources are `api/v1/<plural>` and `apis/<group>/<version>/<plural>`.
+        resource_depth = 3 if segments[0] == "api" else 4
+        if len(segments) < resource_depth:
             return None
         watch = is_set(http.query, "watch")
         continued = bool(http.query.get("continue"))
@@ -105,8 +110,8 @@ class Handler:
     def _serve(self, http: web.BaseRequest, request: ReceivedRequest) -> Sent:
         if request.info is not None:
             return serve(self._api, request, request.info)
-        found = about(self._api.resources, _segments_of(http), request, http.host)
-        return found if found is not None else sent_text(NOT_FOUND, 404)
+        response = about(self._api.resources, _segments_of(http), request, http.host)
+        return response if response is not None else sent_text(NOT_FOUND, 404)
 
     async def _watch(
         self, http: web.BaseRequest, request: ReceivedRequest, info: RequestInfo
@@ -121,17 +126,18 @@ class Handler:
         await response.prepare(http)
         # A client that disconnects has simply ended its watch.
         with contextlib.suppress(ConnectionError):
-            await self._send(watch, response)
+            await self._stream_watch(watch, response)
         return response
 
-    async def _send(self, watch: WatchHandler, response: web.StreamResponse) -> None:
+    async def _stream_watch(self, watch: WatchHandler, response: web.StreamResponse) -> None:
         """Send a watch in a task that `stop` can wait for; it ends with the handler at the latest."""
 
         async def serve_watch() -> None:
             await watch.serve(response.write)
             await response.write_eof()
 
-        task = self._watches[watch] = asyncio.ensure_future(serve_watch())
+        task = asyncio.ensure_future(serve_watch())
+        self._watches[watch] = task
         try:
             await task
         finally:

@@ -37,8 +37,8 @@ from kruntimes_core.model.yaml_files import load_documents
 JSON = "application/json"
 YAML = "application/yaml"
 PROTOBUF = "application/vnd.kubernetes.protobuf"
-_ANY = ("application/*", "*/*")
-_NONE = f"responses are of the media types {JSON} and {YAML}"
+_WILDCARDS = ("application/*", "*/*")
+_NOT_ACCEPTABLE = f"responses are of the media types {JSON} and {YAML}"
 AGGREGATED_TYPE = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
 _AGGREGATED = {"g": "apidiscovery.k8s.io", "v": "v2", "as": "APIGroupDiscoveryList"}
 _TRUE = ("true", "True", "1", "t", "T", "TRUE")
@@ -62,11 +62,11 @@ def list_options(query: Query) -> ListOptions:
         field_selector=query.get("fieldSelector", ""),
         resource_version=query.get("resourceVersion", ""),
         resource_version_match=query.get("resourceVersionMatch", ""),
-        limit=max(0, _number(query.get("limit", "") or "0")),
+        limit=max(0, _parse_integer(query.get("limit", "") or "0")),
         continue_token=query.get("continue", ""),
         allow_bookmarks=is_set(query, "allowWatchBookmarks"),
         send_initial_events=is_set(query, "sendInitialEvents"),
-        timeout_seconds=_number(timeout) if timeout else None,
+        timeout_seconds=_parse_integer(timeout) if timeout else None,
     )
 
 
@@ -74,14 +74,14 @@ def write_options(query: Query, verb: str) -> WriteOptions:
     """Read the options of a write. Raises `ApiError`: 422 for an unknown value, 400 for a dry run."""
     if "dryRun" in query:
         raise no_dry_run()
-    wanted = query.get("fieldValidation", "") or WARN
-    if wanted not in (STRICT, WARN, IGNORE):
-        error = not_supported("fieldValidation", wanted, ("", IGNORE, STRICT, WARN))
+    field_validation = query.get("fieldValidation", "") or WARN
+    if field_validation not in (STRICT, WARN, IGNORE):
+        error = not_supported("fieldValidation", field_validation, ("", IGNORE, STRICT, WARN))
         raise invalid_object("meta.k8s.io", f"{verb.capitalize()}Options", "", [error])
-    return WriteOptions(wanted)
+    return WriteOptions(field_validation)
 
 
-def _number(text: str) -> int:
+def _parse_integer(text: str) -> int:
     """Parse a query parameter as an integer, or raise `ApiError` (400)."""
     try:
         return int(text)
@@ -91,12 +91,12 @@ def _number(text: str) -> int:
 
 def delete_options(query: Query, content_type: str, body: bytes) -> DeleteOptions:
     """Read a deletion's options from its body and its query, which wins. Raises `ApiError` if invalid."""
-    found = read_body(content_type, body) if body else {}
-    options: ObjectDict = dict(found) if isinstance(found, dict) else {}
+    parsed = read_body(content_type, body) if body else {}
+    options: ObjectDict = dict(parsed) if isinstance(parsed, dict) else {}
     if "propagationPolicy" in query:
         options["propagationPolicy"] = query["propagationPolicy"]
     if "gracePeriodSeconds" in query:
-        options["gracePeriodSeconds"] = _number(query["gracePeriodSeconds"])
+        options["gracePeriodSeconds"] = _parse_integer(query["gracePeriodSeconds"])
     if "dryRun" in query:
         options["dryRun"] = [query["dryRun"]]
     return DeleteOptions.from_object(options)
@@ -111,13 +111,14 @@ def clauses(accept: str) -> Sequence[tuple[str, Mapping[str, str]]]:
 
     A greater `q` comes first, and then a type with fewer wildcards. Ties keep the order of the header.
     """
-    found = []
+    ranked = []
     for clause in filter(None, accept.split(",")):
-        media_type, *parameters = (part.strip() for part in clause.split(";"))
-        given = dict(parameter.partition("=")[::2] for parameter in parameters)
-        found.append((_quality(given.pop("q", "1")), media_type, given))
-    found.sort(key=lambda one: (-one[0], one[1].count("*")))
-    return [(media_type, given) for _, media_type, given in found]
+        media_type, *assignments = (part.strip() for part in clause.split(";"))
+        parameters = dict(parameter.partition("=")[::2] for parameter in assignments)
+        quality = _quality(parameters.pop("q", "1"))
+        ranked.append((quality, media_type, parameters))
+    ranked.sort(key=lambda entry: (-entry[0], entry[1].count("*")))
+    return [(media_type, parameters) for _, media_type, parameters in ranked]
 
 
 def _quality(text: str) -> float:
@@ -134,7 +135,7 @@ def best_of(accept: str, served: Sequence[str]) -> str | None:
     for media_type, _ in clauses(accept):
         if media_type in served:
             return media_type
-        if media_type in _ANY:
+        if media_type in _WILDCARDS:
             return served[0]
     return None
 
@@ -143,15 +144,19 @@ def negotiated(accept: str) -> tuple[str, Form]:
     """Choose the media type (JSON or YAML) and form of a response. Raises `ApiError` (406) if none fits."""
     if not accept:
         return JSON, Form.OBJECT
-    for media_type, given in clauses(accept):
-        if media_type not in (JSON, YAML, *_ANY):
+    for media_type, parameters in clauses(accept):
+        if media_type not in (JSON, YAML, *_WILDCARDS):
             continue
         encoding = YAML if media_type == YAML else JSON
-        if "as" not in given:
+        if "as" not in parameters:
             return encoding, Form.OBJECT
-        if given["as"] in _FORMS and given.get("g") == "meta.k8s.io" and given.get("v") == "v1":
-            return encoding, _FORMS[given["as"]]
-    raise not_acceptable(_NONE)
+        if (
+            parameters["as"] in _FORMS
+            and parameters.get("g") == "meta.k8s.io"
+            and parameters.get("v") == "v1"
+        ):
+            return encoding, _FORMS[parameters["as"]]
+    raise not_acceptable(_NOT_ACCEPTABLE)
 
 
 def negotiated_document(accept: str, *, aggregated: bool) -> str:
@@ -160,13 +165,13 @@ def negotiated_document(accept: str, *, aggregated: bool) -> str:
     aggregated: whether the path has an aggregated form. That form wins wherever the client lists it.
     Raises `ApiError` (406) if no type fits, which makes clients fall back to a form that is served.
     """
-    asked = clauses(accept or JSON)
-    if aggregated and (JSON, _AGGREGATED) in asked:
+    accepted = clauses(accept or JSON)
+    if aggregated and (JSON, _AGGREGATED) in accepted:
         return AGGREGATED_TYPE
-    for media_type, given in asked:
-        if media_type in (JSON, YAML, *_ANY) and "as" not in given:
+    for media_type, parameters in accepted:
+        if media_type in (JSON, YAML, *_WILDCARDS) and "as" not in parameters:
             return YAML if media_type == YAML else JSON
-    raise not_acceptable(_NONE)
+    raise not_acceptable(_NOT_ACCEPTABLE)
 
 
 def is_yaml(accept: str) -> bool:

@@ -77,12 +77,12 @@ def in_encoding_of(sent: Sent, accept: str) -> Sent:
 def serve(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> Sent:
     """Return the response to a request for a resource. Watches are not served here."""
     try:
-        return in_encoding_of(_served(api, request, info), request.accept)
+        return in_encoding_of(_dispatch(api, request, info), request.accept)
     except ApiError as error:
         return in_encoding_of(sent_error(error), request.accept)
 
 
-def _served(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> Sent:
+def _dispatch(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> Sent:
     renderer = renderer_of(api, request, info)
     if info.verb == "get":
         return Sent(200, renderer.one(api.stored(info.resource, info.place, info.name)))
@@ -91,9 +91,9 @@ def _served(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> Sent
     if info.verb == "deletecollection":
         options = delete_options(request.query, request.content_type, request.body)
         selected = list_options(request.query)
-        found = api.delete_collection(info.resource, info.place, selected, options)
-        return Sent(200, renderer.page(found))
-    return _rendered(renderer, _write(api, request, info))
+        deleted = api.delete_collection(info.resource, info.place, selected, options)
+        return Sent(200, renderer.page(deleted))
+    return _render_write(renderer, _write(api, request, info))
 
 
 def renderer_of(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> Renderer:
@@ -110,7 +110,7 @@ def renderer_of(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> 
     return Renderer(info.resource, form, api.now, include)
 
 
-def _rendered(renderer: Renderer, response: ApiResponse) -> Sent:
+def _render_write(renderer: Renderer, response: ApiResponse) -> Sent:
     """Encode the result of a write in the requested form. A Status is always sent as it is."""
     is_status = response.object.get("kind") == "Status"
     if renderer.form is Form.OBJECT or is_status:
@@ -123,18 +123,20 @@ def _rendered(renderer: Renderer, response: ApiResponse) -> Sent:
 def _write(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> ApiResponse:
     """Carry out a delete, a patch, a create or an update."""
     resource = info.resource
-    place = info.place
+    namespace = info.place
     name = info.name
     body = request.body
     if info.verb == "delete":
-        return api.delete(resource, place, name, delete_options(request.query, request.content_type, body))
+        return api.delete(
+            resource, namespace, name, delete_options(request.query, request.content_type, body)
+        )
     options = write_options(request.query, info.verb)
     if info.verb == "patch":
         patch = read_patch(resource, request.content_type, body)
-        return api.patch(resource, place, name, patch, info.subresource, options)
-    sent = read_object(resource, request.content_type, body)
+        return api.patch(resource, namespace, name, patch, info.subresource, options)
+    obj = read_object(resource, request.content_type, body)
     if request.content_type in ("", JSON) and options.field_validation != IGNORE:
         options = replace(options, repeated=repeated_fields(body))
     if info.verb == "create":
-        return api.create(resource, place, sent, options)
-    return api.update(resource, place, name, sent, info.subresource, options)
+        return api.create(resource, namespace, obj, options)
+    return api.update(resource, namespace, name, obj, info.subresource, options)

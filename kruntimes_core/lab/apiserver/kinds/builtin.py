@@ -46,7 +46,7 @@ class NamespaceStrategy(TypedStrategy):
     def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
         """Decode a Namespace, and add the label that carries its name."""
         decoded = super().decode(obj, old)
-        return Decoded(_with_label(decoded.object), decoded.unknown)
+        return Decoded(_with_name_label(decoded.object), decoded.unknown)
 
     def prepare_create(self, obj: ObjectDict) -> ObjectDict:
         """Make a new Namespace Active, and add the finalizer of the namespace controller."""
@@ -54,7 +54,7 @@ class NamespaceStrategy(TypedStrategy):
         if "kubernetes" not in finalizers:
             finalizers.append("kubernetes")
         # Set the label again, because the name may only just have been generated.
-        return {**_with_label(obj), "spec": {"finalizers": finalizers}, "status": {"phase": "Active"}}
+        return {**_with_name_label(obj), "spec": {"finalizers": finalizers}, "status": {"phase": "Active"}}
 
     def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Keep the stored finalizers and status."""
@@ -82,12 +82,12 @@ def check_takes(namespace: ObjectDict, resource: Resource, name: str) -> None:
     """Check that a namespace accepts new objects. Raises `ApiError` (403) while it is terminating."""
     if not is_terminating(namespace):
         return
-    ending = f"namespace {metadata_of(namespace)['name']} is being terminated"
-    cause = {"reason": "NamespaceTerminating", "message": ending, "field": "metadata.namespace"}
-    raise forbidden_request(resource.group, resource.plural, name, ending, [cause])
+    message = f"namespace {metadata_of(namespace)['name']} is being terminated"
+    cause = {"reason": "NamespaceTerminating", "message": message, "field": "metadata.namespace"}
+    raise forbidden_request(resource.group, resource.plural, name, message, [cause])
 
 
-def _with_label(obj: ObjectDict) -> ObjectDict:
+def _with_name_label(obj: ObjectDict) -> ObjectDict:
     metadata = metadata_of(obj)
     name = metadata.get("name")
     if not name:
@@ -96,7 +96,7 @@ def _with_label(obj: ObjectDict) -> ObjectDict:
     return {**obj, "metadata": {**metadata, "labels": labels}}
 
 
-_COORDINATED = ("strategy", "preferredHolder")
+_COORDINATED_ELECTION_FIELDS = ("strategy", "preferredHolder")
 
 
 class LeaseStrategy(TypedStrategy):
@@ -107,7 +107,7 @@ class LeaseStrategy(TypedStrategy):
 
     def prepare_create(self, obj: ObjectDict) -> ObjectDict:
         """Drop the fields of coordinated leader election, which is off by default in Kubernetes."""
-        return {**obj, "spec": without(obj["spec"], *_COORDINATED)}
+        return {**obj, "spec": without(obj["spec"], *_COORDINATED_ELECTION_FIELDS)}
 
     def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Drop the same fields as for a new Lease."""
@@ -144,10 +144,10 @@ _NODE_FIELDS = {
 def builtin_resources() -> tuple[Resource, ...]:
     """Create the resources of all built-in kinds, those of the core API group first."""
     schemas = read_schemas()
-    return (*_core(schemas), *_groups(schemas))
+    return (*_core_resources(schemas), *_named_group_resources(schemas))
 
 
-def _core(schemas: Mapping[str, Node]) -> tuple[Resource, ...]:
+def _core_resources(schemas: Mapping[str, Node]) -> tuple[Resource, ...]:
     return (
         Resource(
             *("", "v1", "configmaps", "configmap", "ConfigMap"),
@@ -194,7 +194,7 @@ def _core(schemas: Mapping[str, Node]) -> tuple[Resource, ...]:
     )
 
 
-def _groups(schemas: Mapping[str, Node]) -> tuple[Resource, ...]:
+def _named_group_resources(schemas: Mapping[str, Node]) -> tuple[Resource, ...]:
     return (
         Resource(
             *("events.k8s.io", "v1", "events", "event", "Event"),

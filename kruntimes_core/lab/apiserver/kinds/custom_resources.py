@@ -34,7 +34,8 @@ class DefinitionStrategy(Strategy):
         if not isinstance(spec, dict):
             raise Misshapen("spec is required and must be an object")
         names = spec.get("names", {})
-        if kind := names.get("kind"):
+        kind = names.get("kind")
+        if kind:
             names = {"listKind": f"{kind}List", "singular": str(kind).lower(), **names}
         filled = {"conversion": {"strategy": "None"}, **spec, "names": names}
         metadata = clean_metadata(obj.get("metadata"), [])
@@ -43,12 +44,16 @@ class DefinitionStrategy(Strategy):
     def prepare_create(self, obj: ObjectDict) -> ObjectDict:
         """Mark a new definition as established, and set its generation to 1."""
         metadata = {**metadata_of(obj), "generation": 1}
-        return {**obj, "metadata": metadata, "status": _established(obj, metadata["creationTimestamp"])}
+        return {
+            **obj,
+            "metadata": metadata,
+            "status": _established_status(obj, metadata["creationTimestamp"]),
+        }
 
     def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Rebuild the status from the new spec, and raise the generation if the spec has changed."""
         since = old["status"]["conditions"][0]["lastTransitionTime"]
-        kept = {**without(obj, "status"), "status": _established(obj, since)}
+        kept = {**without(obj, "status"), "status": _established_status(obj, since)}
         return next_generation(kept, old, obj["spec"] != old["spec"])
 
     def prepare_status(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
@@ -59,26 +64,26 @@ class DefinitionStrategy(Strategy):
         """Yield the errors in the few fields that are needed to serve the custom resource."""
         spec = obj["spec"]
         names = spec["names"]
-        wanted = f"{names.get('plural')}.{spec.get('group')}"
+        expected_name = f"{names.get('plural')}.{spec.get('group')}"
         name = metadata_of(obj).get("name")
-        if name != wanted:
+        if name != expected_name:
             yield invalid("metadata.name", name, 'must be spec.names.plural+"."+spec.group')
         if not spec.get("group"):
             yield required("spec.group")
         if spec.get("scope") not in _SCOPES:
             yield not_supported("spec.scope", spec.get("scope", ""), _SCOPES)
-        storing = [version for version in spec.get("versions") or () if version.get("storage")]
-        if len(storing) != 1:
+        storage_versions = [version for version in spec.get("versions") or () if version.get("storage")]
+        if len(storage_versions) != 1:
             problem = "must have exactly one version marked as storage version"
             yield invalid("spec.versions", spec.get("versions"), problem)
         for field in ("plural", "singular", "kind", "listKind"):
             if not names.get(field):
                 yield required(f"spec.names.{field}")
-        if not storing:
+        if not storage_versions:
             yield invalid("status.storedVersions", None, "must have at least one stored version")
 
 
-def _established(obj: ObjectDict, since: str) -> ObjectDict:
+def _established_status(obj: ObjectDict, since: str) -> ObjectDict:
     def condition(kind: str, reason: str, message: str) -> dict[str, Any]:
         return {
             "lastTransitionTime": since,
@@ -99,7 +104,7 @@ def _established(obj: ObjectDict, since: str) -> ObjectDict:
     }
 
 
-_UNCHECKED = (
+_RULES_NOT_CHECKED = (
     "validation rules were not checked, because the object is invalid: correct the other errors first"
 )
 _VERBS = ("delete", "deletecollection", "get", "list", "patch", "create", "update", "watch")
@@ -128,13 +133,16 @@ class CustomStrategy(Strategy):
     def prepare_create(self, obj: ObjectDict) -> ObjectDict:
         """Set the generation to 1, and drop the status if it has a subresource of its own."""
         metadata = {**metadata_of(obj), "generation": 1}
-        return {**(without(obj, "status") if self._has_status else obj), "metadata": metadata}
+        if self._has_status:
+            obj = without(obj, "status")
+        return {**obj, "metadata": metadata}
 
     def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Keep the stored status. The generation counts changes outside the metadata."""
         if self._has_status:
             obj = without(obj, "status")
-            obj = {**obj, "status": old["status"]} if "status" in old else obj
+            if "status" in old:
+                obj = {**obj, "status": old["status"]}
         return next_generation(obj, old, without(obj, "metadata") != without(old, "metadata"))
 
     def prepare_status(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
@@ -144,17 +152,19 @@ class CustomStrategy(Strategy):
 
     def problems_of_new(self, obj: ObjectDict) -> Iterable[FieldError]:
         """Validate a new object: its kind, metadata, schema and list keys, and then the CEL rules."""
-        if wrong := list(self._type_problems(obj)):
-            return wrong
-        metadata = problems_of_new(metadata_of(obj), self.name_problems)
-        return self._with_rules([*metadata, *self.problems(obj, None)], obj, None)
+        type_errors = list(self._type_problems(obj))
+        if type_errors:
+            return type_errors
+        metadata_errors = problems_of_new(metadata_of(obj), self.name_problems)
+        return self._with_rule_errors([*metadata_errors, *self.problems(obj, None)], obj, None)
 
     def problems_of_update(self, obj: ObjectDict, old: ObjectDict) -> Iterable[FieldError]:
         """Validate an update in the same order as a new object."""
-        if wrong := list(self._type_problems(obj)):
-            return wrong
-        metadata = problems_of_changed(metadata_of(obj), metadata_of(old))
-        return self._with_rules([*metadata, *self.problems(obj, old)], obj, old)
+        type_errors = list(self._type_problems(obj))
+        if type_errors:
+            return type_errors
+        metadata_errors = problems_of_changed(metadata_of(obj), metadata_of(old))
+        return self._with_rule_errors([*metadata_errors, *self.problems(obj, old)], obj, old)
 
     def problems_of_status(self, obj: ObjectDict, old: ObjectDict) -> Iterable[FieldError]:
         """Validate a write to the status subresource, to which only the schema of the status applies."""
@@ -162,7 +172,7 @@ class CustomStrategy(Strategy):
         node = self._schema.properties.get("status")
         if node is not None and "status" in obj:
             checker.check(node, obj["status"], old.get("status", ABSENT), "status")
-        return self._with_rules([*checker.errors, *repeated(self._schema, obj, old, "")], obj, old)
+        return self._with_rule_errors([*checker.errors, *repeated(self._schema, obj, old, "")], obj, old)
 
     def warnings(self, obj: ObjectDict, old: ObjectDict | None) -> tuple[str, ...]:
         """Return a warning for each new finalizer whose name has no domain."""
@@ -187,25 +197,25 @@ class CustomStrategy(Strategy):
         if obj.get("apiVersion") != self._api_version:
             yield invalid("apiVersion", obj.get("apiVersion"), f"must be {self._api_version}")
 
-    def _with_rules(
-        self, found: list[FieldError], obj: ObjectDict, old: ObjectDict | None
+    def _with_rule_errors(
+        self, errors: list[FieldError], obj: ObjectDict, old: ObjectDict | None
     ) -> list[FieldError]:
         """Return the given errors and those of the CEL rules. Some errors prevent the rules' evaluation."""
         if not (self._schema.has_rules and can_check_rules()):
-            return found
-        if any(error.stops_rules for error in found):
-            return [*found, invalid("", OMITTED, _UNCHECKED)]
-        return [*found, *broken_rules(self._schema, obj, old)]
+            return errors
+        if any(error.stops_rules for error in errors):
+            return [*errors, invalid("", OMITTED, _RULES_NOT_CHECKED)]
+        return [*errors, *broken_rules(self._schema, obj, old)]
 
 
-def _as_resource(schema: Mapping[str, Any]) -> Mapping[str, Any]:
+def _with_common_fields(schema: Mapping[str, Any]) -> Mapping[str, Any]:
     """Extend a schema with `apiVersion`, `kind` and `metadata`, without validating the metadata."""
-    own = {
+    common_fields = {
         "apiVersion": {"type": "string"},
         "kind": {"type": "string"},
         "metadata": {"type": "object", "x-kubernetes-preserve-unknown-fields": True},
     }
-    return {**schema, "properties": {**schema.get("properties", {}), **own}}
+    return {**schema, "properties": {**schema.get("properties", {}), **common_fields}}
 
 
 def resources_of(definition: Mapping[str, Any]) -> Iterator[Resource]:
@@ -219,7 +229,7 @@ def resources_of(definition: Mapping[str, Any]) -> Iterator[Resource]:
         has_status = "status" in version.get("subresources", {})
         api_version = f"{spec['group']}/{version['name']}"
         table = f"{names['plural']}.{spec['group']}"
-        node = read_schema(_as_resource(schema))
+        node = read_schema(_with_common_fields(schema))
         yield Resource(
             group=spec["group"],
             version=version["name"],

@@ -52,11 +52,11 @@ def field_readers(reference: str) -> Readers:
 
     reference: the API group's name for the object that an Event is about, `involvedObject` or `regarding`.
     """
-    read = {f"{reference}.{name}": at("involvedObject", name) for name in _REFERENCE}
-    read |= {"reason": at("reason"), "type": at("type")}
+    readers = {f"{reference}.{name}": at("involvedObject", name) for name in _REFERENCE}
+    readers |= {"reason": at("reason"), "type": at("type")}
     if reference == "involvedObject":
-        return {**METADATA, **read, "reportingComponent": at("reportingComponent"), "source": _source}
-    return {**METADATA, **read, "reportingController": at("reportingComponent")}
+        return {**METADATA, **readers, "reportingComponent": at("reportingComponent"), "source": _source}
+    return {**METADATA, **readers, "reportingController": at("reportingComponent")}
 
 
 class EventStrategy(TypedStrategy):
@@ -68,14 +68,14 @@ class EventStrategy(TypedStrategy):
 
     def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
         """Yield the errors that both API groups report for an Event."""
-        place = obj["involvedObject"].get("namespace", "")
+        object_namespace = obj["involvedObject"].get("namespace", "")
         namespace = metadata_of(obj).get("namespace", "")
         if obj["eventTime"] is None:
-            if place != namespace and not (place == "" and namespace == "default"):
-                yield invalid("involvedObject.namespace", place, "does not match event.namespace")
+            if object_namespace != namespace and not (object_namespace == "" and namespace == "default"):
+                yield invalid("involvedObject.namespace", object_namespace, "does not match event.namespace")
             return
-        if not place and namespace not in ("default", "kube-system"):
-            yield invalid("involvedObject.namespace", place, "does not match event.namespace")
+        if not object_namespace and namespace not in ("default", "kube-system"):
+            yield invalid("involvedObject.namespace", object_namespace, "does not match event.namespace")
         yield from self._controller_problems(obj)
         for field, limit in _LIMITS:
             value = obj.get(field) or ""
@@ -116,7 +116,7 @@ class NewEventStrategy(EventStrategy):
         if old is None or obj.get("series") != old.get("series"):
             yield from _series_problems(obj.get("series"))
         if old is not None:
-            yield from _changed(obj, old)
+            yield from _update_problems(obj, old)
             return
         if obj["eventTime"] is None:
             yield required("eventTime")
@@ -136,7 +136,7 @@ def _series_problems(series: ObjectDict | None) -> Iterator[FieldError]:
         yield required("series.lastObservedTime")
 
 
-def _changed(obj: ObjectDict, old: ObjectDict) -> Iterator[FieldError]:
+def _update_problems(obj: ObjectDict, old: ObjectDict) -> Iterator[FieldError]:
     for field in _IMMUTABLE:
         if obj.get(field) != old.get(field):
             shown = "reportingController" if field == "reportingComponent" else field

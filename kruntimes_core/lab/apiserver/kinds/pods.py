@@ -20,57 +20,57 @@ from kruntimes_core.lab.apiserver.objects import metadata_of, without
 from kruntimes_core.model.fields import ObjectDict
 
 _PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
-_PROBE = {"timeoutSeconds": 1, "periodSeconds": 10, "successThreshold": 1, "failureThreshold": 3}
+_PROBE_DEFAULTS = {"timeoutSeconds": 1, "periodSeconds": 10, "successThreshold": 1, "failureThreshold": 3}
 
 
 def _with_defaults(container: ObjectDict) -> ObjectDict:
     """Return a container with the defaults for its pull policy, ports, variables, probes and resources."""
     filled = {"imagePullPolicy": _pull_policy(container.get("image", "")), **container}
-    for name, complete in (("ports", _port), ("env", _variable)):
+    for name, with_defaults in (("ports", _default_port), ("env", _default_variable)):
         if name in filled:
-            filled[name] = [complete(item) if isinstance(item, dict) else item for item in filled[name]]
+            filled[name] = [with_defaults(item) if isinstance(item, dict) else item for item in filled[name]]
     for name in _PROBES:
         if isinstance(filled.get(name), dict):
-            filled[name] = _probe(filled[name])
-    return {**filled, "resources": _resources(container.get("resources", {}))}
+            filled[name] = _default_probe(filled[name])
+    return {**filled, "resources": _default_resources(container.get("resources", {}))}
 
 
 def _pull_policy(image: str) -> str:
-    last = image.rpartition("/")[2]
-    tagged = "@" in last or (":" in last and not last.endswith(":latest"))
+    name_and_tag = image.rpartition("/")[2]
+    tagged = "@" in name_and_tag or (":" in name_and_tag and not name_and_tag.endswith(":latest"))
     return "IfNotPresent" if tagged else "Always"
 
 
-def _port(port: ObjectDict) -> ObjectDict:
+def _default_port(port: ObjectDict) -> ObjectDict:
     return {"protocol": "TCP", **port}
 
 
-def _variable(variable: ObjectDict) -> ObjectDict:
+def _default_variable(variable: ObjectDict) -> ObjectDict:
     source: Any = variable.get("valueFrom")
     if not isinstance(source, dict) or not isinstance(source.get("fieldRef"), dict):
         return variable
     return {**variable, "valueFrom": {**source, "fieldRef": {"apiVersion": "v1", **source["fieldRef"]}}}
 
 
-def _probe(probe: ObjectDict) -> ObjectDict:
-    filled = {**_PROBE, **probe}
+def _default_probe(probe: ObjectDict) -> ObjectDict:
+    filled = {**_PROBE_DEFAULTS, **probe}
     if isinstance(probe.get("httpGet"), dict):
         filled["httpGet"] = {"path": "/", "scheme": "HTTP", **probe["httpGet"]}
     return filled
 
 
-def _resources(resources: ObjectDict) -> ObjectDict:
+def _default_resources(resources: ObjectDict) -> ObjectDict:
     """Return a container's resources, with each missing request set to its limit."""
     limits = resources.get("limits")
     return {**resources, "requests": {**limits, **resources.get("requests", {})}} if limits else resources
 
 
 _RESTART_POLICIES = ("Always", "OnFailure", "Never")
-_ENDINGS = {
+_COMPLETION_BY_PHASE = {
     "Succeeded": {"reason": "Succeeded", "message": "The pod has completed successfully."},
     "Failed": {"reason": "Failed", "message": "The pod failed."},
 }
-_IMMUTABLE = (
+_IMMUTABLE_MESSAGE = (
     "only spec.containers[*].image, spec.initContainers[*].image, spec.activeDeadlineSeconds and "
     "spec.tolerations of a pod may be changed"
 )
@@ -109,7 +109,7 @@ class PodStrategy(TypedStrategy):
         kept = spec.get("tolerations", [])
         known = {toleration.get("key") for toleration in kept}
         added = [dict(toleration) for toleration in _TOLERATIONS if toleration["key"] not in known]
-        status = {"phase": "Pending", "qosClass": _quality(spec)}
+        status = {"phase": "Pending", "qosClass": _qos_class(spec)}
         metadata = {**metadata_of(obj), "generation": 1}
         return {
             **obj,
@@ -140,22 +140,22 @@ class PodStrategy(TypedStrategy):
         if not spec.get("containers"):
             yield required("spec.containers")
         if old is not None:
-            yield from _changed(spec, old["spec"])
+            yield from _update_problems(spec, old["spec"])
             return
         seen: set[str] = set()
-        for place, container in enumerate(spec.get("containers", ())):
-            yield from _container_problems(container, f"spec.containers[{place}]", seen)
+        for index, container in enumerate(spec.get("containers", ())):
+            yield from _container_problems(container, f"spec.containers[{index}]", seen)
         if spec["restartPolicy"] not in _RESTART_POLICIES:
             yield not_supported("spec.restartPolicy", spec["restartPolicy"], _RESTART_POLICIES)
 
     def row_conditions(self, obj: ObjectDict) -> list[ObjectDict]:
         """Mark the table row of an ended Pod as `Completed`, so that kubectl can leave it out."""
-        found = _ENDINGS.get(obj["status"].get("phase", ""))
-        return [] if found is None else [{"type": "Completed", "status": "True", **found}]
+        completion = _COMPLETION_BY_PHASE.get(obj["status"].get("phase", ""))
+        return [] if completion is None else [{"type": "Completed", "status": "True", **completion}]
 
     def grace_seconds(self, obj: ObjectDict, wanted: int | None) -> int:
         """Return the requested grace period, or the Pod's own. It is 0 if the Pod has no node or ended."""
-        if not obj["spec"].get("nodeName") or obj["status"].get("phase") in _ENDINGS:
+        if not obj["spec"].get("nodeName") or obj["status"].get("phase") in _COMPLETION_BY_PHASE:
             return 0
         grace: int = obj["spec"].get("terminationGracePeriodSeconds", 0) if wanted is None else wanted
         return grace if grace >= 0 else 1
@@ -181,7 +181,7 @@ def _container_problems(container: ObjectDict, path: str, seen: set[str]) -> Ite
         yield required(f"{path}.image")
 
 
-def _fixed(spec: ObjectDict) -> ObjectDict:
+def _immutable_part(spec: ObjectDict) -> ObjectDict:
     """Return the part of a spec that an update may not change."""
     fixed = without(spec, "activeDeadlineSeconds", "tolerations")
     for name in ("containers", "initContainers"):
@@ -190,7 +190,7 @@ def _fixed(spec: ObjectDict) -> ObjectDict:
     return fixed
 
 
-def _changed(spec: ObjectDict, old: ObjectDict) -> Iterator[FieldError]:
+def _update_problems(spec: ObjectDict, old: ObjectDict) -> Iterator[FieldError]:
     """Yield an error if an update adds or removes containers, or changes an immutable field."""
     if spec is old:
         return
@@ -198,11 +198,11 @@ def _changed(spec: ObjectDict, old: ObjectDict) -> Iterator[FieldError]:
         if len(spec.get(name, ())) != len(old.get(name, ())):
             yield forbidden(f"spec.{name}", "pod updates may not add or remove containers")
             return
-    if _fixed(spec) != _fixed(old):
-        yield forbidden("spec", _IMMUTABLE)
+    if _immutable_part(spec) != _immutable_part(old):
+        yield forbidden("spec", _IMMUTABLE_MESSAGE)
 
 
-def _quality(spec: ObjectDict) -> str:
+def _qos_class(spec: ObjectDict) -> str:
     resources: list[Any] = [container.get("resources", {}) for container in spec.get("containers", ())]
     if not any(resource.get("requests") or resource.get("limits") for resource in resources):
         return "BestEffort"

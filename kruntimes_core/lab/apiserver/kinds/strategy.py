@@ -171,8 +171,8 @@ class Resource:
     @property
     def subresources(self) -> Mapping[str, tuple[str, ...]]:
         """The verbs of each subresource."""
-        found = {"finalize": ("update",)} if self.has_finalize else {}
-        return {**found, "status": ("get", "patch", "update")} if self.has_status else found
+        verbs = {"finalize": ("update",)} if self.has_finalize else {}
+        return {**verbs, "status": ("get", "patch", "update")} if self.has_status else verbs
 
     @property
     def patch_types(self) -> tuple[str, ...]:

@@ -29,8 +29,8 @@ _MICRO_TIME = "micro-time"
 def read_schemas() -> Mapping[str, Node]:
     """Load the schemas of the built-in kinds from `schemas.yaml`, and return them by kind."""
     text = files(__package__).joinpath("schemas.yaml").read_text("utf-8")
-    found: Mapping[str, Any] = yaml.load(text, Loader=yaml.CSafeLoader)
-    return {name: read_schema(schema) for name, schema in found.items() if name[0].isupper()}
+    schemas: Mapping[str, Any] = yaml.load(text, Loader=yaml.CSafeLoader)
+    return {name: read_schema(schema) for name, schema in schemas.items() if name[0].isupper()}
 
 
 class TypedStrategy(Strategy):
@@ -43,12 +43,12 @@ class TypedStrategy(Strategy):
     def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
         """Clean the metadata, drop unknown fields, normalize times, and fill in defaults."""
         unknown: list[str] = []
-        read = _read(self._schema, obj, "", unknown)
+        decoded = _read_value(self._schema, obj, "", unknown)
         metadata = clean_metadata(obj.get("metadata"), unknown)
-        return Decoded({**read, "metadata": metadata}, tuple(unknown))
+        return Decoded({**decoded, "metadata": metadata}, tuple(unknown))
 
 
-def _read(node: Node, value: Any, path: str, unknown: list[str]) -> Any:
+def _read_value(node: Node, value: Any, path: str, unknown: list[str]) -> Any:
     """Return `value` as the Go type would store it: known fields, times rewritten, defaults, no nulls.
 
     The paths of unknown fields are appended to `unknown`. Raises `Misshapen` for a value of the wrong type.
@@ -59,7 +59,10 @@ def _read(node: Node, value: Any, path: str, unknown: list[str]) -> Any:
         return _read_object(node, value, path, unknown)
     if isinstance(value, list) and node.items is not None:
         items = (item for item in value if item is not None)
-        return [_read(node.items, item, index(path, place), unknown) for place, item in enumerate(items)]
+        return [
+            _read_value(node.items, item, index(path, position), unknown)
+            for position, item in enumerate(items)
+        ]
     if node.format in _LIMITS and not -_LIMITS[node.format] <= value < _LIMITS[node.format]:
         raise Misshapen(f"{path} must be an {node.format}, not {value}")
     if node.format in ("date-time", _MICRO_TIME):
@@ -69,19 +72,19 @@ def _read(node: Node, value: Any, path: str, unknown: list[str]) -> Any:
 
 def _read_object(node: Node, value: ObjectDict, path: str, unknown: list[str]) -> ObjectDict:
     kept: ObjectDict = {}
-    for name, below in value.items():
-        known = node.properties.get(name, node.values)
-        if known is None:
+    for name, field_value in value.items():
+        field_node = node.properties.get(name, node.values)
+        if field_node is None:
             if node.open:
-                kept[name] = below
+                kept[name] = field_value
             else:
                 unknown.append(child(path, name))
-        elif below is not None:
-            kept[name] = _read(known, below, child(path, name), unknown)
-    for name, known in node.properties.items():
-        if known.has_default and name not in kept:
-            default = deepcopy(known.default)
-            kept[name] = default if default is None else _read(known, default, "", [])
+        elif field_value is not None:
+            kept[name] = _read_value(field_node, field_value, child(path, name), unknown)
+    for name, field_node in node.properties.items():
+        if field_node.has_default and name not in kept:
+            default = deepcopy(field_node.default)
+            kept[name] = default if default is None else _read_value(field_node, default, "", [])
     return kept
 
 
