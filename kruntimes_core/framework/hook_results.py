@@ -40,7 +40,7 @@ class Reject:
         again_at: datetime | None = None,
         elsewhere: bool | None = None,
     ) -> None:
-        """again_at, elsewhere: deprecated names of `retry_at` and `pinned_elsewhere`."""
+        """Create a rejection. `again_at` and `elsewhere` are deprecated names."""
         if again_at is not None:
             warn("Reject(again_at=)", "retry_at")
             retry_at = again_at

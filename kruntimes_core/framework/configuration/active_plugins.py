@@ -362,6 +362,7 @@ class _ProfileBuilder:
             logging.getLogger(plugin_name).warning("%s: %s", problem, advice)
 
     def _log_replacement(self, name: str) -> None:
+        """Log it if an installed plugin replaces the bundled one, as a warning if it is older."""
         for claim in self.registry.shadowed:
             if claim.bundled and claim.name == name and name not in self.registry.file_names:
                 level = logging.WARNING if claim.newer else logging.INFO
@@ -415,6 +416,7 @@ class _ProfileBuilder:
                 raise LoadError(loaded.name, loaded.origin, _why_not_shared(loaded, other_profile))
 
     def _build(self, plugin: ConfiguredPlugin, loaded: LoadedPlugin) -> ActivePlugin:
+        """Build a plugin with its arguments. Raises `ConfigurationError` if they are invalid."""
         model = loaded.declaration.arguments
         if plugin.path is not None:
             path = (*plugin.path, "arguments")
@@ -433,6 +435,7 @@ class _ProfileBuilder:
     def _bad_arguments(
         self, error: ValidationError, model: Any, plugin: ConfiguredPlugin
     ) -> ConfigurationError:
+        """Turn pydantic's first error about a plugin's arguments into an error that shows no secret."""
         details = error.errors(include_url=False)[0]
         hidden = hides(model, details["loc"], plugin.arguments) or from_environment(details["input"])
         kind = details["type"]
@@ -459,6 +462,7 @@ class _ProfileBuilder:
                     self._attempt(plugin)
 
     def _states(self, name: str, plugin: ConfiguredPlugin | None, imports: bool) -> Iterator[PluginState]:
+        """Yield a state for each claim to this name. `plugin` is None if the profile disables it."""
         for claim in self.registry.discovered(name):
             if plugin is None and name in self.profile.plugins.disabled:
                 why = f"named in {dotted(self.profile.path)}.disabled"
@@ -519,6 +523,7 @@ def _check_single_hooks(profiles: Profiles, origin: Origin) -> None:
 
 
 def _why_not_shared(loaded: LoadedPlugin, other_profile: str) -> str:
+    """Explain why a second profile cannot use this object or module, and what to change."""
     what = "a single object"
     remedy = f"name a class {'after the file' if loaded.file else 'in its entry point'}"
     if inspect.ismodule(loaded.value):

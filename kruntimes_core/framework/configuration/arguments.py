@@ -208,6 +208,7 @@ def _with(value: Any, path: Path, part: Any) -> Any:
 
 
 def _as_json(value: object) -> Any:
+    """Convert a value to JSON types, with `MASK` for each part that cannot be serialized."""
     try:
         return to_jsonable_python(value, serialize_unknown=True, bytes_mode="base64", inf_nan_mode="strings")
     except PydanticSerializationError:
@@ -339,6 +340,7 @@ def _takes_other_shapes(model: type[BaseModel]) -> bool:
 
 
 def _hides(annotation: Any) -> bool:
+    """Return whether the type is a model that sets pydantic's `hide_input_in_errors`."""
     return _is_model(annotation) and bool(annotation.model_config.get("hide_input_in_errors"))
 
 

@@ -109,6 +109,7 @@ def effective_document(
 
 
 def _settings(section: Section, path: Path, origin: Origin) -> Iterator[Setting]:
+    """Yield the settings of a section and of its subsections, except the plugins and profiles."""
     for name, field in type(section).model_fields.items():
         value = getattr(section, name)
         below = (*path, str(field.alias))
@@ -128,6 +129,7 @@ def _entry(
     origin: Origin,
     defaults: bool,
 ) -> ActiveEntry:
+    """Describe one active plugin, with the secrets in its arguments masked."""
     loaded = registry.load(plugin.name)
     given = plugin.arguments or None
     if defaults and (model := loaded.declaration.arguments) is not None:

@@ -103,6 +103,7 @@ def check_consistency(configuration: Configuration) -> None:
 
 
 def _first_mistake(error: ValidationError, origin: Origin, model: type[Section]) -> ConfigurationError:
+    """Turn the first of pydantic's errors into one that gives the file, the line and the field."""
     details, *others = error.errors(include_url=False)
     if details["type"] == "missing":
         # A misspelt key is the likely cause.
@@ -142,6 +143,7 @@ def worded(message: str, value: object, kind: str = "", *, hidden: bool = False)
 
 
 def _quotes(message: str, value: str | bytes | float) -> bool:
+    """Return whether the message contains the value."""
     text = value.decode(errors="replace") if isinstance(value, bytes) else str(value)
     return bool(text) and text in message
 
@@ -156,6 +158,7 @@ def _known_keys(section: type[Section], path: Path) -> list[str]:
 
 
 def _sections(annotation: Any) -> Iterator[type[Section]]:
+    """Yield each subclass of `Section` that occurs in a type annotation."""
     if isinstance(annotation, type) and issubclass(annotation, Section):
         yield annotation
     for part in typing.get_args(annotation):
@@ -163,6 +166,10 @@ def _sections(annotation: Any) -> Iterator[type[Section]]:
 
 
 def _check_plugins(configuration: Configuration, profile: ConfiguredProfile) -> None:
+    """Raise `ConfigurationError` for the first invalid entry in a profile's `enabled`.
+
+    An entry is invalid if it is `"*"`, is also disabled, is repeated, or has an `unusual_value`.
+    """
     first: dict[str, Path] = {}
     for index, entry in enumerate(profile.plugins.enabled):
         path = (*profile.path, "enabled", index)
@@ -182,6 +189,7 @@ def _check_plugins(configuration: Configuration, profile: ConfiguredProfile) -> 
 
 
 def _check_profiles(configuration: Configuration) -> None:
+    """Raise `ConfigurationError` if two profiles have the same name, or a Runtime is listed twice."""
     names = {DEFAULT_PROFILE: "the profile of all other Runs"}
     owners: dict[str, str] = {}
     for index, section in enumerate(configuration.profiles):

@@ -38,7 +38,7 @@ class ConfigurationError(InputError):
 
     path: Path = ()
     problem = ""
-    """Both are empty unless the error is about one field."""
+    """`path` and `problem` are empty unless the error is about one field."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +64,7 @@ class Origin:
         return f"{self.source}:{line}" if line is not None else self.source
 
     def complaint(self, path: Path, problem: str) -> ConfigurationError:
-        """Like `error`, for a problem that is a whole sentence. Without a file, the path is left out."""
+        """Return an `error` for a problem that is a whole sentence. Without a file, omit the path."""
         return self.error(path if self.source else (), problem)
 
 

@@ -48,7 +48,10 @@ def pitfalls(profile: CheckedProfile) -> Iterator[Pitfall]:
 
 
 def _flows_pass_holds(profile: CheckedProfile) -> Iterator[Pitfall]:
-    """Without groups, the keys of all tenants are compared, so one tenant's turn passes another's hold."""
+    """Yield a pitfall if a profile has holds and the queue has flows, but no plugin orders groups.
+
+    Without groups, the keys of all tenants are compared, so one tenant's turn passes another's hold.
+    """
     built = profile.built
     ordering = profile.profiles.queue_plugin
     if ordering is None or not ordering.flow_labels or any(map(built.implementing, GROUP_HOOKS)):
@@ -67,7 +70,10 @@ def _flows_pass_holds(profile: CheckedProfile) -> Iterator[Pitfall]:
 
 
 def _limits_are_lifted(profile: CheckedProfile) -> Iterator[Pitfall]:
-    """A limit counts the Runs of all Runtimes, but only the plugins of a Run's own profile can stop it."""
+    """Yield a pitfall for each plugin of another profile that has limits which this profile lacks.
+
+    A limit counts the Runs of all Runtimes, but only the plugins of a Run's own profile can stop it.
+    """
     known = {limit for plugin in profile.built.plugins for limit in _limits(plugin).values()}
     for other in profile.profiles.all:
         for plugin in other.plugins:
@@ -96,7 +102,10 @@ def _limits(plugin: ActivePlugin) -> Mapping[str, Subject | str]:
 
 
 def _scorers_cancel(profile: CheckedProfile) -> Iterator[Pitfall]:
-    """Enabling a scorer does not turn off the default scorer that does the opposite."""
+    """Yield a pitfall for each pair of active scorers that prefer opposite Pods.
+
+    Enabling a scorer does not turn off the default scorer that does the opposite.
+    """
     scorers = {plugin.name for plugin in profile.built.implementing("score")}
     plugins = profile.configured.plugins
     place = dotted(profile.configured.path)
@@ -115,7 +124,10 @@ def _scorers_cancel(profile: CheckedProfile) -> Iterator[Pitfall]:
 
 
 def _weights_are_ignored(profile: CheckedProfile) -> Iterator[Pitfall]:
-    """A weight multiplies scores. It is easily mistaken for a plugin's importance, or a tenant's weight."""
+    """Yield a pitfall for each plugin that has a weight but does not score.
+
+    A weight multiplies scores. It is easily mistaken for a plugin's importance, or a tenant's weight.
+    """
     for plugin in profile.built.plugins:
         if plugin.weight != 1 and "score" not in plugin.hooks:
             yield Pitfall(
@@ -127,7 +139,10 @@ def _weights_are_ignored(profile: CheckedProfile) -> Iterator[Pitfall]:
 
 
 def _queue_arguments_are_ignored(profile: CheckedProfile) -> Iterator[Pitfall]:
-    """The instance of one profile orders the queue for all, whatever arguments the other instances have."""
+    """Yield a pitfall if this profile gives the queue's plugin other arguments than those in effect.
+
+    The instance of one profile orders the queue for all, whatever arguments the other instances have.
+    """
     ordering = profile.profiles.queue_plugin
     owner = profile.profiles.queue_profile
     if ordering is None or owner is None:

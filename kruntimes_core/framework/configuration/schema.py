@@ -104,7 +104,7 @@ def _arguments(loaded: LoadedPlugin, definitions: Schema) -> Schema:
         return {"type": ["object", "null"], "maxProperties": 0}
     schema = _schema_of(model, loaded)
     definitions |= {f"{loaded.name}.{key}": value for key, value in schema.pop("$defs", {}).items()}
-    # Lower case, so that it cannot clash with the name of a section, a plugin or a plugin's model.
+    # The key begins in lower case, so that it cannot clash with the name of a section, plugin or model.
     key = f"arguments.{loaded.name}"
     definitions[key] = schema
     reference = {"$ref": f"{_DEFINITIONS}{key}"}

@@ -99,6 +99,7 @@ def _package(claim: DiscoveredPlugin) -> str:
 
 
 def _bundled() -> Iterator[DiscoveredPlugin]:
+    """Yield the claims of the bundled plugins, from the first of `_FOLDERS` that has any."""
     found = (sorted(_BESIDE_PACKAGE.glob(f"{name}/kruntimes-*/pyproject.toml")) for name in _FOLDERS)
     for file in next(filter(None, found), []):
         try:

@@ -177,6 +177,7 @@ def owner_key(claim: DiscoveredPlugin) -> str:
 
 
 def _owners(claims: Iterable[DiscoveredPlugin]) -> dict[str, _Owner]:
+    """Return the version and the entry points of each distribution whose claims are not shadowed."""
     by_owner: dict[str, list[DiscoveredPlugin]] = {}
     for claim in claims:
         if claim.shadowed_by is None:
@@ -185,6 +186,7 @@ def _owners(claims: Iterable[DiscoveredPlugin]) -> dict[str, _Owner]:
 
 
 def _change(then: _Owner | None, now: _Owner | None) -> str:
+    """Describe the change of a distribution, as in `1.0 -> 1.1`."""
     versions = [owner[0] if owner is not None else "none" for owner in (then, now)]
     return " -> ".join(versions) + (OTHER_FILES if versions[0] == versions[1] else "")
 
@@ -205,13 +207,14 @@ def in_order(installed: Iterable[Distribution]) -> Iterator[Metadata]:
 
 
 def _metadata(distribution: Distribution) -> Metadata:
+    """Read a distribution's name and version. A failure is reported in `problem`, and is not raised."""
     # No public attribute gives the folder. For a distribution without one, use the name of its class.
     folder = str(getattr(distribution, "_path", type(distribution).__name__))
     name = ""
     version = ""
     problem = None
     try:
-        # Not `distribution.name`, which fails in its own way in each version of Python.
+        # Avoid `distribution.name`, which fails in its own way in each version of Python.
         headers = distribution.metadata
         if headers is not None:
             name, version = (headers[key] or "" if key in headers else "" for key in ("Name", "Version"))
@@ -231,6 +234,7 @@ def _metadata(distribution: Distribution) -> Metadata:
 
 
 def _identity(metadata: Metadata) -> str:
+    """Return the normalized name of a distribution, or its folder if its metadata is unusable."""
     return metadata.folder if metadata.problem else str(canonicalize_name(metadata.name))
 
 
@@ -249,6 +253,7 @@ def _version(metadata: Metadata) -> Version:
 
 
 def _mentions_us(distribution: Distribution) -> bool:
+    """Return whether a distribution's entry points mention kruntimes, or cannot be read."""
     try:
         return "kruntimes" in _entry_points_text(distribution).lower()
     except Exception:  # noqa: BLE001 - `_claims` reports it
@@ -256,6 +261,7 @@ def _mentions_us(distribution: Distribution) -> bool:
 
 
 def _claims(metadata: Metadata) -> Iterator[DiscoveredPlugin]:
+    """Yield a distribution's claims, or one claim with a `problem` if its entry points are unreadable."""
     try:
         text = _entry_points_text(metadata.distribution)
         if ENTRY_POINT_GROUP not in text:
@@ -304,6 +310,7 @@ def _check_absent(distribution: Distribution) -> None:
 
 
 def _named(claims: Iterable[DiscoveredPlugin]) -> set[tuple[str, str | None]]:
+    """Return the plugin name and the entry point's target of each claim."""
     return {
         (claim.name, claim.entry_point.value if claim.entry_point is not None else None) for claim in claims
     }
@@ -381,6 +388,7 @@ def _is_unchanged(file: Path, record: PackagePath) -> bool:
 
 
 def _belongs(parts: tuple[str, ...], prefix: tuple[str, ...]) -> bool:
+    """Return whether the file whose path has these parts is the module `prefix`, or is in that package."""
     last = len(prefix) - 1
     if parts[:last] != prefix[:last] or len(parts) <= last:
         return False

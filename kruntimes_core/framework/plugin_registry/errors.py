@@ -41,7 +41,7 @@ class InvalidPlugin(Exception):  # noqa: N818 - as `InvalidRun`: a verdict, not 
     """Why a plugin cannot be used. The caller adds the plugin's name, and turns it into a `LoadError`."""
 
     def __init__(self, problem: str | None, function: Callable[..., object] | None = None) -> None:
-        """`function` is the hook that the problem is about, if there is one."""
+        """Describe the problem. `function` is the hook that it is about, if there is one."""
         super().__init__(problem)
         self.code: CodeType | None = getattr(function and inspect.unwrap(function), "__code__", None)
 
@@ -107,7 +107,7 @@ def plugin_code(
 
 
 def _described(error: BaseException) -> str:
-    """Return one line with the exception's type and message, and the place in the plugin that raised it."""
+    """Return one line with the exception's type and message, and the line of the plugin that raised it."""
     described = describe(error)
     if isinstance(error, SyntaxError):
         return described

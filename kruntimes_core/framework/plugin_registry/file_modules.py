@@ -34,7 +34,10 @@ class FileModules:
     """
 
     def __init__(self, files: Iterable[PluginFile], reserved: Container[str] = ()) -> None:
-        """`reserved` has the top-level packages of the supplied plugins, which no file's package may hide."""
+        """Find the package around each file, without running any of the files.
+
+        `reserved` has the top-level packages of the supplied plugins, which no file's package may hide.
+        """
         self._files = tuple(files)
         self._packages: dict[PluginFile, Package] = packages_of(self._files, reserved)
         self._modules: dict[PluginFile, ModuleType] = {}
@@ -104,6 +107,7 @@ class FileModules:
         return self._packages[file].name_of(file) if file in self._packages else None
 
     def _import_names(self, file: PluginFile) -> set[str]:
+        """Return the names by which an import can refer to the file: alone, and within its package."""
         return {file.path.stem, self._name_in_package(file) or file.path.stem}
 
     def _spec_of(self, file: PluginFile) -> ModuleSpec:
@@ -112,6 +116,7 @@ class FileModules:
         return spec
 
     def _module_of(self, file: PluginFile) -> ModuleType:
+        """Return the file's module, and create an empty one if it has none yet."""
         if file not in self._modules:
             module = self._modules[file] = file.new_module(self._spec_of(file))
             # After a reload of an `__init__.py`, Python does not bind the submodules that it has already.

@@ -239,6 +239,7 @@ def _is_named(names: frozenset[str], node: ast.stmt) -> bool:
 
 
 def _has_prefix(node: ast.stmt) -> bool:
+    """Return whether the statement defines a function with a name such as `kruntimes_filter`."""
     return isinstance(node, ast.FunctionDef) and without_prefix(node.name) is not None
 
 
@@ -254,4 +255,5 @@ def _has_name(tree: ast.Module, names: frozenset[str]) -> bool:
 
 
 def _is_marked(node: ast.stmt) -> bool:
+    """Return whether the statement has a decorator that mentions `hookimpl`."""
     return any("hookimpl" in ast.unparse(mark) for mark in getattr(node, "decorator_list", ()))

@@ -159,6 +159,7 @@ def _included() -> dict[str, str]:
 
 
 def _lines(distribution: Distribution) -> list[str]:
+    """Return a distribution's requirements as unparsed lines, or no lines if they cannot be read."""
     try:
         return [str(line) for line in distribution.requires or ()]
     except Exception:  # noqa: BLE001 - broken metadata can raise anything, and `Metadata.problem` reports it
@@ -166,6 +167,7 @@ def _lines(distribution: Distribution) -> list[str]:
 
 
 def _name(line: str) -> str:
+    """Return the normalized name of the package that a line of requirements asks for."""
     name = _NAME.match(line.strip())
     return canonicalize_name(name[0] if name else "")
 

@@ -87,6 +87,7 @@ def _mistake(group: str, name: str, target: object) -> str | None:
 
 
 def _metadata(project: dict[str, Any], folder: Path) -> str:
+    """Return the text of the `METADATA` file that the project would have if it were installed."""
     required = project.get("dependencies")
     lines = [f"Name: {project.get('name', folder)}", f"Version: {project.get('version', '')}"]
     if isinstance(required, list):
@@ -95,6 +96,7 @@ def _metadata(project: dict[str, Any], folder: Path) -> str:
 
 
 def _entry_points(groups: dict[str, dict[str, Any]]) -> str:
+    """Return the text of an `entry_points.txt` with these groups."""
     lines = []
     for group, entries in groups.items():
         lines += [f"[{group}]", *(f"{name} = {target}" for name, target in entries.items())]

@@ -76,6 +76,7 @@ def ignored_plugins(installed: Iterable[Metadata]) -> Iterator[IgnoredPlugin]:
 
 
 def _ignored(metadata: Metadata) -> list[IgnoredPlugin]:
+    """Return the entry points of one distribution that are only in a wrong group."""
     try:
         entry_points = list(metadata.distribution.entry_points)
         right = [one for one in entry_points if one.group == ENTRY_POINT_GROUP]

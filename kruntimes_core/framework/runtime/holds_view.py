@@ -5,7 +5,7 @@ must respect the hold at all. If it must, `HoldsView.bars` decides whether it ma
 for example because it will end before the holder can start. That a hold *binds* a Run has nothing to do
 with the bind of a Run to a Pod.
 
-Holds are not enforced by a filter, because their effect depends on the time and on the Run's place in the
+Holds are not enforced by a filter, because their effect depends on the time and on the Run's position in the
 queue, and the result cache knows neither.
 """
 

@@ -81,15 +81,15 @@ class CachedScores(PodResults):
 
     @staticmethod
     def check(plugin: ActivePlugin, results: list[Any]) -> list[Any]:
-        """See `PodResults.check`."""
+        """Check the raw scores, and return them. Raises `PluginError` if one is invalid."""
         return plugin_calls.check_scores(plugin, results)
 
     def knows(self, position: int, result: Any) -> bool:
-        """See `PodResults.knows`."""
+        """Return whether this very object is already stored as the Pod's raw score."""
         return position < self.size and self.raw[position] is result
 
     def grow(self, size: int) -> None:
-        """See `PodResults.grow`."""
+        """Allocate space for the scores and the levels of `size` positions in all."""
         self.raw.extend([_UNKNOWN] * (size - self.size))
         self._at.extend([None] * (size - self.size))
         self.size = size
@@ -205,7 +205,10 @@ class ScoreTable(Mapping[str, PodScores]):
     def __init__(
         self, names: list[str], raw: list[list[Any]], normalized: list[list[int]], totals: list[int]
     ) -> None:
-        """`names` is sorted. `raw` and `normalized` have a column for each scorer, in that order of Pods."""
+        """Store the columns of the table.
+
+        `names` is sorted. `raw` and `normalized` have a column for each scorer, in that order of Pods.
+        """
         self._names = names
         self._raw = raw
         self._normalized = normalized

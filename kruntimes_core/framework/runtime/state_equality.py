@@ -40,7 +40,10 @@ class StateKey:
     __slots__ = ("_hash", "_key", "size")
 
     def __init__(self, key: Hashable, unknown: int = _OBJECT_BYTES) -> None:
-        """`unknown` is the size in bytes to assume for a part whose size cannot be estimated."""
+        """Wrap a key, and compute its hash and its size.
+
+        `unknown` is the size in bytes to assume for a part whose size cannot be estimated.
+        """
         self._key = key
         self._hash = hash(key)
         self.size = _size(key, unknown)
