@@ -112,7 +112,7 @@ class PendingTakeBack:
 Pending = PendingBind | PendingTakeBack | PendingTerminal | PendingMessage | PendingWithdrawal
 
 
-# What is handed to the driver.
+# The calls that are handed to the driver.
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -147,7 +147,7 @@ ApiCall = Write | Read
 """A call about one Run, which the driver sends to the API server."""
 
 
-# What comes back.
+# The responses that the driver passes back.
 
 
 @dataclass(frozen=True, slots=True)
@@ -270,7 +270,7 @@ class CallQueue:
     one kind, the namespaces take turns.
 
     When the turn of a call comes while its namespace is paused, the call leaves the line but stays on record,
-    and `resume` puts it back. The calls of the namespaces that a caller asks to `skip` keep their places.
+    and `resume` puts it back. The calls of the namespaces that a caller asks to `skip` stay in the line.
     """
 
     def __init__(self, runs: Runs, timers: Timers) -> None:

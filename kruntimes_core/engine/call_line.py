@@ -10,7 +10,7 @@ _Call = TypeVar("_Call")
 
 
 class CallLine(Generic[_Call]):
-    """The calls of one namespace keep their order. Nothing is kept of a namespace without calls."""
+    """A queue of calls for each namespace. A namespace is forgotten when its queue is empty."""
 
     def __init__(self) -> None:
         self.size = 0

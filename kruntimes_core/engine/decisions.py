@@ -34,7 +34,7 @@ from kruntimes_core.model.times import format_time
 
 
 class Outcome(StrEnum):
-    """`outcome` of a plan document."""
+    """What was decided for a Run. A plan document shows it as `outcome`."""
 
     SCHEDULED = "Scheduled"
     WAITING = "Waiting"
@@ -226,7 +226,10 @@ class Journal:
             listener(decision)
 
     def count_replaced(self, key: object, value: object) -> None:
-        """Count a watched value that only snapshots still have: its key's first after each decision."""
+        """Add the size of a replaced watched value to the last decision, whose snapshot may still have it.
+
+        Only the first replacement of a key after each decision counts, because no decision saw the others.
+        """
         if self._sizes and self._sizes[-1] <= JOURNAL_BYTES and key not in self._replaced:
             self._replaced.add(key)
             self._sizes[-1] += (size := KIB + len(repr(value)))
@@ -243,8 +246,7 @@ class Journal:
                 return
 
     def with_times(self) -> list[tuple[Decision, datetime | None]]:
-        """Return the latest decisions, oldest first, each with the time when its Run got that outcome and
-        reason.
+        """Return the latest decisions, oldest first, each with the time when its Run got that result.
 
         The time is None for a decision without a history. A decision whose write was refused is returned with
         the outcome and reason of the refusal.
@@ -263,6 +265,7 @@ class Journal:
 
 
 def _as_it_ended(decision: Decision, history: History) -> Decision:
+    """Return the decision as a Backoff if the history shows its write as refused, and otherwise as it is."""
     if decision.outcome not in _WRITTEN or not history or history[-1][2] not in _REFUSALS:
         return decision
     write = f"the bind to {decision.pod.name}" if decision.pod else f"the phase {decision.outcome}"
@@ -425,7 +428,8 @@ def candidate_document(
 ) -> CandidateDocument:
     """Return the entry of the Pod `name` in the plan document: chosen, feasible or rejected, with its scores.
 
-    chosen: the name of the Pod that the Run got. profile: the profile whose scorers gave `scored`.
+    chosen: the name of the Pod that the Run got.
+    profile: the profile whose scorers gave `scored`.
     """
     plugin, reject = (rejection.plugin, rejection.reject) if rejection is not None else (None, None)
     word: CandidateVerdict = "rejected" if reject is not None else "chosen" if name == chosen else "feasible"

@@ -60,6 +60,7 @@ class KeepWork:
         return or_failure(keep_all)
 
     def _own(self, obj: Object) -> Object:
+        """Return the object in a form that `keep` may change without affecting another watch."""
         if isinstance(obj, PackedObject):
             return obj.unpacked()
         return deepcopy(obj) if self.shared else obj

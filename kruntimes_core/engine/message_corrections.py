@@ -71,6 +71,7 @@ class MessageCorrections:
         self._arm()
 
     def _arm(self) -> None:
+        """Set the timer for the next corrections, at least a second from now, if one is needed."""
         if self._armed or not (self._due or self._false):
             return
         self._armed = True
@@ -99,12 +100,14 @@ class MessageCorrections:
                 del table[first]
 
     def _collect(self) -> None:
+        """Find the Runs that still show a false message whose delay is over, and add them to `_due`."""
         while self._false and self._next_due() <= self._clock.now.ticks:
             (waiting, message), _ = self._false.popitem(last=False)
             if showing := [entry for entry in waiting.members() if entry.waiting_text == message]:
                 self._due[waiting, message] = sorted(showing, key=lambda entry: -entry.arrival)
 
     def _correct(self) -> None:
+        """Queue up to `RUNS_A_SECOND` Runs for a cycle of their own, taking the messages in turn."""
         left = RUNS_A_SECOND
         while left and self._due:
             (waiting, message), entries = self._due.popitem(last=False)

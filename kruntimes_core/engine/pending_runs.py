@@ -53,7 +53,7 @@ _GRACE_TICKS = SECOND // 4
 
 
 class QueuePlace(NamedTuple):
-    """The place of a Run among equal waiting Runs, and how quickly such Runs were placed recently."""
+    """The position of a Run among equal waiting Runs, and how quickly such Runs were placed recently."""
 
     ahead: int
     placements: int
@@ -90,13 +90,13 @@ class PendingGroup:
     since: datetime
     """When the oldest Run became Pending (see `runs.pending_since`)."""
     arrival: int
-    """The place of the oldest Run in the order of arrival, which tells Runs of the same second apart."""
+    """The position of the oldest Run in the order of arrival, which tells Runs of the same second apart."""
     blocked_since: int
     """When the cause for which the oldest Run waits entered its current tier, in ticks."""
     next_try: datetime | None
     """When a timer will retry the oldest Run; None if there is no such timer."""
     last_places: tuple[QueuePlace | None, ...] = ()
-    """For each class of the row, the place of its last Run; see `PendingRuns.first_place`.
+    """For each class of the row, the position of its last Run; see `PendingRuns.first_place`.
 
     It counts as `passed` if the oldest Run of the class is passed, because a row must not visit each Run.
     """
@@ -171,6 +171,7 @@ class QueueListing:
                 line = None if tenant is None else (key.namespace, key.runtime, tenant)
                 heapq.heappush(heaps[line], (due, member.entry.order, position))
             yield
+        # Merge the tenants' heaps. Among Runs that are due together, the tenant with fewer turns goes first.
         turns = sorted((heap[0][0], 0, heap[0], heap) for heap in heaps.values())
         listed: Counter[Pace | None] = Counter()
         while turns and len(self.runs) < most:
@@ -192,6 +193,8 @@ class QueueListing:
 
 @dataclass(frozen=True, slots=True)
 class _RuntimePods:
+    """What a row needs to know about the Pods of its Runtime."""
+
     capacities: frozenset[Capacity]
     outage: bool
     ended: bool
@@ -328,6 +331,7 @@ class PendingRuns:
         return self._index.members()
 
     def _is_passed(self, member: BucketMember, now: Now) -> bool:
+        """Return whether the queue plugin keeps putting later Runs before this one."""
         waiting = member.bucket.key.blocked_by
         if isinstance(waiting, Cause) or self._profiles.current.queue_plugin is None:
             return False
@@ -391,7 +395,7 @@ class PendingRuns:
     def _place(
         self, member: BucketMember, ahead: int, usable: Callable[[str, str], frozenset[Capacity]], now: Now
     ) -> QueuePlace | None:
-        """Return the place of a Run with `ahead` Runs before it, and the pace of its queue.
+        """Return the position of a Run with `ahead` Runs before it, and the pace of its queue.
 
         Return None in the cases that `first_place` lists.
 
@@ -433,6 +437,7 @@ def _group(
     last_places: tuple[QueuePlace | None, ...],
     now: Now,
 ) -> PendingGroup:
+    """Build one row. `firsts` has the oldest Run of each of its classes."""
     oldest = min(firsts)
     run = oldest.entry.run
     never = cause.tier is Tier.NOW and never_fits(pods.capacities, run.request)

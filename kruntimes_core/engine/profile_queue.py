@@ -34,7 +34,7 @@ class ProfileQueue(Generic[T]):
     def add(self, profile: str, item: T) -> None:
         """Append an item for a profile.
 
-        If it is already queued for this profile, it keeps its place. If it is queued for another, it is
+        If it is already queued for this profile, it keeps its position. If it is queued for another, it is
         moved.
         """
         if id(item) in self._rows.get(profile, ()):

@@ -59,7 +59,8 @@ class Recheck:
     ) -> None:
         """Begin a round for each plugin of a profile that needs one and has none.
 
-        snapshots: one for each Runtime that has Pods or waiting Runs. waiting: the profile's waiting Runs.
+        snapshots: one for each Runtime that has Pods or waiting Runs.
+        waiting: the profile's waiting Runs.
         """
         places = [place for place, plugin in enumerate(profile.plugins) if plugin.rechecked]
         if not places:
@@ -98,7 +99,7 @@ class Recheck:
         return work
 
     def finish(self, work: RecheckWork, failure: PluginFailure | None) -> None:
-        """Act on what a slice has found, and begin the pause. failure: why the round cannot go on."""
+        """Act on what a slice has found, and begin the pause. A `failure` ends the round."""
         work.stop()
         # After a timeout, the abandoned thread may still add to the list.
         findings = list(work.findings)

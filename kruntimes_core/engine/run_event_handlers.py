@@ -106,6 +106,7 @@ class RunEventHandlers:
         return older(entry.observation.version, version) and within_list(version, listed)
 
     def _first_seen(self, observation: RunObservation) -> None:
+        """Add a Run with an unknown UID. If another Run has its name, keep only the newer of the two."""
         run = observation.run
         former = self.runs.named(run.namespace, run.name)
         if former is not None:
@@ -145,8 +146,9 @@ class RunEventHandlers:
     def _version_changed(self, entry: RunEntry, before: RunObservation | None) -> None:
         """Update the Run's stage and allocation for its new version, which is active, ended or Pending.
 
-        If the Run has just ended, also record its duration. before: the previous version, or None for a new
-        Run.
+        If the Run has just ended, also record its duration.
+
+        before: the previous version, or None for a new Run.
         """
         seen = entry.observation
         was_active = before is not None and before.active
@@ -203,6 +205,7 @@ class RunEventHandlers:
             self.cache.durations.add(last.run.namespace, last.run.runtime, started, ended)
 
     def _pending(self, entry: RunEntry, before: RunObservation | None, was_active: bool) -> None:
+        """Update the allocation of a Pending Run, and queue the Run if its new version needs a cycle."""
         # Start the retry delay now, even if this is a standby that tries the Run much later.
         self.queue.backoff.retry_due(entry)
         released = self._release_outlived(entry)
@@ -270,7 +273,7 @@ class RunEventHandlers:
         in_flight = self.calls.in_flight(entry) is not None
         return assumption.outcome_unknown and not in_flight and newer(seen, assumption.guard)
 
-    # Written
+    # The results of writes
 
     def written(self, entry: RunEntry, guard: str, version: str, phase: Phase, message: str) -> None:
         """Apply a successful write to the cached Run, without waiting for the watch event.

@@ -21,11 +21,11 @@ from kruntimes_core.model.run import TERMINAL_PHASES, Phase, Run, RunObservation
 from kruntimes_core.model.selectors import affinity_size
 from kruntimes_core.model.snapshot import Snapshot
 
-# Bytes. A larger affinity is discarded when its Run is active or has ended.
+# An affinity of more than this many bytes is discarded when its Run is active or has ended.
 _LARGE_AFFINITY = 4 * KIB
 
 Order = tuple[Any, ...]
-"""The place of a Run in the queue; the Run with the smallest leaves the queue first."""
+"""The sort key of a Run in the queue; the Run with the smallest leaves the queue first."""
 
 
 class Stage(Enum):
@@ -328,9 +328,7 @@ class RunEntry:
             journal.correct(self.run, self.history)
 
     def decide(self, decision: Decision, journal: Journal, at: datetime) -> None:
-        """Store the Run's latest decision, and add it to its history and the journal unless it is a
-        repeat.
-        """
+        """Store the Run's latest decision. Unless it is a repeat, add it to the history and the journal."""
         former = self.decision
         self.decision = decision
         self.history = with_decision(self.history, decision, at, self.woken_by)

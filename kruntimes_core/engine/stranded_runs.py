@@ -390,6 +390,8 @@ class StrandedRuns:
         self._rest(pod, at_least)
 
     def _rest(self, pod: _AssignedPod, at_least: float | None) -> None:
+        """Queue the Pod's next lookup after a backoff, unless a backoff is already running."""
+
         def end() -> None:
             pod.resting = False
             self._due[pod] = None
@@ -436,6 +438,7 @@ def _placement(seen: RunObservation) -> _Placement:
 
 
 def _shows_gone(response: LookupResponse, uid: str | None) -> bool:
+    """Return whether a lookup proves that the Pod with this UID is gone, has ended or was replaced."""
     if isinstance(response, PodFound):
         return response.ended or uid not in (None, response.uid)
     return isinstance(response, PodNotFound)

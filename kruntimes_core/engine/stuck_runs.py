@@ -22,7 +22,10 @@ from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.model.run import Run
 
 PATIENCE = 120 * SECOND
-"""In ticks, beyond the longest backoff. Far longer than the time limit of a request or of a plugin's call."""
+"""How many ticks beyond the longest backoff a Run may make no progress.
+
+This is far longer than the time limit of a request or of a plugin's call.
+"""
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -77,14 +80,13 @@ class StuckRuns:
         return self.calls.waits_for_turn(entry) or self.cycles.continues(entry)
 
     def _end_cycles(self, runtimes: set[tuple[str, str]]) -> None:
-        """Mark the cycle of every class of these Runtimes as ended, because a stuck cycle blocks
-        its class.
-        """
+        """Mark the cycle of each class of these Runtimes as ended, as a stuck cycle blocks its class."""
         for waiting in self.queue.unschedulable.classes():
             if waiting.in_cycle and (waiting.key.namespace, waiting.key.runtime) in runtimes:
                 self.queue.unschedulable.end_cycle(waiting)
 
     def _recover(self, entry: RunEntry) -> None:
+        """Report a stuck Run, give up its calls, and read it again. Only a sent bind stays reserved."""
         self.counters.recovered(entry.stage.value)
         for listener in self.listeners:
             listener(entry.run, entry.stage)

@@ -280,6 +280,7 @@ class Watches:
         return [KeepFailure(failure.error.problem)]
 
     def _due(self, without: Set[str]) -> Iterator[WatchStore]:
+        """Yield the stores that have objects for `keep`, and are neither busy nor paused."""
         for store in self.stores:
             free = store.at_work is None and store.paused_until <= self._clock.now.ticks
             if store.pending and free and store.profile.name not in without:
@@ -302,6 +303,7 @@ class Watches:
         )
 
     def _listed(self, store: WatchStore, objects: Mapping[str, Object]) -> None:
+        """Queue all objects of a new list for `keep`, and the removal of those that the list lacks."""
         gone = [key for key in store.values.by_key if key not in objects]
         store.listed = True
         store.at_work = None
@@ -310,6 +312,7 @@ class Watches:
         self._apply(store, {})
 
     def _lost(self, store: WatchStore, event: events.ObjectsUnavailable) -> None:
+        """Discard the objects and values of a store whose source is unavailable, and publish the reason."""
         reason = FORBIDDEN if event.forbidden else NOT_LISTED if event.failing else NOT_SERVED
         store.for_user = event.for_user
         store.listed = False
@@ -321,6 +324,7 @@ class Watches:
             self._publish(store, [])
 
     def _apply(self, store: WatchStore, values: Mapping[str, object]) -> None:
+        """Store these values, of which None removes a key. Publish them unless the store is incomplete."""
         former = store.values
         for key, value in values.items():
             before = store.values

@@ -279,7 +279,9 @@ class PodCache:
     ) -> None:
         """Apply a complete list: store its Pods, and remove the known Pods that it does not contain.
 
-        A Pod that is newer than the list stays. namespace: the one that was listed, or None for all.
+        A Pod that is newer than the list stays.
+
+        namespace: the one that was listed, or None for all.
         """
         present = set()
         for observation in observations:
@@ -332,6 +334,7 @@ class PodCache:
             heapq.heappush(self._expiries, (at, key))
 
     def _compose(self, known: _KnownPod) -> RuntimePod:
+        """Build the value of a Pod from its observation, its heartbeat and its allocations."""
         pod = _available(known.observation.pod, known.stale)
         return carrying(pod, self._allocations.on_pod(pod.namespace, pod.name, pod.uid))
 
