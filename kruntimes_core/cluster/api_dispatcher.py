@@ -171,7 +171,7 @@ class ApiDispatcher:
             if isinstance(request, Write):
                 task.cancel()
 
-    # Inside
+    # Private methods
 
     def _turns(self, now: Now) -> Sequence[CallPriority]:
         """Return the priorities that have a turn now.

@@ -26,5 +26,5 @@ def some(names: Sequence[str]) -> str:
 
 
 def the_runs(names: Sequence[str]) -> str:
-    """Refer to some Runs in a sentence; empty if there are none."""
+    """Return a phrase such as "the Runs a, b" for a sentence, or an empty string if there are no names."""
     return f"{'the Run' if len(names) == 1 else 'the Runs'} {some(names)}" if names else ""

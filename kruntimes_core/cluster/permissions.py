@@ -1,4 +1,8 @@
-"""RBAC permissions: all that a scheduler needs, and those that the API server refuses now."""
+"""The RBAC permissions that a scheduler needs, and those that the API server refuses now.
+
+`PermissionTransport` shows each response to `MissingPermissions`. A permission counts as missing after RBAC
+has refused a request, until such a request is permitted again or none has been refused for some minutes.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +56,7 @@ REQUIRED = (
     *(Permission(verb, EVENTS.plural, EVENTS.group) for verb in ("create", "patch")),
     *(Permission(verb, LEASES.plural, LEASES.group) for verb in ELECTION),
 )
-"""All permissions; those on Leases only with an election, and in the Lease's namespace alone."""
+"""All permissions. Those on Leases are needed only with an election, and only in the Lease's namespace."""
 
 _VERBS = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
 _UNSEEN = (READ_RUN, WRITE_STATUS)
@@ -74,7 +78,7 @@ def required_permission(call: Call) -> tuple[Permission, str]:
     """
     _, kind, *rest = call.path.split("/")
     group = rest.pop(0) if kind == "apis" else ""
-    del rest[:1]  # the version; the discovery of a group has none
+    del rest[:1]  # This drops the version. The path for the discovery of a group has none.
     namespace = ""
     if len(rest) > 2 and rest[0] == "namespaces":
         namespace = rest[1]
@@ -144,6 +148,7 @@ class MissingPermissions:
         return counts
 
     def _refused(self, call: Call, response: Response) -> None:
+        """Record a 403 from RBAC. Log it if nothing else does, when it begins and once it lasts."""
         now = self._clock.now()
         status = status_of(response, now.wall)
         if not status.by_rbac:
@@ -170,6 +175,7 @@ class MissingPermissions:
 
 
 def _text(permission: Permission, namespace: str, lasts: bool) -> str:
+    """Describe a missing permission, with the advice to grant it only if the refusal has lasted."""
     failure = forbidden(permission.verb, in_namespace(permission.title, namespace))
     return str(failure if lasts else failure.without_advice())
 

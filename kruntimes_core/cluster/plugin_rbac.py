@@ -15,7 +15,7 @@ class Grant(NamedTuple):
     """The verbs on one resource. RBAC knows neither versions nor selectors."""
 
     namespace: str
-    """Empty for all."""
+    """The namespace, or an empty string for all namespaces."""
     group: str
     resource: str
     verbs: tuple[str, ...]

@@ -21,7 +21,8 @@ _POLL_SECONDS = 0.01
 _MOST_BYTES = 2**20
 _QUOTED_BYTES = 200
 _ERRORS = 2
-# Its input ends when this process does, even by SIGKILL or `os._exit`, which no handler sees.
+# This program kills its target when its input ends. That happens when our process ends, even by SIGKILL or
+# `os._exit`, which no handler sees.
 _WATCHER = "import os, sys; os.read(0, 1); os.kill(int(sys.argv[1]), 9)"
 
 

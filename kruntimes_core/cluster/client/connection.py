@@ -56,7 +56,7 @@ class Connection:
     """Base URL, without a slash at its end."""
     credentials: Credentials
     tls: ssl.SSLContext | None = None
-    """None for plain HTTP."""
+    """The TLS context, or None for plain HTTP."""
     rotating_tls: RotatingTls | None = None
     """Gives `tls`, or its successor after a certificate or an authority was replaced."""
     impersonation: tuple[tuple[str, str], ...] = ()
@@ -196,6 +196,7 @@ def _is_version(response: Response) -> bool:
 async def _version_response(
     transport: Transport, where: str, clock: Clock, patience_seconds: float
 ) -> Response:
+    """Request `/version` until a response arrives, a retry cannot help, or the time is up."""
     given_up_at = clock.now().ticks + round(patience_seconds * SECOND)
     call = Call(method="GET", path="/version", timeout_seconds=_CALL_SECONDS)
     while True:
@@ -246,6 +247,7 @@ def bypasses(server: str, no_proxy: str) -> bool:
 
 
 def _covers(entry: str, host: str, port: int, address: IPv4Address | IPv6Address | None) -> bool:
+    """Return whether an entry of NO_PROXY matches a server. address: the host, if that is an IP address."""
     if entry in ("", "*"):
         return entry == "*"
     if "/" in entry:

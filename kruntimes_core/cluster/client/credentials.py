@@ -103,15 +103,18 @@ class KubeconfigCredentials:
             await asyncio.shield(renewing)
 
     def _start_renewal(self, pause_ticks: int) -> asyncio.Task[None] | None:
+        """Return the task of the renewal under way, or start one. Return None if the last is too recent."""
         if self._renewing is None or self._renewing.done():
             due = self._clock.now().ticks - self._loaded_at >= pause_ticks
             self._renewing = asyncio.create_task(self._renew()) if due else None
         return self._renewing
 
     async def _renew(self) -> None:
+        """Read the context again and log in. If that fails, keep the last credentials."""
         first = self.context
         try:
-            # By name: after `kubectl config use-context`, another cluster's token must not go to this one.
+            # The context is read by its name. Otherwise, after `kubectl config use-context`, the token of
+            # another cluster would go to this one.
             context = read_context(first.paths, first.name)
             if (context.server, context.impersonation) != (first.server, first.impersonation):
                 raise InputError("the context has another server or impersonation now")
@@ -123,6 +126,7 @@ class KubeconfigCredentials:
         self._loaded_at = self._clock.now().ticks
 
     async def _load(self, context: Context) -> None:
+        """Log in with a context, and adopt its credentials and TLS settings. Raises `InputError`."""
         try:
             configuration = await _configuration(context)
             token_file = self._token_file_of(context)
@@ -190,7 +194,7 @@ async def _configuration(context: Context) -> Any:
         raise InputError(f"the package kubernetes cannot be imported ({error}): {advice}") from error
 
     def entry(kind: str, fields: Mapping[str, Any]) -> list[dict[str, Any]]:
-        # It would leave embedded keys in temporary files when the process is killed.
+        # The client would leave embedded keys in temporary files when the process is killed.
         kept = {k: v for k, v in fields.items() if k not in _NOT_FOR_THE_LOADER and not k.endswith("-data")}
         return [{"name": kind, kind: kept}]
 

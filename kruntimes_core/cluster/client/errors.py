@@ -122,6 +122,7 @@ def retry_after(value: str | None, wall: datetime) -> float | None:
 
 
 def _line(value: object) -> str:
+    """Return a text as a single line of limited length."""
     line = " ".join(text(value).split())
     return line if len(line) <= _LONGEST_MESSAGE else f"{line[: _LONGEST_MESSAGE - 3]}..."
 

@@ -92,6 +92,7 @@ def _document(output: bytes) -> Any:
 
 
 def _login(output: bytes, version: str) -> Login:
+    """Return the login in a program's output. Raises `InputError` unless it is a valid ExecCredential."""
     credential_json = _document(output)
     try:
         status = credential_json["status"]

@@ -294,6 +294,7 @@ def _lasting_problem(error: Exception) -> str | None:
 
 
 def _passing_problem(error: Exception, call: Call) -> str:
+    """Describe an error that another attempt may not meet."""
     if isinstance(error, aiohttp.ClientConnectorSSLError):
         why = getattr(error.os_error, "reason", None) or error.os_error
         return f"the TLS handshake failed ({why}): if it serves plain HTTP, use http://"

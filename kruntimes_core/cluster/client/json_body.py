@@ -58,6 +58,7 @@ def _read_repaired(body: bytes) -> Any:
 
 
 def _without_deep_values(text: str) -> str:
+    """Replace each array or object that is nested too deeply with `null`."""
     pieces = []
     depth = 0
     kept_from = 0

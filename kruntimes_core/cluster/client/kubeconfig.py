@@ -110,6 +110,7 @@ def check_file(path: str, named: str) -> None:
 
 
 def _unfit(path: str) -> str:
+    """Return why a path cannot be a kubeconfig, or an empty string if it can."""
     try:
         mode = os.stat(path).st_mode
     except (FileNotFoundError, NotADirectoryError, ValueError):
@@ -158,6 +159,7 @@ def _read(path: str) -> Mapping[str, Any] | None:
 
 
 def _resolve_paths(entry: dict[str, Any], folder: str) -> None:
+    """Resolve the file paths in a cluster or a user against `folder`. A bare command stays as it is."""
     named = [(entry, key) for key in _PATHS if key in entry]
     if os.sep in entry.get("exec", {}).get("command", ""):
         named.append((entry["exec"], "command"))
@@ -166,6 +168,8 @@ def _resolve_paths(entry: dict[str, Any], folder: str) -> None:
 
 
 def _chosen(paths: Sequence[str], files: Sequence[Mapping[str, Any]], wanted: str | None) -> Context:
+    """Look up a context with its cluster and user, and check them. Raises `InputError`."""
+
     def entry(kind: str, name: str, named_by: str) -> dict[str, Any]:
         entries = {key: value for file in reversed(files) for key, value in file[f"{kind}s"].items()}
         if name not in entries:
@@ -184,7 +188,7 @@ def _chosen(paths: Sequence[str], files: Sequence[Mapping[str, Any]], wanted: st
     user = entry("user", user_name, f"the context {name}") if user_name else {}
     if problem := address_problem(cluster.get("server", "")):
         raise InputError(f"the server of the cluster {cluster_name} {problem}: write https://HOST:PORT")
-    # Certificate errors quote it.
+    # The name is checked because certificate errors quote it.
     if not _SERVER_NAME.fullmatch(cluster.get("tls-server-name", "none")):
         raise InputError(
             f"the tls-server-name of the cluster {cluster_name} is not a valid name:"

@@ -144,8 +144,10 @@ def _exec_problem(program: Mapping[str, Any]) -> str:
 
 
 def _has(entry: Mapping[str, Any], field: str) -> bool:
+    """Return whether an entry has a field, either as a path or as embedded data."""
     return field in entry or f"{field}-data" in entry
 
 
 def _both(entry: Mapping[str, Any], one: str, other: str) -> str:
+    """Return a problem if an entry has both of two exclusive fields, and otherwise an empty string."""
     return f"has both {one} and {other}: remove one" if one in entry and other in entry else ""

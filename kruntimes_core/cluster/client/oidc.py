@@ -42,6 +42,7 @@ async def oidc_login(context: Context, environment: Mapping[str, str], now: date
 
 
 def _stored(context: Context, now: datetime) -> Login | None:
+    """Return the login with the kubeconfig's id-token, or None if that is missing or about to expire."""
     token = context.user.get("auth-provider", {}).get("config", {}).get("id-token")
     if not token:
         return None

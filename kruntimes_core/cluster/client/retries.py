@@ -45,6 +45,7 @@ class RetryingTransport:
         await self._transport.close()
 
     async def _waited(self, response: Response, retries: int) -> bool:
+        """Sleep and return True if the server asks for a retry within our limits. Otherwise return False."""
         if retries >= _RETRIES or (response.status != 429 and response.status < 500):
             return False
         seconds = status_of(response, self._clock.now().wall).retry_after

@@ -27,7 +27,7 @@ class TlsSettings:
     """Whom the client trusts, and who it is."""
 
     authorities: Pem = None
-    """None for those of the system."""
+    """The trusted certificate authorities, or None for those of the system."""
     certificate: Pem = None
     key: Pem = None
     verified: bool = True
@@ -88,6 +88,7 @@ class RotatingTls:
         self._settings = settings
 
     def _trusting(self, authorities: bytes | None, *, verified: bool) -> ssl.SSLContext:
+        """Create a context that trusts these CAs, or the system's for None, or anyone if not `verified`."""
         if not verified:
             context: ssl.SSLContext = StandardContext(ssl.PROTOCOL_TLS_CLIENT)
             context.check_hostname = False

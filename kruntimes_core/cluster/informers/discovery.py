@@ -79,6 +79,7 @@ class Discovery:
         return served
 
     async def _entry(self, version: str) -> Mapping[str, Any] | None:
+        """Return the resource's entry in the discovery document of a version, or None if it has none."""
         resource = self._collection.resource
         entries = _mappings((await self._get(f"/apis/{resource.group}/{version}") or {}).get("resources"))
         return next((one for one in entries if one.get("name") == resource.plural), None)

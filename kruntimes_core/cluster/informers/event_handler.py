@@ -16,7 +16,7 @@ from kruntimes_core.model.run import RunObservation
 from kruntimes_core.model.watch import PackedObject, Source, object_key
 
 KnownRun = Callable[[str, str], RunObservation | None]
-"""What is known of the Run of a namespace and name."""
+"""Returns the last observation of the Run with a namespace and name, or None."""
 WITHOUT_OPTIONAL = "only runs that name one wait"
 """What follows when workspaces are forbidden."""
 WITHOUT_WATCHED = "runs wait if their profile has a plugin that watches them"
@@ -30,7 +30,7 @@ class ResourceCollection:
     namespace: str | None
     """The namespace that is followed, or None for all."""
     decode: Callable[[Object], Any]
-    """The observation of an object; None for an object that does not concern the scheduler."""
+    """Returns the observation of an object, or None if the object does not concern the scheduler."""
     for_plugins: bool = False
     """Whether plugins watch the resource. For them, one that is not served is unknown rather than empty."""
 
@@ -50,11 +50,11 @@ class ResourceEventHandler(ResourceCollection):
     """Decodes the objects of one resource, and passes on an event for each change at once."""
 
     observe: Callable[[Any], Any]
-    """The event for an observation."""
+    """Builds the event for an observation."""
     gone: Callable[..., Any]
-    """The event for namespace, name, uid and version of an object that is gone."""
+    """Builds the event from the namespace, name, uid and version of an object that is gone."""
     listed: Callable[..., Any]
-    """The event for observations, version and namespace of a whole list."""
+    """Builds the event from the observations, version and namespace of a whole list."""
     handle: Callable[[Any], None]
     """Takes each event."""
     reached: Callable[[str], None] = lambda version: None

@@ -144,6 +144,7 @@ class ListerWatcher:
         self._unfinished = None
 
     async def _in_served_version(self, read: Callable[[], Awaitable[T]]) -> T:
+        """Call `read`. After a 404, discover the served API version if possible, and call it once more."""
         try:
             return await read()
         except ApiFailure as failure:
@@ -173,11 +174,12 @@ class ListerWatcher:
 
     async def version(self, timeout_seconds: float = _VERSION_TIMEOUT_SECONDS) -> str:
         """Return the version that the server has reached, by listing one object. Raises `ApiFailure`."""
-        # Without the selector, for which the server may have to read every object.
+        # The selector is left out, because the server may have to read every object to apply it.
         _, version, _ = await self._parse_page(await self._get((("limit", "1"),), timeout_seconds))
         return version
 
     async def _read_page(self, pages: _Pages, timeout_seconds: float) -> None:
+        """Add the next page to `pages`, and adapt the next limit to the size of its objects."""
         response = await self._get_page(pages, timeout_seconds)
         items, version, token = await self._parse_page(response)
         self._page_read()
@@ -199,6 +201,7 @@ class ListerWatcher:
             pages.limit = min(max(fitting, _SMALLEST_PAGE), _LARGEST_PAGE)
 
     async def _get_page(self, pages: _Pages, timeout_seconds: float) -> Response:
+        """Request the next page. If it has too many bytes, request the smallest page instead."""
         query = list(self._resource.selector)
         if pages.limit is not None:
             query.append(("limit", str(pages.limit)))

@@ -54,6 +54,7 @@ class PausedNamespaces:
         return len(self.names) == len(self._reflectors)
 
     def _fails(self, namespace: str) -> bool:
+        """Return whether a namespace is to be paused: a reflector has failed, or has not recovered yet."""
         behind = (one.status for one in self._reflectors[namespace] if not one.status.synced)
         return any(namespace in self.names or one.failure is not None for one in behind)
 

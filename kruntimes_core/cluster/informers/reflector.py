@@ -1,4 +1,8 @@
-"""Reflectors: each lists and watches one resource, and lists again when the watch cannot resume."""
+"""Reflectors, each of which keeps a handler up to date with one resource.
+
+A reflector lists the resource, and then watches from the version of that list. When a watch ends, the next
+one resumes at the last version seen. If it cannot, the reflector lists again. `ReflectorState` has the steps.
+"""
 
 from __future__ import annotations
 
@@ -73,9 +77,10 @@ class Reflector:
     ) -> None:
         """Create a reflector that does nothing until `run` is called.
 
-        random: gives the jitter of pauses. changed: called after each failure, and when `following` or
-        `refreshed` of the status becomes true. will_catch_up: whether a takeover may come that would use
-        `run(catch_up=True)`, so that a list after a broken watch is better made now.
+        random: gives the jitter of pauses.
+        changed: is called after each failure, and when `following` or `refreshed` of the status becomes true.
+        will_catch_up: returns whether a takeover may come that would use `run(catch_up=True)`, so that a list
+            after a broken watch is better made now.
         """
         self.handler = handler
         self.status = ReflectorStatus(handler, clock, log, changed)

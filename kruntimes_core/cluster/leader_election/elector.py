@@ -248,6 +248,7 @@ class LeaderElector:
             self._lines.unreachable(failure)
 
     def _may_acquire(self, callbacks: LeaderCallbacks) -> bool:
+        """Return whether the Lease is free, and this process is fit to lead and need not wait for others."""
         now = self._clock.now().ticks
         if self._closing or not self._observed.free(self.identity, now):
             return False
@@ -288,6 +289,7 @@ class LeaderElector:
         return bool(why) or self._seconds_to_renewal > 0
 
     async def _renew_within(self, seconds: float, callbacks: LeaderCallbacks) -> None:
+        """Schedule the next renewal, and try this one for at most `seconds`."""
         self._renew_in(self._durations.retry)
         try:
             async with asyncio.timeout(seconds), self._writing:

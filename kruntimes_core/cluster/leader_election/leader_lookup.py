@@ -33,7 +33,7 @@ class NamespaceNotServedError(SchedulerUnreachableError):
     """Leaders were found, but none of them has the namespace in its `--namespaces`."""
 
     def __init__(self, namespace: str, *, saw_all: bool) -> None:
-        """saw_all: whether the Leases of all namespaces were searched."""
+        """Build the message. saw_all: whether the Leases of all namespaces were searched."""
         super().__init__(
             f"found no leader that has {namespace} in its --namespaces:"
             " check that a scheduler runs for it, or give --lease-namespace"
@@ -48,9 +48,9 @@ class LeaderPod:
     namespace: str
     name: str
     debug_port: int
-    """On the Pod's loopback; 0 if its arguments name none."""
+    """The port on the Pod's loopback address, or 0 if its arguments give none."""
     namespaces: frozenset[str] = frozenset()
-    """Those whose Runs it places. Empty if it may place those of any namespace."""
+    """The namespaces whose Runs it places. Empty if it may place those of any namespace."""
 
     def serves(self, namespace: str) -> bool:
         """Return whether it may place the Runs of a namespace."""
@@ -91,6 +91,7 @@ class LeaderLookup:
         return pods[0]
 
     async def _search(self, own_namespace: str, run_namespace: str | None) -> list[Lease]:
+        """Return the schedulers' Leases in all namespaces or, if that is forbidden, in the likely ones."""
         try:
             listed = await self._read(LEASES, None, LEASE)
         except ApiFailure as failure:
@@ -137,6 +138,7 @@ class LeaderLookup:
         return serving
 
     async def _holder(self, lease: Lease) -> LeaderPod | None:
+        """Return the Pod that holds a Lease, or None if the holder is no Pod in the Lease's namespace."""
         # An identity begins with the host name, which in a Pod is the Pod's name.
         namespace = _namespace(lease)
         name = lease.holder.partition("_")[0]
@@ -179,6 +181,7 @@ def _command_line(container: Json) -> list[str]:
 
 
 def _problem(leases: list[Lease], pods: list[LeaderPod], lease_namespace: str | None) -> str:
+    """Return why there is not exactly one leader with a debug port, or an empty string if there is."""
     if not leases:
         where = f" in {lease_namespace}" if lease_namespace else ""
         return f"found no Lease of a scheduler{where}: give --lease-namespace or --debug-address"

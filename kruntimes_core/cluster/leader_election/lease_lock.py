@@ -124,7 +124,7 @@ class LeaseLock:
         self._timeout_seconds = timeout_seconds
         self.namespace = namespace
         self.outcomes: Counter[tuple[str, str]] = Counter()
-        """(verb, outcome)."""
+        """The number of requests, by verb and outcome."""
 
     async def get(self) -> Lease | None:
         """Return the current Lease, read consistently, or None if there is none."""
@@ -150,7 +150,7 @@ class LeaseLock:
         """
         return await self._write("update", "PUT", self._path, {**lease.object, "spec": spec}, gate)
 
-    # Inside
+    # Private methods
 
     @property
     def _title(self) -> str:
@@ -220,6 +220,7 @@ class LeaseLock:
         return lease
 
     def _failed(self, verb: str, problem: object) -> ApiFailure:
+        """Count a failed request, and return the failure to raise."""
         self.outcomes[verb, "failed"] += 1
         return unavailable(verb, self._title, problem)
 

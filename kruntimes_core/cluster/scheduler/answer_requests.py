@@ -1,4 +1,9 @@
-"""Requests for answers: each is computed on the plugin worker in short slices, between the plans of Runs."""
+"""Computes answers, such as why a Run waits, without holding up placements.
+
+An answer calls plugins, so it is computed on the plugin worker, in slices of a millisecond between the plans
+of Runs. The scheduling loop calls `submit_next` for each slice. An answer that is not complete after a slice
+goes to the end of the list of those that are due.
+"""
 
 from __future__ import annotations
 
@@ -57,14 +62,17 @@ class AnswerRequests:
     """Answers questions about Runs. All methods belong to the loop's thread."""
 
     def __init__(self, engine: Engine, worker: PluginWorker, clock: Clock, wake: Callable[[], None]) -> None:
-        """wake: wakes the scheduling loop, which calls `submit_next`."""
+        """Begin without requests.
+
+        wake: wakes the scheduling loop, which calls `submit_next`.
+        """
         self._engine = engine
         self._worker = worker
         self._clock = clock
         self._wake = wake
         self._due: list[tuple[ExplanationWork[_SliceResult], asyncio.Future[_SliceResult | str]]] = []
         self._shares: defaultdict[str, _Share] = defaultdict(_Share)
-        """By the name of the profile."""
+        """The share of each profile, by the profile's name."""
         self._hung: WeakKeyDictionary[Profile, str] = WeakKeyDictionary()
         """Why a profile is not asked again. A call that hangs delays its plans and costs the plugins their
         state, so an open page must not repeat it.
@@ -94,7 +102,11 @@ class AnswerRequests:
         return await in_short_slices(steps, self._clock)
 
     async def _computed(self, answer: Sliced[_Document], profile: Profile) -> _Document | str | None:
-        """Return the document, why the plugins could not be called, or None after a reload of the profile."""
+        """Compute a document in slices on the plugin worker, and return it.
+
+        If the plugins fail or take too long, return a string that says why. If a reload has replaced the
+        profile, return None, so that the caller begins again.
+        """
         done: asyncio.Future[_SliceResult | str] = asyncio.get_running_loop().create_future()
         advance = partial(self._slice, answer, self._shares[profile.name], self._clock.now().ticks + _HURRY)
         self._due.append((ExplanationWork(profile=profile, advance=advance), done))
@@ -153,6 +165,7 @@ class AnswerRequests:
         began: int,
         result: _SliceResult | PluginFailure,
     ) -> None:
+        """Deliver the result of a slice, or queue the next slice if the document is not complete."""
         ended = self._clock.now().ticks
         share = self._shares[work.profile.name]
         share.overdue_at = ended + _PLANS_PER_SLICE * (ended - began)

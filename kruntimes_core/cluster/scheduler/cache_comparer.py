@@ -90,6 +90,7 @@ class CacheComparer:
         return keys
 
     async def _cached(self) -> _Versions:
+        """Return the version of each object in the engine's cache."""
         versions = {}
         slices = TimeSlices(self._clock)
         for seen in self._engine.dump(self._clock.now()).observations():
@@ -98,6 +99,7 @@ class CacheComparer:
         return versions
 
     async def _listed(self) -> _Versions:
+        """List the followed resources, except forbidden workspaces, and return each object's version."""
         versions: _Versions = {}
         for handler in self._handlers:
             if (

@@ -89,7 +89,7 @@ class SchedulerLeadership:
     # Calls of the scheduler
 
     def look(self) -> None:
-        """Check the clock: leadership can expire before the elector gets to call back."""
+        """Apply a change of the leadership now, because it can expire before the elector calls back."""
         if self._leadership.leading != self._leading:
             self.changed()
 
@@ -117,6 +117,7 @@ class SchedulerLeadership:
             self._wake()
 
     def _decide(self, deciding: bool) -> None:
+        """Make the engine start or stop deciding, unless it is in that state already."""
         if deciding == self.deciding:
             return
         self.deciding = deciding

@@ -1,4 +1,8 @@
-"""How many more Pods each Runtime needs: counted beside placements, and only while somebody reads it."""
+"""Counts how many more Pods each Runtime needs.
+
+A background task counts between placements, and only while somebody reads the result. It counts for a Runtime
+again only if its waiting Runs, its profile, the watched objects or the cache of its namespace have changed.
+"""
 
 from __future__ import annotations
 
@@ -37,20 +41,23 @@ class MissingPodCounts:
         groups: Callable[[], Awaitable[Sequence[PendingGroup] | None]],
         log: Log,
     ) -> None:
-        """groups: gives None while this scheduler does not decide."""
+        """Begin without counts.
+
+        groups: returns the rows of Pending Runs, or None while this scheduler does not decide.
+        """
         self._engine = engine
         self._answers = answers
         self._clock = clock
         self._groups = groups
         self._log = log
         self._counts: dict[_Runtime, tuple[Hashable, MissingPodsDocument | None]] = {}
-        """With the state for which each was made."""
+        """For each Runtime, the state in which it was last counted, and the result."""
         self._wanted_until = 0
         self._wanted = asyncio.Event()
         self._counted = asyncio.Event()
 
     def latest(self, groups: Sequence[PendingGroup]) -> list[MissingPodsDocument]:
-        """Return the counts that are already made for the Runtimes of these rows."""
+        """Return the existing counts for the Runtimes of these rows, and keep the counting going."""
         self._wanted_until = self._clock.now().ticks + _WANTED
         self._wanted.set()
         known = (self._counts.get(runtime) for runtime in waiting_runtimes(groups))

@@ -55,8 +55,8 @@ class OvercommittedPods(Observer):
     ) -> None:
         """Begin with no known Pods.
 
-        namespaces: those that have watches of their own; None where the watches are cluster-wide. begins:
-        called when a Pod becomes overcommitted, with the Run whose event showed it, if any.
+        namespaces: those that have watches of their own, or None if the watches are cluster-wide.
+        begins: is called when a Pod becomes overcommitted, with the Run whose event showed it, if any.
         """
         self._log = log
         self._call_back = begins
@@ -103,6 +103,7 @@ class OvercommittedPods(Observer):
 
 
 def _ordered(version: str) -> int:
+    """Return a version as a number. A version that cannot be ordered counts as newer than all others."""
     return version_number(version) or _NEVER
 
 
@@ -115,9 +116,10 @@ class _WatchedNamespaces:
         """The capacity that active Runs use, by namespace and name of the Run."""
         self._pods: dict[PodKey, RuntimePod] = {}
         self._reached: dict[ApiResource, int | None] = {RUNS: None, PODS: None}
-        """None before the first list. A version that cannot be ordered resets it to None until the next."""
+        """The version that each watch has reached. It is None before the first list, and from a version that
+        cannot be ordered until the next list."""
         self._suspects: dict[PodKey, _Suspect] = {}
-        """In the order of their versions."""
+        """The suspected Pods, in the order of their versions."""
         self._overcommitted: set[PodKey] = set()
         """The Pods that were overcommitted when both watches had last reached one version."""
 
@@ -151,6 +153,7 @@ class _WatchedNamespaces:
         self._listed(RUNS, version, changed, newest)
 
     def _take(self, seen: RunObservation) -> list[PodKey]:
+        """Record the capacity that an observed Run uses, and return the Pods whose usage changed."""
         run = seen.run
         pod = seen.assigned_pod
         allocation = None

@@ -60,6 +60,7 @@ class PluginWatchCheck:
         return [HealthCheck("plugin-watches", why, note, without_names)]
 
     def _may_stop_placements(self) -> bool:
+        """Return whether a watch that has never worked blocks a profile that has, or may have, Pods."""
         watches = self._engine.watches
         silent = self._plugin_informers.never_worked()
         blocked = watches.profiles_needing(

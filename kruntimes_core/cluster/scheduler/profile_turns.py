@@ -25,7 +25,7 @@ _OTHERS_SHARE = 9
 
 class _GivingWay(NamedTuple):
     until: int
-    """In ticks."""
+    """The tick until which the other profiles go first."""
     slow: bool
     """Whether the profile also waits for work of others that is under way. Beside a plugin that computes,
     every other thread waits 5 ms for the interpreter after each system call.

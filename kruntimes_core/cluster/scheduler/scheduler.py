@@ -98,12 +98,16 @@ class Scheduler:
     ) -> None:
         """Create the parts and connect them.
 
-        random: for jitter. namespaces: those that are followed, which need only namespaced permissions; None
-        for all. permissions: learns from all responses, even those about the Lease; None for one of its own.
-        in_flight: writes and reads at a time. events: where Events go; None for none. dry_run: if given, the
-        scheduler writes nothing, and compares what it would do with what the running one does. runtime_label:
-        see `Metrics`. watch_transport: for the watches of plugins, each of which keeps a connection; None for
-        `transport`.
+        random: gives the jitter of pauses.
+        namespaces: those to follow, which need only namespaced permissions, or None for all.
+        permissions: learns from all responses, even those about the Lease. If it is None, one is created.
+        in_flight: how many writes and reads to send at a time.
+        events: where Events go, or None to write no Events.
+        dry_run: if given, the scheduler writes nothing, and compares what it would do with what the running
+            scheduler does.
+        runtime_label: see `Metrics`.
+        watch_transport: carries the watches of plugins, each of which keeps a connection. The default is
+            `transport`.
         """
         if dry_run is not None:  # a dry run gets no way to write, no Lease and no Events
             transport = ReadOnlyTransport(transport)
@@ -260,7 +264,7 @@ class Scheduler:
             log=self._log,
         )
 
-    # What happens
+    # Callbacks of the parts
 
     def observed(self, event: engine_events.Event) -> None:
         """Pass an event of a watch or a list to the engine and the other parts, and wake the loop."""
@@ -298,7 +302,7 @@ class Scheduler:
         entry = self.engine.find(namespace, name)
         return entry.observation if entry is not None else None
 
-    # Life
+    # State and lifecycle
 
     @property
     def deciding(self) -> bool:
@@ -435,7 +439,7 @@ class Scheduler:
 
 
 def _queue_ticks(entry: RunEntry, now: Now) -> int:
-    """Queue time: from the creation; for a later attempt, from when it was seen Pending."""
+    """Return how long a Run was queued: since its creation or, for a retry, since it was seen Pending."""
     if entry.run.attempt == 1 and entry.run.created is not None:
         return ticks((now.wall - entry.run.created).total_seconds())
     return now.ticks - entry.pending_since

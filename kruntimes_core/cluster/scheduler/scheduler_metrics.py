@@ -189,6 +189,10 @@ def _by_state(groups: Sequence[PendingGroup]) -> Samples:
 
 
 def _by_reason(groups: Sequence[PendingGroup], metrics: Metrics) -> Samples:
+    """Count the waiting Runs by plugin, reason and tier.
+
+    Every declared reason has its series, even at zero. Any other reason counts as `OTHER`.
+    """
     declared = [(one.name, reason) for one in metrics.plugins.values() for reason in one.reasons]
     series: list[Labels] = [
         *[
@@ -217,6 +221,7 @@ def _by_reason(groups: Sequence[PendingGroup], metrics: Metrics) -> Samples:
 
 
 def _oldest(groups: Sequence[PendingGroup], now: datetime) -> Samples:
+    """Return the age of the oldest waiting Run of each tier, in seconds."""
     return {
         (tier.value,): max((one.age_seconds(now) for one in groups if one.tier is tier), default=0.0)
         for tier in Tier
@@ -307,6 +312,7 @@ def _register_watches(metrics: Metrics, reflectors: Sequence[Reflector], clock: 
 
 
 def _ages(reflectors: Sequence[Reflector], clock: Clock) -> Samples:
+    """Return, for each resource, the longest time in seconds since one of its watches received something."""
     now = clock.now().ticks
     ages: dict[tuple[str, ...], float] = {}
     for reflector in reflectors:
@@ -317,6 +323,7 @@ def _ages(reflectors: Sequence[Reflector], clock: Clock) -> Samples:
 
 
 def _following(reflectors: Sequence[Reflector]) -> Samples:
+    """Return 1 for each resource that all of its reflectors follow, and 0 for the others."""
     following: dict[tuple[str, ...], float] = {}
     for reflector in reflectors:
         resource = (reflector.handler.resource.plural,)

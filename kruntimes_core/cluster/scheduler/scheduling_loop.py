@@ -243,7 +243,7 @@ class SchedulingLoop:
             self._log.warning(f"plugin {plugin} {problem}; {USE_A_STRING}")
         self._wrong_keys_logged = len(noted)
 
-    # Rest
+    # Sleeping
 
     async def _rest(self, now: Now) -> None:
         """Sleep until the loop is woken, or until the next timer of the engine or the dispatcher is due.
@@ -266,7 +266,7 @@ class SchedulingLoop:
         loop = asyncio.get_running_loop()
         at = loop.time() + seconds
         if self._timer is not None:
-            # An earlier timer is kept, so that most rests do not pay for a new one.
+            # An earlier timer is kept, so that most sleeps do not pay for a new one.
             if self._timer.when() <= at:
                 return
             self._timer.cancel()

@@ -14,7 +14,7 @@ _NAMED = 100
 """The most Runs that are logged at a time. One cause, such as a newer API version, may concern all Runs."""
 
 _LONGEST_PATH = 200
-"""A path has names in it that users wrote."""
+"""The path of an invalid field is cut to this length, because it contains names that users wrote."""
 
 
 class UnreadableRuns:
@@ -39,6 +39,7 @@ class UnreadableRuns:
                 self._forget((event.namespace, event.name))
 
     def _look(self, seen: RunObservation) -> None:
+        """Log an unreadable Run if its problem is new and the limit allows it. Forget a readable Run."""
         if seen.phase is not Phase.UNKNOWN and (seen.invalid is None or not seen.active):
             if self._named:
                 self._forget((seen.run.namespace, seen.run.name))
