@@ -18,7 +18,7 @@ from kruntimes_core.engine.runs import Assumption, RunEntry, Runs, Stage
 from kruntimes_core.model.run import Phase, RunObservation
 
 # A queue drops its stale entries once it has more than this many, plus two for each Run that has calls.
-_CLEANED_AT = 1024
+_CLEANUP_THRESHOLD = 1024
 
 
 class CallPriority(Enum):
@@ -316,10 +316,10 @@ class CallQueue:
         calls = self._calls[entry]
         calls.pending = pending
         if calls.in_flight is None:
-            waiting = self._writes[pending.kind]
-            waiting.append(entry.run.namespace, (entry, pending))
-            if waiting.size > _CLEANED_AT + 2 * len(self._calls):
-                waiting.keep(lambda write: self._is_pending(*write))
+            line = self._writes[pending.kind]
+            line.append(entry.run.namespace, (entry, pending))
+            if line.size > _CLEANUP_THRESHOLD + 2 * len(self._calls):
+                line.keep(lambda write: self._is_pending(*write))
 
     def delay(self, entry: RunEntry, message: str, until: int) -> None:
         """Queue a waiting message at the tick `until`, replacing any unsent write of this Run.
@@ -333,7 +333,8 @@ class CallQueue:
         elif isinstance(calls.pending, PendingMessage):
             self.put(entry, PendingMessage(message))
         else:
-            calls.pending = delayed = _DelayedMessage(message)
+            delayed = _DelayedMessage(message)
+            calls.pending = delayed
             self._timers.at(
                 until,
                 lambda: self._is_pending(entry, delayed),
@@ -345,7 +346,7 @@ class CallQueue:
         calls = self._calls.get(entry)
         if calls is not None:
             calls.pending = None
-            self._tidy(entry, calls)
+            self._remove_if_idle(entry, calls)
 
     def next_write(
         self, priority: CallPriority, skip: frozenset[str] = frozenset()
@@ -355,8 +356,11 @@ class CallQueue:
         Return None if there is none. Writes that were replaced or dropped are skipped. The write remains the
         Run's `pending` write until the caller calls `sent` or `drop`.
         """
-        for kind, waiting in self._writes.items():
-            while waiting.size and kind.priority is priority and (write := waiting.take(skip)) is not None:
+        for kind, line in self._writes.items():
+            while line.size and kind.priority is priority:
+                write = line.take(skip)
+                if write is None:
+                    break
                 entry, pending = write
                 if entry.run.namespace in self._runs.paused:
                     continue
@@ -376,7 +380,7 @@ class CallQueue:
         calls.in_flight = None
         if calls.pending is not None and not isinstance(calls.pending, _DelayedMessage):
             self.put(entry, calls.pending)
-        self._tidy(entry, calls)
+        self._remove_if_idle(entry, calls)
 
     # Reads
 
@@ -403,8 +407,11 @@ class CallQueue:
 
     def next_read(self, priority: CallPriority, skip: frozenset[str] = frozenset()) -> RunEntry | None:
         """Mark the next queued read of this priority as sent and return its Run, or None if there is none."""
-        waiting = self._reads[priority]
-        while waiting.size and (entry := waiting.take(skip)) is not None:
+        line = self._reads[priority]
+        while line.size:
+            entry = line.take(skip)
+            if entry is None:
+                break
             if entry.run.namespace in self._runs.paused:
                 continue
             calls = self._calls.get(entry)
@@ -424,13 +431,13 @@ class CallQueue:
         calls.reading = calls.read_urgent = calls.read_sent = False
         if again:
             self.read(entry)
-        self._tidy(entry, calls)
+        self._remove_if_idle(entry, calls)
         return not again
 
     def waits(self, priority: CallPriority) -> bool:
         """Return whether a call of this priority may be waiting; stale queue entries count too."""
         return bool(self._reads[priority].size) or any(
-            waiting.size for kind, waiting in self._writes.items() if kind.priority is priority
+            line.size for kind, line in self._writes.items() if kind.priority is priority
         )
 
     def all_skipped(self, priority: CallPriority) -> bool:
@@ -456,12 +463,14 @@ class CallQueue:
         for writes in self._writes.values():
             writes.drop(namespace)
         for entry in self._runs.in_namespace(namespace):
-            if (calls := self._calls.get(entry)) is None:
+            calls = self._calls.get(entry)
+            if calls is None:
                 continue
             if calls.reading and not calls.read_sent:
                 priority = CallPriority.PLACEMENT if calls.read_urgent else CallPriority.OTHER
                 self._reads[priority].append(namespace, entry)
-            if (pending := self.pending(entry)) is not None:
+            pending = self.pending(entry)
+            if pending is not None:
                 self.put(entry, pending)
 
     # Inside
@@ -474,7 +483,7 @@ class CallQueue:
         calls = self._calls.get(entry)
         return calls is not None and calls.pending is pending
 
-    def _tidy(self, entry: RunEntry, calls: _RunCalls) -> None:
+    def _remove_if_idle(self, entry: RunEntry, calls: _RunCalls) -> None:
         if calls.idle:
             self._calls.pop(entry, None)
 

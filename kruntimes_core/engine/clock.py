@@ -68,13 +68,13 @@ class Timers:
     def __init__(self) -> None:
         self._heap: list[_Timer] = []
         self._number = 0
-        self._cleaned_at = _CLEANED_EVERY
+        self._next_cleanup = _CLEANED_EVERY
 
     def at(self, ticks: int, still_due: Callable[[], bool], action: Callable[[], None]) -> None:
         """Set a timer that calls `action` at the time `ticks`, provided that `still_due()` is true then."""
         self._number += 1
         heapq.heappush(self._heap, _Timer(ticks, self._number, still_due, action))
-        if self._number == self._cleaned_at:
+        if self._number == self._next_cleanup:
             self._drop_void()
 
     def due(self, ticks: int) -> Iterator[Callable[[], None]]:
@@ -99,4 +99,4 @@ class Timers:
         self._heap = [timer for timer in self._heap if timer.still_due()]
         heapq.heapify(self._heap)
         # A larger heap is cleaned less often, so that the average cost of setting a timer is constant.
-        self._cleaned_at = self._number + max(len(self._heap), _CLEANED_EVERY)
+        self._next_cleanup = self._number + max(len(self._heap), _CLEANED_EVERY)

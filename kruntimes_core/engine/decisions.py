@@ -73,7 +73,12 @@ class Cause(NamedTuple):
     @classmethod
     def of_message(cls, message: WaitingMessage) -> Cause:
         """Return the cause for a Run that found no Pod, with the tier, plugin and reason of its message."""
-        tier = Tier.ERROR if message.broken else Tier.NEVER if message.permanent else Tier.NOW
+        if message.broken:
+            tier = Tier.ERROR
+        elif message.permanent:
+            tier = Tier.NEVER
+        else:
+            tier = Tier.NOW
         return cls(tier, message.plugin or HOST, message.reason, message.text)
 
     @classmethod
@@ -232,7 +237,8 @@ class Journal:
         """
         if self._sizes and self._sizes[-1] <= JOURNAL_BYTES and key not in self._replaced:
             self._replaced.add(key)
-            self._sizes[-1] += (size := KIB + len(repr(value)))
+            size = KIB + len(repr(value))
+            self._sizes[-1] += size
             self._bytes += size
 
     def correct(self, run: Run, history: History) -> None:
@@ -240,9 +246,9 @@ class Journal:
 
         This is needed when the write of that decision was refused or is tried again.
         """
-        for back, decision in enumerate(reversed(self.latest), 1):
+        for from_end, decision in enumerate(reversed(self.latest), 1):
             if decision.run.uid == run.uid and decision.run.namespace == run.namespace:
-                self._histories[-back] = history
+                self._histories[-from_end] = history
                 return
 
     def with_times(self) -> list[tuple[Decision, datetime | None]]:
@@ -252,8 +258,8 @@ class Journal:
         the outcome and reason of the refusal.
         """
         return [
-            (_as_it_ended(made, past), past[-1][0] if past else None)
-            for made, past in zip(self.latest, self._histories, strict=True)
+            (_corrected_for_refusal(decision, history), history[-1][0] if history else None)
+            for decision, history in zip(self.latest, self._histories, strict=True)
         ]
 
     def last_of(self, run: Run) -> tuple[Decision | None, History]:
@@ -264,7 +270,7 @@ class Journal:
         return None, ()
 
 
-def _as_it_ended(decision: Decision, history: History) -> Decision:
+def _corrected_for_refusal(decision: Decision, history: History) -> Decision:
     """Return the decision as a Backoff if the history shows its write as refused, and otherwise as it is."""
     if decision.outcome not in _WRITTEN or not history or history[-1][2] not in _REFUSALS:
         return decision
@@ -383,9 +389,10 @@ def candidates_document(
     snapshot = decision.snapshot
     if profile is None or snapshot is None or (decision.error is not None and decision.error.hook == "admit"):
         return []
-    if (refusal := decision.not_admitted) is not None:
-        everywhere = PodRejection(refusal.plugin, Reject(refusal.reason, refusal.limit or None))
-        return [candidate_document(pod, None, everywhere, None, profile) for pod in sorted(snapshot.pods)]
+    refusal = decision.not_admitted
+    if refusal is not None:
+        rejection = PodRejection(refusal.plugin, Reject(refusal.reason, refusal.limit or None))
+        return [candidate_document(pod, None, rejection, None, profile) for pod in sorted(snapshot.pods)]
     verdicts = decision.verdicts or {}
     scored = decision.scores or {}
     excluded = decision.turned_down.keys()
@@ -396,8 +403,11 @@ def candidates_document(
             scored = explainer_of(profile).scores(decision.run, snapshot, verdicts, excluded)
     chosen = decision.pod.name if decision.pod is not None else None
     filters = profile.implementing("filter")
-    filtered = {pod: PodRejection(filters[no[0]].name, no[1]) for pod, no in verdicts.items() if no}
-    rejected = {**decision.turned_down, **filtered}
+    rejected = dict(decision.turned_down)
+    for pod, verdict in verdicts.items():
+        if verdict:
+            filter_index, reject = verdict
+            rejected[pod] = PodRejection(filters[filter_index].name, reject)
     if decision.error is not None:
         rejected.update(error_rejections(decision.error, verdicts.keys() - rejected.keys()))
         scored = {pod: scores for pod, scores in scored.items() if pod not in rejected}
@@ -431,11 +441,18 @@ def candidate_document(
     chosen: the name of the Pod that the Run got.
     profile: the profile whose scorers gave `scored`.
     """
-    plugin, reject = (rejection.plugin, rejection.reject) if rejection is not None else (None, None)
-    word: CandidateVerdict = "rejected" if reject is not None else "chosen" if name == chosen else "feasible"
+    plugin = rejection.plugin if rejection is not None else None
+    reject = rejection.reject if rejection is not None else None
+    verdict: CandidateVerdict
+    if reject is not None:
+        verdict = "rejected"
+    elif name == chosen:
+        verdict = "chosen"
+    else:
+        verdict = "feasible"
     return {
         "pod": name,
-        "verdict": word,
+        "verdict": verdict,
         "plugin": plugin,
         "reason": reject.reason if reject is not None else None,
         "detail": reject.detail if reject is not None else None,

@@ -48,18 +48,18 @@ class KeepWork:
         """
 
         def keep_all() -> None:
-            plugin = next(one for one in runners.plugins(self.profile) if one.name == self.plugin)
+            plugin = next(active for active in runners.plugins(self.profile) if active.name == self.plugin)
             self.begun = True
             with as_plugin_error(plugin, "keep"):
                 watch = plugin.watches[self.watch]
                 for _, obj in self.objects:
-                    self.values.append(None if obj is None else kept_value(watch, self._own(obj)))
+                    self.values.append(None if obj is None else kept_value(watch, self._unshared(obj)))
                     if is_hurried():
                         return
 
         return or_failure(keep_all)
 
-    def _own(self, obj: Object) -> Object:
+    def _unshared(self, obj: Object) -> Object:
         """Return the object in a form that `keep` may change without affecting another watch."""
         if isinstance(obj, PackedObject):
             return obj.unpacked()
@@ -84,5 +84,5 @@ def kept_value(watch: Watch, obj: Object) -> Any:
     except (KeyboardInterrupt, InterruptedCallError):
         raise
     except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
-        place = plugin_calls.place_in_code(error, watch.keep)
-        return KeepFailure(plugin_calls.describe(error), place, type(error).__name__)
+        location = plugin_calls.place_in_code(error, watch.keep)
+        return KeepFailure(plugin_calls.describe(error), location, type(error).__name__)

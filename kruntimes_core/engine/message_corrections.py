@@ -45,14 +45,14 @@ class MessageCorrections:
         self._timers = timers
         self._queue = queue
         self._paused = paused
-        self._false: OrderedDict[_ClassMessage, int] = OrderedDict()
+        self._false_messages: OrderedDict[_ClassMessage, int] = OrderedDict()
         """The tick at which each false message is to be corrected, the earliest first."""
         self._due: OrderedDict[_ClassMessage, list[RunEntry]] = OrderedDict()
         """For each message that is due, the Runs that showed it then, the oldest last.
 
         The messages take turns, so that a large class does not delay the others.
         """
-        self._armed = False
+        self._timer_is_set = False
 
     def class_tried(self, waiting: EquivalenceClass, entry: RunEntry) -> None:
         """Update which messages of a class are false, after the cycle of `entry` gave the class a result.
@@ -63,57 +63,62 @@ class MessageCorrections:
         current = waiting.message.text
         if self._delay is None or (entry.waiting_text == current == waiting.former_message):
             return
-        self._false.pop((waiting, current), None)
+        self._false_messages.pop((waiting, current), None)
         self._due.pop((waiting, current), None)
-        for message in (entry.waiting_text, waiting.former_message if waiting.size > 1 else None):
+        shown_by_others = waiting.former_message if waiting.size > 1 else None
+        for message in (entry.waiting_text, shown_by_others):
             if message is not None and message != current:
-                self._false.setdefault((waiting, message), self._clock.now.ticks + self._delay)
-        self._arm()
+                self._false_messages.setdefault((waiting, message), self._clock.now.ticks + self._delay)
+        self._set_timer()
 
-    def _arm(self) -> None:
+    def _set_timer(self) -> None:
         """Set the timer for the next corrections, at least a second from now, if one is needed."""
-        if self._armed or not (self._due or self._false):
+        if self._timer_is_set or not (self._due or self._false_messages):
             return
-        self._armed = True
+        self._timer_is_set = True
         at = self._clock.now.ticks + SECOND
-        self._timers.at(at if self._due else max(at, self._next_due()), lambda: True, self._step)
+        self._timers.at(at if self._due else max(at, self._next_due()), lambda: True, self._on_timer)
 
     def _next_due(self) -> int:
-        return next(iter(self._false.values()))
+        return next(iter(self._false_messages.values()))
 
-    def _step(self) -> None:
-        self._armed = False
+    def _on_timer(self) -> None:
+        self._timer_is_set = False
         if self._paused():
             self._drop_empty()
         else:
-            self._collect()
+            self._collect_due()
             self._correct()
-        self._arm()
+        self._set_timer()
 
     def _drop_empty(self) -> None:
         """Remove the corrections of empty classes from the front of both tables.
 
         A former leader may stay paused for ever, and must not keep the classes of deleted Runs in memory.
         """
-        for table in (self._false, self._due):
-            while table and not (first := next(iter(table)))[0].size:
-                del table[first]
+        for table in (self._false_messages, self._due):
+            while table:
+                waiting, message = next(iter(table))
+                if waiting.size:
+                    break
+                del table[waiting, message]
 
-    def _collect(self) -> None:
+    def _collect_due(self) -> None:
         """Find the Runs that still show a false message whose delay is over, and add them to `_due`."""
-        while self._false and self._next_due() <= self._clock.now.ticks:
-            (waiting, message), _ = self._false.popitem(last=False)
-            if showing := [entry for entry in waiting.members() if entry.waiting_text == message]:
+        while self._false_messages and self._next_due() <= self._clock.now.ticks:
+            (waiting, message), _ = self._false_messages.popitem(last=False)
+            showing = [entry for entry in waiting.members() if entry.waiting_text == message]
+            if showing:
                 self._due[waiting, message] = sorted(showing, key=lambda entry: -entry.arrival)
 
     def _correct(self) -> None:
         """Queue up to `RUNS_A_SECOND` Runs for a cycle of their own, taking the messages in turn."""
-        left = RUNS_A_SECOND
-        while left and self._due:
+        remaining = RUNS_A_SECOND
+        while remaining and self._due:
             (waiting, message), entries = self._due.popitem(last=False)
             entry = entries.pop()
             if entry.equivalence_class is waiting and entry.waiting_text == message:
                 self._queue.unschedulable.activate(entry, None)
-                left -= 1
+                remaining -= 1
             if entries and waiting.size:
                 self._due[waiting, message] = entries

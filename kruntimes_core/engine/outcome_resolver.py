@@ -52,10 +52,10 @@ class OutcomeResolver:
         if isinstance(response, NotFound):
             self.run_handlers.forget(entry)
         elif isinstance(response, OutcomeUnknown):
-            again = self.queue.backoff.after_failure(entry, response.retry_after)
-            self.calls.read_later(entry, again)
+            read_at = self.queue.backoff.after_failure(entry, response.retry_after)
+            self.calls.read_later(entry, read_at)
             if entry.stage is Stage.AWAITING_READ:
-                self.queue.index.put(entry, PendingState.BACKOFF, WRITE_FAILED, again)
+                self.queue.index.put(entry, PendingState.BACKOFF, WRITE_FAILED, read_at)
         elif response.observation.run.uid != entry.run.uid:
             self.run_handlers.forget(entry)
             self.run_handlers.observed(response.observation, consistent=True)
@@ -76,14 +76,14 @@ class OutcomeResolver:
             if assumption.outcome_unknown and not in_flight:
                 self._resolve(entry, assumption, seen)
         elif entry.stage is Stage.AWAITING_READ:
-            self._unchanged(entry, seen.version)
+            self._retry_unchanged(entry, seen.version)
         elif entry.stage in (Stage.UNSCHEDULABLE, Stage.BACKOFF, Stage.SCHEDULING):
             # A retry that is under way writes no message unless its result is new.
             message = entry.waiting_text
             if message is not None and not in_flight and waiting_patch(seen, message) is not None:
                 self.calls.put(entry, PendingMessage(message))
 
-    def _unchanged(self, entry: RunEntry, version: str) -> None:
+    def _retry_unchanged(self, entry: RunEntry, version: str) -> None:
         """Retry a Run that the read showed unchanged (a newer version would already have queued it).
 
         The first retry is immediate. Further retries on the same version wait for a backoff.

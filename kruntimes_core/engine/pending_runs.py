@@ -40,19 +40,19 @@ __all__ = [
     "PendingRuns",
     "PendingState",
     "QueueListing",
-    "QueuePlace",
+    "QueuePosition",
 ]
 
 URGENCY: Mapping[str | None, int] = {Tier.ERROR: 0, Tier.NEVER: 1, Tier.NOW: 2, None: 3}
 MANY_CLASSES = 200
-_CLASSES_A_STEP = 8
-_REUSE_TICKS_A_CLASS = SECOND // 2000
+_CLASSES_PER_STEP = 8
+_REUSE_TICKS_PER_CLASS = SECOND // 2000
 """How long rows are reused, per class: about thirty times what it takes to compute them."""
 _GRACE_TICKS = SECOND // 4
 """How long `recent_groups` still uses expired rows, so that they do not expire in the middle of a scrape."""
 
 
-class QueuePlace(NamedTuple):
+class QueuePosition(NamedTuple):
     """The position of a Run among equal waiting Runs, and how quickly such Runs were placed recently."""
 
     ahead: int
@@ -95,8 +95,8 @@ class PendingGroup:
     """When the cause for which the oldest Run waits entered its current tier, in ticks."""
     next_try: datetime | None
     """When a timer will retry the oldest Run; None if there is no such timer."""
-    last_places: tuple[QueuePlace | None, ...] = ()
-    """For each class of the row, the position of its last Run; see `PendingRuns.first_place`.
+    last_positions: tuple[QueuePosition | None, ...] = ()
+    """For each class of the row, the position of its last Run; see `PendingRuns.first_position`.
 
     It counts as `passed` if the oldest Run of the class is passed, because a row must not visit each Run.
     """
@@ -121,8 +121,8 @@ class ListedRun(NamedTuple):
     """When a timer will retry the Run; None if there is no such timer."""
     tenant: str | None = None
     """None if no plugin orders tenants."""
-    place: QueuePlace | None = None
-    """See `PendingRuns.first_place`."""
+    position: QueuePosition | None = None
+    """See `PendingRuns.first_position`."""
 
 
 class QueueListing:
@@ -145,10 +145,10 @@ class QueueListing:
         self.runs: list[ListedRun] = []
         """`find_first` fills this list."""
         self._indexes = {first.bucket: index for index, group in enumerate(groups) for first in group.firsts}
-        self._last_places = {
-            first.bucket: place
+        self._last_positions = {
+            first.bucket: position
             for group in groups
-            for first, place in zip(group.firsts, group.last_places, strict=True)
+            for first, position in zip(group.firsts, group.last_positions, strict=True)
         }
         self._members = members
         self._now = now
@@ -163,30 +163,33 @@ class QueueListing:
         if not most:
             return
         heaps: defaultdict[Hashable, list[tuple[int, Order, int]]] = defaultdict(list)
-        for position, member in enumerate(self._members):
+        for index, member in enumerate(self._members):
             if member.bucket in self._indexes:
                 tenant = self._tenant_of(member.entry.run)
                 due = max(member.until or 0, self._now.ticks)
                 key = member.bucket.key
                 line = None if tenant is None else (key.namespace, key.runtime, tenant)
-                heapq.heappush(heaps[line], (due, member.entry.order, position))
+                heapq.heappush(heaps[line], (due, member.entry.order, index))
             yield
         # Merge the tenants' heaps. Among Runs that are due together, the tenant with fewer turns goes first.
         turns = sorted((heap[0][0], 0, heap[0], heap) for heap in heaps.values())
         listed: Counter[Pace | None] = Counter()
         while turns and len(self.runs) < most:
             _, turn, _, heap = heapq.heappop(turns)
-            member = self._members[heapq.heappop(heap)[-1]]
+            _, _, index = heapq.heappop(heap)
+            member = self._members[index]
             if heap:
                 heapq.heappush(turns, (heap[0][0], turn + 1, heap[0], heap))
             run = member.entry.run
             next_try = _next_try(member, self._now)
-            last = self._last_places[member.bucket]
+            last = self._last_positions[member.bucket]
             ahead = listed[member.bucket.pace]
-            place = last._replace(ahead=ahead, passed=self._is_passed(member, self._now)) if last else None
+            position = None
+            if last:
+                position = last._replace(ahead=ahead, passed=self._is_passed(member, self._now))
             listed[member.bucket.pace] += 1
             self.runs.append(
-                ListedRun(run.name, self._indexes[member.bucket], next_try, self._tenant_of(run), place)
+                ListedRun(run.name, self._indexes[member.bucket], next_try, self._tenant_of(run), position)
             )
             yield
 
@@ -249,7 +252,7 @@ class PendingRuns:
             since=oldest.since,
             arrival=oldest.arrival,
             blocked_since=oldest.blocked_since,
-            last_places=(),
+            last_positions=(),
             firsts=firsts,
         )
 
@@ -287,7 +290,7 @@ class PendingRuns:
     def share(self, groups: list[PendingGroup], now: Now) -> None:
         """Cache these rows of all namespaces for `recent_groups`. The more classes, the longer they stay."""
         self._recent = groups
-        self._recent_until = now.ticks + len(self._index.buckets()) * _REUSE_TICKS_A_CLASS
+        self._recent_until = now.ticks + len(self._index.buckets()) * _REUSE_TICKS_PER_CLASS
 
     def drop_expired(self, now: Now) -> None:
         """Discard the cached rows if they have expired, because they keep deleted Runs in memory."""
@@ -301,7 +304,9 @@ class PendingRuns:
         Runs.
         """
         member = self._index.member(entry)
-        return (member.bucket.cause, _next_try(member, now)) if member is not None else (None, None)
+        if member is None:
+            return None, None
+        return member.bucket.cause, _next_try(member, now)
 
     def pace_of(self, entry: RunEntry) -> Pace | None:
         """Return the `Pace` (the recent placements) of the queue in which a Run waits for a Pod, or None.
@@ -311,14 +316,14 @@ class PendingRuns:
         bucket = self._index.bucket_of(entry)
         return bucket.pace if bucket is not None else None
 
-    def first_place(self, entry: RunEntry, now: Now) -> QueuePlace | None:
-        """Return the `QueuePlace` of the first Run in this Run's queue, which has no Run ahead of it.
+    def first_position(self, entry: RunEntry, now: Now) -> QueuePosition | None:
+        """Return the `QueuePosition` of the first Run in this Run's queue, which has no Run ahead of it.
 
         Return None if the Run does not wait in an equivalence class, if no Run was placed from that queue, or
         if the end of other Runs would not help, for example because no usable Pod is large enough.
         """
         member = self._index.member(entry)
-        return self._place(member, 0, self._usable_capacities, now) if member is not None else None
+        return self._position(member, 0, self._usable_capacities, now) if member is not None else None
 
     def passed_because_of(self, entry: RunEntry, now: Now) -> str | None:
         """Return the name of the plugin that keeps putting later Runs before this one, or None."""
@@ -347,31 +352,31 @@ class PendingRuns:
     def _groups(self, now: Now, namespace: str | None) -> Pausing[list[PendingGroup]]:
         # Runs move between buckets while this is paused. Counting first keeps each in exactly one group.
         buckets = self._index.buckets()
-        firsts = [one.heap[0] for one in buckets]
-        sizes = [one.size for one in buckets]
-        alike: dict[tuple[Hashable, Cause], list[int]] = {}
+        firsts = [bucket.heap[0] for bucket in buckets]
+        sizes = [bucket.size for bucket in buckets]
+        indexes_by_row: dict[tuple[Hashable, Cause], list[int]] = {}
         queue_sizes: Counter[Pace | None] = Counter()
-        for place, first in enumerate(firsts):
-            queue_sizes[first.bucket.pace] += sizes[place]
+        for index, first in enumerate(firsts):
+            queue_sizes[first.bucket.pace] += sizes[index]
             if namespace in (None, first.bucket.key.namespace):
                 # Classes that differ only in what no row shows, such as preferences, share one row.
                 key = first.bucket.key
                 shown = (key.namespace, key.runtime, key.state, key.needs)
-                alike.setdefault((shown, first.bucket.cause), []).append(place)
+                indexes_by_row.setdefault((shown, first.bucket.cause), []).append(index)
             yield
-        pods_of = cache(self._pods)
+        pods_of = cache(self._summarize_pods)
         usable = cache(self._usable_capacities)
         heap: list[tuple[_Urgency, PendingGroup]] = []
-        for (_, cause), places in alike.items():
-            own = tuple([firsts[one] for one in places])
-            count = sum([sizes[one] for one in places])
-            last_places = []
-            for first in own:
-                last_places.append(self._place(first, queue_sizes[first.bucket.pace] - 1, usable, now))
-                if len(last_places) % _CLASSES_A_STEP == 0:
+        for (_, cause), indexes in indexes_by_row.items():
+            row_firsts = tuple([firsts[index] for index in indexes])
+            count = sum([sizes[index] for index in indexes])
+            last_positions = []
+            for first in row_firsts:
+                last_positions.append(self._position(first, queue_sizes[first.bucket.pace] - 1, usable, now))
+                if len(last_positions) % _CLASSES_PER_STEP == 0:
                     yield
-            pods = pods_of(own[0].bucket.key.namespace, own[0].bucket.key.runtime)
-            group = _group(own, count, cause, pods, tuple(last_places), now)
+            pods = pods_of(row_firsts[0].bucket.key.namespace, row_firsts[0].bucket.key.runtime)
+            group = _build_row(row_firsts, count, cause, pods, tuple(last_positions), now)
             heapq.heappush(heap, (_urgency(group), group))
             yield
         groups = []
@@ -380,7 +385,7 @@ class PendingRuns:
             yield
         return groups
 
-    def _pods(self, namespace: str, runtime: str) -> _RuntimePods:
+    def _summarize_pods(self, namespace: str, runtime: str) -> _RuntimePods:
         by_name = self._cache.pods_of(namespace, runtime)
         pods = list(by_name.values())
         states = {pod.unavailable for pod in pods}
@@ -392,12 +397,12 @@ class PendingRuns:
         pods = self._cache.pods_of(namespace, runtime).values()
         return frozenset([pod.capacity for pod in pods if offers_capacity(pod)])
 
-    def _place(
+    def _position(
         self, member: BucketMember, ahead: int, usable: Callable[[str, str], frozenset[Capacity]], now: Now
-    ) -> QueuePlace | None:
+    ) -> QueuePosition | None:
         """Return the position of a Run with `ahead` Runs before it, and the pace of its queue.
 
-        Return None in the cases that `first_place` lists.
+        Return None in the cases that `first_position` lists.
 
         usable: returns the capacities of a Runtime's Pods that accept new Runs.
         """
@@ -410,8 +415,9 @@ class PendingRuns:
         pace = waiting.pace
         ticks = sum(pace.gaps) + pace.since_last_placement(now.ticks)
         # A Run with a hold was the first of its class, and stays the first of the queue.
-        ahead = ahead if waiting.key.holder is None else 0
-        return QueuePlace(ahead, len(pace.gaps), ticks, self._is_passed(member, now))
+        if waiting.key.holder is not None:
+            ahead = 0
+        return QueuePosition(ahead, len(pace.gaps), ticks, self._is_passed(member, now))
 
 
 def _waits_for_other_runs(waiting: EquivalenceClass) -> bool:
@@ -429,12 +435,12 @@ def _has_cause_of(member: BucketMember, group: PendingGroup) -> bool:
     return (cause.plugin, cause.reason, cause.message) == (group.plugin, group.reason, group.message)
 
 
-def _group(
+def _build_row(
     firsts: tuple[BucketMember, ...],
     count: int,
     cause: Cause,
     pods: _RuntimePods,
-    last_places: tuple[QueuePlace | None, ...],
+    last_positions: tuple[QueuePosition | None, ...],
     now: Now,
 ) -> PendingGroup:
     """Build one row. `firsts` has the oldest Run of each of its classes."""
@@ -458,7 +464,7 @@ def _group(
         arrival=oldest.arrival,
         blocked_since=oldest.blocked_since,
         next_try=_next_try(oldest, now),
-        last_places=last_places,
+        last_positions=last_positions,
         firsts=firsts,
     )
 

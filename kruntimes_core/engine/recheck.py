@@ -62,8 +62,8 @@ class Recheck:
         snapshots: one for each Runtime that has Pods or waiting Runs.
         waiting: the profile's waiting Runs.
         """
-        places = [place for place, plugin in enumerate(profile.plugins) if plugin.rechecked]
-        if not places:
+        plugin_indexes = [index for index, plugin in enumerate(profile.plugins) if plugin.rechecked]
+        if not plugin_indexes:
             return
         # A Run that waits for the objects of a watch has no states.
         with_states = [(entry.run, entry.prefilter_state) for entry in waiting]
@@ -74,8 +74,8 @@ class Recheck:
             reported=self._reported,
         )
         rounds = self.rounds.setdefault(profile, {})
-        for place in places:
-            progress = rounds.setdefault(place, RoundProgress(place, inputs))
+        for index in plugin_indexes:
+            progress = rounds.setdefault(index, RoundProgress(index, inputs))
             # Otherwise a long round would have to wait for all later rounds of the other plugins.
             progress.ticks_used = 0
 
@@ -112,9 +112,9 @@ class Recheck:
         rounds = self.rounds.get(work.profile)
         if rounds is None:  # the profile was reloaded during the slice
             return
-        self._wake(work.profile, work.progress.place, findings)
+        self._wake(work.profile, work.progress.plugin_index, findings)
         if failure is not None or work.progress.ended:
-            del rounds[work.progress.place]
+            del rounds[work.progress.plugin_index]
             if not rounds:
                 del self.rounds[work.profile]
 
@@ -128,7 +128,7 @@ class Recheck:
             # The timer only makes the driver ask for work again.
             self.timers.at(pause_end, lambda: True, lambda: None)
 
-    def _wake(self, profile: Profile, place: int, findings: Sequence[Finding]) -> None:
+    def _wake(self, profile: Profile, plugin_index: int, findings: Sequence[Finding]) -> None:
         """Activate the Runs whose states are outdated, and wake the classes that have gained a Pod."""
         changed_keys = {finding.key for finding in findings if isinstance(finding, StateChanged)}
         accepted = {finding for finding in findings if isinstance(finding, PodAccepted)}
@@ -141,7 +141,7 @@ class Recheck:
                 continue
             if first.prefilter_state is None or not first.prefilter_state.keys:
                 continue
-            key = first.prefilter_state.keys[place]
+            key = first.prefilter_state.keys[plugin_index]
             if _concerns(accepted, waiting.key.runtime_key, key, first.run):
                 unschedulable.wake(waiting, WakeupSource.TIMER)
             if key in changed_keys:

@@ -20,7 +20,7 @@ from kruntimes_core.engine.watched_values import WatchedValues
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.kept_values import NOTHING_WATCHED
 
-_RUNS_A_STEP = 256
+_RUNS_PER_STEP = 256
 _STEP_INTERVAL = SECOND // 100
 
 
@@ -62,9 +62,9 @@ class Release:
     def _renew_snapshots(self, entries: list[RunEntry]) -> None:
         """Give the decisions of waiting Runs current snapshots, in steps that do not block the engine."""
         now = self.clock.now
-        for entry in entries[-_RUNS_A_STEP:]:
+        for entry in entries[-_RUNS_PER_STEP:]:
             if entry.stage is Stage.UNSCHEDULABLE:
                 entry.renew_snapshot(self.cache.snapshot(entry.run.namespace, entry.run.runtime, now.wall))
-        del entries[-_RUNS_A_STEP:]
+        del entries[-_RUNS_PER_STEP:]
         if entries:
             self.timers.at(now.ticks + _STEP_INTERVAL, lambda: True, lambda: self._renew_snapshots(entries))

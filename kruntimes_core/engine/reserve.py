@@ -94,7 +94,7 @@ class AssumedRuns:
         if started is not None and started > now:
             started = None
         known = self._cache.allocation(entry.key)
-        if known is None or known.stay is None or known.place != allocation.place:
+        if known is None or known.stay is None or known.location != allocation.location:
             # The cache has no record of the Run on this Pod.
             return Stay.of(run, allocation.request, started or now)
         # Once a plugin has read the start, correcting it counts as a change of the Pod. That is worth its

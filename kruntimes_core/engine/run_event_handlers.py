@@ -46,7 +46,8 @@ class RunEventHandlers:
         if entry is None:
             self._first_seen(observation)
         elif self._accepts(entry, observation, consistent):
-            self._version_changed(entry, self._store(entry, observation))
+            before = self._store(entry, observation)
+            self._version_changed(entry, before)
 
     def gone(self, namespace: str, name: str, uid: str) -> None:
         """Forget a deleted Run and free its capacity. If it was active, also record how long it ran.
@@ -68,19 +69,22 @@ class RunEventHandlers:
         applied in order of creation, then by name.
         """
         self._listed_at[namespace] = version
-        listed = {(one.run.namespace, one.run.uid): one for one in sorted(observations, key=_age)}
-        for entry in self.runs if namespace is None else self.runs.in_namespace(namespace):
+        listed = {
+            (seen.run.namespace, seen.run.uid): seen for seen in sorted(observations, key=_creation_order)
+        }
+        entries = self.runs if namespace is None else self.runs.in_namespace(namespace)
+        for entry in entries:
             if entry.key not in listed and not newer_than_list(entry.floor, version):
                 self.forget(entry)
         for key, observation in listed.items():
             known = self.runs.get(key)
-            overruled = known is not None and within_list(known.floor, version)
-            if known is not None and overruled and older(observation.version, known.floor):
-                self._restored(known, observation)
+            list_is_current = known is not None and within_list(known.floor, version)
+            if known is not None and list_is_current and older(observation.version, known.floor):
+                self._handle_restored(known, observation)
             else:
-                self.observed(observation, consistent=overruled)
+                self.observed(observation, consistent=list_is_current)
 
-    def _restored(self, entry: RunEntry, observation: RunObservation) -> None:
+    def _handle_restored(self, entry: RunEntry, observation: RunObservation) -> None:
         """Apply an earlier version of a Run, after the server was restored from a backup.
 
         Normally the Run is forgotten and added again. But a Run whose bind is in flight or has an unknown
@@ -88,11 +92,12 @@ class RunEventHandlers:
         """
         assumption = entry.assumption
         if assumption is not None and assumption.guard and not assumption.bound_version:
-            self._version_changed(entry, self._store(entry, observation))
+            before = self._store(entry, observation)
+            self._version_changed(entry, before)
         else:
-            self._begin_anew(entry, observation)
+            self._forget_and_add(entry, observation)
 
-    def _begin_anew(self, entry: RunEntry, observation: RunObservation) -> None:
+    def _forget_and_add(self, entry: RunEntry, observation: RunObservation) -> None:
         self.forget(entry)
         self._first_seen(observation)
 
@@ -153,15 +158,15 @@ class RunEventHandlers:
         seen = entry.observation
         was_active = before is not None and before.active
         if seen.active:
-            self._active(entry)
+            self._handle_active(entry)
         elif seen.phase is not Phase.PENDING:
             if before is None or before.phase not in TERMINAL_PHASES:
                 self._note_duration(seen, before)
-            self._ended(entry, _released(was_active))
+            self._handle_ended(entry, _wakeup_source(was_active))
         else:
-            self._pending(entry, before, was_active)
+            self._handle_pending(entry, before, was_active)
 
-    def _active(self, entry: RunEntry) -> None:
+    def _handle_active(self, entry: RunEntry) -> None:
         """Stop scheduling a Run that is active on a Pod, allocate its capacity, and end any reservation.
 
         If the reservation was on that Pod, this confirms the bind.
@@ -172,15 +177,15 @@ class RunEventHandlers:
             entry.succeed()
             self.assumed.allocate(entry, WakeupSource.TARGET)
             return
-        ours = _is_ours(assumption, entry.observation)
-        if ours:
+        on_reserved_pod = _is_on_reserved_pod(assumption, entry.observation)
+        if on_reserved_pod:
             entry.succeed()
-        if ours and not assumption.bound_version:
+        if on_reserved_pod and not assumption.bound_version:
             # The watch showed the bind first. Count it now, because the response may never arrive.
             self.counters.synced(SyncResult.SCHEDULED, entry.run.runtime)
-        self.assumed.end(entry, bound=ours, cause=WakeupSource.TARGET)
+        self.assumed.end(entry, bound=on_reserved_pod, cause=WakeupSource.TARGET)
 
-    def _ended(self, entry: RunEntry, cause: WakeupSource) -> None:
+    def _handle_ended(self, entry: RunEntry, cause: WakeupSource) -> None:
         """Stop scheduling a Run, and free its reservation and its capacity.
 
         This is for a Run that has ended, or that has no Pod and is in a phase that this release does not
@@ -204,12 +209,12 @@ class RunEventHandlers:
         if started is not None and ended is not None:
             self.cache.durations.add(last.run.namespace, last.run.runtime, started, ended)
 
-    def _pending(self, entry: RunEntry, before: RunObservation | None, was_active: bool) -> None:
+    def _handle_pending(self, entry: RunEntry, before: RunObservation | None, was_active: bool) -> None:
         """Update the allocation of a Pending Run, and queue the Run if its new version needs a cycle."""
         # Start the retry delay now, even if this is a standby that tries the Run much later.
         self.queue.backoff.retry_due(entry)
         released = self._release_outlived(entry)
-        self.assumed.allocate(entry, _released(was_active))
+        self.assumed.allocate(entry, _wakeup_source(was_active))
         if before is None or released or before.phase is not Phase.PENDING:
             self.queue.arrive(entry)
             failure = entry.write_failure
@@ -219,9 +224,9 @@ class RunEventHandlers:
         elif entry.stage is Stage.AWAITING_READ:
             self.queue.requeue(entry)
         elif _affects_scheduling(before, entry.observation):
-            self._changed(entry)
+            self._requeue_changed(entry)
 
-    def _changed(self, entry: RunEntry) -> None:
+    def _requeue_changed(self, entry: RunEntry) -> None:
         """Queue a Pending Run again, dropping its unsent write, after a change that affects scheduling.
 
         Do nothing if its terminal status is in flight, or if it is being bound and the bind is not simply
@@ -282,14 +287,14 @@ class RunEventHandlers:
         `guard`. If a restore from a backup has undone the write, forget the Run and add it again.
         """
         if self._undone_by_restore(entry, version):
-            self._begin_anew(entry, entry.observation)
+            self._forget_and_add(entry, entry.observation)
             return
         if entry.observation.version != guard:
             return
         applied = replace(entry.observation, version=version, phase=phase, message=message)
         self._store(entry, applied)
         if phase is not Phase.PENDING:
-            self._ended(entry, WakeupSource.RESERVATION_RELEASED)
+            self._handle_ended(entry, WakeupSource.RESERVATION_RELEASED)
 
     def bound(self, entry: RunEntry, version: str) -> None:
         """Record that a bind produced `version`, so that older versions of the Run are ignored from now on.
@@ -298,7 +303,7 @@ class RunEventHandlers:
         restore from a backup has undone the bind, forget the Run and add it again.
         """
         if self._undone_by_restore(entry, version):
-            self._begin_anew(entry, entry.observation)
+            self._forget_and_add(entry, entry.observation)
             return
         if newer(version, entry.floor):
             entry.raise_floor(version)
@@ -319,7 +324,7 @@ class RunEventHandlers:
 
         This is safe even with a write in flight, because no write can be applied to a deleted Run.
         """
-        cause = _released(entry.observation.active)
+        cause = _wakeup_source(entry.observation.active)
         self.queue.forget(entry)
         self.calls.forget(entry)
         self.assumed.end(entry, bound=False, cause=cause)
@@ -329,13 +334,13 @@ class RunEventHandlers:
         entry.forget()
 
 
-def _is_ours(assumption: Assumption, seen: RunObservation) -> bool:
+def _is_on_reserved_pod(assumption: Assumption, seen: RunObservation) -> bool:
     if seen.assigned_pod_uid is None:
         return seen.assigned_pod == assumption.pod.name
     return seen.assigned_pod_uid == assumption.pod.uid
 
 
-def _released(was_active: bool) -> WakeupSource:
+def _wakeup_source(was_active: bool) -> WakeupSource:
     return WakeupSource.CAPACITY_RELEASED if was_active else WakeupSource.RESERVATION_RELEASED
 
 
@@ -350,7 +355,7 @@ def _affects_scheduling(before: RunObservation, after: RunObservation) -> bool:
     )
 
 
-def _age(observation: RunObservation) -> tuple[bool, float, str, str]:
+def _creation_order(observation: RunObservation) -> tuple[bool, float, str, str]:
     created = observation.run.created
     run = observation.run
     return (created is None, created.timestamp() if created else 0.0, run.namespace, run.name)

@@ -60,22 +60,23 @@ class Runners:
         """
         known, runner = self._runners.get(profile.name, (None, None))
         if runner is None or known is not profile:
-            own = profile
+            instances = profile
             if self._rebuild and profile.build is not None:
-                own = replace(profile, plugins=profile.build(self._current))
+                instances = replace(profile, plugins=profile.build(self._current))
             if self._wrap is not None:
-                (own,) = wrap_hooks(Profiles((own,)), self._wrap, keep=True).all
-            runner = Runner(own, self._reuse)
+                (instances,) = wrap_hooks(Profiles((instances,)), self._wrap, keep=True).all
+            runner = Runner(instances, self._reuse)
             self._runners[profile.name] = (profile, runner)
         return runner
 
     def explainer(self, profile: Profile) -> Explainer:
         """Return the explainer of a profile, with the same plugin instances as its runner."""
-        own = self.of(profile).profile
-        known = self._explainers.get(profile.name)
-        if known is None or known.profile is not own:
-            known = self._explainers[profile.name] = Explainer(own, self._reuse)
-        return known
+        instances = self.of(profile).profile
+        explainer = self._explainers.get(profile.name)
+        if explainer is None or explainer.profile is not instances:
+            explainer = Explainer(instances, self._reuse)
+            self._explainers[profile.name] = explainer
+        return explainer
 
     def plugins(self, profile: Profile) -> tuple[ActivePlugin, ...]:
         """Return a profile's plugins with this worker's instances.

@@ -189,10 +189,10 @@ class RunEntry:
 
         A reload ends such a backoff, whereas one that the API server caused continues.
         """
-        made = self.decision
-        if self.stage is not Stage.BACKOFF or made is None:
+        decision = self.decision
+        if self.stage is not Stage.BACKOFF or decision is None:
             return False
-        return made.error is not None or made.outcome is Outcome.WAITING
+        return decision.error is not None or decision.outcome is Outcome.WAITING
 
     def allocation(self) -> Allocation | None:
         """Return what the Run uses on its Pod according to its status, or None unless it is active on one."""
@@ -432,8 +432,8 @@ class Runs:
     def remove(self, entry: RunEntry) -> None:
         """Remove a Run from the tables. A newer Run of the same name stays."""
         run = entry.run
-        _take_out(self._by_uid, run.namespace, run.uid, entry)
-        _take_out(self._by_name, run.namespace, run.name, entry)
+        _remove_entry(self._by_uid, run.namespace, run.uid, entry)
+        _remove_entry(self._by_name, run.namespace, run.name, entry)
         self._count(entry.observation, -1)
 
     def _count(self, seen: RunObservation, number: int) -> None:
@@ -456,7 +456,7 @@ class Runs:
         return sum(map(len, self._by_uid.values()))
 
 
-def _take_out(table: dict[str, dict[str, RunEntry]], namespace: str, key: str, entry: RunEntry) -> None:
+def _remove_entry(table: dict[str, dict[str, RunEntry]], namespace: str, key: str, entry: RunEntry) -> None:
     """Remove a Run from a table, unless the table has another Run under this key."""
     row = table.get(namespace, {})
     if row.get(key) is entry:

@@ -112,7 +112,7 @@ class _AssignedPod:
     lookups: int = 0
     """The number of lookups since a Run last became a suspect. They lengthen the backoff."""
     sent: PodLookup | None = None
-    resting: bool = False
+    in_backoff: bool = False
     """Whether the next lookup waits for a backoff."""
 
 
@@ -174,7 +174,7 @@ class StrandedRuns:
         if seen.run.attempt == 1 and seen.started_at is not None:
             self._since[entry] = attempt_and_pod, ScheduledSince(seen.started_at, exact=True)
         elif entry not in self._since or self._since[entry][0] != attempt_and_pod:
-            bound = _own_bind(entry)
+            bound = _time_of_own_bind(entry)
             since = ScheduledSince(bound or self._clock.now.wall, exact=bound is not None)
             self._since[entry] = attempt_and_pod, since
 
@@ -191,14 +191,16 @@ class StrandedRuns:
         scheduled = seen.phase is Phase.SCHEDULED and self._runs.get(entry.key) is entry
         name = seen.assigned_pod if scheduled else None
         if pod is not None and pod.key[1] != name:
-            self._leave(pod, entry)
+            self._stop_tracking(pod, entry)
             pod = None
         if name is None:
             return
         if pod is None:
             key = (seen.run.namespace, name)
-            if (pod := self._pods.get(key)) is None:
-                pod = self._pods[key] = _AssignedPod(key)
+            pod = self._pods.get(key)
+            if pod is None:
+                pod = _AssignedPod(key)
+                self._pods[key] = pod
                 pod.living_uid = self._living_uid(pod)
             self._pod_of[entry] = pod
         self._note_since(entry)
@@ -214,7 +216,10 @@ class StrandedRuns:
         Queue a lookup for the Runs whose Pod is no longer alive, and stop taking back those whose Pod is.
         """
         pod = self._pods.get((namespace, name))
-        if pod is not None and (uid := self._living_uid(pod)) != pod.living_uid:
+        if pod is None:
+            return
+        uid = self._living_uid(pod)
+        if uid != pod.living_uid:
             pod.living_uid = uid
             for entry in pod.runs:
                 self._check_suspect(pod, entry)
@@ -232,7 +237,8 @@ class StrandedRuns:
         namespace: None for all.
         """
         for entry, pod in self._pod_of.items():
-            if (suspect := pod.runs[entry]) is not None and namespace in (None, pod.key[0]):
+            suspect = pod.runs[entry]
+            if suspect is not None and namespace in (None, pod.key[0]):
                 self._repeat(pod, entry, suspect)
 
     # The three steps
@@ -247,14 +253,16 @@ class StrandedRuns:
 
         One lookup serves all suspects of a Pod. In a paused namespace, it is left to `start_over`.
         """
-        while (pod := next((one for one in self._due if one.key[0] not in skip), None)) is not None:
+        while True:
+            pod = next((due for due in self._due if due.key[0] not in skip), None)
+            if pod is None:
+                return None
             del self._due[pod]
             placements = {entry: _placement(entry.observation) for entry in _awaiting_lookup(pod)}
             if placements and pod.sent is None and pod.key[0] not in self._runs.paused:
                 pod.lookups += 1
                 pod.sent = PodLookup(namespace=pod.key[0], name=pod.key[1], placements=placements)
                 return pod.sent
-        return None
 
     def looked_up(self, lookup: PodLookup, response: LookupResponse) -> None:
         """Handle the response to a lookup: queue a read of each suspect Run whose Pod is gone or has ended.
@@ -273,7 +281,7 @@ class StrandedRuns:
                 self._calls.read(entry)
         # No watch tells when a living Pod without the label goes, so such a Pod is looked up again and again.
         if _awaiting_lookup(pod):
-            self._rest(pod, response.retry_after if isinstance(response, OutcomeUnknown) else None)
+            self._back_off(pod, response.retry_after if isinstance(response, OutcomeUnknown) else None)
 
     def read(self, read: Read, response: ReadResponse) -> None:
         """Handle the read of a suspect Run: queue its take-back if it is still on the Pod that is gone.
@@ -281,10 +289,12 @@ class StrandedRuns:
         If it has changed, or an earlier read failed, begin again with a lookup. Reads of other Runs are
         ignored. The caller has already applied the response to the Run's entry.
         """
-        found = self._find(read.namespace, read.uid)
-        if found is None or found[2].step is not _Step.READ:
+        found = self._find_suspect(read.namespace, read.uid)
+        if found is None:
             return
         pod, entry, suspect = found
+        if suspect.step is not _Step.READ:
+            return
         seen = entry.observation
         if not isinstance(response, Found):
             # The engine repeats a read that failed, but by then the evidence is old.
@@ -311,8 +321,8 @@ class StrandedRuns:
             self._calls.note_response(entry)
         pending = entry is not None and entry.observation.phase is Phase.PENDING
         if isinstance(response, Applied) or (isinstance(response, OutcomeUnknown) and pending):
-            self._count(write)
-        found = self._find(write.namespace, write.uid)
+            self._report_take_back(write)
+        found = self._find_suspect(write.namespace, write.uid)
         if found is None:
             return
         pod, entry, suspect = found
@@ -341,9 +351,12 @@ class StrandedRuns:
             self._timers.at(self._clock.tick_of(ends_at) + 1, lambda: bool(pod.runs), review)
         return uid
 
-    def _find(self, namespace: str, uid: str) -> tuple[_AssignedPod, RunEntry, _Suspect] | None:
+    def _find_suspect(self, namespace: str, uid: str) -> tuple[_AssignedPod, RunEntry, _Suspect] | None:
         entry = self._runs.get((namespace, uid))
-        if entry is None or (pod := self._pod_of.get(entry)) is None:
+        if entry is None:
+            return None
+        pod = self._pod_of.get(entry)
+        if pod is None:
             return None
         suspect = pod.runs[entry]
         return (pod, entry, suspect) if suspect is not None else None
@@ -363,7 +376,7 @@ class StrandedRuns:
             pod.lookups = 0
             self._due[pod] = None
 
-    def _leave(self, pod: _AssignedPod, entry: RunEntry) -> None:
+    def _stop_tracking(self, pod: _AssignedPod, entry: RunEntry) -> None:
         """Stop tracking a Run that is no longer Scheduled on this Pod, and drop its unsent take-back.
 
         If the Run is now Pending after a take-back with an unknown outcome, count that take-back.
@@ -376,35 +389,35 @@ class StrandedRuns:
         if suspect is not None:
             self._drop_write(entry)
             if suspect.unconfirmed is not None and entry.observation.phase is Phase.PENDING:
-                self._count(suspect.unconfirmed)
+                self._report_take_back(suspect.unconfirmed)
 
     def _repeat(
-        self, pod: _AssignedPod, entry: RunEntry, suspect: _Suspect, at_least: float | None = None
+        self, pod: _AssignedPod, entry: RunEntry, suspect: _Suspect, retry_after: float | None = None
     ) -> None:
         """Drop the Run's unsent take-back, and begin again with a lookup after a backoff.
 
-        at_least: the seconds that the API server asked the client to wait.
+        retry_after: the seconds that the API server asked the client to wait.
         """
         suspect.step = _Step.LOOKUP
         self._drop_write(entry)
-        self._rest(pod, at_least)
+        self._back_off(pod, retry_after)
 
-    def _rest(self, pod: _AssignedPod, at_least: float | None) -> None:
+    def _back_off(self, pod: _AssignedPod, retry_after: float | None) -> None:
         """Queue the Pod's next lookup after a backoff, unless a backoff is already running."""
 
         def end() -> None:
-            pod.resting = False
+            pod.in_backoff = False
             self._due[pod] = None
 
-        if not pod.resting:
-            pod.resting = True
-            self._timers.at(self._backoff.until(pod.lookups, at_least), lambda: bool(pod.runs), end)
+        if not pod.in_backoff:
+            pod.in_backoff = True
+            self._timers.at(self._backoff.until(pod.lookups, retry_after), lambda: bool(pod.runs), end)
 
     def _drop_write(self, entry: RunEntry) -> None:
         if isinstance(self._calls.pending(entry), PendingTakeBack):
             self._calls.drop(entry)
 
-    def _count(self, write: Write) -> None:
+    def _report_take_back(self, write: Write) -> None:
         self.taken_back += 1
         for listener in self.listeners:
             listener(write)
@@ -415,7 +428,7 @@ def _is_alive(pod: _AssignedPod, entry: RunEntry) -> bool:
     return pod.living_uid is not None and entry.observation.assigned_pod_uid in (None, pod.living_uid)
 
 
-def _own_bind(entry: RunEntry) -> datetime | None:
+def _time_of_own_bind(entry: RunEntry) -> datetime | None:
     """Return when this engine placed a Run that it has just seen as Scheduled, or None if it did not."""
     # Without a reservation, the last decision is about an earlier attempt.
     if entry.assumption is None or not entry.history or entry.history[-1][1] is not Outcome.SCHEDULED:
@@ -424,7 +437,9 @@ def _own_bind(entry: RunEntry) -> datetime | None:
 
 
 def _awaiting_lookup(pod: _AssignedPod) -> list[RunEntry]:
-    return [entry for entry, one in pod.runs.items() if one is not None and one.step is _Step.LOOKUP]
+    return [
+        entry for entry, suspect in pod.runs.items() if suspect is not None and suspect.step is _Step.LOOKUP
+    ]
 
 
 def _placement(seen: RunObservation) -> _Placement:

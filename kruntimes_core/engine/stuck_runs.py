@@ -60,13 +60,13 @@ class StuckRuns:
         """
         passing = self.runs.passing
         stuck = []
-        for entry, still in passing.items():
+        for entry, stalled_ticks in passing.items():
             if entry.run.namespace in self.runs.paused or self._waits_for_turn(entry):
                 passing[entry] = None
-            elif still is None:
+            elif stalled_ticks is None:
                 passing[entry] = 0
-            elif still + interval < PATIENCE + self.longest_backoff:
-                passing[entry] = still + interval
+            elif stalled_ticks + interval < PATIENCE + self.longest_backoff:
+                passing[entry] = stalled_ticks + interval
             else:
                 stuck.append(entry)
         if stuck:
@@ -93,7 +93,8 @@ class StuckRuns:
         self.runs.passing[entry] = None
         self.calls.was_read(entry)
         self.calls.drop(entry)
-        if (write := self.calls.in_flight(entry)) is not None:
+        write = self.calls.in_flight(entry)
+        if write is not None:
             self.binding_cycle.written(write, OutcomeUnknown())
         if entry.assumption is not None and entry.assumption.guard:
             entry.assumption.mark_outcome_unknown()

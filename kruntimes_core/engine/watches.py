@@ -46,7 +46,8 @@ _COMPLETIONS_FOR_USER = _COMPLETIONS | {
 }
 _FOR_PLUGIN = ", for plugin "
 _OBJECTS_AT_ONCE = 256
-_FIRST_RETRY, _LONGEST_RETRY = 5 * SECOND, 300 * SECOND
+_FIRST_RETRY = 5 * SECOND
+_LONGEST_RETRY = 300 * SECOND
 """The delays after a timeout of `keep`. Each try may block the profile for the whole time limit."""
 
 
@@ -77,7 +78,7 @@ class WatchStore:
     """The objects for which `keep` is due, by key; None for one that is gone."""
     timed_out: dict[str, tuple[Object | None, int]] = field(default_factory=dict)
     """The objects for which `keep` ran out of time, each with the delay before its next try."""
-    at_work: KeepWork | None = None
+    current_work: KeepWork | None = None
     paused_until: int = 0
     for_user: bool = False
     detail: str = ""
@@ -104,7 +105,8 @@ class WatchStore:
             verbs=" and ".join(source.verbs),
             version=f" in version {source.version}" if source.version else "",
         )
-        completion += f" ({self.detail})" if self.detail else ""
+        if self.detail:
+            completion += f" ({self.detail})"
         return MissingObjects(self.plugin.name, self.missing, completion + _FOR_PLUGIN + self.plugin.name)
 
 
@@ -153,7 +155,7 @@ class Watches:
 
     def profiles_needing(self, stores: list[WatchStore]) -> set[str]:
         """Return the names of the profiles that depend on the values of these stores."""
-        if any(store in stores for store in self._of_the_queue()):
+        if any(store in stores for store in self._queue_key_stores()):
             return {profile.name for profile in self._profiles.current.all}
         return {store.profile.name for store in stores}
 
@@ -175,9 +177,9 @@ class Watches:
                     store.profile = profile
                     store.plugin = plugin
                     self.stores.append(store)
-        self._values.for_queue_key = self._values_of(self._of_the_queue())
+        self._values.for_queue_key = self._values_of(self._queue_key_stores())
         profiles = self._profiles.current.all if self.stores else ()
-        self._values.by_profile = {profile.name: self._collect(profile) for profile in profiles}
+        self._values.by_profile = {profile.name: self._values_of_profile(profile) for profile in profiles}
 
     def handle(self, event: events.WatchEvent) -> None:
         """Apply an event about watched objects to each store that it concerns.
@@ -187,18 +189,14 @@ class Watches:
         """
         for store in self.stores:
             if isinstance(event, events.ObjectsGiven):
-                self._listed(
-                    store, {object_key(one): one for one in event.objects if selects(store.watch, one)}
-                )
+                selected = {object_key(obj): obj for obj in event.objects if selects(store.watch, obj)}
+                self._listed(store, selected)
             elif isinstance(event, events.ValuesGiven):
-                if (store.profile.name, store.plugin.name, store.name) == (
-                    event.profile,
-                    event.plugin,
-                    event.watch,
-                ):
+                store_key = (store.profile.name, store.plugin.name, store.name)
+                if store_key == (event.profile, event.plugin, event.watch):
                     store.listed = True
                     store.pending = {}
-                    store.at_work = None
+                    store.current_work = None
                     store.keep_has_worked = True
                     self._apply(store, {**dict.fromkeys(store.values.by_key), **event.values})
             elif event.source != source_of(store.watch):
@@ -206,7 +204,7 @@ class Watches:
             elif isinstance(event, events.ObjectsListed):
                 self._listed(store, event.objects)
             elif isinstance(event, events.ObjectsUnavailable):
-                self._lost(store, event)
+                self._mark_unavailable(store, event)
             elif store.listed:
                 store.pending[event.key] = event.object
                 store.timed_out.pop(event.key, None)
@@ -226,15 +224,17 @@ class Watches:
                 )
                 for key, _ in objects:
                     del store.pending[key]
-                store.at_work = KeepWork(
+                store.current_work = KeepWork(
                     profile=store.profile,
                     plugin=store.plugin.name,
                     watch=store.name,
                     objects=objects,
                     shared=sum(other.watch.resource == store.watch.resource for other in self.stores) > 1,
                 )
-                self.stores.append(self.stores.pop(self.stores.index(store)))  # the others are next
-                return store.at_work
+                # Move the store to the end, so that the stores take turns.
+                self.stores.remove(store)
+                self.stores.append(store)
+                return store.current_work
         return None
 
     def finish(self, work: KeepWork, result: PluginFailure | None) -> None:
@@ -243,17 +243,19 @@ class Watches:
         The objects that the work did not reach are queued again. If it hung on its first object, that object
         gets a `KeepFailure` and is retried later. Obsolete work is ignored.
         """
-        store = next((store for store in self.stores if store.at_work is work), None)
+        store = next((store for store in self.stores if store.current_work is work), None)
         if store is None:
             return
-        store.at_work, values = None, list(work.values)
+        store.current_work = None
+        values = list(work.values)
         if store.timed_out:
             for key, _ in work.objects[: len(values)]:
                 store.timed_out.pop(key, None)
         if result is not None:
             values = self._work_failed(store, work, result, values)
-        if left := work.objects[len(values) :]:
-            store.pending = {**dict(left), **store.pending}
+        remaining = work.objects[len(values) :]
+        if remaining:
+            store.pending = {**dict(remaining), **store.pending}
         for (_, obj), value in zip(work.objects, values, strict=False):
             if type(value) is KeepFailure:
                 self._counters.plugin_failed(work.plugin, "keep")
@@ -282,7 +284,7 @@ class Watches:
     def _due(self, without: Set[str]) -> Iterator[WatchStore]:
         """Yield the stores that have objects for `keep`, and are neither busy nor paused."""
         for store in self.stores:
-            free = store.at_work is None and store.paused_until <= self._clock.now.ticks
+            free = store.current_work is None and store.paused_until <= self._clock.now.ticks
             if store.pending and free and store.profile.name not in without:
                 yield store
 
@@ -295,7 +297,8 @@ class Watches:
         if key in store.pending:
             return
         delay = min(2 * store.timed_out[key][1], _LONGEST_RETRY) if key in store.timed_out else _FIRST_RETRY
-        store.timed_out[key] = entry = (obj, delay)
+        entry = (obj, delay)
+        store.timed_out[key] = entry
         self._timers.at(
             self._clock.now.ticks + delay,
             lambda: store.timed_out.get(key) is entry and store in self.stores,
@@ -306,21 +309,28 @@ class Watches:
         """Queue all objects of a new list for `keep`, and the removal of those that the list lacks."""
         gone = [key for key in store.values.by_key if key not in objects]
         store.listed = True
-        store.at_work = None
+        store.current_work = None
         store.timed_out = {}
         store.pending = {**dict.fromkeys(gone), **objects}
         self._apply(store, {})
 
-    def _lost(self, store: WatchStore, event: events.ObjectsUnavailable) -> None:
+    def _mark_unavailable(self, store: WatchStore, event: events.ObjectsUnavailable) -> None:
         """Discard the objects and values of a store whose source is unavailable, and publish the reason."""
-        reason = FORBIDDEN if event.forbidden else NOT_LISTED if event.failing else NOT_SERVED
+        if event.forbidden:
+            reason = FORBIDDEN
+        elif event.failing:
+            reason = NOT_LISTED
+        else:
+            reason = NOT_SERVED
         store.for_user = event.for_user
         store.listed = False
         store.pending = {}
-        store.at_work = None
+        store.current_work = None
         store.timed_out = {}
         if (store.missing, store.detail) != (reason, event.detail):
-            store.missing, store.detail, store.values = reason, event.detail, KeptValues(store.watch.index)
+            store.missing = reason
+            store.detail = event.detail
+            store.values = KeptValues(store.watch.index)
             self._publish(store, [])
 
     def _apply(self, store: WatchStore, values: Mapping[str, object]) -> None:
@@ -346,23 +356,25 @@ class Watches:
         If the reason why objects are missing has changed, wake all Runs of the profile. The keys of the
         groups that depend on these values are computed again too.
         """
-        of_the_queue = self._of_the_queue()
-        if orders_queue := store in of_the_queue:
-            self._values.for_queue_key = self._values_of(of_the_queue)
-        for profile in self._profiles.current.all if orders_queue else (store.profile,):
+        queue_key_stores = self._queue_key_stores()
+        orders_queue = store in queue_key_stores
+        if orders_queue:
+            self._values.for_queue_key = self._values_of(queue_key_stores)
+        affected = self._profiles.current.all if orders_queue else (store.profile,)
+        for profile in affected:
             before = self._values.by_profile[profile.name]
-            now = self._collect(profile)
-            if before.missing != now.missing:
-                self._values.by_profile[profile.name] = now
+            after = self._values_of_profile(profile)
+            if before.missing != after.missing:
+                self._values.by_profile[profile.name] = after
                 self._queue.unschedulable.activate_profile(profile.name)
                 self._queue.groups.watched_changed(profile.name, None)
             elif profile is store.profile:
-                self._values.by_profile[profile.name] = now
+                self._values.by_profile[profile.name] = after
                 keys = [(store.plugin.name, store.name, key) for key in (None, *changed)]
                 self._queue.unschedulable.watched_changed(profile.name, keys)
                 self._queue.groups.watched_changed(profile.name, set(keys))
 
-    def _of_the_queue(self) -> list[WatchStore]:
+    def _queue_key_stores(self) -> list[WatchStore]:
         """Return the stores of the queue plugin, or none if its `queue_key` does not take `watched`.
 
         That one plugin orders the Runs of all profiles.
@@ -372,9 +384,9 @@ class Watches:
             return []
         return [store for store in self.stores if store.plugin is plugin]
 
-    def _collect(self, profile: Profile) -> Watched:
+    def _values_of_profile(self, profile: Profile) -> Watched:
         own = [store for store in self.stores if store.profile is profile]
-        return self._values_of(own, [store for store in self._of_the_queue() if store not in own])
+        return self._values_of(own, [store for store in self._queue_key_stores() if store not in own])
 
     def _values_of(self, stores: list[WatchStore], awaited: Iterable[WatchStore] = ()) -> Watched:
         """Return the values of `stores` as a `Watched`, together with the objects that are still missing.
@@ -382,7 +394,11 @@ class Watches:
         awaited: stores of another profile. Their values are left out, but no Run is placed while they are
         missing.
         """
-        lacking = [missing for store in (*stores, *awaited) if (missing := store.missing_objects) is not None]
+        lacking = []
+        for store in (*stores, *awaited):
+            missing = store.missing_objects
+            if missing is not None:
+                lacking.append(missing)
         # Report what needs an operator before a list that is merely under way.
         lacking.sort(key=lambda missing: (missing.reason == NOT_LISTED, missing))
         values = {(store.plugin.name, store.name): store.values for store in stores}

@@ -12,12 +12,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kruntimes_core.engine.clock import SECOND
-from kruntimes_core.engine.pending_runs import QueuePlace
+from kruntimes_core.engine.pending_runs import QueuePosition
 
 FEWEST_PLACEMENTS = 5
 
 
-def expected_start(position: QueuePlace | None) -> float | None:
+def expected_start(position: QueuePosition | None) -> float | None:
     """Return in how many seconds a Run will probably start, or None if too little is known."""
     # In a plan no time passes, so its placements say nothing about a pace.
     if position is None or position.passed or position.placements < FEWEST_PLACEMENTS or not position.ticks:

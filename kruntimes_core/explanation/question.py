@@ -208,7 +208,7 @@ class Questions:
         members = self._pending.members()
         pace = self._pending.pace_of(entry)
         order = entry.order
-        first = self._pending.first_place(entry, now) if source is BasisSource.HOST else None
+        first = self._pending.first_position(entry, now) if source is BasisSource.HOST else None
         plugin = self._profiles.current.queue_plugin
         passing = self._pending.passed_because_of(entry, now)
         question = replace(question, queue_plugin=plugin.name if plugin else None, passed_because_of=passing)

@@ -122,7 +122,7 @@ def group_document(group: PendingGroup, now: datetime) -> GroupDocument:
 
 def last_expected_start(group: PendingGroup) -> float | None:
     """Return in how many seconds the group's last Run will probably start; None if a part is unknown."""
-    return latest(map(expected_start, group.last_places))
+    return latest(map(expected_start, group.last_positions))
 
 
 def outage_text(groups: Sequence[PendingGroup]) -> str:

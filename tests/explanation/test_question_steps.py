@@ -86,6 +86,6 @@ def test_groups_count_each_run_once_although_classes_end_meanwhile() -> None:
     next(steps)
     free_slots(driver, cluster, 3, Stopwatch())
     # The input of the expected start is read in later steps, so it may already reflect these placements.
-    assert [replace(one, last_places=()) for one in finished(steps)] == [
-        replace(one, last_places=()) for one in before
+    assert [replace(one, last_positions=()) for one in finished(steps)] == [
+        replace(one, last_positions=()) for one in before
     ]

@@ -19,7 +19,7 @@ class _Recent(NamedTuple):
     seconds: tuple[float, ...] = ()
 
 
-_NONE = _Recent()
+_NO_DURATIONS = _Recent()
 
 
 class RecentDurations:
@@ -30,7 +30,7 @@ class RecentDurations:
 
     def of(self, namespace: str, runtime: str) -> Sequence[float]:
         """Return a Runtime's recent durations in seconds, in the order in which the Runs ended."""
-        return (self._recent.get((namespace, runtime)) or _NONE).seconds
+        return (self._recent.get((namespace, runtime)) or _NO_DURATIONS).seconds
 
     def all(self) -> dict[tuple[str, str], Sequence[float]]:
         """Return the recent durations of every Runtime, by its namespace and name."""
@@ -43,11 +43,11 @@ class RecentDurations:
         """
         if ended < started:
             return
-        ends, seconds = self._recent.get((namespace, runtime)) or _NONE
+        ends, seconds = self._recent.get((namespace, runtime)) or _NO_DURATIONS
         end = ended.timestamp()
-        place = bisect_right(ends, end)
-        ends = (*ends[:place], end, *ends[place:])
-        seconds = (*seconds[:place], (ended - started).total_seconds(), *seconds[place:])
+        index = bisect_right(ends, end)
+        ends = (*ends[:index], end, *ends[index:])
+        seconds = (*seconds[:index], (ended - started).total_seconds(), *seconds[index:])
         self._keep(namespace, runtime, ends, seconds)
 
     def restore(self, namespace: str, runtime: str, seconds: Iterable[float]) -> None:

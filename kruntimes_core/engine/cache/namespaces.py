@@ -40,16 +40,16 @@ class Namespaces:
         self.infos: defaultdict[str, NamespaceInfo] = defaultdict(NamespaceInfo)
         """The states by namespace. Indexing creates an entry, so use `of` to read one."""
         self.no_pods = Pods()
-        self._nothing = NamespaceInfo()
+        self._empty = NamespaceInfo()
         self._version = 0
 
     def of(self, namespace: str) -> NamespaceInfo:
         """Return the state of a namespace for reading, without creating an entry for an unknown one."""
-        return self.infos.get(namespace, self._nothing)
+        return self.infos.get(namespace, self._empty)
 
     def pods_of(self, namespace: str, runtime: str) -> Pods:
         """Return the Pods of a Runtime in one namespace. The result is empty if it has none."""
-        return self.infos.get(namespace, self._nothing).pods.get(runtime, self.no_pods)
+        return self.infos.get(namespace, self._empty).pods.get(runtime, self.no_pods)
 
     def changed(self, namespace: str, info: NamespaceInfo) -> None:
         """Give a namespace a new version, and drop it if it has no Pods, workspaces or targets any more."""
@@ -61,5 +61,5 @@ class Namespaces:
     def all_changed(self) -> None:
         """Give every namespace a new version, including the empty ones."""
         self._version += 1
-        for info in (self._nothing, *self.infos.values()):
+        for info in (self._empty, *self.infos.values()):
             info.version = self._version

@@ -31,7 +31,7 @@ from kruntimes_core.model.usage import added
 
 RunKey = tuple[str, str]
 """(namespace, Run UID)."""
-Place = tuple[str, str, str]
+Location = tuple[str, str, str]
 """(namespace, "uid" or "name", Pod UID or Pod name)."""
 PodKey = tuple[str, str]
 """(namespace, name)."""
@@ -54,7 +54,7 @@ class Allocation:
     """The Run with its times. It is None only in sums that no plugin sees."""
 
     @property
-    def place(self) -> Place:
+    def location(self) -> Location:
         """The key of the Pod on which it counts: the Pod's UID, or its name if the Run has no Pod UID."""
         if self.pod_uid is not None:
             return (self.namespace, "uid", self.pod_uid)
@@ -67,7 +67,7 @@ class Allocation:
 
     def is_on(self, pod: RuntimePod) -> bool:
         """Return whether the allocation counts on this Pod."""
-        return self.place in ((pod.namespace, "uid", pod.uid), (pod.namespace, "name", pod.name))
+        return self.location in ((pod.namespace, "uid", pod.uid), (pod.namespace, "name", pod.name))
 
 
 @dataclass(slots=True)
@@ -96,8 +96,8 @@ class Allocations:
 
     def __init__(self) -> None:
         self._by_run: dict[RunKey, Allocation] = {}
-        self._sums: dict[Place, PodAllocations] = {}
-        self._none = PodAllocations()
+        self._sums: dict[Location, PodAllocations] = {}
+        self._empty_sum = PodAllocations()
 
     def replace(self, run: RunKey, allocation: Allocation | None) -> list[tuple[Allocation, int]]:
         """Set the allocation of a Run, or remove it if `allocation` is None, and return the changes.
@@ -112,14 +112,16 @@ class Allocations:
             self._by_run.pop(run, None)
         else:
             self._by_run[run] = allocation
-        changes = [(it, sign) for it, sign in ((before, -1), (allocation, 1)) if it is not None]
+        changes = [
+            (changed, sign) for changed, sign in ((before, -1), (allocation, 1)) if changed is not None
+        ]
         for changed, sign in changes:
             self._change(changed, sign)
         return changes
 
     def on_pod(self, namespace: str, name: str, uid: str) -> PodAllocations:
         """Return the sum of the allocations on a Pod, including those that specify only its name."""
-        by_uid = self._sums.get((namespace, "uid", uid), self._none)
+        by_uid = self._sums.get((namespace, "uid", uid), self._empty_sum)
         by_name = self._sums.get((namespace, "name", name))
         return by_uid if by_name is None else by_uid + by_name
 
@@ -139,11 +141,11 @@ class Allocations:
         return len(self._by_run)
 
     def _change(self, allocation: Allocation, sign: int) -> None:
-        total = self._sums.get(allocation.place, self._none).changed_by(allocation, sign)
+        total = self._sums.get(allocation.location, self._empty_sum).changed_by(allocation, sign)
         if total.usage or total.targets:
-            self._sums[allocation.place] = total
+            self._sums[allocation.location] = total
         else:
-            self._sums.pop(allocation.place, None)
+            self._sums.pop(allocation.location, None)
 
 
 @dataclass(slots=True)
@@ -170,12 +172,12 @@ class PodCache:
     def __init__(self, changed: PodChanged, allocations: Allocations, heartbeat_staleness: int) -> None:
         self._changed = changed
         self._allocations = allocations
-        self._limit = heartbeat_staleness
+        self._heartbeat_staleness = heartbeat_staleness
         self._pods: dict[PodKey, _KnownPod] = {}
         self._names: dict[tuple[str, str], str] = {}  # (namespace, Pod UID) -> name
         self._last_heartbeats = LastHeartbeats()
         self._expiries: list[tuple[int, PodKey]] = []
-        self._armed: dict[PodKey, int] = {}
+        self._expiry_of: dict[PodKey, int] = {}
 
     # Reading
 
@@ -195,11 +197,13 @@ class PodCache:
     def grace_ends_at(self, namespace: str, name: str) -> datetime:
         """Return from when the Pod with this name counts as gone although it exists, or `END_OF_TIME`."""
         known = self._pods.get((namespace, name))
-        return (known.observation.grace_ends_at if known is not None else None) or END_OF_TIME
+        if known is None:
+            return END_OF_TIME
+        return known.observation.grace_ends_at or END_OF_TIME
 
     def all(self, now: Now) -> list[CachedPod]:
         """Return every known Pod, with the age of its heartbeat at `now`."""
-        return [self._cached(one, now) for one in self._pods.values()]
+        return [self._cached(known, now) for known in self._pods.values()]
 
     def lookup(self, now: Now) -> Callable[[str, str], CachedPod]:
         """Return a function that finds a Pod by namespace and name, among the Pods that are known now.
@@ -212,7 +216,9 @@ class PodCache:
 
     def _cached(self, known: _KnownPod, now: Now) -> CachedPod:
         return CachedPod(
-            known.observation, known.value, now.ticks + self._limit - known.heartbeat.fresh_until
+            known.observation,
+            known.value,
+            now.ticks + self._heartbeat_staleness - known.heartbeat.fresh_until,
         )
 
     def without_load(self, namespace: str, name: str) -> RuntimePod | None:
@@ -221,7 +227,7 @@ class PodCache:
         A queued bind is dropped if this value changes.
         """
         known = self._pods.get((namespace, name))
-        return _available(known.observation.pod, known.stale) if known is not None else None
+        return _with_staleness(known.observation.pod, known.stale) if known is not None else None
 
     @property
     def next_expiry(self) -> int | None:
@@ -251,17 +257,17 @@ class PodCache:
                 self._forget(key)
                 known = None
         last = known.heartbeat if known else self._last_heartbeats.take((pod.namespace, pod.uid))
-        heartbeat = next_heartbeat(last, observation.probed_at, now, self._limit)
+        heartbeat = next_heartbeat(last, observation.probed_at, now, self._heartbeat_staleness)
         stale = heartbeat.stale(now)
         if known is None:
-            self._enter(key, _KnownPod(observation, heartbeat, stale, pod))
+            self._add(key, _KnownPod(observation, heartbeat, stale, pod))
         else:
-            former = _available(known.observation.pod, known.stale)
+            former = _with_staleness(known.observation.pod, known.stale)
             known.observation = observation
             known.heartbeat = heartbeat
             known.stale = stale
-            self._recompose(known, former, WakeupSource.RUNTIME_POD)
-        self._arm(key)
+            self._publish_if_changed(known, former, WakeupSource.RUNTIME_POD)
+        self._set_expiry_timer(key)
 
     def gone(self, namespace: str, name: str, uid: str, version: str = "") -> None:
         """Remove a deleted Pod and publish its removal.
@@ -287,7 +293,8 @@ class PodCache:
         for observation in observations:
             present.add((observation.pod.namespace, observation.pod.name))
             self.observe(observation, now, version)
-        for key in [key for key in self._pods if namespace in (None, key[0]) and key not in present]:
+        absent = [key for key in self._pods if namespace in (None, key[0]) and key not in present]
+        for key in absent:
             if not newer_than_list(self._pods[key].observation.version, version):
                 self._forget(key)
 
@@ -307,21 +314,21 @@ class PodCache:
         """
         while self._expiries and self._expiries[0][0] <= now.ticks:
             at, key = heapq.heappop(self._expiries)
-            if self._armed.get(key) != at:
+            if self._expiry_of.get(key) != at:
                 continue
-            del self._armed[key]
+            del self._expiry_of[key]
             known = self._pods.get(key)
             if known is None or known.stale:
                 continue
             if known.heartbeat.stale(now):
                 known.stale = True
-                self._recompose(known, known.observation.pod, WakeupSource.TIMER)
+                self._publish_if_changed(known, known.observation.pod, WakeupSource.TIMER)
             else:
-                self._arm(key)
+                self._set_expiry_timer(key)
 
     # Inside
 
-    def _arm(self, key: PodKey) -> None:
+    def _set_expiry_timer(self, key: PodKey) -> None:
         """Set the timer for the expiry of a Pod's heartbeat, unless it is stale or has an earlier timer.
 
         Each Pod has one timer, so a refreshed heartbeat is checked when the old one would have expired. An
@@ -329,25 +336,25 @@ class PodCache:
         """
         known = self._pods[key]
         at = known.heartbeat.fresh_until + 1
-        if not known.stale and at < self._armed.get(key, at + 1):
-            self._armed[key] = at
+        if not known.stale and at < self._expiry_of.get(key, at + 1):
+            self._expiry_of[key] = at
             heapq.heappush(self._expiries, (at, key))
 
     def _compose(self, known: _KnownPod) -> RuntimePod:
         """Build the value of a Pod from its observation, its heartbeat and its allocations."""
-        pod = _available(known.observation.pod, known.stale)
+        pod = _with_staleness(known.observation.pod, known.stale)
         return carrying(pod, self._allocations.on_pod(pod.namespace, pod.name, pod.uid))
 
-    def _enter(self, key: PodKey, known: _KnownPod) -> None:
+    def _add(self, key: PodKey, known: _KnownPod) -> None:
         pod = known.observation.pod
         self._names[pod.namespace, pod.uid] = pod.name
         self._pods[key] = known
         self._publish(known, self._compose(known), WakeupSource.RUNTIME_POD)
 
-    def _recompose(self, known: _KnownPod, former: RuntimePod, cause: WakeupSource) -> None:
+    def _publish_if_changed(self, known: _KnownPod, former: RuntimePod, cause: WakeupSource) -> None:
         """Publish the Pod if it differs from `former`, which is its last value without its Runs."""
         # Comparing the whole values would compute `runs` at each heartbeat.
-        if _available(known.observation.pod, known.stale) != former:
+        if _with_staleness(known.observation.pod, known.stale) != former:
             self._publish(known, self._compose(known), cause)
 
     def _publish(self, known: _KnownPod, value: RuntimePod, cause: WakeupSource) -> None:
@@ -387,7 +394,7 @@ def carrying(pod: RuntimePod, carried: PodAllocations) -> RuntimePod:
     )
 
 
-def _available(pod: RuntimePod, stale: bool) -> RuntimePod:
+def _with_staleness(pod: RuntimePod, stale: bool) -> RuntimePod:
     """Return the Pod, marked as unavailable if its heartbeat is stale and it is not unavailable already."""
     if stale and pod.unavailable is None:
         return replace(pod, unavailable=Unavailability.HEARTBEAT_STALE)
