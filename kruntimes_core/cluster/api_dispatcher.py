@@ -43,7 +43,7 @@ from kruntimes_core.engine.stranded_runs import PodLookup
 from kruntimes_core.model.decode import Decoder
 
 FIELD_MANAGER = "kruntimes-scheduler"
-_PATCH = {"content-type": "application/merge-patch+json"}
+_PATCH_HEADERS = {"content-type": "application/merge-patch+json"}
 # On a busy machine a time limit may end late, but not by as much as this.
 _GRACE_SECONDS = 30.0
 
@@ -204,7 +204,7 @@ class ApiDispatcher:
             self._slow.request_ended(request.namespace, began)
             # `_write` cannot report this itself, because a task may be cancelled before its first step.
             if task.cancelled() and isinstance(request, Write):
-                self._written(request, OutcomeUnknown(), self._clock.now())
+                self._record_write_result(request, OutcomeUnknown(), self._clock.now())
             self._freed()
 
         task = self._spawn(call)
@@ -227,13 +227,13 @@ class ApiDispatcher:
         else:
             result = read_result(read, response, self._clock.now().wall, self._decoder)
         self._engine.read(read, result, self._clock.now())
-        self._note(read, "read", result)
+        self._report_result(read, "read", result)
 
     async def _write(self, write: Write) -> None:
         """Patch the status of a Run, and give the result to the engine."""
         result: WriteResponse
         try:
-            response = await self._transport.request(self._patch(write))
+            response = await self._transport.request(self._patch_call(write))
         except NotSentError:
             now = self._clock.now()
             result = NOT_SENT
@@ -243,24 +243,24 @@ class ApiDispatcher:
         else:
             now = self._clock.now()
             result = write_result(write, response, now.wall, self._decoder)
-        self._written(write, result, now)
-        self._note(write, write.kind.value, result)
+        self._record_write_result(write, result, now)
+        self._report_result(write, write.kind.value, result)
 
-    def _patch(self, write: Write) -> Call:
+    def _patch_call(self, write: Write) -> Call:
         return Call(
             method="PATCH",
             path=RUNS.path(write.namespace, write.name, "status"),
             query=self._query,
-            headers=_PATCH,
+            headers=_PATCH_HEADERS,
             body=self._as_json(write.body).encode(),
             timeout_seconds=self._timeout_seconds,
         )
 
-    def _written(self, write: Write, result: WriteResponse, now: Now) -> None:
+    def _record_write_result(self, write: Write, result: WriteResponse, now: Now) -> None:
         self._unknown.written(write, result, now.ticks)
         self._engine.written(write, result, now)
 
-    def _note(self, request: ApiCall, kind: str, result: WriteResponse | ReadResponse) -> None:
+    def _report_result(self, request: ApiCall, kind: str, result: WriteResponse | ReadResponse) -> None:
         """Count and log a result that the engine has received, and call `on_result`."""
         self.outcomes[kind, type(result).__name__] += 1
         if isinstance(result, Refused | OutcomeUnknown):

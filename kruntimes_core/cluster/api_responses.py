@@ -37,19 +37,19 @@ from kruntimes_core.model.status_patches import status_conditions
 
 _NOT_THIS_RUN = OutcomeUnknown(message="status 200, but not with this Run")
 _IF_THE_RUN_EXISTS = "if the Run exists, check that the Run CRD is installed and has the status subresource"
-_WEBHOOKS = "check the mutating admission webhooks of runs/status"
+_WEBHOOK_ADVICE = "check the mutating admission webhooks of runs/status"
 
 
 def write_result(write: Write, response: Response, wall: datetime, decoder: Decoder) -> WriteResponse:
     """Return whether a response shows that the write was applied or refused, or leaves that unknown."""
     if response.status in (200, 201):
         run = _run_in(response, write)
-        return _NOT_THIS_RUN if run is None else _stored(write, run, decoder)
+        return _NOT_THIS_RUN if run is None else _result_of_stored_run(write, run, decoder)
     status = status_of(response, wall)
     if not 400 <= status.code < 500 or status.code == 408:
         return _unknown(status)
-    said = (status.message, status.advice, _IF_THE_RUN_EXISTS if status.code == 404 else "")
-    return Refused(status.code, status.retry_after, "; ".join(filter(None, said)))
+    parts = (status.message, status.advice, _IF_THE_RUN_EXISTS if status.code == 404 else "")
+    return Refused(status.code, status.retry_after, "; ".join(filter(None, parts)))
 
 
 def read_result(read: Read, response: Response, wall: datetime, decoder: Decoder) -> ReadResponse:
@@ -68,26 +68,26 @@ def _run_in(response: Response, request: ApiCall) -> Mapping[str, object] | None
     except ValueError:
         return None
     metadata = members(obj.get("metadata"))
-    named = (obj.get("kind"), metadata.get("namespace"), metadata.get("name"))
+    identity = (obj.get("kind"), metadata.get("namespace"), metadata.get("name"))
     stored = text(metadata.get("uid")) and text(metadata.get("resourceVersion"))
-    return obj if stored and named == ("Run", request.namespace, request.name) else None
+    return obj if stored and identity == ("Run", request.namespace, request.name) else None
 
 
-def _stored(write: Write, run: Mapping[str, object], decoder: Decoder) -> WriteResponse:
+def _result_of_stored_run(write: Write, run: Mapping[str, object], decoder: Decoder) -> WriteResponse:
     """Return `Applied` if the returned Run shows the write, and otherwise a result that says why not."""
     metadata = members(run["metadata"])
     if metadata["uid"] != write.uid:
         return _NOT_THIS_RUN
     version = text(metadata["resourceVersion"])
     if version == write.guard:
-        return Refused(200, message=f"the Run that it returns is unchanged; {_WEBHOOKS}")
-    if other := _other_fields(write, members(run.get("status"))):
-        message = f"the Run that it returns has another {' and '.join(other)}; {_WEBHOOKS}"
+        return Refused(200, message=f"the Run that it returns is unchanged; {_WEBHOOK_ADVICE}")
+    if differing := _differing_fields(write, members(run.get("status"))):
+        message = f"the Run that it returns has another {' and '.join(differing)}; {_WEBHOOK_ADVICE}"
         return Refused(200, message=message, stored=decoder.run(run))
     return Applied(version)
 
 
-def _other_fields(write: Write, stored: Mapping[str, object]) -> list[str]:
+def _differing_fields(write: Write, stored: Mapping[str, object]) -> list[str]:
     """Return the status fields that the write is meant to set, and that were not stored as written."""
     written = write.body["status"]
     fields = ["phase"]
@@ -100,8 +100,8 @@ def _other_fields(write: Write, stored: Mapping[str, object]) -> list[str]:
 
 
 def _unknown(status: Status) -> OutcomeUnknown:
-    said = f" ({status.message})" if status.message else ""
-    return OutcomeUnknown(status.retry_after, f"status {status.code}{said}")
+    detail = f" ({status.message})" if status.message else ""
+    return OutcomeUnknown(status.retry_after, f"status {status.code}{detail}")
 
 
 class FailureLog:

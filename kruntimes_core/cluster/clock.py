@@ -18,7 +18,7 @@ T = TypeVar("T")
 
 # This clock goes on while the machine is suspended, as the clocks of all other machines do: what was trusted
 # before a suspend must not be trusted after it. Elsewhere, fall back to the monotonic clock.
-_ONWARD = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+_TICK_CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
 
 SLICE_TICKS = 5_000
 """5 ms: the time slice for a sweep and any other long task."""
@@ -37,7 +37,7 @@ class SystemClock:
 
     def now(self) -> Now:
         """Return the wall clock's time in UTC, and the ticks since the machine started."""
-        return Now(datetime.now(UTC), time.clock_gettime_ns(_ONWARD) // 1_000)
+        return Now(datetime.now(UTC), time.clock_gettime_ns(_TICK_CLOCK) // 1_000)
 
 
 def loop_time() -> float:

@@ -54,7 +54,8 @@ def release_free_memory() -> None:
 
     Each TLS connection has a buffer of 256 kB, and glibc keeps those of the largest burst for ever.
     """
-    if (trim := getattr(ctypes.CDLL(None), "malloc_trim", None)) is not None:
+    trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
+    if trim is not None:
         trim(ctypes.c_size_t(0))
 
 

@@ -48,8 +48,8 @@ WRITE_STATUS = Permission("patch", f"{RUNS.plural}/status", RUNS.group)
 REQUIRED = (
     READ_RUN,
     *(
-        Permission(verb, one.plural, one.group)
-        for one in (RUNS, WORKSPACES, PODS)
+        Permission(verb, resource.plural, resource.group)
+        for resource in (RUNS, WORKSPACES, PODS)
         for verb in ("list", "watch")
     ),
     WRITE_STATUS,
@@ -59,7 +59,7 @@ REQUIRED = (
 """All permissions. Those on Leases are needed only with an election, and only in the Lease's namespace."""
 
 _VERBS = {"POST": "create", "PUT": "update", "PATCH": "patch", "DELETE": "delete"}
-_UNSEEN = (READ_RUN, WRITE_STATUS)
+_CHECKED_ONLY_HERE = (READ_RUN, WRITE_STATUS)
 """No other health check notices if these permissions are missing: each Run is just retried for ever."""
 _NO_VERDICT = (401, 408, 429)
 """Status codes that, like 5xx, say nothing about permissions."""
@@ -85,8 +85,13 @@ def required_permission(call: Call) -> tuple[Permission, str]:
         del rest[:2]
     plural, name, subresource = [*rest, "", "", ""][:3]
     resource = f"{plural}/{subresource}" if subresource else plural
-    reading = "get" if name else "watch" if ("watch", "1") in call.query else "list"
-    return Permission(_VERBS.get(call.method, reading), resource, group), namespace
+    if name:
+        read_verb = "get"
+    elif ("watch", "1") in call.query:
+        read_verb = "watch"
+    else:
+        read_verb = "list"
+    return Permission(_VERBS.get(call.method, read_verb), resource, group), namespace
 
 
 class _Refusal(NamedTuple):
@@ -105,15 +110,17 @@ class MissingPermissions:
 
     def require_watches(self, sources: Iterable[Source]) -> None:
         """Count the permissions for what plugins watch now among the required ones."""
-        watching = {Permission(verb, one.plural, one.group) for one in sources for verb in one.verbs}
+        watching = {
+            Permission(verb, source.plural, source.group) for source in sources for verb in source.verbs
+        }
         self._required = (*REQUIRED, *sorted(watching))
 
     def note_response(self, call: Call, response: Response) -> None:
         """Update the missing permissions from a response. This costs one comparison while none is missing."""
         if response.status == 403:
-            self._refused(call, response)
+            self._note_refused(call, response)
         elif self._refusals and response.status < 500 and response.status not in _NO_VERDICT:
-            self._granted(call)
+            self._note_granted(call)
 
     def check(self, namespaces: Set[str] = frozenset(), *, leading: bool = True) -> HealthCheck:
         """Return the readiness check for missing permissions that no list, watch or election reports.
@@ -122,10 +129,14 @@ class MissingPermissions:
         lacks nothing. After a namespace is deleted, writes are refused for a while before its watches end.
         leading: a standby writes nothing, so it could not learn that a permission is back. Its check passes.
         """
-        self._forget()
-        refused = {key: one.timer.lasts for key, one in self._refusals.items() if key[0] in _UNSEEN}
-        kinds = {_text(permission, "", lasts) for (permission, _), lasts in refused.items()}
-        names = {_text(*key, lasts) for key, lasts in refused.items()}
+        self._forget_expired()
+        refused = {
+            key: refusal.timer.lasts
+            for key, refusal in self._refusals.items()
+            if key[0] in _CHECKED_ONLY_HERE
+        }
+        kinds = {_refusal_message(permission, "", lasts) for (permission, _), lasts in refused.items()}
+        names = {_refusal_message(*key, lasts) for key, lasts in refused.items()}
         text = "; ".join(sorted(names))
         without_names = "; ".join(sorted(kinds))
         if not leading or namespaces - {namespace for _, namespace in refused}:
@@ -134,11 +145,13 @@ class MissingPermissions:
 
     def forget_refused_writes(self) -> None:
         """Forget the refusals of requests for single Runs, which a former leader does not repeat."""
-        self._refusals = {key: one for key, one in self._refusals.items() if key[0] not in _UNSEEN}
+        self._refusals = {
+            key: refusal for key, refusal in self._refusals.items() if key[0] not in _CHECKED_ONLY_HERE
+        }
 
     def samples(self) -> Samples:
         """Return, for each required permission, the number of namespaces in which it is refused."""
-        self._forget()
+        self._forget_expired()
         counts: dict[tuple[str, ...], float] = {
             (permission.verb, permission.title): 0.0 for permission in self._required
         }
@@ -147,7 +160,7 @@ class MissingPermissions:
                 counts[permission.verb, permission.title] += 1
         return counts
 
-    def _refused(self, call: Call, response: Response) -> None:
+    def _note_refused(self, call: Call, response: Response) -> None:
         """Record a 403 from RBAC. Log it if nothing else does, when it begins and once it lasts."""
         now = self._clock.now()
         status = status_of(response, now.wall)
@@ -159,22 +172,24 @@ class MissingPermissions:
         timer = RefusalTimer(self._clock) if before is None or is_new else before.timer
         lasted = timer.lasts
         timer.note_forbidden()
-        if key[0] in _UNSEEN and (is_new or timer.lasts != lasted):
-            self._log.warning(_text(*key, timer.lasts))
+        if key[0] in _CHECKED_ONLY_HERE and (is_new or timer.lasts != lasted):
+            self._log.warning(_refusal_message(*key, timer.lasts))
         counts_for = _REFUSED_TICKS if timer.lasts else _BRIEFLY_REFUSED_TICKS
         self._refusals[key] = _Refusal(timer, now.ticks + counts_for)
 
-    def _granted(self, call: Call) -> None:
+    def _note_granted(self, call: Call) -> None:
         permission, namespace = required_permission(call)
-        if self._refusals.pop((permission, namespace), None) is not None and permission in _UNSEEN:
+        if self._refusals.pop((permission, namespace), None) is not None and permission in _CHECKED_ONLY_HERE:
             self._log.info(f"can {permission.verb} {in_namespace(permission.title, namespace)} again")
 
-    def _forget(self) -> None:
+    def _forget_expired(self) -> None:
         now = self._clock.now().ticks
-        self._refusals = {key: one for key, one in self._refusals.items() if one.counts_until > now}
+        self._refusals = {
+            key: refusal for key, refusal in self._refusals.items() if refusal.counts_until > now
+        }
 
 
-def _text(permission: Permission, namespace: str, lasts: bool) -> str:
+def _refusal_message(permission: Permission, namespace: str, lasts: bool) -> str:
     """Describe a missing permission, with the advice to grant it only if the refusal has lasted."""
     failure = forbidden(permission.verb, in_namespace(permission.title, namespace))
     return str(failure if lasts else failure.without_advice())

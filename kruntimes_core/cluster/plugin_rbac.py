@@ -27,7 +27,9 @@ def grants_for(sources: Iterable[Source]) -> list[Grant]:
     A grant for one namespace is left out if the same grant is needed for all namespaces.
     """
     grants = {Grant(source.namespace or "", source.group, source.plural, source.verbs) for source in sources}
-    return sorted(one for one in grants if not one.namespace or one._replace(namespace="") not in grants)
+    return sorted(
+        grant for grant in grants if not grant.namespace or grant._replace(namespace="") not in grants
+    )
 
 
 def chart_values(grants: Iterable[Grant]) -> dict[str, Any]:
@@ -44,12 +46,12 @@ def manifests(grants: Iterable[Grant], account_namespace: str, account: str) -> 
     # Accounts of two namespaces may have one name, and must not replace each other's bindings.
     name = f"{account_namespace}:{account}:plugins"
     items = []
-    for namespace, granted in groupby(sorted(grants), key=lambda one: one.namespace):
+    for namespace, granted in groupby(sorted(grants), key=lambda grant: grant.namespace):
         kind = "Role" if namespace else "ClusterRole"
         metadata = {"name": name} | ({"namespace": namespace} if namespace else {})
         rules = [
-            {"apiGroups": [one.group], "resources": [one.resource], "verbs": list(one.verbs)}
-            for one in granted
+            {"apiGroups": [grant.group], "resources": [grant.resource], "verbs": list(grant.verbs)}
+            for grant in granted
         ]
         items += [
             {"apiVersion": f"{_RBAC}/v1", "kind": kind, "metadata": metadata, "rules": rules},

@@ -74,8 +74,8 @@ def pod_named(name: str, body: object, now: datetime) -> PodFound | PodNotFound:
     """Return what a list shows of the Pod with this name. Raises `ApiFailure` unless it is complete."""
     fields = members(body)
     items = fields.get("items")
-    more = members(fields.get("metadata")).get("continue")
-    if fields.get("kind") != "PodList" or not isinstance(items, list) or more:
+    continue_token = members(fields.get("metadata")).get("continue")
+    if fields.get("kind") != "PodList" or not isinstance(items, list) or continue_token:
         raise _incomplete()
     for pod in map(members, items):
         metadata = members(pod.get("metadata"))

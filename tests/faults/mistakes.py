@@ -69,7 +69,7 @@ def status_200_counts_as_applied(patch: pytest.MonkeyPatch) -> None:
     def stored(write, run, decoder):
         return Applied(run["metadata"]["resourceVersion"])
 
-    patch.setattr(api_responses, "_stored", stored)
+    patch.setattr(api_responses, "_result_of_stored_run", stored)
 
 
 def list_does_not_overrule_the_cache(patch: pytest.MonkeyPatch) -> None:

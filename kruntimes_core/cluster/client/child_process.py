@@ -20,7 +20,7 @@ _SECONDS_AT_A_TERMINAL = 600.0
 _POLL_SECONDS = 0.01
 _MOST_BYTES = 2**20
 _QUOTED_BYTES = 200
-_ERRORS = 2
+_STDERR = 2
 # This program kills its target when its input ends. That happens when our process ends, even by SIGKILL or
 # `os._exit`, which no handler sees.
 _WATCHER = "import os, sys; os.read(0, 1); os.kill(int(sys.argv[1]), 9)"
@@ -80,7 +80,7 @@ async def output_of(
     interactive: whether the program gets standard input. Its standard error goes to the terminal; without
     one, errors quote its beginning. They never quote standard output, which contains secrets.
     """
-    shown = os.isatty(_ERRORS)
+    at_terminal = os.isatty(_STDERR)
     with ExitStack() as stack:
         try:
             errors, _ = stack.enter_context(scratch_file())
@@ -92,17 +92,18 @@ async def output_of(
                     bufsize=0,
                     stdin=None if interactive else subprocess.DEVNULL,
                     stdout=subprocess.PIPE,
-                    stderr=None if shown else errors,
+                    stderr=None if at_terminal else errors,
                 )
             )
         except (OSError, ValueError) as error:
             why = getattr(error, "strerror", None) or error
             raise InputError(f"{arguments[0]} cannot be started: {why}") from error
         try:
-            return await _output(process, _SECONDS_AT_A_TERMINAL if shown else _SECONDS)
+            return await _output(process, _SECONDS_AT_A_TERMINAL if at_terminal else _SECONDS)
         except InputError as error:
-            said = " ".join(os.pread(errors.fileno(), _QUOTED_BYTES, 0).decode(errors="replace").split())
-            raise InputError(f"{error}: {said}" if said else str(error)) from None
+            beginning = os.pread(errors.fileno(), _QUOTED_BYTES, 0)
+            excerpt = " ".join(beginning.decode(errors="replace").split())
+            raise InputError(f"{error}: {excerpt}" if excerpt else str(error)) from None
 
 
 async def _output(process: subprocess.Popen[bytes], seconds: float) -> bytes:

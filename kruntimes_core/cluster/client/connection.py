@@ -34,7 +34,7 @@ PATIENCE_SECONDS = 5.0
 _NO_API_SERVER = (400, 404)
 """No API server responds to GET /version with these codes, but a TLS port that is addressed without TLS does.
 """
-_QUOTED = 80
+_QUOTED_BYTES = 80
 """How many bytes of an unexpected response to quote in an error."""
 
 
@@ -106,8 +106,13 @@ def connect_in_cluster(
 ) -> Connection:
     """Return the connection of the Pod's ServiceAccount. program: see `connect`. Raises `InputError`."""
     host = environment[HOST]
-    server = f"https://{f'[{host}]' if _is_ipv6(host) else host}:{environment[PORT]}"
-    if problem := address_problem(server) or ("has a path" if server.count("/") > 2 else ""):
+    if _is_ipv6(host):
+        host = f"[{host}]"
+    server = f"https://{host}:{environment[PORT]}"
+    problem = address_problem(server)
+    if not problem and server.count("/") > 2:
+        problem = "has a path"
+    if problem:
         raise InputError(f"{_ORIGIN}: the API server that ${HOST} and ${PORT} name {problem}: correct them")
     token = TokenFile(str(folder / "token"), clock)
     if not token.token:
@@ -115,7 +120,7 @@ def connect_in_cluster(
     tls = RotatingTls(TlsSettings(authorities=str(folder / "ca.crt")), _ORIGIN, clock)
     namespace = folder / "namespace"
     # A token belongs to the UID of its ServiceAccount, and the kubelet replaces it only when it gets old.
-    cure = f"delete the {program}'s Pods" if program else "run this in a new Pod"
+    remedy = f"delete the {program}'s Pods" if program else "run this in a new Pod"
     return Connection(
         server=server,
         credentials=token,
@@ -124,7 +129,7 @@ def connect_in_cluster(
         proxy=choose_proxy(server, environment),
         origin=_ORIGIN,
         namespace=namespace.read_text(encoding="ascii").strip() if namespace.is_file() else None,
-        advice_for_401=f"if the ServiceAccount was deleted and created again, {cure} to get a new token",
+        advice_for_401=f"if the ServiceAccount was deleted and created again, {remedy} to get a new token",
     )
 
 
@@ -139,16 +144,16 @@ async def connect_by_kubeconfig(
     credentials = KubeconfigCredentials(existing_files(path, environment), context, environment, clock)
     await credentials.load()
     chosen = credentials.context
-    found = credentials.configuration
+    configuration = credentials.configuration
     tls = credentials.tls
     return Connection(
-        server=found.host,
+        server=configuration.host,
         credentials=credentials,
         tls=tls.current() if tls else None,
         rotating_tls=tls,
         impersonation=chosen.impersonation,
-        server_name=found.tls_server_name,
-        proxy=choose_proxy(found.host, environment, chosen.cluster.get("proxy-url")),
+        server_name=configuration.tls_server_name,
+        proxy=choose_proxy(configuration.host, environment, chosen.cluster.get("proxy-url")),
         origin=chosen.origin,
         namespace=chosen.fields.get("namespace"),
         debug_address=_debug_address(extension(chosen.fields, DEBUG_EXTENSION)),
@@ -179,8 +184,8 @@ async def try_connection(
     if response.status == 401:
         raise InputError(f"{where} does not accept the credentials: {connection.advice_for_401}")
     if response.status in _NO_API_SERVER or (response.status < 400 and not _is_version(response)):
-        said = " ".join(response.body[:_QUOTED].decode(errors="replace").split())
-        received = f"{response.status}: {said}" if said else f"{response.status}"
+        excerpt = " ".join(response.body[:_QUOTED_BYTES].decode(errors="replace").split())
+        received = f"{response.status}: {excerpt}" if excerpt else f"{response.status}"
         raise InputError(f"{where} does not respond like an API server ({received}): name the right server")
 
 
@@ -197,13 +202,13 @@ async def _version_response(
     transport: Transport, where: str, clock: Clock, patience_seconds: float
 ) -> Response:
     """Request `/version` until a response arrives, a retry cannot help, or the time is up."""
-    given_up_at = clock.now().ticks + round(patience_seconds * SECOND)
+    deadline = clock.now().ticks + round(patience_seconds * SECOND)
     call = Call(method="GET", path="/version", timeout_seconds=_CALL_SECONDS)
     while True:
         try:
             return await transport.request(call)
         except TransportError as error:
-            if error.lasting or clock.now().ticks >= given_up_at:
+            if error.lasting or clock.now().ticks >= deadline:
                 kind = InputError if error.lasting else ServerAwayError
                 raise kind(f"cannot reach {where}: {error}") from error
         await asyncio.sleep(_PAUSE_SECONDS)
@@ -218,20 +223,20 @@ def choose_proxy(server: str, environment: Mapping[str, str], given: str | None 
     Raises `InputError` for a kind of proxy that is not supported, and for an invalid address.
     """
     proxy = given
-    named = "the proxy-url of the kubeconfig"
+    origin = "the proxy-url of the kubeconfig"
     if proxy is None and not bypasses(server, _variable(environment, "no_proxy")):
         name = f"{urlsplit(server).scheme}_proxy"
         proxy = _variable(environment, name) or None
-        named = f"the proxy that ${name.upper()} names"
+        origin = f"the proxy that ${name.upper()} names"
     if not proxy:
         return None
     if "://" not in proxy:
         proxy = f"http://{proxy}"
     # The address may contain a proxy password, so errors never quote it.
     if not _is_address(proxy):
-        raise InputError(f"{named} is not a valid address: write http://HOST:PORT")
+        raise InputError(f"{origin} is not a valid address: write http://HOST:PORT")
     if urlsplit(proxy).scheme not in ("http", "https"):
-        raise InputError(f"{named} is of a kind that is not supported: use an HTTP proxy")
+        raise InputError(f"{origin} is of a kind that is not supported: use an HTTP proxy")
     return proxy
 
 
@@ -252,7 +257,10 @@ def _covers(entry: str, host: str, port: int, address: IPv4Address | IPv6Address
         return entry == "*"
     if "/" in entry:
         return address is not None and _in_network(address, entry)
-    name, _, wanted_port = entry.rpartition(":") if _has_port(entry) else (entry, "", "")
+    name = entry
+    wanted_port = ""
+    if _has_port(entry):
+        name, _, wanted_port = entry.rpartition(":")
     if wanted_port and int(wanted_port) != port:
         return False
     name = name.strip("[]")

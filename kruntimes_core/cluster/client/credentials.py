@@ -81,7 +81,8 @@ class KubeconfigCredentials:
 
     async def authorization(self) -> str | None:
         """Return the current header. This waits for a credential program only if the login has expired."""
-        if (expires := self._login.expires) is not None:
+        expires = self._login.expires
+        if expires is not None:
             left = expires - self._clock.now().wall
             if left <= timedelta():
                 await self.renew()
@@ -111,12 +112,12 @@ class KubeconfigCredentials:
 
     async def _renew(self) -> None:
         """Read the context again and log in. If that fails, keep the last credentials."""
-        first = self.context
+        original = self.context
         try:
             # The context is read by its name. Otherwise, after `kubectl config use-context`, the token of
             # another cluster would go to this one.
-            context = read_context(first.paths, first.name)
-            if (context.server, context.impersonation) != (first.server, first.impersonation):
+            context = read_context(original.paths, original.name)
+            if (context.server, context.impersonation) != (original.server, original.impersonation):
                 raise InputError("the context has another server or impersonation now")
             await self._load(context)
         except InputError as error:

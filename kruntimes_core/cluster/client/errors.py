@@ -95,11 +95,11 @@ def _is_namespace_gone(body: Mapping[str, object]) -> bool:
     message = body.get("message")
     details = details if isinstance(details, Mapping) else {}
     causes = details.get("causes")
-    found = [body, *causes] if isinstance(causes, list) else [body]
-    said = isinstance(message, str) and message.endswith(_TERMINATING_MESSAGE)
+    entries = [body, *causes] if isinstance(causes, list) else [body]
+    in_message = isinstance(message, str) and message.endswith(_TERMINATING_MESSAGE)
     missing = body.get("reason") == "NotFound" and details.get("kind") == "namespaces"
-    terminating = any(isinstance(one, Mapping) and one.get("reason") == _TERMINATING for one in found)
-    return said or missing or terminating
+    terminating = any(isinstance(entry, Mapping) and entry.get("reason") == _TERMINATING for entry in entries)
+    return in_message or missing or terminating
 
 
 def retry_after(value: str | None, wall: datetime) -> float | None:
@@ -212,14 +212,15 @@ class ApiFailure(Exception):  # noqa: N818 - often a legitimate refusal, not an 
 def refused(status: Status, verb: str, resource: str) -> ApiFailure:
     """Return the failure for a refusal. resource: the resource's name in a Role."""
     kind = _KINDS.get(status.code, FailureKind.UNAVAILABLE)
-    said = f" ({status.message})" if status.message else ""
+    detail = f" ({status.message})" if status.message else ""
     if kind is FailureKind.FORBIDDEN and status.by_rbac:
-        failure = forbidden(verb, resource, said)
+        failure = forbidden(verb, resource, detail)
     else:
         advice = f": {status.advice}" if status.advice else ""
         why = _EXPLANATIONS.get(kind, f"the API server responded with {status.code}")
-        failure = ApiFailure(kind, verb, resource, f"{why}{said}{advice}")
-    failure.code, failure.retry_after = status.code, status.retry_after
+        failure = ApiFailure(kind, verb, resource, f"{why}{detail}{advice}")
+    failure.code = status.code
+    failure.retry_after = status.retry_after
     return failure
 
 
@@ -236,9 +237,9 @@ def not_served(verb: str, resource: str, version: str = "", detail: str = "") ->
     return failure
 
 
-def forbidden(verb: str, resource: str, said: str = "") -> ApiFailure:
-    """Return the failure of a request that RBAC refuses. said: appended, for the server's own message."""
-    failure = ApiFailure(FailureKind.FORBIDDEN, verb, resource, _GRANT + said)
+def forbidden(verb: str, resource: str, detail: str = "") -> ApiFailure:
+    """Return the failure of a request that RBAC refuses. detail: the server's own message, to append."""
+    failure = ApiFailure(FailureKind.FORBIDDEN, verb, resource, _GRANT + detail)
     failure.by_rbac = True
     failure.explanation = _GRANT
     return failure

@@ -45,8 +45,8 @@ async def run_exec_plugin(context: Context, environment: Mapping[str, str], fold
     """Run the program of the context's user in `folder`. Raises `InputError`."""
     program = context.user["exec"]
     command = program["command"]
-    found = command if os.sep in command else shutil.which(command, path=environment.get("PATH"))
-    if found is None or not os.path.exists(found):
+    executable = command if os.sep in command else shutil.which(command, path=environment.get("PATH"))
+    if executable is None or not os.path.exists(executable):
         hint = " ".join(program.get("installHint", "install it").split())
         raise InputError(
             f"the user {context.user_name} logs in with {command}, which is not installed: {hint}"
@@ -61,13 +61,13 @@ async def run_exec_plugin(context: Context, environment: Mapping[str, str], fold
     request = {"kind": "ExecCredential", "apiVersion": program["apiVersion"], "spec": spec}
     variables = {
         **environment,
-        **{one["name"]: one.get("value", "") for one in program.get("env", ())},
+        **{variable["name"]: variable.get("value", "") for variable in program.get("env", ())},
         "KUBERNETES_EXEC_INFO": json.dumps(request, default=str),
     }
     try:
-        arguments = [found, *program.get("args", ())]
+        arguments = [executable, *program.get("args", ())]
         output = await output_of(arguments, variables, folder, interactive=interactive)
-        return _login(output, program["apiVersion"])
+        return _parse_login(output, program["apiVersion"])
     except InputError as error:
         raise InputError(f"exec: {error}") from None
 
@@ -75,7 +75,8 @@ async def run_exec_plugin(context: Context, environment: Mapping[str, str], fold
 def _cluster_info(cluster: Mapping[str, Any]) -> dict[str, object]:
     info = {field: cluster[field] for field in _CLUSTER_FIELDS if cluster.get(field)}
     file = cluster.get("certificate-authority")
-    if authorities := read_regular_file(file) if file else cluster.get("certificate-authority-data"):
+    authorities = read_regular_file(file) if file else cluster.get("certificate-authority-data")
+    if authorities:
         info["certificate-authority-data"] = base64.b64encode(authorities).decode()
     return {**info, "config": extension(cluster, _EXTENSION)}
 
@@ -91,7 +92,7 @@ def _document(output: bytes) -> Any:
         raise InputError("the output of the program is neither JSON nor YAML") from None
 
 
-def _login(output: bytes, version: str) -> Login:
+def _parse_login(output: bytes, version: str) -> Login:
     """Return the login in a program's output. Raises `InputError` unless it is a valid ExecCredential."""
     credential_json = _document(output)
     try:

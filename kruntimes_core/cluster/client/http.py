@@ -94,7 +94,7 @@ class HttpTransport:
         """
         self._connection = connection
         self._gate = gate
-        self._common: dict[str, Any] = {
+        self._request_options: dict[str, Any] = {
             "proxy": connection.proxy,
             "server_hostname": connection.server_name if connection.tls is not None else None,
             "allow_redirects": False,
@@ -195,10 +195,12 @@ class HttpTransport:
             f"{self._connection.server}{quote(call.path)}{_query_text(call.query)}",
             headers=headers,
             data=body,
-            **self._common,
+            **self._request_options,
         )
         tls = self._connection.rotating_tls
-        return await (_send_trusting(tls, send) if tls else send(ssl=self._connection.tls or True))
+        if tls:
+            return await _send_trusting(tls, send)
+        return await send(ssl=self._connection.tls or True)
 
     def _body(self, call: Call, headers: dict[str, str]) -> _Body | None:
         if call.body is None:
@@ -278,7 +280,7 @@ def _transport_error(error: Exception, call: Call, *, sent: bool) -> TransportEr
     kind = MaybeSentError if sent else NotSentError
     if problem := _lasting_problem(error):
         return kind(problem, lasting=True)
-    return kind(_passing_problem(error, call))
+    return kind(_transient_problem(error, call))
 
 
 def _lasting_problem(error: Exception) -> str | None:
@@ -293,7 +295,7 @@ def _lasting_problem(error: Exception) -> str | None:
     return None
 
 
-def _passing_problem(error: Exception, call: Call) -> str:
+def _transient_problem(error: Exception, call: Call) -> str:
     """Describe an error that another attempt may not meet."""
     if isinstance(error, aiohttp.ClientConnectorSSLError):
         why = getattr(error.os_error, "reason", None) or error.os_error

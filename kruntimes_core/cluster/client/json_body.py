@@ -53,7 +53,7 @@ def _read_repaired(body: bytes) -> Any:
     A value that is too deep becomes null, and a broken character U+FFFD, as in Go.
     """
     text = _without_deep_values(body.decode("utf-8", "replace"))
-    text = _SURROGATE.sub(lambda found: found[1] or "\N{REPLACEMENT CHARACTER}", text)
+    text = _SURROGATE.sub(lambda match: match[1] or "\N{REPLACEMENT CHARACTER}", text)
     return json.loads(text, parse_int=_integer)
 
 
@@ -62,15 +62,15 @@ def _without_deep_values(text: str) -> str:
     pieces = []
     depth = 0
     kept_from = 0
-    for found in _BRACKET.finditer(text):
-        if found.lastgroup == "open":
+    for match in _BRACKET.finditer(text):
+        if match.lastgroup == "open":
             if depth == _KEPT_DEPTH:
-                pieces.append(text[kept_from : found.end() - 1])
+                pieces.append(text[kept_from : match.end() - 1])
             depth += 1
-        elif found.lastgroup == "close":
+        elif match.lastgroup == "close":
             depth -= 1
             if depth == _KEPT_DEPTH:
-                kept_from = found.end()
+                kept_from = match.end()
     if depth:
         raise ValueError("the brackets do not match")
     return "null".join([*pieces, text[kept_from:]])

@@ -56,23 +56,23 @@ class Context:
     def impersonation(self) -> tuple[tuple[str, str], ...]:
         """Return the headers for `as`, `as-uid`, `as-groups` and `as-user-extra`."""
         user = self.user
-        return (
-            *(("Impersonate-User", user[key]) for key in user.keys() & {"as"}),
-            *(("Impersonate-Uid", user[key]) for key in user.keys() & {"as-uid"}),
-            *(("Impersonate-Group", group) for group in user.get("as-groups", ())),
-            *(
-                (f"Impersonate-Extra-{quote(key, safe='')}", value)
-                for key, values in user.get("as-user-extra", {}).items()
-                for value in values
-            ),
-        )
+        headers: list[tuple[str, str]] = []
+        if "as" in user:
+            headers.append(("Impersonate-User", user["as"]))
+        if "as-uid" in user:
+            headers.append(("Impersonate-Uid", user["as-uid"]))
+        headers.extend(("Impersonate-Group", group) for group in user.get("as-groups", ()))
+        for key, values in user.get("as-user-extra", {}).items():
+            headers.extend((f"Impersonate-Extra-{quote(key, safe='')}", value) for value in values)
+        return tuple(headers)
 
 
 def extension(entry: Mapping[str, Any], name: str) -> object:
     """Return the extension with this name of a cluster or context, or None if it has none."""
-    return next(
-        (one.get("extension") for one in entry.get("extensions", ()) if one.get("name") == name), None
-    )
+    for item in entry.get("extensions", ()):
+        if item.get("name") == name:
+            return item.get("extension")
+    return None
 
 
 def has_default_kubeconfig(environment: Mapping[str, str]) -> bool:
@@ -92,24 +92,24 @@ def existing_files(path: str | None, environment: Mapping[str, str]) -> list[str
         expanded = os.path.expanduser(path)
         check_file(expanded, f"--kubeconfig {path}")
         return [os.path.abspath(expanded)]
-    named = environment.get("KUBECONFIG", "")
-    paths = [os.path.expanduser(one) for one in (named or _DEFAULT).split(":") if one]
-    found = [one for one in paths if Path(one).exists()]
-    if not found:
-        tried = named or _DEFAULT
+    variable = environment.get("KUBECONFIG", "")
+    paths = [os.path.expanduser(file) for file in (variable or _DEFAULT).split(":") if file]
+    existing = [file for file in paths if Path(file).exists()]
+    if not existing:
+        tried = variable or _DEFAULT
         raise InputError(f"no cluster: there is no kubeconfig at {tried}: give --kubeconfig FILE")
-    for one in found:
-        check_file(one, f"kubeconfig {one}")
-    return [os.path.abspath(one) for one in found]
+    for file in existing:
+        check_file(file, f"kubeconfig {file}")
+    return [os.path.abspath(file) for file in existing]
 
 
 def check_file(path: str, named: str) -> None:
     """Raise `InputError` if the path cannot be a kubeconfig. named: what the error calls it."""
-    if problem := _unfit(path):
+    if problem := _file_problem(path):
         raise InputError(f"{named}: {problem}")
 
 
-def _unfit(path: str) -> str:
+def _file_problem(path: str) -> str:
     """Return why a path cannot be a kubeconfig, or an empty string if it can."""
     try:
         mode = os.stat(path).st_mode
@@ -130,11 +130,11 @@ def read_context(paths: Sequence[str], name: str | None) -> Context:
 
     For `current-context` and for entries of the same name, the first file wins.
     """
-    files = [file for path in paths if (file := _read(path)) is not None]
+    files = [file for file in map(_read, paths) if file is not None]
     if not files:
         raise InputError(f"kubeconfig {paths[0]} is empty: name another")
     try:
-        return _chosen(paths, files, name)
+        return _choose_context(paths, files, name)
     except InputError as error:
         raise InputError(f"kubeconfig {':'.join(paths)}: {error}") from error
 
@@ -160,14 +160,14 @@ def _read(path: str) -> Mapping[str, Any] | None:
 
 def _resolve_paths(entry: dict[str, Any], folder: str) -> None:
     """Resolve the file paths in a cluster or a user against `folder`. A bare command stays as it is."""
-    named = [(entry, key) for key in _PATHS if key in entry]
+    path_fields = [(entry, key) for key in _PATHS if key in entry]
     if os.sep in entry.get("exec", {}).get("command", ""):
-        named.append((entry["exec"], "command"))
-    for owner, key in named:
+        path_fields.append((entry["exec"], "command"))
+    for owner, key in path_fields:
         owner[key] = os.path.normpath(os.path.join(folder, owner[key]))
 
 
-def _chosen(paths: Sequence[str], files: Sequence[Mapping[str, Any]], wanted: str | None) -> Context:
+def _choose_context(paths: Sequence[str], files: Sequence[Mapping[str, Any]], wanted: str | None) -> Context:
     """Look up a context with its cluster and user, and check them. Raises `InputError`."""
 
     def entry(kind: str, name: str, named_by: str) -> dict[str, Any]:

@@ -46,7 +46,13 @@ _FILE = {
     **dict.fromkeys(("apiVersion", "kind", "current-context"), str),
     **{f"{kind}s": [{"name": str, kind: object}] for kind in _ENTRIES},
 }
-_WORDS = {str: "text in quotes", bytes: "base64", bool: "true or false", list: "a list", dict: "a mapping"}
+_TYPE_NAMES = {
+    str: "text in quotes",
+    bytes: "base64",
+    bool: "true or false",
+    list: "a list",
+    dict: "a mapping",
+}
 
 
 def checked_fields(document: object) -> dict[str, Any]:
@@ -55,16 +61,16 @@ def checked_fields(document: object) -> dict[str, Any]:
     Its clusters, users and contexts become mappings by name.
     """
     file: dict[str, Any] = _checked(document, _FILE, "", "the file")
-    for field, only in (("apiVersion", "v1"), ("kind", "Config")):
-        if file.get(field, only) != only:
-            raise InputError(f"its {field} is not {only}: name a kubeconfig")
+    for field, expected in (("apiVersion", "v1"), ("kind", "Config")):
+        if file.get(field, expected) != expected:
+            raise InputError(f"its {field} is not {expected}: name a kubeconfig")
     for kind, shape in _ENTRIES.items():
         entries: dict[str, Any] = {}
-        for one in file.get(f"{kind}s", ()):
-            name = one.get("name", "")
+        for entry in file.get(f"{kind}s", ()):
+            name = entry.get("name", "")
             if name in entries:
                 raise InputError(f"it has two {kind}s named {name!r}: remove one")
-            entries[name] = _checked(one.get(kind), shape, "", f"the {kind} {name}")
+            entries[name] = _checked(entry.get(kind), shape, "", f"the {kind} {name}")
         file[f"{kind}s"] = entries
     return file
 
@@ -72,26 +78,27 @@ def checked_fields(document: object) -> dict[str, Any]:
 def _checked(value: Any, shape: Any, field: str, owner: str) -> Any:
     """Check a value against its shape, and return it decoded. Errors never quote it: it may be a secret."""
     kind = shape if isinstance(shape, type) else type(shape)
-    named = f"{field} of {owner}" if field else owner
+    subject = f"{field} of {owner}" if field else owner
     if value is None:
         return kind()
     written_as: Any = str if kind is bytes else kind
     if not isinstance(value, written_as):
-        raise InputError(f"{named} is of the wrong type: write {_WORDS[kind]}")
+        raise InputError(f"{subject} is of the wrong type: write {_TYPE_NAMES[kind]}")
     if kind is bytes:
         try:
             return base64.b64decode(value.replace("\n", "").replace("\r", ""), validate=True)
         except ValueError as error:
-            raise InputError(f"{named} is not valid base64: copy it again") from error
+            raise InputError(f"{subject} is not valid base64: copy it again") from error
     if kind is list:
-        return [_checked(one, shape[0], f"{field}[{at}]", owner) for at, one in enumerate(value)]
+        return [_checked(item, shape[0], f"{field}[{index}]", owner) for index, item in enumerate(value)]
     if kind is dict:
-        fields = {
-            str(key): _checked(one, inner, f"{field}.{key}" if field else key, owner)
-            for key, one in value.items()
-            if one is not None and (inner := shape.get(key, shape.get(_ANY_KEY)))
-        }
-        return {key: one for key, one in fields.items() if one not in ("", b"", [])}
+        fields = {}
+        for key, item in value.items():
+            item_shape = shape.get(key, shape.get(_ANY_KEY))
+            if item is not None and item_shape:
+                item_field = f"{field}.{key}" if field else key
+                fields[str(key)] = _checked(item, item_shape, item_field, owner)
+        return {key: item for key, item in fields.items() if item not in ("", b"", [])}
     return value
 
 
@@ -99,7 +106,7 @@ def cluster_problem(cluster: Mapping[str, Any]) -> str:
     """Return why kubectl refuses this cluster, or an empty string if it does not."""
     if cluster.get("insecure-skip-tls-verify") and _has(cluster, "certificate-authority"):
         return "has both insecure-skip-tls-verify and a certificate-authority: remove one"
-    return _both(cluster, "certificate-authority", "certificate-authority-data")
+    return _conflict(cluster, "certificate-authority", "certificate-authority-data")
 
 
 def user_problem(user: Mapping[str, Any]) -> str:
@@ -110,19 +117,28 @@ def user_problem(user: Mapping[str, Any]) -> str:
         if not _has(user, "client-key"):
             return "has a client-certificate and no client-key: add it"
         exclusive.append(("client-key", "client-key-data"))
-    if problem := next(filter(None, (_both(user, *pair) for pair in exclusive)), ""):
+    for pair in exclusive:
+        if problem := _conflict(user, *pair):
+            return problem
+    if "auth-provider" in user:
+        name = user["auth-provider"].get("name")
+        if name != "oidc":
+            advice = "use an exec credential plugin"
+            return f"has the auth-provider {name!r}, which kubectl does not support: {advice}"
+    if problem := _impersonation_problem(user):
         return problem
-    if "auth-provider" in user and (name := user["auth-provider"].get("name")) != "oidc":
-        return (
-            f"has the auth-provider {name!r}, which kubectl does not support: use an exec credential plugin"
-        )
-    return _impersonation_problem(user) or (_exec_problem(user["exec"]) if "exec" in user else "")
+    return _exec_problem(user["exec"]) if "exec" in user else ""
 
 
 def _impersonation_problem(user: Mapping[str, Any]) -> str:
     extra = [value for values in user.get("as-user-extra", {}).values() for value in values]
-    values = {"as": [user.get("as", "")], "as-uid": [user.get("as-uid", "")]}
-    for field, texts in (values | {"as-groups": user.get("as-groups", []), "as-user-extra": extra}).items():
+    texts_by_field = {
+        "as": [user.get("as", "")],
+        "as-uid": [user.get("as-uid", "")],
+        "as-groups": user.get("as-groups", []),
+        "as-user-extra": extra,
+    }
+    for field, texts in texts_by_field.items():
         if user.get(field) and "as" not in user:
             return f"has {field} without as: name the user to impersonate"
         if not all(text.isprintable() for text in texts):
@@ -133,13 +149,14 @@ def _impersonation_problem(user: Mapping[str, Any]) -> str:
 def _exec_problem(program: Mapping[str, Any]) -> str:
     if "command" not in program:
         return "has an exec without a command: add it"
-    runs = f"logs in with {program['command']}, and exec"
+    prefix = f"logs in with {program['command']}, and exec"
     if program.get("apiVersion") not in _EXEC_VERSIONS:
-        return f"{runs}.apiVersion is not valid: write {' or '.join(_EXEC_VERSIONS)}"
-    if program.get("interactiveMode", "IfAvailable" if program["apiVersion"] == _BETA else "") not in _MODES:
-        return f"{runs}.interactiveMode is not valid: write one of {', '.join(_MODES)}"
+        return f"{prefix}.apiVersion is not valid: write {' or '.join(_EXEC_VERSIONS)}"
+    default_mode = "IfAvailable" if program["apiVersion"] == _BETA else ""
+    if program.get("interactiveMode", default_mode) not in _MODES:
+        return f"{prefix}.interactiveMode is not valid: write one of {', '.join(_MODES)}"
     if not all("name" in variable for variable in program.get("env", ())):
-        return f"{runs}.env has a variable without a name: add it"
+        return f"{prefix}.env has a variable without a name: add it"
     return ""
 
 
@@ -148,6 +165,6 @@ def _has(entry: Mapping[str, Any], field: str) -> bool:
     return field in entry or f"{field}-data" in entry
 
 
-def _both(entry: Mapping[str, Any], one: str, other: str) -> str:
+def _conflict(entry: Mapping[str, Any], first: str, second: str) -> str:
     """Return a problem if an entry has both of two exclusive fields, and otherwise an empty string."""
-    return f"has both {one} and {other}: remove one" if one in entry and other in entry else ""
+    return f"has both {first} and {second}: remove one" if first in entry and second in entry else ""

@@ -24,7 +24,7 @@ _EARLY = timedelta(seconds=10)
 
 async def oidc_login(context: Context, environment: Mapping[str, str], now: datetime) -> Login:
     """Return the id-token of the context's user, refreshed if it has expired. Raises `InputError`."""
-    if login := _stored(context, now):
+    if login := _stored_login(context, now):
         return login
     problem = "it stored no valid one"
     kubectl = shutil.which("kubectl", path=environment.get("PATH"))
@@ -36,12 +36,12 @@ async def oidc_login(context: Context, environment: Mapping[str, str], now: date
             await output_of(arguments, {**environment, "KUBECONFIG": os.pathsep.join(context.paths)}, None)
         except InputError as error:  # the token may be stored although the request failed
             problem = str(error)
-    if login := _stored(read_context(context.paths, context.name), now):
+    if login := _stored_login(read_context(context.paths, context.name), now):
         return login
     raise InputError(f"auth-provider oidc: the id-token has expired, and kubectl must refresh it: {problem}")
 
 
-def _stored(context: Context, now: datetime) -> Login | None:
+def _stored_login(context: Context, now: datetime) -> Login | None:
     """Return the login with the kubeconfig's id-token, or None if that is missing or about to expire."""
     token = context.user.get("auth-provider", {}).get("config", {}).get("id-token")
     if not token:

@@ -44,9 +44,9 @@ async def get_object(
             return None
         raise refused(status, verb, title)
     try:
-        found = read_json(response.body)
+        body = read_json(response.body)
     except ValueError as error:
         raise unavailable(verb, title, "the response is not JSON") from error
-    if not isinstance(found, dict):
+    if not isinstance(body, dict):
         raise unavailable(verb, title, "the response is not an object")
-    return found
+    return body

@@ -24,9 +24,11 @@ class RetryingTransport:
     async def request(self, call: Call) -> Response:
         """Send the call, repeat it up to 10 times if the server asks, and return the last response."""
         retries = 0
-        while await self._waited(response := await self._transport.request(call), retries):
+        while True:
+            response = await self._transport.request(call)
+            if not await self._wait_for_retry(response, retries):
+                return response
             retries += 1
-        return response
 
     async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
         """Yield the chunks of a response. A refused request is repeated as in `request`."""
@@ -37,14 +39,14 @@ class RetryingTransport:
                         yield chunk
                 return
             except StreamRefusedError as error:
-                if not await self._waited(error.response, retries):
+                if not await self._wait_for_retry(error.response, retries):
                     raise
 
     async def close(self) -> None:
         """Close the wrapped transport."""
         await self._transport.close()
 
-    async def _waited(self, response: Response, retries: int) -> bool:
+    async def _wait_for_retry(self, response: Response, retries: int) -> bool:
         """Sleep and return True if the server asks for a retry within our limits. Otherwise return False."""
         if retries >= _RETRIES or (response.status != 429 and response.status < 500):
             return False

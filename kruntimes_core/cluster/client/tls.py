@@ -64,7 +64,7 @@ class RotatingTls:
 
     def prefer(self, context: ssl.SSLContext) -> None:
         """Make one of `others` the current context, because it trusts the server."""
-        self._contexts.sort(key=lambda one: one is not context)
+        self._contexts.sort(key=lambda candidate: candidate is not context)
 
     def use(self, settings: TlsSettings) -> None:
         """Read these settings now. After an `InputError`, the last ones stay."""
@@ -76,11 +76,11 @@ class RotatingTls:
             contents = authorities, pair, settings.verified
             if contents != self._contents:
                 whole = self._trusting(authorities, verified=settings.verified)
-                namesakes = _sharing_a_subject(whole) if authorities is not None else []
-                contexts = [whole, *(self._trusting(one, verified=True) for one in namesakes)]
+                same_subject = _sharing_a_subject(whole) if authorities is not None else []
+                contexts = [whole, *(self._trusting(authority, verified=True) for authority in same_subject)]
                 if pair[0] is not None:
                     for context in contexts:
-                        _identify(context, pair[0], pair[1] or b"")
+                        _load_client_certificate(context, pair[0], pair[1] or b"")
                 self._contexts = contexts
                 self._contents = contents
         except (OSError, ValueError) as error:
@@ -120,7 +120,7 @@ def _sharing_a_subject(context: ssl.SSLContext) -> list[bytes]:
     Unless key identifiers tell such CAs apart, OpenSSL checks the signature of only the first, where Go tries
     them all. No order of the bundle suits every server, so each of them also gets a context of its own.
     """
-    subjects = [repr(one.get("subject")) for one in context.get_ca_certs()]
+    subjects = [repr(authority.get("subject")) for authority in context.get_ca_certs()]
     counts = Counter(subjects)
     return [
         ssl.DER_cert_to_PEM_cert(certificate).encode()
@@ -143,7 +143,7 @@ def _content(pem: Pem) -> bytes | None:
     return read_regular_file(pem) if isinstance(pem, str) else pem
 
 
-def _identify(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
+def _load_client_certificate(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
     # `ssl` reads keys from files only. The empty password keeps OpenSSL from prompting for one.
     with scratch_file() as (file, path):
         file.write(certificate + b"\n" + key)

@@ -29,7 +29,7 @@ class Discovery:
         self._collection = collection
         self._clock = clock
 
-    async def instead_of(self, missing: ApiResource) -> ApiResource:
+    async def find_served_version(self, missing: ApiResource) -> ApiResource:
         """Return the resource in the version to use after a 404. Raises `ApiFailure` if there is none."""
         try:
             served = await self._served()
@@ -64,12 +64,13 @@ class Discovery:
         group = await self._get(f"/apis/{self._collection.resource.group}")
         if group is None:
             return None
-        named = _mappings([group.get("preferredVersion")]) + _mappings(group.get("versions"))
+        versions = _mappings([group.get("preferredVersion")]) + _mappings(group.get("versions"))
         served = {}
         failures = []
-        for version in dict.fromkeys(str(one["version"]) for one in named if one.get("version")):
+        for version in dict.fromkeys(str(item["version"]) for item in versions if item.get("version")):
             try:
-                if (entry := await self._entry(version)) is not None:
+                entry = await self._entry(version)
+                if entry is not None:
                     served[version] = entry
             except ApiFailure as failure:
                 # Each version may have its own aggregated server. As in client-go, the others still count.
@@ -81,8 +82,9 @@ class Discovery:
     async def _entry(self, version: str) -> Mapping[str, Any] | None:
         """Return the resource's entry in the discovery document of a version, or None if it has none."""
         resource = self._collection.resource
-        entries = _mappings((await self._get(f"/apis/{resource.group}/{version}") or {}).get("resources"))
-        return next((one for one in entries if one.get("name") == resource.plural), None)
+        document = await self._get(f"/apis/{resource.group}/{version}") or {}
+        entries = _mappings(document.get("resources"))
+        return next((entry for entry in entries if entry.get("name") == resource.plural), None)
 
     async def _get(self, path: str) -> Mapping[str, Any] | None:
         """Return a discovery document, or None for a 404. Raises `ApiFailure`."""
@@ -96,4 +98,4 @@ class Discovery:
 
 
 def _mappings(values: object) -> list[Mapping[str, Any]]:
-    return [one for one in values if isinstance(one, Mapping)] if isinstance(values, list) else []
+    return [value for value in values if isinstance(value, Mapping)] if isinstance(values, list) else []

@@ -79,7 +79,8 @@ class ResourceEventHandler(ResourceCollection):
         metadata = obj.get("metadata")
         fields = metadata if isinstance(metadata, Mapping) else {}
         names = {"namespace": "namespace", "name": "name", "uid": "uid", "version": "resourceVersion"}
-        self.handle(self.gone(**{ours: str(fields.get(theirs) or "") for ours, theirs in names.items()}))
+        arguments = {argument: str(fields.get(field) or "") for argument, field in names.items()}
+        self.handle(self.gone(**arguments))
 
     def on_replace(self, observations: tuple[Any, ...], version: str) -> None:
         """Pass on the event for a complete list. Any object that is not in the list is gone."""
@@ -115,6 +116,7 @@ def resource_event_handlers(
     for each bookmark, with the resource and the namespace of the watch. behind: returns whether that watch
     ended too far behind, so that a list is needed.
     """
+    scopes = (None,) if namespaces is None else namespaces
     return [
         ResourceEventHandler(
             resource=resource,
@@ -127,7 +129,7 @@ def resource_event_handlers(
             reached=partial(reached, resource, namespace),
             behind=partial(behind, resource, namespace),
         )
-        for namespace in (namespaces if namespaces is not None else (None,))
+        for namespace in scopes
         for resource, decode, observe, gone, listed in (
             (PODS, decoder.pod, events.PodObserved, events.PodGone, events.PodsListed),
             (
@@ -158,7 +160,7 @@ def watched_object_handler(source: Source, handle: Callable[[events.Event], None
     ) -> events.Event:
         if forbidden or failing or not_served is not None:
             return events.ObjectsUnavailable(source, forbidden, detail=not_served or "", failing=failing)
-        return events.ObjectsListed(source, {one.key: one for one in observations})
+        return events.ObjectsListed(source, {obj.key: obj for obj in observations})
 
     return ResourceEventHandler(
         resource=ApiResource(

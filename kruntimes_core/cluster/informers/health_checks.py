@@ -20,11 +20,15 @@ a restart of the scheduler forgets what was known before.
 
 def watch_checks(reflectors: Sequence[Reflector]) -> list[HealthCheck]:
     """Return the checks for problems of lists and watches that a restart would fix."""
-    hung = [one for one in reflectors if one.status.liveness.tried_seconds > _HUNG_SECONDS]
-    past = [one for one in reflectors if one.status.liveness.outdated_seconds > _OUTDATED_SECONDS]
+    hung = [reflector for reflector in reflectors if reflector.status.liveness.tried_seconds > _HUNG_SECONDS]
+    outdated = [
+        reflector
+        for reflector in reflectors
+        if reflector.status.liveness.outdated_seconds > _OUTDATED_SECONDS
+    ]
     return [
-        _of_resources("watches", "a list or watch is stuck", hung),
-        _of_resources("versions", "the cache is ahead of the API server", past),
+        _check_of_resources("watches", "a list or watch is stuck", hung),
+        _check_of_resources("versions", "the cache is ahead of the API server", outdated),
     ]
 
 
@@ -33,7 +37,8 @@ def followed_checks(informers: Informers) -> Iterator[HealthCheck]:
 
     While namespaces are paused, a further check reports them. It passes, because the others go on.
     """
-    if pauses := informers.pauses.values():
+    pauses = informers.pauses.values()
+    if pauses:
         by_advice: dict[str, list[str]] = {}
         for pause in pauses:
             by_advice.setdefault(pause.advice, []).append(pause.namespace)
@@ -48,30 +53,32 @@ def followed_checks(informers: Informers) -> Iterator[HealthCheck]:
     for reflector in informers.needed:
         by_resource.setdefault(reflector.handler.resource.title, []).append(reflector)
     for title, reflectors in by_resource.items():
-        failed = [one for one in reflectors if one.status.problem is not None]
+        failed = [reflector for reflector in reflectors if reflector.status.problem is not None]
         if not failed:
             yield _passing_check(title, reflectors)
             continue
         kind = failed[0].status.problem_without_names
         if len(reflectors) > 1:
             kind = f"in {len(failed)} of {counted(len(reflectors), 'namespace')}: {kind}"
-        problems = "; ".join(one.status.problem or "" for one in failed)
+        problems = "; ".join(reflector.status.problem or "" for reflector in failed)
         yield HealthCheck(title, problems, without_names=kind)
 
 
 def _passing_check(name: str, reflectors: Sequence[Reflector]) -> HealthCheck:
     """Return the passing check of a resource. Its note reports any optional permission that is missing."""
-    refusals = [one.status.forbidden for one in reflectors if one.status.forbidden is not None]
+    refusals = [
+        reflector.status.forbidden for reflector in reflectors if reflector.status.forbidden is not None
+    ]
     if not refusals:
         return HealthCheck(name)
     note = "; ".join([*map(str, refusals), WITHOUT_OPTIONAL])
     return HealthCheck(name, note=note, without_names=f"{refusals[0].without_names}; {WITHOUT_OPTIONAL}")
 
 
-def _of_resources(name: str, problem: str, reflectors: Sequence[Reflector]) -> HealthCheck:
+def _check_of_resources(name: str, problem: str, reflectors: Sequence[Reflector]) -> HealthCheck:
     """Return a check that fails with `problem` if there are `reflectors` that have it."""
     if not reflectors:
         return HealthCheck(name)
-    titles = ", ".join(one.handler.title for one in reflectors)
-    resources = ", ".join(dict.fromkeys(one.handler.resource.title for one in reflectors))
+    titles = ", ".join(reflector.handler.title for reflector in reflectors)
+    resources = ", ".join(dict.fromkeys(reflector.handler.resource.title for reflector in reflectors))
     return HealthCheck(name, f"{problem}: {titles}", without_names=f"{problem}: {resources}")

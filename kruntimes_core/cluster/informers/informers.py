@@ -42,25 +42,31 @@ class Informers:
 
         Those of the namespaces in `pauses` are left out, unless no other namespace is left.
         """
-        return [one for one in self.reflectors if one.handler.namespace not in self.pauses] or self.reflectors
+        unpaused = [
+            reflector for reflector in self.reflectors if reflector.handler.namespace not in self.pauses
+        ]
+        return unpaused or self.reflectors
 
     @property
     def synced(self) -> bool:
         """Return whether every needed resource is followed, and is current since the last `refresh`."""
-        return all(one.status.synced for one in self.needed)
+        return all(reflector.status.synced for reflector in self.needed)
 
     @property
     def problem(self) -> str:
         """Return why a needed resource is not followed, in one line, or an empty string if all are."""
-        return next((one.status.problem for one in self.needed if one.status.problem is not None), "")
+        for reflector in self.needed:
+            if reflector.status.problem is not None:
+                return reflector.status.problem
+        return ""
 
     @property
     def too_large_to_list(self) -> set[Reflector]:
         """Return the reflectors of Runs that `refresh` avoids listing: all but the smallest."""
-        of_runs = (one for one in self.reflectors if one.handler.resource is RUNS)
-        by_size = sorted(of_runs, key=lambda one: one.size)
-        totals = accumulate(one.size for one in by_size)
-        return {one for one, total in zip(by_size, totals, strict=True) if total > self.few_runs}
+        of_runs = (reflector for reflector in self.reflectors if reflector.handler.resource is RUNS)
+        by_size = sorted(of_runs, key=lambda reflector: reflector.size)
+        totals = accumulate(reflector.size for reflector in by_size)
+        return {reflector for reflector, total in zip(by_size, totals, strict=True) if total > self.few_runs}
 
     def update_pauses(self) -> None:
         """Begin and end pauses, and log each change. Call this whenever a reflector reports a change."""
@@ -69,7 +75,7 @@ class Informers:
     def start(self, spawn: Spawn) -> None:
         """Begin to list and watch. spawn: starts a task, and ends the scheduler if the task has a defect."""
         self._spawn = spawn
-        self._tasks = [spawn(one.run()) for one in self.reflectors]
+        self._tasks = [spawn(reflector.run()) for reflector in self.reflectors]
 
     def refresh(self) -> None:
         """Get all that the server has stored by this moment. `synced` is false until that has arrived.
@@ -81,9 +87,11 @@ class Informers:
             return
         self.stop()
         large = self.too_large_to_list
-        for one in self.reflectors:
-            one.status.expect_refresh()
-        self._tasks = [self._spawn(one.run(catch_up=one in large)) for one in self.reflectors]
+        for reflector in self.reflectors:
+            reflector.status.expect_refresh()
+        self._tasks = [
+            self._spawn(reflector.run(catch_up=reflector in large)) for reflector in self.reflectors
+        ]
 
     def stop(self) -> None:
         """Stop listing and watching."""

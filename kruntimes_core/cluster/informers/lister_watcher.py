@@ -106,7 +106,8 @@ class ListerWatcher:
     ) -> None:
         """Prepare the requests for `collection`. page_read: called for each page of a list."""
         self._transport = transport
-        self._resource, self._namespace = collection.resource, collection.namespace
+        self._resource = collection.resource
+        self._namespace = collection.namespace
         self._title = collection.title
         self._decode = collection.decode
         self._clock = clock
@@ -150,7 +151,7 @@ class ListerWatcher:
         except ApiFailure as failure:
             if failure.kind is not FailureKind.MISSING or self._discovery is None:
                 raise
-        self._resource = await self._discovery.instead_of(self._resource)
+        self._resource = await self._discovery.find_served_version(self._resource)
         return await read()
 
     async def _list(self, first_page_seconds: float) -> ResourceList:
@@ -235,14 +236,15 @@ class ListerWatcher:
             body = await read_json_async(response.body)
             metadata = body["metadata"]
             items = body.get("items") or []
-            version, token = metadata.get("resourceVersion") or "", metadata.get("continue") or ""
+            version = metadata.get("resourceVersion") or ""
+            token = metadata.get("continue") or ""
         except (ValueError, TypeError, KeyError, AttributeError) as error:
             raise unavailable("list", self._title, "the response is not a list") from error
         # A list of the metrics API has no version, but an error or a single object is no list either.
         plain_list = self._discovery is not None and str(body.get("kind")).endswith("List")
         if not (version or plain_list) or not isinstance(items, list):
             raise unavailable("list", self._title, "the response is not a list, or has no version")
-        _name_kind(items, body)
+        _add_kind(items, body)
         return items, str(version), str(token)
 
     # Watch
@@ -301,7 +303,8 @@ class ListerWatcher:
     async def _parse_event(self, line: bytes) -> WatchEvent:
         try:
             event = await read_json_async(line)
-            kind, obj = event["type"], event["object"]
+            kind = event["type"]
+            obj = event["object"]
         except (ValueError, TypeError, KeyError) as error:
             raise unavailable("watch", self._title, "an event cannot be read") from error
         if kind == "ERROR" and isinstance(obj, dict):
@@ -330,7 +333,7 @@ class ListerWatcher:
         return refused(status_of(response, self._clock.now().wall), verb, self._title)
 
 
-def _name_kind(items: list[Any], page: Mapping[str, Any]) -> None:
+def _add_kind(items: list[Any], page: Mapping[str, Any]) -> None:
     """Add `kind` and `apiVersion` to the items.
 
     Built-in kinds have them in watch events, but not in lists.

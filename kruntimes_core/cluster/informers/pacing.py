@@ -15,7 +15,8 @@ from kruntimes_core.cluster.client.transport import Call, Response, Transport
 
 TURNS = 16
 """How many requests may begin at a time."""
-_CHECKS, _CHECK_SECONDS = 20, 0.05
+_CHECK_SECONDS = 0.05
+_CHECKS = 20
 """A turn ends after this many checks, which take one second together. They take longer while the loop is
 busy, so a process that lacks CPU time does not mistake its own delay for a request that hangs."""
 

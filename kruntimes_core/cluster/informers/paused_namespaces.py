@@ -26,9 +26,9 @@ class PausedNamespaces:
         """The pauses that are reported, in the order of their names. An outage is reported as such, so
         during one, these are only the pauses with a cause of their own."""
         self._reflectors: dict[str, list[Reflector]] = {}
-        for one in reflectors:
-            if one.handler.namespace is not None:
-                self._reflectors.setdefault(one.handler.namespace, []).append(one)
+        for reflector in reflectors:
+            if reflector.handler.namespace is not None:
+                self._reflectors.setdefault(reflector.handler.namespace, []).append(reflector)
         self._log = log
         self._states: dict[str, PauseState] = {}
         """The state of each paused namespace."""
@@ -41,37 +41,54 @@ class PausedNamespaces:
         now = loop_time()
         if self._in_outage:
             self._since = {}  # the time in which all namespaces failed says nothing about any one of them
-        self.names = frozenset(filter(self._fails, self._reflectors))
+        self.names = frozenset(filter(self._should_pause, self._reflectors))
         self._since = {name: self._since.get(name, now) for name in self.names}
         others_worked_at = now - self._seconds_since_others_worked()
         self._states = {name: self._next_state(name, others_worked_at) for name in sorted(self.names)}
         pauses = (Pause(name, state) for name, state in self._states.items())
-        self.pauses = {one.namespace: one for one in pauses if one.has_own_cause or not self._in_outage}
+        self.pauses = {
+            pause.namespace: pause for pause in pauses if pause.has_own_cause or not self._in_outage
+        }
         self._log_changes()
 
     @property
     def _in_outage(self) -> bool:
         return len(self.names) == len(self._reflectors)
 
-    def _fails(self, namespace: str) -> bool:
+    def _should_pause(self, namespace: str) -> bool:
         """Return whether a namespace is to be paused: a reflector has failed, or has not recovered yet."""
-        behind = (one.status for one in self._reflectors[namespace] if not one.status.synced)
-        return any(namespace in self.names or one.failure is not None for one in behind)
+        behind = (
+            reflector.status for reflector in self._reflectors[namespace] if not reflector.status.synced
+        )
+        return any(namespace in self.names or status.failure is not None for status in behind)
 
     def _seconds_since_others_worked(self) -> float:
         """Return the time since the server last responded properly for a namespace that is not paused."""
-        others = (one for name, own in self._reflectors.items() if name not in self.names for one in own)
-        return min((one.status.liveness.worked_seconds for one in others), default=inf)
+        others = (
+            reflector
+            for name, reflectors in self._reflectors.items()
+            if name not in self.names
+            for reflector in reflectors
+        )
+        return min((reflector.status.liveness.worked_seconds for reflector in others), default=inf)
 
     def _next_state(self, namespace: str, others_worked_at: float) -> PauseState:
         """Return the state of a paused namespace, from its former state and its present failures."""
         former = self._states.get(namespace)
-        failed = [one for one in self._reflectors[namespace] if one.status.failure is not None]
+        failed = [
+            reflector for reflector in self._reflectors[namespace] if reflector.status.failure is not None
+        ]
         if former is not None and not failed:  # it is being listed again
             return former
-        forbidden = [one for one in failed if one.status.is_forbidden and not one.handler.resource.optional]
+        forbidden = [
+            reflector
+            for reflector in failed
+            if reflector.status.is_forbidden and not reflector.handler.resource.optional
+        ]
         if forbidden:
-            if former is PauseState.FORBIDDEN or any(one.status.lacks_permission for one in forbidden):
+            if former is PauseState.FORBIDDEN or any(
+                reflector.status.lacks_permission for reflector in forbidden
+            ):
                 return PauseState.FORBIDDEN
             # This also follows FAILING, because a new 403 may come from a restart, whatever failed before.
             return PauseState.JUST_FORBIDDEN

@@ -38,33 +38,34 @@ class PluginInformers:
         unlisted = self._watches.unlisted
         for source in list(self._tasks):
             if source not in sources or source in unlisted:
-                self._end(source)
+                self._stop_reflector(source)
         for source in sources:
             if source not in self._tasks:
-                self.reflectors[source] = reflector = self._new_reflector(source)
+                reflector = self._new_reflector(source)
+                self.reflectors[source] = reflector
                 self._tasks[source] = self._spawn(reflector.run())
 
     def stop(self) -> None:
         """Stop listing and watching."""
         self._spawn = None
         for source in list(self._tasks):
-            self._end(source)
+            self._stop_reflector(source)
 
     def following(self) -> dict[str, bool]:
         """Return, by the name of each plugin that watches, whether changes of all its objects arrive now."""
         following: dict[str, bool] = {}
         for store in self._watches.stores:
-            one = self.reflectors.get(source_of(store.watch))
+            reflector = self.reflectors.get(source_of(store.watch))
             name = store.plugin.name
-            arrive = one is not None and one.status.receives_changes
-            following[name] = following.get(name, True) and arrive
+            receives_changes = reflector is not None and reflector.status.receives_changes
+            following[name] = following.get(name, True) and receives_changes
         return following
 
     def never_worked(self) -> set[Source]:
         """Return the sources whose changes have never arrived."""
-        worked = {source for source, one in self.reflectors.items() if one.status.has_worked}
+        worked = {source for source, reflector in self.reflectors.items() if reflector.status.has_worked}
         return set(self._watches.sources) - worked
 
-    def _end(self, source: Source) -> None:
+    def _stop_reflector(self, source: Source) -> None:
         self._tasks.pop(source).cancel()
         del self.reflectors[source]

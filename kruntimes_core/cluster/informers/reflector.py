@@ -191,11 +191,9 @@ class Reflector:
             self._commit(await self._lister_watcher.list(first_page_seconds))
         except ApiFailure as failure:
             return await self._after_failed_list(failure)
-        return (
-            ReflectorState.WATCHING
-            if self._lister_watcher.can_watch(self._version)
-            else ReflectorState.LIST_ONLY
-        )
+        if self._lister_watcher.can_watch(self._version):
+            return ReflectorState.WATCHING
+        return ReflectorState.LIST_ONLY
 
     def _commit(self, listed: ResourceList) -> None:
         """Replace the handler's objects with a list. Raises `ApiFailure` if the list is outdated."""
@@ -204,13 +202,15 @@ class Reflector:
         self.status.liveness.caught_up()
         self._version = listed.version
         self._version_in_doubt = False
-        self._unbroken, self._listed_at, self.size = True, loop_time(), len(listed.observations)
+        self._unbroken = True
+        self._listed_at = loop_time()
+        self.size = len(listed.observations)
         self.handler.on_replace(listed.observations, listed.version)
         self.status.note_listed(len(listed.observations), self._lister_watcher.resource.version)
 
     async def _after_failed_list(self, failure: ApiFailure) -> ReflectorState:
         """Do without an optional resource that is refused, or else back off. Return the next state."""
-        if self._does_without(failure):
+        if self._is_optional_and_forbidden(failure):
             return self._enter_forbidden(failure)
         if failure.kind is FailureKind.MISSING and self.handler.resource.optional:
             return self._enter_not_served(failure)
@@ -253,7 +253,7 @@ class Reflector:
 
         opened: the server had accepted the watch. advanced: the watch had reached a newer version.
         """
-        if self._does_without(failure):
+        if self._is_optional_and_forbidden(failure):
             return self._enter_forbidden(failure)
         await self._back_off(failure)
         if failure.kind in _NEED_A_LIST:
@@ -270,11 +270,9 @@ class Reflector:
             liveness.worked()
             return ReflectorState.WATCHING
         liveness.fruitless_watches += 1
-        return (
-            ReflectorState.WATCHING
-            if liveness.fruitless_watches % FRUITLESS_WATCHES
-            else ReflectorState.LISTING
-        )
+        if liveness.fruitless_watches % FRUITLESS_WATCHES == 0:
+            return ReflectorState.LISTING
+        return ReflectorState.WATCHING
 
     async def _watch_to_its_end(self) -> ApiFailure | None:
         """Pass the events of one watch to the handler. Return the failure that ended the watch, if any."""
@@ -324,7 +322,8 @@ class Reflector:
     def _handle(self, event: WatchEvent) -> None:
         """Pass an event to the handler, and advance to its version. An unknown type is ignored."""
         if event.type in ("ADDED", "MODIFIED"):
-            self.size += event.type == "ADDED"
+            if event.type == "ADDED":
+                self.size += 1
             self.handler.on_update(event.object)
         elif event.type == "DELETED":
             self.size -= 1
@@ -347,7 +346,7 @@ class Reflector:
 
     # Failures
 
-    def _does_without(self, failure: ApiFailure) -> bool:
+    def _is_optional_and_forbidden(self, failure: ApiFailure) -> bool:
         """Return whether a failure shows that an optional resource is forbidden.
 
         A 403 right after an outage counts as a part of that outage until it lasts. Otherwise a restart of the

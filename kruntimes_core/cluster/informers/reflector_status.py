@@ -229,7 +229,8 @@ class ReflectorStatus:
         if problem != self.problem:
             self._log.warning(problem)
         self.failure = failure
-        self.problem, self.problem_without_names = problem, failure.without_names
+        self.problem = problem
+        self.problem_without_names = failure.without_names
         self._changed()
 
     def note_unknown_type(self, event_type: str) -> None:

@@ -158,7 +158,8 @@ class LeaderElector:
         transport: used for the Lease alone, so that a renewal waits behind no other request. term: the gate
         of every other write.
         """
-        self._durations = durations = term.durations
+        durations = term.durations
+        self._durations = durations
         self.limits = WriteLimits(durations.write_seconds, durations.lease)
         self.identity = identity
         self.lock = LeaseLock(
@@ -172,7 +173,7 @@ class LeaderElector:
         """How often it began to lead."""
         self._clock = clock
         self._log = log
-        self._lines = ElectionLog(log, clock, namespace, identity)
+        self._election_log = ElectionLog(log, clock, namespace, identity)
         self.term = term
         self._observed = ObservedLease(ticks(durations.lease), durations.absent_ticks)
         self._lease: Lease | None = None
@@ -189,14 +190,14 @@ class LeaderElector:
 
     def checks(self) -> list[HealthCheck]:
         """Return the readiness check of the Lease. A standby is ready, unless it cannot reach the Lease."""
-        failure = self._lines.failure
+        failure = self._election_log.failure
         if failure is not None:
             return [HealthCheck("lease", str(failure), without_names=failure.without_names)]
         if self.leading:
             return [HealthCheck("lease", note="leading")]
         holder = self._observed.holder
-        held = f"standby; held by {holder!r}" if holder else "standby"
-        return [HealthCheck("lease", note=held, without_names="standby")]
+        note = f"standby; held by {holder!r}" if holder else "standby"
+        return [HealthCheck("lease", note=note, without_names="standby")]
 
     async def campaign(self, callbacks: LeaderCallbacks) -> None:
         """Acquire and renew the Lease until cancelled, and call back whenever leadership begins or ends."""
@@ -216,7 +217,7 @@ class LeaderElector:
             self._held = False
             try:
                 async with asyncio.timeout(left):
-                    if await self._give_back():
+                    if await self._clear_holder():
                         self._log.info("released the lease")
             except TimeoutError:
                 self._log.warning("could not release the lease: it is left to expire", problem="no response")
@@ -232,20 +233,20 @@ class LeaderElector:
             async with self._writing:
                 await self._try_to_acquire(callbacks)
             if not self._held:
-                passed = (self._clock.now().ticks - began) / SECOND
-                await asyncio.sleep(max(_POLL_SECONDS - passed, 0.0))
+                elapsed = (self._clock.now().ticks - began) / SECOND
+                await asyncio.sleep(max(_POLL_SECONDS - elapsed, 0.0))
 
     async def _try_to_acquire(self, callbacks: LeaderCallbacks) -> None:
         try:
             lease = await self._read()
-            self._lines.standing_by(self._observed)
+            self._election_log.standing_by(self._observed)
             if self._may_acquire(callbacks):
                 self._acquired(await self._write_own_record(lease, None), callbacks)
-            self._lines.reachable()
+            self._election_log.reachable()
         except LeaseConflictError:
             self._log.debug("another scheduler wrote the lease first", namespace=self.lock.namespace)
         except ApiFailure as failure:
-            self._lines.unreachable(failure)
+            self._election_log.unreachable(failure)
 
     def _may_acquire(self, callbacks: LeaderCallbacks) -> bool:
         """Return whether the Lease is free, and this process is fit to lead and need not wait for others."""
@@ -255,7 +256,7 @@ class LeaderElector:
         why = callbacks.why_not_begin()
         if not why and not self._observed.free(self.identity, now - ticks(_HEAD_START_SECONDS)):
             why = callbacks.why_others_first()
-        self._lines.not_acquired(why)
+        self._election_log.not_acquired(why)
         return not why
 
     def _acquired(self, lease: Lease, callbacks: LeaderCallbacks) -> None:
@@ -265,7 +266,7 @@ class LeaderElector:
         self._held = True
         self.terms += 1
         self.since = self._clock.now().ticks
-        self._lines.leading(lease)
+        self._election_log.leading(lease)
         callbacks.changed()
 
     # Leading
@@ -276,16 +277,16 @@ class LeaderElector:
             left = self.term.left_seconds
             if not left:
                 self._step_down(callbacks, "the lease was not renewed within the renew deadline")
-            elif self._rests(callbacks):
+            elif self._skips_renewal(callbacks):
                 due = self._seconds_to_renewal or _POLL_SECONDS
                 await asyncio.sleep(min(due, _POLL_SECONDS, left))
             else:
                 await self._renew_within(left, callbacks)
 
-    def _rests(self, callbacks: LeaderCallbacks) -> bool:
+    def _skips_renewal(self, callbacks: LeaderCallbacks) -> bool:
         """Return True if no renewal is to be sent now: none is due, or this scheduler should not go on."""
         why = callbacks.why_not_go_on()
-        self._lines.not_renewed(why)
+        self._election_log.not_renewed(why)
         return bool(why) or self._seconds_to_renewal > 0
 
     async def _renew_within(self, seconds: float, callbacks: LeaderCallbacks) -> None:
@@ -305,9 +306,9 @@ class LeaderElector:
             # Another process wrote the Lease: the next read, which is due soon, says who holds it now.
             self._renew_in(min(_POLL_SECONDS, self._durations.retry))
         except ApiFailure as failure:
-            self._lines.unreachable(failure)
+            self._election_log.unreachable(failure)
         else:
-            self._lines.reachable()
+            self._election_log.reachable()
             if why:
                 self._step_down(callbacks, why)
 
@@ -366,7 +367,7 @@ class LeaderElector:
         self._renewal_due = sent.ticks + ticks(self._durations.retry)
         return lease
 
-    async def _give_back(self) -> bool:
+    async def _clear_holder(self) -> bool:
         """Clear the Lease's holder. Return False if it has another holder, or keeps changing.
 
         Raises `ApiFailure`.

@@ -166,11 +166,11 @@ def _listed_namespaces(pod: Json) -> frozenset[str]:
     # Another container may have an option of the same name.
     lines = [_command_line(container) for container in pod["spec"]["containers"]]
     words = max(lines, key=lambda line: [flag in " ".join(line) for flag in ("-debug-bind", "-leader-elect")])
-    values = [
-        following if option[1] is None else option[1]
-        for word, following in pairwise([*words, ""])
-        if (option := _NAMESPACES.fullmatch(word))
-    ]
+    values = []
+    for word, following in pairwise([*words, ""]):
+        option = _NAMESPACES.fullmatch(word)
+        if option:
+            values.append(following if option[1] is None else option[1])
     # The scheduler also takes `namespace/NAME`. A `$(VARIABLE)` gets its value only when the Pod starts.
     names = frozenset(name.strip().rpartition("/")[2] for value in values for name in value.split(","))
     return names if all(map(is_subdomain, names)) else frozenset()

@@ -76,15 +76,15 @@ class Lease:
 def held(before: Lease | None, identity: str, seconds: int, now: datetime) -> dict[str, Any]:
     """Return the record by which `identity` acquires or renews a Lease. before: None for a new Lease."""
     spec = dict(before.spec) if before is not None else {}
-    anew = before is None or before.holder != identity
-    transitions = 0 if before is None else before.transitions + anew
+    holder_changes = before is None or before.holder != identity
+    transitions = 0 if before is None else before.transitions + holder_changes
     spec |= {
         "holderIdentity": identity,
         "leaseDurationSeconds": seconds,
         "renewTime": micro_time(now),
         "leaseTransitions": min(transitions, _MOST_TRANSITIONS),
     }
-    if anew or not spec.get("acquireTime"):
+    if holder_changes or not spec.get("acquireTime"):
         spec["acquireTime"] = spec["renewTime"]
     return spec
 
@@ -101,10 +101,10 @@ def released(before: Lease, now: datetime) -> dict[str, Any]:
     }
 
 
-def _changed_terms(written: Json, stored: Json) -> str:
+def _changed_fields(written: Json, stored: Json) -> str:
     """Return those of the fields by which other electors judge a record that were not stored as written."""
-    terms = ("holderIdentity", "leaseDurationSeconds", "renewTime")
-    return ", ".join(term for term in terms if (stored.get(term) or None) != (written.get(term) or None))
+    fields = ("holderIdentity", "leaseDurationSeconds", "renewTime")
+    return ", ".join(field for field in fields if (stored.get(field) or None) != (written.get(field) or None))
 
 
 class LeaseConflictError(Exception):
@@ -206,16 +206,19 @@ class LeaseLock:
         """
         try:
             body = read_json(response.body)
-            known = isinstance(body["metadata"]["resourceVersion"], str)
+            has_version = isinstance(body["metadata"]["resourceVersion"], str)
         except (ValueError, TypeError, KeyError) as error:
             raise self._failed(verb, "the response is not a Lease") from error
-        if not known:
+        if not has_version:
             raise self._failed(verb, "the response has no version")
         if body["metadata"].get("name") != LEASE:
             raise self._failed(verb, "the response is another object")
         lease = Lease(body)
-        if written is not None and (changed := _changed_terms(written, lease.spec)):
-            raise self._failed(verb, f"the API server stored another {changed}: check the mutating webhooks")
+        if written is not None:
+            changed = _changed_fields(written, lease.spec)
+            if changed:
+                problem = f"the API server stored another {changed}: check the mutating webhooks"
+                raise self._failed(verb, problem)
         self.outcomes[verb, "done"] += 1
         return lease
 
@@ -239,8 +242,8 @@ class ObservedLease:
         never seen must be missing before it is free, so that a leader whose Lease was deleted notices that
         when it renews.
         """
-        self._default = default_ticks
-        self._absent = absent_ticks
+        self._default_ticks = default_ticks
+        self._absent_ticks = absent_ticks
         self._absent_since: int | None = None
         self._last: Lease | None = None
         self._since = 0
@@ -251,7 +254,8 @@ class ObservedLease:
         A Lease that is gone changes nothing: its holder may still lead until it reads it again.
         """
         if lease is None:
-            self._absent_since = now if self._absent_since is None else self._absent_since
+            if self._absent_since is None:
+                self._absent_since = now
             return
         self._absent_since = None
         if self._last is None or lease.key != self._last.key:
@@ -265,12 +269,12 @@ class ObservedLease:
         """
         last = self._last
         if last is None:
-            return self._absent_since is not None and now - self._absent_since >= self._absent
+            return self._absent_since is not None and now - self._absent_since >= self._absent_ticks
         if last.holder == identity:
             return True
         if not last.holder:
             return now >= self._since
-        duration = self._default if last.seconds is None else ticks(last.seconds)
+        duration = self._default_ticks if last.seconds is None else ticks(last.seconds)
         return now - self._since >= duration
 
     @property

@@ -39,7 +39,7 @@ _PLANS_PER_SLICE = 9
 _AT_A_TIME = 4
 LIMIT_SECONDS = 30.0
 """After this long, the answer falls back to the engine's records."""
-_HURRY = 10 * SECOND
+_HURRY_AFTER_TICKS = 10 * SECOND
 """After this long, replays of the queue are given up, so that the rest of the answer is in time."""
 
 _Document = TypeVar("_Document", AnswerDocument, MissingPodsDocument)
@@ -85,7 +85,7 @@ class AnswerRequests:
         async with self._shares[profile.name].turns:
             while question := await self._question(namespace, name):
                 answer = Answer(question, options)
-                if result := await self._computed(answer, question.profile):
+                if result := await self._compute(answer, question.profile):
                     return answer.without_plugins(result) if isinstance(result, str) else result
         return None
 
@@ -94,21 +94,23 @@ class AnswerRequests:
         while True:
             steps = Questions(self._engine).missing_pods_in_steps(namespace, runtime, self._clock.now())
             count = await in_short_slices(steps, self._clock)
-            if result := await self._computed(count, count.profile):
+            if result := await self._compute(count, count.profile):
                 return None if isinstance(result, str) else result
 
     async def _question(self, namespace: str, name: str) -> Question | None:
         steps = Questions(self._engine).about_in_steps(namespace, name, self._clock.now(), BasisSource.HOST)
         return await in_short_slices(steps, self._clock)
 
-    async def _computed(self, answer: Sliced[_Document], profile: Profile) -> _Document | str | None:
+    async def _compute(self, answer: Sliced[_Document], profile: Profile) -> _Document | str | None:
         """Compute a document in slices on the plugin worker, and return it.
 
         If the plugins fail or take too long, return a string that says why. If a reload has replaced the
         profile, return None, so that the caller begins again.
         """
         done: asyncio.Future[_SliceResult | str] = asyncio.get_running_loop().create_future()
-        advance = partial(self._slice, answer, self._shares[profile.name], self._clock.now().ticks + _HURRY)
+        share = self._shares[profile.name]
+        hurry_at = self._clock.now().ticks + _HURRY_AFTER_TICKS
+        advance = partial(self._compute_slice, answer, share, hurry_at)
         self._due.append((ExplanationWork(profile=profile, advance=advance), done))
         self._wake()
         try:
@@ -121,7 +123,7 @@ class AnswerRequests:
         # `_due` has both kinds of documents, but this one was computed by `answer`.
         return cast("_Document | str | None", result)
 
-    def _slice(
+    def _compute_slice(
         self,
         answer: Sliced[AnswerDocument | MissingPodsDocument],
         share: _Share,
@@ -145,7 +147,7 @@ class AnswerRequests:
             share = self._shares[work.profile.name]
             if work.profile.name in self._worker.busy or (overdue_only and now.ticks < share.overdue_at):
                 continue
-            self._due = [one for one in self._due if one[0] is not work]
+            self._due = [request for request in self._due if request[0] is not work]
             if done.cancelled():
                 continue
             if work.profile not in self._engine.profiles.all:

@@ -56,14 +56,14 @@ class CacheComparer:
     async def compare(self) -> dict[str, Any]:
         """Compare, and return a `kruntimes.io/cache-comparison/v1`. Raises `ApiFailure` if a list fails."""
         async with self._one_at_a_time:
-            before = await self._cached()
-            listed = await self._listed()
+            before = await self._cached_versions()
+            listed = await self._listed_versions()
             await asyncio.sleep(_WATCH_LAG_SECONDS)
-            cached = await self._cached()
+            cached = await self._cached_versions()
             keys = await self._differing(before, listed, cached)
             if any(key not in cached for key in keys):  # it may have been deleted since the list
-                again = await self._listed()
-                keys = [key for key in keys if key in cached or key in again]
+                relisted = await self._listed_versions()
+                keys = [key for key in keys if key in cached or key in relisted]
         return {
             "apiVersion": "kruntimes.io/cache-comparison/v1",
             "listed": len(listed),
@@ -89,16 +89,16 @@ class CacheComparer:
             await slices.give_way()
         return keys
 
-    async def _cached(self) -> _Versions:
+    async def _cached_versions(self) -> _Versions:
         """Return the version of each object in the engine's cache."""
         versions = {}
         slices = TimeSlices(self._clock)
-        for seen in self._engine.dump(self._clock.now()).observations():
-            versions[_key(seen)] = seen.version
+        for observation in self._engine.dump(self._clock.now()).observations():
+            versions[_key(observation)] = observation.version
             await slices.give_way()
         return versions
 
-    async def _listed(self) -> _Versions:
+    async def _listed_versions(self) -> _Versions:
         """List the followed resources, except forbidden workspaces, and return each object's version."""
         versions: _Versions = {}
         for handler in self._handlers:
@@ -111,8 +111,9 @@ class CacheComparer:
 
     async def _list_into(self, versions: _Versions, handler: ResourceEventHandler) -> None:
         def note(obj: Object) -> None:  # the list keeps no observations: they would double the memory
-            if (seen := handler.decode(obj)) is not None:
-                versions[_key(seen)] = seen.version
+            observation = handler.decode(obj)
+            if observation is not None:
+                versions[_key(observation)] = observation.version
 
         try:
             await ListerWatcher(self._transport, replace(handler, decode=note), self._clock).list()
@@ -121,14 +122,24 @@ class CacheComparer:
                 raise
 
 
-def _key(seen: RunObservation | PodObservation | WorkspaceObservation) -> ObjectKey:
-    if isinstance(seen, RunObservation):
-        return ObjectKey(RUNS.plural, seen.run.namespace, seen.run.name, seen.run.uid)
-    if isinstance(seen, PodObservation):
-        return ObjectKey(PODS.plural, seen.pod.namespace, seen.pod.name, seen.pod.uid)
-    return ObjectKey(WORKSPACES.plural, seen.workspace.namespace, seen.workspace.name, seen.workspace.uid)
+def _key(observation: RunObservation | PodObservation | WorkspaceObservation) -> ObjectKey:
+    if isinstance(observation, RunObservation):
+        return ObjectKey(RUNS.plural, observation.run.namespace, observation.run.name, observation.run.uid)
+    if isinstance(observation, PodObservation):
+        return ObjectKey(PODS.plural, observation.pod.namespace, observation.pod.name, observation.pod.uid)
+    return ObjectKey(
+        WORKSPACES.plural,
+        observation.workspace.namespace,
+        observation.workspace.name,
+        observation.workspace.uid,
+    )
 
 
 def _difference(key: ObjectKey, cached: str | None, listed: str | None) -> dict[str, str | None]:
-    problem = "missed" if cached is None else "redundant" if listed is None else "outdated"
+    if cached is None:
+        problem = "missed"
+    elif listed is None:
+        problem = "redundant"
+    else:
+        problem = "outdated"
     return {**key._asdict(), "problem": problem, "cachedVersion": cached, "listedVersion": listed}

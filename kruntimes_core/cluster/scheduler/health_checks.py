@@ -27,7 +27,7 @@ class BlockedProfiles:
     def __init__(self, engine: Engine, plugin_worker: PluginWorker) -> None:
         self._engine = engine
         self._plugin_worker = plugin_worker
-        self._given_up: list[Block] = []
+        self._reported_blocks: list[Block] = []
 
     def blocks(self) -> list[Block]:
         """Return the hung calls that keep a profile from placing Runs now, even if none is pending."""
@@ -36,13 +36,13 @@ class BlockedProfiles:
 
     def why(self) -> str:
         """Return why no pending Run can be placed, in one line, or an empty string if a profile can place."""
-        now_in_force = self.blocks()
-        if not self._given_up or any(block not in now_in_force for block in self._given_up):
-            self._given_up = self._lasting() if now_in_force else []
-        names = ", ".join(sorted({block.error.plugin for block in self._given_up}))
+        current_blocks = self.blocks()
+        if not self._reported_blocks or any(block not in current_blocks for block in self._reported_blocks):
+            self._reported_blocks = self._lasting_blocks() if current_blocks else []
+        names = ", ".join(sorted({block.error.plugin for block in self._reported_blocks}))
         return f"calls of {names} do not return, and no pending run can be placed" if names else ""
 
-    def _lasting(self) -> list[Block]:
+    def _lasting_blocks(self) -> list[Block]:
         """Return the blocks of the profiles with pending Runs, if all have been blocked for too long."""
         found = [self._plugin_worker.block_of(profile) for profile in self._engine.pending_profiles]
         blocks = [block for block in found if block is not None]
@@ -99,5 +99,7 @@ class HealthChecks:
         for check in self.alive():
             if not check.passes:
                 return check.why
-        lost = (one for one in self._informers.needed if one.status.liveness.worked_seconds > _LOST_SECONDS)
-        return next((one.status.problem or "" for one in lost), "")
+        for reflector in self._informers.needed:
+            if reflector.status.liveness.worked_seconds > _LOST_SECONDS:
+                return reflector.status.problem or ""
+        return ""

@@ -66,7 +66,7 @@ class SchedulerLeadership:
             self._decided_in_term = False
             self._informers.refresh()
         self._apply_pauses()
-        self._decide(leading and self._informers.synced and not self.stopping)
+        self._set_deciding(leading and self._informers.synced and not self.stopping)
         if self._leading and not leading:
             self._dispatcher.abandon()
             self._permissions.forget_refused_writes()
@@ -88,7 +88,7 @@ class SchedulerLeadership:
 
     # Calls of the scheduler
 
-    def look(self) -> None:
+    def check_expiry(self) -> None:
         """Apply a change of the leadership now, because it can expire before the elector calls back."""
         if self._leadership.leading != self._leading:
             self.changed()
@@ -116,7 +116,7 @@ class SchedulerLeadership:
             change(namespace, self._clock.now())
             self._wake()
 
-    def _decide(self, deciding: bool) -> None:
+    def _set_deciding(self, deciding: bool) -> None:
         """Make the engine start or stop deciding, unless it is in that state already."""
         if deciding == self.deciding:
             return

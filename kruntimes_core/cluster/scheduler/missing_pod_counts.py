@@ -20,11 +20,11 @@ from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.pending_runs import PendingGroup
 from kruntimes_core.explanation import MissingPodsDocument, waiting_runtimes
 
-_WANTED = 120 * SECOND
+_WANTED_TICKS = 120 * SECOND
 """A reader keeps the counts current for this long, so that the next scrape gets no old ones."""
-_SHORTEST_REST_SECONDS = 1.0
-_RESTS_A_COUNT = 4
-"""After counting, the counter rests this many times as long."""
+_SHORTEST_PAUSE_SECONDS = 1.0
+_PAUSE_FACTOR = 4
+"""After counting, the counter pauses this many times as long."""
 _PATIENCE_SECONDS = 3.0
 
 _Runtime = tuple[str, str]
@@ -58,7 +58,7 @@ class MissingPodCounts:
 
     def latest(self, groups: Sequence[PendingGroup]) -> list[MissingPodsDocument]:
         """Return the existing counts for the Runtimes of these rows, and keep the counting going."""
-        self._wanted_until = self._clock.now().ticks + _WANTED
+        self._wanted_until = self._clock.now().ticks + _WANTED_TICKS
         self._wanted.set()
         known = (self._counts.get(runtime) for runtime in waiting_runtimes(groups))
         return [count[1] for count in known if count and count[1]]
@@ -81,13 +81,17 @@ class MissingPodCounts:
             if began > self._wanted_until:
                 self._wanted.clear()
                 groups = ()
-            self._counts = {one: self._counts[one] for one in waiting_runtimes(groups) if one in self._counts}
+            self._counts = {
+                runtime: self._counts[runtime]
+                for runtime in waiting_runtimes(groups)
+                if runtime in self._counts
+            }
             for runtime, state in self._outdated(groups).items():
                 self._counts[runtime] = state, await self._count(*runtime)
                 self._counted.set()
                 self._counted.clear()
             seconds = (self._clock.now().ticks - began) / SECOND
-            await asyncio.sleep(max(_RESTS_A_COUNT * seconds, _SHORTEST_REST_SECONDS))
+            await asyncio.sleep(max(_PAUSE_FACTOR * seconds, _SHORTEST_PAUSE_SECONDS))
 
     async def _count(self, namespace: str, runtime: str) -> MissingPodsDocument | None:
         try:

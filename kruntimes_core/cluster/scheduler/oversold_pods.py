@@ -59,47 +59,49 @@ class OvercommittedPods(Observer):
         begins: is called when a Pod becomes overcommitted, with the Run whose event showed it, if any.
         """
         self._log = log
-        self._call_back = begins
+        self._callback = begins
         scopes = (None,) if namespaces is None else namespaces
-        self._watched = {scope: _WatchedNamespaces(self._begins) for scope in scopes}
-        self._all = self._watched.get(None)
+        self._watched = {scope: _WatchedNamespaces(self._report_overcommitted) for scope in scopes}
+        self._cluster_wide = self._watched.get(None)
         self.count = 0
 
     def after(self, event: events.Event) -> None:
         """Handle an event of a list or a watch. This checks only the Pods that the event changes."""
         match event:
             case events.RunObserved(seen):
-                self._of(seen.run.namespace).run_observed(seen)
+                self._watched_for(seen.run.namespace).run_observed(seen)
             case events.RunGone():
-                self._of(event.namespace).run_gone(event.namespace, event.name, event.version)
+                self._watched_for(event.namespace).run_gone(event.namespace, event.name, event.version)
             case events.RunsListed():
-                self._of(event.namespace).runs_listed(event.observations, event.version)
+                self._watched_for(event.namespace).runs_listed(event.observations, event.version)
             case events.PodObserved(observation):
-                self._of(observation.pod.namespace).pod_observed(observation.pod, observation.version)
+                self._watched_for(observation.pod.namespace).pod_observed(
+                    observation.pod, observation.version
+                )
             case events.PodGone():
-                self._of(event.namespace).pod_gone(event.namespace, event.name, event.version)
+                self._watched_for(event.namespace).pod_gone(event.namespace, event.name, event.version)
             case events.PodsListed():
-                self._of(event.namespace).pods_listed(event.observations, event.version)
+                self._watched_for(event.namespace).pods_listed(event.observations, event.version)
 
     def reached(self, resource: ApiResource, namespace: str | None, version: str) -> None:
         """Record a bookmark, which says that the watch has shown all events up to this version."""
         if resource in (RUNS, PODS):
-            self._of(namespace).bookmark(resource, version)
+            self._watched_for(namespace).bookmark(resource, version)
 
     def behind(self, resource: ApiResource, namespace: str | None) -> bool:
         """Return whether a list is needed, because a watch is too far behind to confirm a suspected Pod."""
-        return resource in (RUNS, PODS) and self._of(namespace).behind(resource)
+        return resource in (RUNS, PODS) and self._watched_for(namespace).behind(resource)
 
-    def _of(self, namespace: str | None) -> _WatchedNamespaces:
-        return self._all or self._watched[namespace]
+    def _watched_for(self, namespace: str | None) -> _WatchedNamespaces:
+        return self._cluster_wide or self._watched[namespace]
 
-    def _begins(self, pod: RuntimePod, over: Iterable[str], run: Run | None) -> None:
+    def _report_overcommitted(self, pod: RuntimePod, over: Iterable[str], run: Run | None) -> None:
         self.count += 1
         self._log.warning(
             "a pod is over its capacity", pod=f"{pod.namespace}/{pod.name}", resources=", ".join(over)
         )
-        if self._call_back is not None:
-            self._call_back(pod, run)
+        if self._callback is not None:
+            self._callback(pod, run)
 
 
 def _ordered(version: str) -> int:
@@ -110,8 +112,8 @@ def _ordered(version: str) -> int:
 class _WatchedNamespaces:
     """The Runs and the Pods of the same namespaces, each exactly as it was at the version of its watch."""
 
-    def __init__(self, begins: Callable[[RuntimePod, Iterable[str], Run | None], None]) -> None:
-        self._begins = begins
+    def __init__(self, report: Callable[[RuntimePod, Iterable[str], Run | None], None]) -> None:
+        self._report_overcommitted = report
         self._allocations = Allocations()
         """The capacity that active Runs use, by namespace and name of the Run."""
         self._pods: dict[PodKey, RuntimePod] = {}
@@ -125,40 +127,42 @@ class _WatchedNamespaces:
 
     # Runs
 
-    def run_observed(self, seen: RunObservation) -> None:
+    def run_observed(self, observation: RunObservation) -> None:
         """Apply a Run that was added or modified."""
-        if self._advance(RUNS, seen.version):
-            self._look_at(self._take(seen), seen.run)
-            self._judge()
+        if self._advance(RUNS, observation.version):
+            self._update_suspects(self._apply_run(observation), observation.run)
+            self._confirm_suspects()
 
     def run_gone(self, namespace: str, name: str, version: str) -> None:
         """Free the capacity of a Run that was deleted."""
         if self._advance(RUNS, version):
-            self._look_at(self._allocate((namespace, name), None))
-            self._judge()
+            self._update_suspects(self._allocate((namespace, name), None))
+            self._confirm_suspects()
 
     def runs_listed(self, observations: Iterable[RunObservation], version: str) -> None:
         """Apply a complete list, which shows the resulting state but not the steps that led there."""
         missing = set(self._allocations)
         changed: list[PodKey] = []
         newest: dict[PodKey, int] = {}
-        for seen in observations:
-            missing.discard((seen.run.namespace, seen.run.name))
-            changed += self._take(seen)
-            pod = (seen.run.namespace, seen.assigned_pod or "")
-            if pod in self._suspects and seen.active:
-                newest[pod] = max(newest.get(pod, 0), _ordered(seen.version))
+        for observation in observations:
+            missing.discard((observation.run.namespace, observation.run.name))
+            changed += self._apply_run(observation)
+            pod = (observation.run.namespace, observation.assigned_pod or "")
+            if pod in self._suspects and observation.active:
+                newest[pod] = max(newest.get(pod, 0), _ordered(observation.version))
         for run in missing:
             changed += self._allocate(run, None)
-        self._listed(RUNS, version, changed, newest)
+        self._finish_list(RUNS, version, changed, newest)
 
-    def _take(self, seen: RunObservation) -> list[PodKey]:
+    def _apply_run(self, observation: RunObservation) -> list[PodKey]:
         """Record the capacity that an observed Run uses, and return the Pods whose usage changed."""
-        run = seen.run
-        pod = seen.assigned_pod
+        run = observation.run
+        pod = observation.assigned_pod
         allocation = None
-        if pod is not None and seen.active:
-            allocation = Allocation(run.namespace, pod, seen.assigned_pod_uid, seen.uses, _NO_LABELS)
+        if pod is not None and observation.active:
+            allocation = Allocation(
+                run.namespace, pod, observation.assigned_pod_uid, observation.uses, _NO_LABELS
+            )
         return self._allocate((run.namespace, run.name), allocation)
 
     def _allocate(self, run: tuple[str, str], allocation: Allocation | None) -> list[PodKey]:
@@ -171,31 +175,31 @@ class _WatchedNamespaces:
     def pod_observed(self, pod: RuntimePod, version: str) -> None:
         """Apply a Pod that was added or modified."""
         if self._advance(PODS, version):
-            self._look_at(self._put((pod.namespace, pod.name), pod))
-            self._judge()
+            self._update_suspects(self._set_pod((pod.namespace, pod.name), pod))
+            self._confirm_suspects()
 
     def pod_gone(self, namespace: str, name: str, version: str) -> None:
         """Remove a Pod that was deleted, or is no longer a Runtime Pod."""
         if self._advance(PODS, version):
-            self._put((namespace, name), None)
-            self._judge()
+            self._set_pod((namespace, name), None)
+            self._confirm_suspects()
 
     def pods_listed(self, observations: Iterable[PodObservation], version: str) -> None:
         """Apply a complete list of Pods, and remove those that are not in it."""
         missing = set(self._pods)
         changed: list[PodKey] = []
         newest: dict[PodKey, int] = {}
-        for seen in observations:
-            key = (seen.pod.namespace, seen.pod.name)
+        for observation in observations:
+            key = (observation.pod.namespace, observation.pod.name)
             missing.discard(key)
-            changed += self._put(key, seen.pod)
+            changed += self._set_pod(key, observation.pod)
             if key in self._suspects:
-                newest[key] = _ordered(seen.version)
+                newest[key] = _ordered(observation.version)
         for key in missing:
-            self._put(key, None)
-        self._listed(PODS, version, changed, newest)
+            self._set_pod(key, None)
+        self._finish_list(PODS, version, changed, newest)
 
-    def _put(self, key: PodKey, pod: RuntimePod | None) -> list[PodKey]:
+    def _set_pod(self, key: PodKey, pod: RuntimePod | None) -> list[PodKey]:
         """Set or remove a Pod. Return its key if the Pod is new, or its capacity changed."""
         before = self._pods.get(key)
         if pod is None:
@@ -217,7 +221,7 @@ class _WatchedNamespaces:
         reached = self._reached[resource]
         if number is not None and reached is not None and number > reached:
             self._reached[resource] = number
-            self._judge()
+            self._confirm_suspects()
 
     def _advance(self, resource: ApiResource, version: str) -> bool:
         """Advance a watch to the version of its next event. Return False if that event is outdated."""
@@ -229,7 +233,7 @@ class _WatchedNamespaces:
         if number <= reached:
             return False
         self._reached[resource] = number - 1
-        self._judge()
+        self._confirm_suspects()
         self._reached[resource] = number
         return True
 
@@ -240,7 +244,7 @@ class _WatchedNamespaces:
             suspect.over and reached < suspect.version < _NEVER for suspect in self._suspects.values()
         )
 
-    def _listed(
+    def _finish_list(
         self, resource: ApiResource, version: str, changed: Iterable[PodKey], newest: Mapping[PodKey, int]
     ) -> None:
         """Advance a watch to the version of a list that was applied, and judge the Pods again.
@@ -252,26 +256,26 @@ class _WatchedNamespaces:
         suspects = self._suspects
         self._suspects = {}
         for key, suspect in suspects.items():
-            same = suspect.over and suspect.over == self._over(key)
+            same = suspect.over and suspect.over == self._exceeded_resources(key)
             if same and newest.get(key, _NEVER) <= suspect.version < _NEVER:
                 self._suspects[key] = suspect
-        self._look_at({*changed, *suspects})
-        self._judge()
+        self._update_suspects({*changed, *suspects})
+        self._confirm_suspects()
 
     # Judging
 
-    def _look_at(self, pods: Iterable[PodKey], run: Run | None = None) -> None:
+    def _update_suspects(self, pods: Iterable[PodKey], run: Run | None = None) -> None:
         """Suspect each Pod that looks different from how it was last judged. run: whose change shows it."""
         for key in pods:
-            over = self._over(key)
+            over = self._exceeded_resources(key)
             suspect = self._suspects.get(key)
             if bool(over) == (key in self._overcommitted):
                 self._suspects.pop(key, None)
             elif suspect is None or suspect.over != over:
                 self._suspects.pop(key, None)
-                self._suspects[key] = _Suspect(self._newest(), over, run)
+                self._suspects[key] = _Suspect(self._newest_version(), over, run)
 
-    def _over(self, key: PodKey) -> tuple[str, ...]:
+    def _exceeded_resources(self, key: PodKey) -> tuple[str, ...]:
         """Return the resources whose known usage exceeds the Pod's known capacity."""
         pod = self._pods.get(key)
         if pod is None:
@@ -279,10 +283,10 @@ class _WatchedNamespaces:
         usage = self._allocations.on_pod(pod.namespace, pod.name, pod.uid).usage
         return tuple(name for name, used in usage.items() if used > pod.capacity.get(name, 0))
 
-    def _newest(self) -> int:
+    def _newest_version(self) -> int:
         return max(_NEVER if reached is None else reached for reached in self._reached.values())
 
-    def _judge(self) -> None:
+    def _confirm_suspects(self) -> None:
         """Confirm the suspicions that are still true, once both watches have reached their version."""
         while self._suspects:
             key, suspect = next(iter(self._suspects.items()))
@@ -291,6 +295,6 @@ class _WatchedNamespaces:
             del self._suspects[key]
             if suspect.over:
                 self._overcommitted.add(key)
-                self._begins(self._pods[key], suspect.over, suspect.run)
+                self._report_overcommitted(self._pods[key], suspect.over, suspect.run)
             else:
                 self._overcommitted.discard(key)

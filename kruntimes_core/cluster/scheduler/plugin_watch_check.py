@@ -39,35 +39,38 @@ class PluginWatchCheck:
             return []
         notes = []
         kinds = []
-        for one in reflectors:
-            if one.status.problem is not None:
-                notes.append(one.status.problem)
-                title = one.handler.resource.title
-                kind = one.status.problem_without_names
+        for reflector in reflectors:
+            if reflector.status.problem is not None:
+                notes.append(reflector.status.problem)
+                title = reflector.handler.resource.title
+                kind = reflector.status.problem_without_names
                 kinds.append(kind if title in kind else f"{title}: {kind}")
-            elif (failure := one.status.refusal) is not None:
-                notes.append(str(failure))
-                kinds.append(failure.without_names)
+            elif reflector.status.refusal is not None:
+                notes.append(str(reflector.status.refusal))
+                kinds.append(reflector.status.refusal.without_names)
         for store in self._engine.watches.stores:
-            if (failed := _keep_problem(store)) is not None:
-                notes.append(failed[0])
-                kinds.append(failed[1])
-        advice = [WITHOUT_WATCHED] if any(one.status.refusal for one in reflectors) else []
-        if any(one.status.lacks_permission for one in reflectors):
+            problem = _keep_problem(store)
+            if problem is not None:
+                in_full, kind = problem
+                notes.append(in_full)
+                kinds.append(kind)
+        advice = [WITHOUT_WATCHED] if any(reflector.status.refusal for reflector in reflectors) else []
+        if any(reflector.status.lacks_permission for reflector in reflectors):
             advice.append(f"`{RBAC_COMMAND}` prints the rules to grant")
-        note, without_names = ("; ".join([*sorted(set(texts)), *advice]) for texts in (notes, kinds))
+        note = "; ".join([*sorted(set(notes)), *advice])
+        without_names = "; ".join([*sorted(set(kinds)), *advice])
         why = "" if passes else note or "not watched yet"
         return [HealthCheck("plugin-watches", why, note, without_names)]
 
     def _may_stop_placements(self) -> bool:
         """Return whether a watch that has never worked blocks a profile that has, or may have, Pods."""
         watches = self._engine.watches
-        silent = self._plugin_informers.never_worked()
+        never_worked = self._plugin_informers.never_worked()
         blocked = watches.profiles_needing(
             [
                 store
                 for store in watches.stores
-                if not store.keep_has_worked or source_of(store.watch) in silent
+                if not store.keep_has_worked or source_of(store.watch) in never_worked
             ]
         )
         if not blocked:
@@ -80,11 +83,12 @@ class PluginWatchCheck:
 
 def _keep_problem(store: WatchStore) -> tuple[str, str] | None:
     """Return why `keep` has only ever failed, in full and without names and values, or else None."""
-    if (first := store.first_failure) is None:
+    first = store.first_failure
+    if first is None:
         return None
     key, failure = first
     subject = f"keep of the watch {store.name} of plugin {store.plugin.name} has failed for every object"
-    place = f" at {failure.place}" if failure.place else ""
+    location = f" at {failure.place}" if failure.place else ""
     # The text of an exception and a returned value may quote the object.
     kind = f"it raised {failure.raised}" if failure.raised else "it returned no valid value"
-    return f"{subject}, such as {key}: {failure.problem}{place}", f"{subject}: {kind}{place}"
+    return f"{subject}, such as {key}: {failure.problem}{location}", f"{subject}: {kind}{location}"

@@ -23,7 +23,7 @@ _OTHERS_SHARE = 9
 """Others go first for this many times as long as the call took: a slow profile still gets a tenth."""
 
 
-class _GivingWay(NamedTuple):
+class _Deferral(NamedTuple):
     until: int
     """The tick until which the other profiles go first."""
     slow: bool
@@ -38,7 +38,7 @@ class ProfileTurns:
     def __init__(self, engine: Engine, plugin_worker: PluginWorker) -> None:
         self._engine = engine
         self._plugin_worker = plugin_worker
-        self._giving_way: dict[str, _GivingWay] = {}
+        self._deferrals: dict[str, _Deferral] = {}
 
     def take(self, now: Now) -> Work | None:
         """Take the next piece of work that can begin now from the engine. Return None if there is none."""
@@ -46,18 +46,21 @@ class ProfileTurns:
         busy = self._plugin_worker.busy
         if busy and all(profile.name in busy for profile in engine.profiles.all):
             return None
-        if not self._giving_way:
+        if not self._deferrals:
             return engine.take(now, busy)
-        self._giving_way = {name: way for name, way in self._giving_way.items() if way.until > now.ticks}
-        later = set(self._giving_way)
-        work = engine.take(now, busy, later)
-        slow = {name for name, way in self._giving_way.items() if way.slow}
+        self._deferrals = {
+            name: deferral for name, deferral in self._deferrals.items() if deferral.until > now.ticks
+        }
+        deferred = set(self._deferrals)
+        work = engine.take(now, busy, deferred)
+        slow = {name for name, deferral in self._deferrals.items() if deferral.slow}
         others_at_work = bool(busy - slow) or (engine.deciding and engine.waits(CallPriority.PLACEMENT))
-        for name in sorted(later - slow if others_at_work else later, key=self._giving_way.__getitem__):
+        candidates = deferred - slow if others_at_work else deferred
+        for name in sorted(candidates, key=self._deferrals.__getitem__):
             if work is not None:
                 break
-            later.remove(name)
-            work = engine.take(now, busy, later)
+            deferred.remove(name)
+            work = engine.take(now, busy, deferred)
         return work
 
     def finished(self, work: Work, began: int, ended: int) -> None:
@@ -67,5 +70,5 @@ class ProfileTurns:
         if isinstance(work, RecheckWork):
             return  # the recheck makes its own pauses, and the profile's Runs must not lose their turns to it
         took = min(ended - began, _LIMIT)
-        name = (work.assumption if isinstance(work, UnreserveWork) else work).profile.name
-        self._giving_way[name] = _GivingWay(ended + _OTHERS_SHARE * took, slow=took >= _SLOW)
+        profile = work.assumption.profile if isinstance(work, UnreserveWork) else work.profile
+        self._deferrals[profile.name] = _Deferral(ended + _OTHERS_SHARE * took, slow=took >= _SLOW)

@@ -114,7 +114,9 @@ class Scheduler:
             leadership = AlwaysLeading()
             events = None
             settings = replace(settings, dry_run=DryRun.LIVE)
-        self._clock, self._log, self._wakeup = clock, log, asyncio.Event()
+        self._clock = clock
+        self._log = log
+        self._wakeup = asyncio.Event()
         self._election = leadership
         self._plugin_worker = plugin_worker
         self._permissions = permissions or MissingPermissions(clock, log)
@@ -153,7 +155,8 @@ class Scheduler:
                 wake=self._wakeup.set,
             )
         # A dry run reserves capacity on top of the real Runs, so its Pods may well look overcommitted.
-        self._observer = observer = self.comparer or self.oversold_pods
+        observer = self.comparer or self.oversold_pods
+        self._observer = observer
         paced = PacedTransport(self.transport)
         self._reflectors = [
             Reflector(
@@ -166,7 +169,7 @@ class Scheduler:
                 will_catch_up=self._will_catch_up,
             )
             for handler in resource_event_handlers(
-                decoder, namespaces, self.observed, self._known, observer.reached, observer.behind
+                decoder, namespaces, self.observed, self._last_observation, observer.reached, observer.behind
             )
         ]
         self._informers = Informers(self._reflectors, log)
@@ -182,7 +185,7 @@ class Scheduler:
                 changed=lambda: None,
             ),
         )
-        followed = [one.handler for one in self._reflectors]
+        followed = [reflector.handler for reflector in self._reflectors]
         self.cache_comparer = CacheComparer(self.engine, self.transport, followed, clock)
         self.dispatcher = ApiDispatcher(
             engine=self.engine,
@@ -297,7 +300,7 @@ class Scheduler:
         """Return whether this is a standby that would avoid a list by this reflector at a takeover."""
         return not self._election.leading and reflector in self._informers.too_large_to_list
 
-    def _known(self, namespace: str, name: str) -> RunObservation | None:
+    def _last_observation(self, namespace: str, name: str) -> RunObservation | None:
         """Return the last observation of the Run with this name."""
         entry = self.engine.find(namespace, name)
         return entry.observation if entry is not None else None
@@ -332,9 +335,11 @@ class Scheduler:
         """Return the same as `pending_groups`, but visit many classes in slices, between placements."""
         pending = self.engine.pending
         async with self._grouping:
-            if self.deciding and pending.needs_shared_groups(now := self._clock.now()):
-                groups = await in_short_slices(pending.groups_in_steps(now), self._clock)
-                pending.share(groups, self._clock.now())
+            if self.deciding:
+                now = self._clock.now()
+                if pending.needs_shared_groups(now):
+                    groups = await in_short_slices(pending.groups_in_steps(now), self._clock)
+                    pending.share(groups, self._clock.now())
         return self.pending_groups(namespace)
 
     async def read_standings(self, namespace: str | None = None, runtime: str | None = None) -> Standings:
@@ -359,17 +364,17 @@ class Scheduler:
             self.dispatcher.start(group.create_task)
             self._informers.start(group.create_task)
             self._plugin_informers.start(group.create_task)
-            beside = [group.create_task(self._election.campaign(self.leadership))]
+            background_tasks = [group.create_task(self._election.campaign(self.leadership))]
             waiting_log = log_waiting_runs(self.read_pending_groups, self._log, self._clock)
-            beside.append(group.create_task(waiting_log))
-            beside.append(group.create_task(self.missing_pods.run()))
+            background_tasks.append(group.create_task(waiting_log))
+            background_tasks.append(group.create_task(self.missing_pods.run()))
             if self.event_recorder is not None:
-                beside.append(group.create_task(self.event_recorder.run()))
+                background_tasks.append(group.create_task(self.event_recorder.run()))
             while not self.leadership.stopping:
-                self.leadership.look()
-                await self._loop.go_on()
+                self.leadership.check_expiry()
+                await self._loop.run_once()
             await self._settle()
-            for task in beside:
+            for task in background_tasks:
                 task.cancel()
             self._informers.stop()
             self._plugin_informers.stop()

@@ -185,7 +185,9 @@ def register_missing_pods(
 
 
 def _by_state(groups: Sequence[PendingGroup]) -> Samples:
-    return {(state.value,): sum(one.count for one in groups if one.state is state) for state in PendingState}
+    return {
+        (state.value,): sum(group.count for group in groups if group.state is state) for state in PendingState
+    }
 
 
 def _by_reason(groups: Sequence[PendingGroup], metrics: Metrics) -> Samples:
@@ -193,7 +195,7 @@ def _by_reason(groups: Sequence[PendingGroup], metrics: Metrics) -> Samples:
 
     Every declared reason has its series, even at zero. Any other reason counts as `OTHER`.
     """
-    declared = [(one.name, reason) for one in metrics.plugins.values() for reason in one.reasons]
+    declared = [(plugin.name, reason) for plugin in metrics.plugins.values() for reason in plugin.reasons]
     series: list[Labels] = [
         *[
             (*cause, tier)
@@ -202,9 +204,9 @@ def _by_reason(groups: Sequence[PendingGroup], metrics: Metrics) -> Samples:
         ],
         *[(name, PLUGIN_ERROR, Tier.ERROR) for name in (*metrics.plugins, HOST)],
         *[
-            (one.name, reason, Tier.ERROR)
-            for one in metrics.plugins.values()
-            if one.watches
+            (plugin.name, reason, Tier.ERROR)
+            for plugin in metrics.plugins.values()
+            if plugin.watches
             for reason in (NOT_LISTED, FORBIDDEN, NOT_SERVED)
         ],
         (HOST, NO_RUNTIME_PODS, Tier.NOW),
@@ -214,8 +216,9 @@ def _by_reason(groups: Sequence[PendingGroup], metrics: Metrics) -> Samples:
     known = {labels[:2] for labels in series}
     for group in groups:
         if group.tier is not None:
-            plugin = group.plugin if group.plugin in metrics.plugins else HOST
-            labels = (plugin, group.reason if (plugin, group.reason) in known else OTHER, group.tier)
+            plugin_name = group.plugin if group.plugin in metrics.plugins else HOST
+            reason = group.reason if (plugin_name, group.reason) in known else OTHER
+            labels = (plugin_name, reason, group.tier)
             counts[labels] = counts.get(labels, 0) + group.count
     return counts
 
@@ -223,7 +226,7 @@ def _by_reason(groups: Sequence[PendingGroup], metrics: Metrics) -> Samples:
 def _oldest(groups: Sequence[PendingGroup], now: datetime) -> Samples:
     """Return the age of the oldest waiting Run of each tier, in seconds."""
     return {
-        (tier.value,): max((one.age_seconds(now) for one in groups if one.tier is tier), default=0.0)
+        (tier.value,): max((group.age_seconds(now) for group in groups if group.tier is tier), default=0.0)
         for tier in Tier
     }
 
@@ -286,7 +289,7 @@ def _register_plugin_worker(metrics: Metrics, plugin_worker: PluginWorker) -> No
         "Pieces of work that took longer than a second, by the plugin and the hook that ran at that moment.",
         ("plugin", "hook"),
         lambda: {
-            **{(one.name, hook): 0.0 for one in metrics.plugins.values() for hook in one.called},
+            **{(plugin.name, hook): 0.0 for plugin in metrics.plugins.values() for hook in plugin.called},
             **counted(plugin_worker.slow_calls.counts),
         },
     )

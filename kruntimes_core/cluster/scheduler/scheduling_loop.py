@@ -41,7 +41,7 @@ from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
 # The timers of asyncio stop while the machine is suspended, but the engine's clock goes on. So the loop
 # checks at least every second whether something is due.
-_LONGEST_REST_SECONDS = 1.0
+_LONGEST_SLEEP_SECONDS = 1.0
 
 
 class EarlyRetries:
@@ -51,9 +51,9 @@ class EarlyRetries:
         self._counters = counters
         self._warnings: defaultdict[str, RareWarning] = defaultdict(lambda: RareWarning(log, clock))
         self._known: Counter[str] = Counter()
-        """The number of early retries of each plugin, as the last call of `look` saw it."""
+        """The number of early retries of each plugin, as the last call of `check` saw it."""
 
-    def look(self) -> None:
+    def check(self) -> None:
         """Warn of each plugin that has asked for a too early retry since the last call."""
         counts = self._counters.early_retries
         if counts == self._known:
@@ -151,7 +151,7 @@ class SchedulingLoop:
         self._timer: asyncio.TimerHandle | None = None
         """Ends the sleep. A timer that fires too early only causes a turn without work."""
 
-    async def go_on(self) -> None:
+    async def run_once(self) -> None:
         """Do due work for one time slice, or sleep if nothing is due."""
         now = self._clock.now()
         slice_end = now.ticks + SLICE_TICKS
@@ -160,7 +160,7 @@ class SchedulingLoop:
             if now.ticks >= slice_end:
                 await asyncio.sleep(0)
                 return
-        await self._rest(now)
+        await self._sleep(now)
 
     async def finish_work(self) -> None:
         """Call `unreserve` for reservations that ended, and wait for calls under way. Send no request."""
@@ -172,7 +172,7 @@ class SchedulingLoop:
                 continue
             if self._plugin_worker.free or self._plugin_worker.in_debugger:
                 return
-            await self._rest(now)
+            await self._sleep(now)
 
     def _step_without_sending(self, now: Now) -> bool:
         """Do one thing that is due, but send no request and explain nothing. Return whether one was due."""
@@ -228,7 +228,7 @@ class SchedulingLoop:
             self._keep_failures.finished(work, failure)
         self._turns.finished(work, began, now.ticks)
         self._engine.finish(work, result, now)
-        self._early_retries.look()
+        self._early_retries.check()
         if len(self._engine.watches.wrong_keys) > self._wrong_keys_logged:
             self._log_wrong_keys()
         self._wakeup.set()
@@ -245,23 +245,23 @@ class SchedulingLoop:
 
     # Sleeping
 
-    async def _rest(self, now: Now) -> None:
+    async def _sleep(self, now: Now) -> None:
         """Sleep until the loop is woken, or until the next timer of the engine or the dispatcher is due.
 
         It is safe to clear earlier wakeups: the last step already saw what they announced, because no other
         task has run since.
         """
         self._wakeup.clear()
-        seconds = _LONGEST_REST_SECONDS
+        seconds = _LONGEST_SLEEP_SECONDS
         for wake_at in (self._engine.wake_at, self._dispatcher.wake_at(now.ticks)):
             if wake_at is None:
                 continue
             due_in_seconds = max((wake_at - now.ticks) / SECOND, 0.0)
             seconds = min(due_in_seconds, seconds)
-        self._ring_within(seconds)
+        self._wake_within(seconds)
         await self._wakeup.wait()
 
-    def _ring_within(self, seconds: float) -> None:
+    def _wake_within(self, seconds: float) -> None:
         """Ensure that the timer fires in `seconds` at the latest."""
         loop = asyncio.get_running_loop()
         at = loop.time() + seconds
@@ -270,8 +270,8 @@ class SchedulingLoop:
             if self._timer.when() <= at:
                 return
             self._timer.cancel()
-        self._timer = loop.call_at(at, self._ring)
+        self._timer = loop.call_at(at, self._on_timer)
 
-    def _ring(self) -> None:
+    def _on_timer(self) -> None:
         self._timer = None
         self._wakeup.set()

@@ -10,7 +10,7 @@ from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.engine import events
 from kruntimes_core.model.run import Phase, RunObservation
 
-_NAMED = 100
+_MOST_LOGGED = 100
 """The most Runs that are logged at a time. One cause, such as a newer API version, may concern all Runs."""
 
 _LONGEST_PATH = 200
@@ -22,54 +22,54 @@ class UnreadableRuns:
 
     def __init__(self, log: Log) -> None:
         self._log = log
-        self._named: dict[tuple[str, str], str] = {}
+        self._logged: dict[tuple[str, str], str] = {}
         """What was logged for each Run, by namespace and name."""
-        self._full = False
+        self._limit_logged = False
 
     def after(self, event: events.Event) -> None:
         """Log the unreadable Runs of an event, and forget those that are gone or readable again."""
         match event:
-            case events.RunObserved(seen):
-                self._look(seen)
+            case events.RunObserved(observation):
+                self._check(observation)
             case events.RunsListed():
                 self._forget_unlisted(event)
-                for seen in event.observations:
-                    self._look(seen)
+                for observation in event.observations:
+                    self._check(observation)
             case events.RunGone():
                 self._forget((event.namespace, event.name))
 
-    def _look(self, seen: RunObservation) -> None:
+    def _check(self, observation: RunObservation) -> None:
         """Log an unreadable Run if its problem is new and the limit allows it. Forget a readable Run."""
-        if seen.phase is not Phase.UNKNOWN and (seen.invalid is None or not seen.active):
-            if self._named:
-                self._forget((seen.run.namespace, seen.run.name))
+        if observation.phase is not Phase.UNKNOWN and (observation.invalid is None or not observation.active):
+            if self._logged:
+                self._forget((observation.run.namespace, observation.run.name))
             return
-        key = (seen.run.namespace, seen.run.name)
-        problem = _problem(seen)
-        if self._named.get(key) == problem:
+        key = (observation.run.namespace, observation.run.name)
+        problem = _problem(observation)
+        if self._logged.get(key) == problem:
             return
-        if key not in self._named and len(self._named) >= _NAMED:
-            if not self._full:
-                self._full = True
-                self._log.warning("more runs cannot be read, and are not named", named=_NAMED)
+        if key not in self._logged and len(self._logged) >= _MOST_LOGGED:
+            if not self._limit_logged:
+                self._limit_logged = True
+                self._log.warning("more runs cannot be read, and are not named", named=_MOST_LOGGED)
             return
-        self._named[key] = problem
+        self._logged[key] = problem
         self._log.warning("a run cannot be read completely", run="/".join(key), problem=problem)
 
     def _forget_unlisted(self, event: events.RunsListed) -> None:
-        if self._named:
-            listed = {(seen.run.namespace, seen.run.name) for seen in event.observations}
-            for key in [key for key in self._named if event.namespace in (None, key[0])]:
+        if self._logged:
+            listed = {(observation.run.namespace, observation.run.name) for observation in event.observations}
+            for key in [key for key in self._logged if event.namespace in (None, key[0])]:
                 if key not in listed:
                     self._forget(key)
 
     def _forget(self, key: tuple[str, str]) -> None:
-        self._named.pop(key, None)
-        if not self._named:
-            self._full = False
+        self._logged.pop(key, None)
+        if not self._logged:
+            self._limit_logged = False
 
 
-def _problem(seen: RunObservation) -> str:
-    if seen.invalid is not None and seen.active:
-        return f"{seen.invalid.reason}: {seen.invalid.path[:_LONGEST_PATH]}"
+def _problem(observation: RunObservation) -> str:
+    if observation.invalid is not None and observation.active:
+        return f"{observation.invalid.reason}: {observation.invalid.path[:_LONGEST_PATH]}"
     return "its phase is not one that this version knows"
