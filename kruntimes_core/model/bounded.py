@@ -25,7 +25,8 @@ class BoundedCache(Generic[K, V]):
     def __init__(self, budget: int, largest: int) -> None:
         """Create an empty cache.
 
-        budget: the bytes of all entries. largest: the bytes of one entry; a larger one is not cached.
+        budget: the most bytes that all entries may take together.
+        largest: the most bytes that one entry may take. A larger entry is not cached.
         """
         self.budget = budget
         self.largest = largest
@@ -51,7 +52,7 @@ class BoundedCache(Generic[K, V]):
         self.size = sum([size for _, size in self._entries.values()])
 
     def keep(self, key: K, value: V, size: int) -> None:
-        """Cache a value, unless it is too large. size: the bytes that the value and its key take."""
+        """Cache a value, unless it is too large. `size` is how many bytes the value and its key take."""
         if size > self.largest:
             return
         _, before = self._entries.pop(key, (None, 0))

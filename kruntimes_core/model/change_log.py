@@ -1,4 +1,8 @@
-"""A log of changed keys that the versions of an immutable mapping share, so that no reader compares all."""
+"""Logs the keys that change between the versions of an immutable mapping, so that nobody compares them all.
+
+The versions share one list, to which each change appends its key. Each version has a mark, which says how
+long the list was when that version was made. The keys between two marks are those that changed.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,7 @@ class ChangeMark(NamedTuple):
     length: int
 
     def after(self, key: str, size: int) -> ChangeMark:
-        """Log a change, and return the position of the new version. size: how many keys that has."""
+        """Log a change of `key` in a mapping of `size` keys, and return the position of the new version."""
         log, length = self
         if length != len(log) or length > 4 * size + 64:
             log, length = [], 0  # the log has changes of another copy, or is long: begin a new one

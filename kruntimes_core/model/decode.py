@@ -11,10 +11,10 @@ from kruntimes_core.model.workspace import decode_workspace
 class Decoder:
     """Turns JSON objects of the API into values; one instance serves one process, on one thread.
 
-    Never raises on JSON: a field of a wrong type makes its own object invalid or unavailable. Equal
-    label sets, annotations, requests, affinities and capacities of different objects are the same
-    object. Annotations are kept without kubectl's `last-applied-configuration`, and up to 4 KiB
-    (see `kept_annotations`).
+    No JSON value makes it raise: a field of a wrong type only makes its object invalid or unavailable.
+    Objects share their label sets, annotations, requests, affinities and capacities if these are equal.
+    Up to 4 KiB of annotations are kept, without kubectl's `last-applied-configuration` (see
+    `kept_annotations`).
     """
 
     def __init__(self) -> None:

@@ -4,6 +4,9 @@ The scheduler uses none of it. Former names of metrics and checks are in
 `cluster.observability.former_names`.
 """
 
+# The reference recognizes a deprecated name by the first word of its docstring.
+# ruff: noqa: D401
+
 from __future__ import annotations
 
 import warnings
@@ -20,7 +23,7 @@ _SET_METHODS = (
 
 
 def warn(former: str, now: str) -> None:
-    """Warn at the line that called the caller."""
+    """Warn that `former` is deprecated in favour of `now`, at the line that used the deprecated name."""
     warnings.warn(f"{former} is deprecated: use {now}", DeprecationWarning, stacklevel=3)
 
 
@@ -35,7 +38,7 @@ def renamed(former: str, now: str) -> Any:
 
 
 def differing(self: Mapping[Any, int], other: Mapping[Any, int]) -> list[Any]:
-    """Deprecated. The label sets that only one of two `Targets` has."""
+    """Deprecated. Return the label sets that only one of two `Targets` has."""
     warn("Targets.differing", "a.keys() ^ b.keys()")
     return [*_only_in(other, self), *_only_in(self, other)]
 
@@ -64,7 +67,7 @@ def set_of_requirements(selector: _Class) -> _Class:
 
     methods = {name: delegated(name) for name in _SET_METHODS}
     methods |= {"__eq__": equals, "__ne__": object.__ne__, "__bool__": lambda self: bytes.__len__(self) > 0}
-    # Without a warning: pytest takes the length of any `bytes` among a test's parameters.
+    # `len` gives no warning, because pytest takes the length of any `bytes` among a test's parameters.
     methods["__len__"] = lambda self: len(self.requirements)
     for name, method in methods.items():
         setattr(selector, name, method)

@@ -32,7 +32,7 @@ _NANO = 10**9
 def encode_run(seen: RunObservation, now: datetime) -> ObjectDict:
     """Return a Run object that decodes to `seen`, except that it lacks any field that made it invalid.
 
-    now: stands for the time of a deletion, if that was not readable.
+    now: is written as the time of the deletion, if the real time was not readable.
     """
     run = seen.run
     affinity = seen.run.affinity
@@ -128,6 +128,7 @@ def omit_empty(**fields: object) -> ObjectDict:
 
 
 def _duration(seconds: float) -> str:
+    """Write a duration in Go's syntax, as in `1.5s`."""
     return f"{seconds:.9f}".rstrip("0").rstrip(".") + "s"
 
 

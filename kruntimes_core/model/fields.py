@@ -29,8 +29,9 @@ _MAX_SUBDOMAIN = 253
 class DecodeError(ValueError):
     """A field that cannot be used. Decoding an object raises and catches it; `compile_selector` lets it out.
 
-    path: the field, from the object's root. problem: what is wrong and what to write instead.
-    unreadable: True when it could not be read, False when what was read is not allowed there.
+    path: the path of the field, from the object's root.
+    problem: what is wrong, and what to write instead.
+    unreadable: True if the value could not be read, and False if it was read but is not allowed there.
     """
 
     def __init__(self, path: str, problem: str, *, unreadable: bool = True) -> None:

@@ -1,8 +1,8 @@
 """Immutable mappings, from which the model's values are built, and interning, which shares equal ones.
 
-A hundred thousand Runs carry a few hundred label sets, requests and affinities. One object for each
-keeps memory small, comparing cheap (`is` comes first) and remembered matches shared. What is shared must
-not change, and needs equality and hashing by value, which `types.MappingProxyType` lacks.
+A hundred thousand Runs have only a few hundred distinct label sets, requests and affinities. Sharing one
+object for each saves memory, makes comparisons cheap, and lets the Runs share cached matches. A shared object
+must not change, and needs equality and hashing by value, which `types.MappingProxyType` lacks.
 """
 
 from __future__ import annotations
@@ -59,7 +59,8 @@ class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
     def __contains__(self, key: object) -> bool:
         return key in self._items
 
-    # The next three take three times as long in `Mapping`; filters and scorers call them for each Pod.
+    # `Mapping` has the next three methods too, but they take three times as long there, and filters and
+    # scorers call them for each Pod.
 
     @overload
     def get(self, key: K, /) -> V_co | None: ...
@@ -93,7 +94,7 @@ class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
         return self._hash
 
     def __reduce__(self) -> tuple[type[Self], tuple[dict[K, V_co]]]:
-        """Pickle the items alone: a kept hash means nothing in another process."""
+        """Pickle only the items, because the cached hash would be wrong in another process."""
         return type(self), (self._items,)
 
     def __repr__(self) -> str:
@@ -106,7 +107,7 @@ def interned(text: str) -> str:
 
 
 def interned_text(value: object) -> str:
-    """Return `interned` of a JSON string, or an empty string if `value` is anything else."""
+    """Intern and return a JSON string, or return an empty string if `value` is anything else."""
     if type(value) is str:
         return _intern(value)
     return value if isinstance(value, str) else ""
@@ -114,10 +115,12 @@ def interned_text(value: object) -> str:
 
 @lru_cache(maxsize=16_384)
 def _first_seen(text: str) -> str:
+    """Return the first string equal to `text` that the cache still has."""
     return text
 
 
 def _intern_recent(text: str) -> str:
+    """Intern a short string through a cache of limited size, and return a long one as it is."""
     return _first_seen(text) if len(text) <= _LONGEST_INTERNED else text
 
 
@@ -128,7 +131,7 @@ _intern = _intern_recent if sys.version_info[:2] == (3, 12) else sys.intern
 class InternedMaps(Generic[V, M]):
     """Shares one immutable map among equal contents, and keeps it only while a Run or Pod refers to it.
 
-    Items stand in the order of their keys, so that iteration does not depend on which of several
+    The items are sorted by their keys, so that the order of iteration does not depend on which of several
     equal maps was decoded first. The empty map is always kept.
     """
 

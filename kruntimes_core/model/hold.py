@@ -89,6 +89,7 @@ class Hold:
         return self._forecast(expected_duration, now)[0] or END_OF_TIME
 
     def _forecast(self, expected: timedelta, now: datetime) -> tuple[datetime | None, Mapping[str, int]]:
+        """Return `forecast` for the holder, if each Run without a timeout lasts as long as `expected`."""
         ends = [(expected_end(one, expected, now), one.request) for one in self.pod.runs]
         return forecast(self.pod, self.run.request, sorted(ends, key=itemgetter(0)))
 
@@ -121,7 +122,7 @@ def delayed(hold: Hold, now: datetime) -> DelayedHold:
 
 
 def keeps_off(hold: Hold, run: Run, snapshot: Snapshot, is_held: Callable[[str], bool]) -> bool:
-    """Return whether a hold that binds a Run keeps it off the Pod. For `is_held`, see `is_exempt`."""
+    """Return whether a hold that a Run must respect keeps it off the Pod. For `is_held`, see `is_exempt`."""
     if hold.allows(run, snapshot.now):
         return False
     return not is_exempt(run, named_workspace(snapshot, run.workspace), hold.pod, snapshot.pods, is_held)
@@ -135,7 +136,7 @@ def is_exempt(
     The Runs whose end the holder waits for may themselves be waiting for such a Run. A Pod that is held,
     unavailable, drained or too small is no alternative for it.
 
-    is_held: returns whether the Pod with a name has a hold that binds the Run.
+    is_held: takes the name of a Pod, and returns whether it has a hold that the Run must respect.
     """
     others = (
         other.targets
@@ -147,7 +148,7 @@ def is_exempt(
 
 
 def cannot_delay(hold: Hold, need: Need, now: datetime) -> bool:
-    """Return `Hold.allows` for a Run with this need."""
+    """Return whether a Run with this need can use the Pod without delaying the holder (see `Hold.allows`)."""
     lasts = min(need.longest_stay, (need.open_ended and hold.expected_duration) or timedelta.max)
     start = hold._expected_start
     return (start is not None and lasts <= start - now) or fits(hold.pod.capacity, hold._usage, need.request)

@@ -74,6 +74,7 @@ def same_value(one: object, other: object) -> bool:
 
 
 def _as_dict(value: object) -> dict[Any, Any]:
+    """Convert a mapping to a dict for `json.dumps`, and raise `TypeError` for anything else."""
     if not isinstance(value, Mapping):
         raise TypeError(f"JSON has no {type(value).__name__}")
     return dict(value)
@@ -118,7 +119,7 @@ class KeptValues:
     by_key: SortedMap[Any] = field(default_factory=SortedMap)
     """The frozen value or the `KeepFailure` of each object, by the object's key."""
     failures: SortedMap[KeepFailure] = field(default_factory=SortedMap)
-    """The `KeepFailure`s among those that are in no row."""
+    """Those `KeepFailure`s of `by_key` that are in no row."""
     rows: SortedMap[SortedMap[Any]] = field(default_factory=SortedMap)
     """With an index, the other values, by their string under the index and then by their object's key."""
     mark: ChangeMark = field(default_factory=lambda: ChangeMark([], 0))
@@ -131,7 +132,10 @@ class KeptValues:
         return self.by_key if self.index is None else self.rows
 
     def read(self, key: str | WholeWatch) -> Any:
-        """Return the value, `KeepFailure` or row of `key`, or else None; or return all failures."""
+        """Return the value, `KeepFailure` or row of `key`, or None if it has none.
+
+        For `WholeWatch.FAILURES`, return the failures that are in no row.
+        """
         return self.failures if key is WholeWatch.FAILURES else self.for_hooks.get(key)
 
     def replacing(self, key: str, value: Any) -> KeptValues:
@@ -167,6 +171,7 @@ class KeptValues:
         return KeptValues(index, by_key, failures, rows, mark, in_rows)
 
     def _row_of(self, value: Any) -> str | None:
+        """Return the key of the row to which a value or `KeepFailure` belongs, or None if it has no row."""
         if self.index is None or value is None:
             return None
         row: str | None = value.row if type(value) is KeepFailure else value[self.index]

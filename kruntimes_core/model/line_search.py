@@ -1,6 +1,7 @@
 """Finds the lines of fields in a YAML or JSON text, in one pass, for error messages.
 
-The line of a field below an alias is that of the alias, because the value may be wrong only in that place.
+The caller builds a tree of `Wanted` fields. The search walks through the text and fills in their lines.
+A field below an alias gets the line of the alias, because only that use of the value may be wrong.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ class Wanted:
     below: dict[str, Wanted] = field(default_factory=dict)
 
     def trail(self, path: Iterable[Step]) -> list[Wanted]:
-        """The fields from this one to the one at `path`, added where they are not yet wanted."""
+        """Return the fields from this one to the one at `path`, and add those that the tree lacks."""
         trail = [self]
         for step in path:
             trail.append(trail[-1].below.setdefault(str(step), Wanted()))
@@ -43,8 +44,9 @@ class Wanted:
 def locate(text: str | bytes, path: Iterable[Step]) -> int | None:
     """Return the line of the field at `path` in the first document, or of its nearest parent that exists.
 
-    path: keys and list positions, as in `("plugins", "enabled", 0, "weight")`. Returns None where the text
-    has no document or is no text.
+    Return None if the text has no document or cannot be decoded.
+
+    path: keys and list positions, as in `("plugins", "enabled", 0, "weight")`.
     """
     trail = (document := Wanted()).trail(path)
     try:
@@ -60,7 +62,7 @@ def nearest_line(trail: list[Wanted]) -> int | None:
 
 
 def find_lines(text: str, documents: Mapping[int, Wanted]) -> None:
-    """Fill in the lines of what is wanted, by the number of its document."""
+    """Fill in the lines of the wanted fields. `documents` maps the index of a document to its tree."""
     try:
         starts = [offset for offset, _ in read_json(text)] if looks_like_json(text) else []
     except JsonError:
@@ -76,7 +78,7 @@ _SPACE = re.compile(r"[ \t\r\n]*")
 
 
 def _find_in_json(text: str, offset: int, wanted: Wanted) -> None:
-    """Fill in the lines of what is wanted in the value that starts at `offset` of a valid text."""
+    """Fill in the lines of the wanted fields in the value that starts at `offset` of a valid JSON text."""
     if wanted.line is None:
         wanted.line = text.count("\n", 0, offset) + 1
     if not wanted.below:
@@ -89,7 +91,7 @@ def _find_in_json(text: str, offset: int, wanted: Wanted) -> None:
 
 
 def _members(text: str, offset: int) -> Iterator[tuple[str, int, int]]:
-    """Each member of an object or array: its key or position, where it starts, where its value does."""
+    """Yield the key or index, the offset, and the value's offset of each member of an object or array."""
     opening = text[offset]
     if opening not in "{[":
         return
@@ -116,7 +118,7 @@ def _next(text: str, offset: int) -> int:
 
 
 def _find_in_yaml(text: str, documents: Mapping[int, Wanted]) -> None:
-    """Do as `find_lines`. A text that turns out to be broken ends the search: what was found before stays."""
+    """Fill in the lines of the wanted fields in a YAML text. At an error, stop and keep the lines so far."""
     number = -1
     events = yaml.parse(text, YamlLoader)
     try:
@@ -131,7 +133,10 @@ def _find_in_yaml(text: str, documents: Mapping[int, Wanted]) -> None:
 
 
 def _find_in_node(event: yaml.Event, events: Iterator[yaml.Event], wanted: Wanted | None) -> None:
-    """Read the node that begins with `event` to its end. wanted: None where nothing is searched for."""
+    """Consume the node that begins with `event`, and fill in the lines of the wanted fields in it.
+
+    wanted: the field that this node stands for, or None to skip the node.
+    """
     if wanted and wanted.line is None and event.start_mark:
         wanted.line = event.start_mark.line + 1
     if not isinstance(event, yaml.CollectionStartEvent):
@@ -145,5 +150,5 @@ def _find_in_node(event: yaml.Event, events: Iterator[yaml.Event], wanted: Wante
         below = wanted.below.get(step) if wanted else None
         _find_in_node(member, events, below)
         if isinstance(event, yaml.MappingStartEvent):
-            # Its line is that of the key, which was found before.
+            # This reads the value. The field keeps the line of its key, which the call above has set.
             _find_in_node(next(events), events, below)

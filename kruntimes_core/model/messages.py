@@ -60,7 +60,7 @@ def plural(number: float, noun: str) -> str:
 
 
 def first_names(names: Sequence[str], most: int) -> str:
-    """List at most so many names, and count the others, as in `a, b, c and 2 more`."""
+    """List the first `most` names, and count the others, as in `a, b, c and 2 more`."""
     more = len(names) - most
     return ", ".join(names[:most]) + (f" and {more} more" if more > 0 else "")
 
@@ -68,8 +68,8 @@ def first_names(names: Sequence[str], most: int) -> str:
 def did_you_mean(word: str, known: Iterable[str]) -> str:
     """Return the hint that ends a message about an unknown name.
 
-    `: write X` for another spelling of a known name, `: did you mean X?` for a similar one, else
-    `: known are A, B`, or nothing when no name is known.
+    The hint is `: write X` for another spelling of a known name, `: did you mean X?` for a similar name, and
+    otherwise `: known are A, B`. It is empty if no name is known.
     """
     names = sorted(known)
     if (similar := _closest(word, names)) is not None:
@@ -83,7 +83,8 @@ def similar_object(name: str, known: Collection[str]) -> str | None:
 
 
 def _closest(word: str, names: list[str]) -> str | None:
-    # Only an error needs it, and a command starts faster without.
+    """Return the name that is most like `word`, ignoring case and separators, or None if none is close."""
+    # Only an error needs this import, and commands start faster without it.
     from difflib import get_close_matches
 
     plain = {_plain(name): name for name in reversed(names)}

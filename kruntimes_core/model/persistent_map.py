@@ -1,7 +1,7 @@
 """The mapping from which snapshots are built. A change gives a new map, and leaves the old one as it was.
 
-The libraries for this do not serve: `immutables` needs a C compiler since Python 3.14, and in `rpds-py` the
-exception that interrupts a slow plugin can become a panic.
+No library is suitable: `immutables` needs a C compiler since Python 3.14, and in `rpds-py` the exception that
+interrupts a slow plugin can become a panic.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class PersistentMap(Mapping[K, V]):
         self._hash: int | None = None
         self._order: list[K] | None = None
         if self._size > _SMALL:
-            # An odd number, so that keys whose hashes are all even still use every part.
+            # The number of parts is odd, so that keys whose hashes are all even still use every part.
             self._parts = [{} for _ in range(isqrt(self._size) | 1)]
             for key, value in whole.items():
                 self._parts[hash(key) % len(self._parts)][key] = value

@@ -110,6 +110,7 @@ class RuntimePod:
             self._convert()
 
     def _convert(self) -> None:
+        """Check each field, and convert plain mappings and strings to the model's types."""
         for name in ("namespace", "name", "uid", "runtime"):
             check_text(f"RuntimePod.{name}", getattr(self, name))
         check_optional_text("RuntimePod.node", self.node)
@@ -187,7 +188,7 @@ def undrained(pod: RuntimePod) -> RuntimePod:
 
 
 def nameless_order(pod: RuntimePod) -> tuple[Any, ...]:
-    """Return a sort key of all that a copy of the Pod keeps, which does not include its name."""
+    """Return a key that sorts Pods by what a copy keeps: capacity, labels, annotations and node."""
     maps = (pod.capacity, pod.labels, pod.annotations)
     return (*(tuple(sorted(one.items())) for one in maps), pod.node or "")
 
@@ -316,7 +317,10 @@ class PodDecoder:
         )
 
     def _capacity(self, advertised: _Advertised) -> Capacity:
-        """Keep positive amounts only; `runs` is 2 if it is not among them (docs/concepts.md)."""
+        """Parse the advertised amounts, and return the shared `Capacity` with those that are positive.
+
+        If `runs` is not among them, it is 2 (docs/concepts.md).
+        """
         amounts = {resource: capacity_amount(quantity) for resource, quantity in advertised}
         capacity = {resource: amount for resource, amount in amounts.items() if amount is not None}
         capacity.setdefault(_RUNS, DEFAULT_RUNS)
@@ -324,6 +328,7 @@ class PodDecoder:
 
 
 def _advertised(annotations: Mapping[str, str]) -> _Advertised:
+    """Return the resource and the unparsed quantity of each capacity annotation."""
     length = len(CAPACITY_PREFIX)
     return tuple(
         (key[length:], value)
@@ -335,6 +340,7 @@ def _advertised(annotations: Mapping[str, str]) -> _Advertised:
 def _unavailable(
     metadata: Mapping[str, object], status: Mapping[str, object], trusted: bool, runtimed_ready: bool
 ) -> Unavailability | None:
+    """Return the first reason for which a Pod cannot take Runs, or None if there is none."""
     if marked_for_deletion(metadata):
         return Unavailability.TERMINATING
     if status.get("phase") != "Running":

@@ -55,9 +55,11 @@ class _TooLargeError(QuantityError):
 def read_quantity(value: object) -> int | Fraction:
     """Return the exact value of a Kubernetes quantity in any spelling, as an int if it is whole.
 
-    value: a string, an int (JSON number, not a bool), or a float that is whole and below 2^53.
-    Amounts count in units of 10^-9; what is finer is rounded up, away from zero (apimachinery's
-    `ParseQuantity` does the same). Raises `QuantityError` for everything else.
+    Amounts are counted in units of 10^-9. A finer amount is rounded away from zero, as apimachinery's
+    `ParseQuantity` does.
+
+    value: a string, an int that is not a bool, or a float that is whole and below 2^53.
+    Raises: `QuantityError` for any other value, and for one that is malformed or too large.
     """
     if isinstance(value, str):
         if len(value) <= 18 and value.isascii() and value.isdigit():
@@ -90,7 +92,7 @@ def request_amount(value: object) -> int:
 def capacity_amount(value: object) -> int | Fraction | None:
     """Return the amount that a Pod advertises of one resource, or None unless it is a positive quantity.
 
-    What is above 2^63-1 counts as 2^63-1, however large it was written (docs/concepts.md).
+    Any amount above 2^63-1 counts as 2^63-1, however large it is (docs/concepts.md).
     """
     try:
         amount = read_quantity(value)
@@ -116,6 +118,7 @@ def format_amount(amount: int | Fraction) -> str:
 
 
 def _read_text(text: str) -> int | Fraction:
+    """Parse the text of a quantity, or raise `QuantityError` if it is malformed or too large."""
     match = _GRAMMAR.fullmatch(text) if len(text) <= _MAX_LENGTH else None
     if match is None:
         raise QuantityError(

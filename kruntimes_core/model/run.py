@@ -143,6 +143,7 @@ class Run:
             self._convert()
 
     def _convert(self) -> None:
+        """Check each field, and convert plain mappings to the model's types."""
         for name in ("namespace", "name", "uid", "runtime"):
             check_text(f"Run.{name}", getattr(self, name))
         for name, kind in _MAPS:
@@ -173,7 +174,7 @@ def run_size(run: Run) -> int:
     return _RUN_BYTES + entries + affinity_size(run.affinity)
 
 
-# The defaults of a Run, shared: to make them takes longer than to make the Run.
+# These defaults of a Run are shared, because creating them takes longer than creating the Run.
 _NOTHING_ASKED: dict[str, Any] = {
     "labels": LabelSet(),
     "annotations": FrozenMap(),
@@ -347,6 +348,7 @@ class RunDecoder:
         )
 
     def _has_same_metadata(self, metadata: Mapping[str, object], run: Run) -> bool:
+        """Return whether the labels and annotations in `metadata` are valid, and equal to the Run's."""
         labels = metadata.get("labels")
         annotations = metadata.get("annotations")
         if not (is_whole(labels, run.labels) and self._metadata.labels(labels) is run.labels):
@@ -416,6 +418,7 @@ class RunDecoder:
         return _Resources(uses if invalid is None else self._requests.of(one), uses, invalid)
 
     def _compile_affinity(self, value: object) -> tuple[Affinity, InvalidInput | None]:
+        """Return the shared affinity and None, or an empty affinity and the reason why it is invalid."""
         try:
             affinity = compile_affinity(value)
             invalid = None
@@ -436,11 +439,13 @@ def _phase(value: object) -> Phase:
 
 
 def _stopped_at(conditions: object) -> datetime | None:
+    """Return when the condition `Running` became False, or None if it is not False."""
     running = condition(conditions, "Running")
     return parse_time(running.get("lastTransitionTime")) if running.get("status") == "False" else None
 
 
 def _started_at(status: Mapping[str, object], phase: Phase) -> datetime | None:
+    """Return `status.startTime`, or the time of the bind for an active Run that has not started."""
     started = _shared_time(status.get("startTime"))
     if started is None and phase in ACTIVE_PHASES:
         return _shared_time(condition(status.get("conditions"), "Scheduled").get("lastTransitionTime"))
@@ -453,6 +458,7 @@ def _shared_time(value: object) -> datetime | None:
 
 
 def _timeout(value: object) -> timedelta | None:
+    """Parse `spec.timeout`. Return None if it is absent, unreadable, negative or rounds to zero."""
     seconds = None if value is None else parse_duration(value)
     return (timedelta(seconds=seconds) or None) if seconds is not None and seconds > 0 else None
 
@@ -478,6 +484,7 @@ def _at_least_one(value: object) -> int:
 
 
 def _amount(resource: object, value: object) -> int:
+    """Return the amount that a Run requests of one resource, or raise `DecodeError` if it is invalid."""
     path = f"{_REQUESTS}[{quoted(resource)}]"
     if not isinstance(resource, str):
         raise DecodeError(path, "a resource name must be a string")
@@ -490,7 +497,7 @@ def _amount(resource: object, value: object) -> int:
 def _readable(resource: object, value: object) -> int:
     """Return what can be read of an invalid amount, because an active Run must count as using that much.
 
-    A fraction is rounded up, what is above 2^63-1 counts as that, all else as 0.
+    A fraction is rounded up, an amount above 2^63-1 counts as 2^63-1, and an unreadable one counts as 0.
     """
     try:
         return min(ceil(read_quantity(value)), MAX_AMOUNT) if isinstance(resource, str) else 0
@@ -539,6 +546,7 @@ def _check_texts(metadata: Mapping[str, object], field: str, readable: Mapping[s
 
 
 def _check_runtime(spec: object) -> None:
+    """Raise the `DecodeError` that says why no Runtime could be read from `spec`."""
     if not isinstance(spec, Mapping):
         raise DecodeError("spec", f"{quoted(spec)} is not an object: write spec.runtime and more")
     raise DecodeError(

@@ -83,7 +83,7 @@ class _CachedMatches:
         """Add a result to the cache of one label set, unless the selector is large."""
         if selector_size(selector) > LARGE:
             return
-        # In this order, because another thread may forget all of them meanwhile.
+        # The result is stored before its table is registered, because another thread may clear all tables.
         matches[selector] = matched
         self._tables[id(matches)] = matches
         self._size += selector_size(selector) + _MATCH_ENTRY
@@ -140,7 +140,10 @@ class Requirement:
 
 
 _Compiled = tuple[tuple[str, frozenset[str | None], bool], ...]
-"""Key, values, and whether the label's value is to be one of them; the value of a missing label is None."""
+"""For each requirement: its key, its values, and whether the label's value must be among them.
+
+The value of a missing label is None.
+"""
 
 
 @set_of_requirements
@@ -154,8 +157,8 @@ class LabelSelector(bytes):
     # A selector is stored as `bytes` (see `selector_size`). That takes a fifth of the memory of separate
     # objects, which matters because waiting Runs may have hundreds of thousands. `bytes` also caches its
     # hash. Selectors that are looked at often are kept compiled; a large one is matched from its text.
-    # The text: requirements in order, each ended by a newline; in each the key, the operator and the values
-    # in order, each ended by NUL.
+    # The text consists of the sorted requirements, each ended by a newline. A requirement consists of the
+    # key, the operator and the sorted values, each ended by NUL.
 
     __slots__ = ()
 
@@ -227,6 +230,7 @@ class LabelSelector(bytes):
         return True
 
     def _matches_by_text(self, labels: Mapping[str, str]) -> bool:
+        """Match the labels against the stored bytes, without compiling the selector."""
         for key, operator, values in map(_split, self.split(b"\n")[:-1]):
             value = labels.get(_decoded(key))
             if operator in (b"In", b"NotIn"):
@@ -278,12 +282,14 @@ def satisfied_selector(shape: Shape, labels: Mapping[str, str]) -> LabelSelector
 
 
 def _compiled(requirement: Requirement) -> tuple[str, frozenset[str | None], bool]:
+    """Convert a requirement to an entry of `_Compiled`."""
     if requirement.operator in (Operator.EXISTS, Operator.DOES_NOT_EXIST):
         return requirement.key, frozenset({None}), requirement.operator is Operator.DOES_NOT_EXIST
     return requirement.key, requirement.values, requirement.operator is Operator.IN
 
 
 def _text(requirement: Requirement) -> bytes:
+    """Return the bytes in which a `LabelSelector` stores a requirement."""
     parts = [requirement.key, requirement.operator.value, *requirement.values]
     key, operator, *values = [_encoded(part) for part in parts]
     text = b"\0".join([key, operator, *sorted(values), b"\n"])
@@ -350,7 +356,7 @@ class Affinity:
             object.__setattr__(self, name, tuple(members_of(f"Affinity.{name}", terms, kind)))
 
 
-# What a term takes beside the text of its selector.
+# The bytes that a term takes in addition to the text of its selector.
 _TERM_BYTES = 128
 
 
@@ -387,6 +393,7 @@ def compile_affinity(value: object) -> Affinity:
 def _terms(
     affinity: Mapping[str, object], half: str, when: str, compile_term: Callable[[object, str], T]
 ) -> tuple[T, ...]:
+    """Compile one of the four lists of terms in `spec.affinity`."""
     path = f"spec.affinity.{half}"
     terms = optional_list(optional_members(affinity.get(half), path).get(when), f"{path}.{when}")
     if len(terms) > _MAX_TERMS:
@@ -417,10 +424,10 @@ def _term(value: object, path: str) -> AffinityTerm:
 
 
 def compile_selector(value: object) -> LabelSelector:
-    """Compile a metav1.LabelSelector.
+    """Compile the JSON of a metav1.LabelSelector.
 
-    value: its JSON. Raises `DecodeError` with a path relative to the selector. The error is `unreadable`
-    unless the selector is merely empty, which would match every Run and which the API forbids.
+    Raises `DecodeError` with a path that begins at the selector. The error is `unreadable` unless the
+    selector is merely empty, which would match every Run and which the API forbids.
     """
     if not isinstance(value, Mapping):
         raise DecodeError("labelSelector", f"{quoted(value)} is not a selector: write matchLabels")
@@ -511,6 +518,7 @@ def _operator_and_values(found: re.Match[str]) -> tuple[str, list[str]]:
 
 
 def _written(requirement: Requirement) -> str:
+    """Write a requirement as `kubectl -l` takes it."""
     key = requirement.key
     operator = requirement.operator
     values = ",".join(sorted(requirement.values))

@@ -77,7 +77,7 @@ class SortedMap(Mapping[str, V]):
 
 
 def _replaced(part: dict[str, V], key: str, value: V | None) -> dict[str, V]:
-    """Return a sorted copy of a sorted dict, with this change."""
+    """Return a sorted copy of a part in which `key` has this value, or is absent if the value is None."""
     changed = part.copy()
     if value is None:
         changed.pop(key, None)

@@ -88,7 +88,8 @@ def terminal_patch(
 ) -> dict[str, Any]:
     """Return the patch that ends a Run for good, as Failed, Cancelled or another terminal `phase`.
 
-    reason: CamelCase; a reason that the API would refuse is made to fit. message: cut to the API's limits.
+    reason: a word in CamelCase. If the API would refuse it, it is converted to one that the API accepts.
+    message: any text. It is cut to the API's limits.
     """
     name = _camel_case(reason, phase)
     text = _cut(message, _MAX_CONDITION_MESSAGE)
@@ -103,6 +104,7 @@ def terminal_patch(
 
 
 def _guarded(observation: RunObservation, status: dict[str, Any]) -> dict[str, Any]:
+    """Return a patch of the status that applies only to the observed version, if that version is known."""
     if not observation.version:
         return {"status": status}
     return {"metadata": {"resourceVersion": observation.version}, "status": status}

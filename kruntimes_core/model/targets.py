@@ -23,7 +23,7 @@ from kruntimes_core.model.selectors import (
 )
 from kruntimes_core.model.validation import check_instance, mapping, whole
 
-# Label sets whose matching selectors an index remembers. Users write labels: memory must not grow with them.
+# For how many label sets an index caches the matches. Users write labels, so their number has no other limit.
 _REMEMBERED_LABEL_SETS = 4_096
 # For how many selectors one multiset keeps counts. Above that it discards all counts.
 _COUNTED_SELECTORS = 512
@@ -34,10 +34,10 @@ _FEW_SETS = 8
 
 
 class SelectorIndex:
-    """Selectors, and which of them match which label sets; each pair is compared once.
+    """Finds the selectors that match a label set, and caches them, so that each pair is compared once.
 
-    A change of the Runs with some labels then looks at the selectors that match these labels,
-    however many others there are.
+    When a Run comes or goes, only the counts of the selectors that match its labels are then updated, however
+    many other selectors there are.
     """
 
     __slots__ = ("_found", "selectors")
@@ -59,7 +59,7 @@ class SelectorIndex:
         return found
 
     def forget(self, labels: LabelSet) -> None:
-        """Drop what is remembered of labels that no target carries any more."""
+        """Drop the cached matches of a label set that no target has any more."""
         self._found.pop(labels, None)
 
 
@@ -88,7 +88,10 @@ class SelectorCounts(dict[LabelSelector, int]):
         return table
 
     def remember(self, selector: LabelSelector, number: int) -> None:
-        """Store a selector's count. The index gets the selector first, for copies made meanwhile."""
+        """Store a selector's count.
+
+        The index gets the selector first, so that a copy that another thread makes meanwhile updates it.
+        """
         self.index.selectors[selector] = None
         self[selector] = number
 
@@ -111,6 +114,7 @@ class SelectorCounts(dict[LabelSelector, int]):
 def _changed(
     table: PersistentMap[LabelSelector, int], selector: LabelSelector | None, difference: int
 ) -> PersistentMap[LabelSelector, int]:
+    """Return the table with `difference` added to a selector's count. A count of zero is removed."""
     if selector is None:
         return table
     number = table.get(selector, 0) + difference

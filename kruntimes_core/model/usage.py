@@ -30,7 +30,9 @@ class Usage:
 
     def __init__(self) -> None:
         self._totals: PersistentMap[tuple[str, ...], Amounts] = PersistentMap()
-        """By (label, value); by (label,) for any value that is not empty; by () for all Runs."""
+        """The sums of requests. The key `(label, value)` stands for the Runs with that value, `(label,)` for
+        the Runs with any value that is not empty, and `()` for all Runs.
+        """
 
     def of(self, label: str, value: str) -> Mapping[str, int]:
         """Return the sum of the requests of the Runs whose `label` has this value.

@@ -22,7 +22,11 @@ MAX_WEIGHT = 100
 
 
 def refuse(what: str, value: object, wanted: str) -> NoReturn:
-    """Raise the `TypeError` of an argument. what: as `Run.name`. wanted: what to give instead."""
+    """Raise a `TypeError` for a wrong argument.
+
+    what: the name of the argument, such as `Run.name`.
+    wanted: what to give instead.
+    """
     raise TypeError(f"{what} is {quoted(value)}: give {wanted}")
 
 
@@ -69,7 +73,7 @@ def whole(
     """Convert any integer (such as an `IntEnum` or a numpy integer) to an `int`.
 
     Anything with `__index__` counts as an integer, except booleans. Raises `TypeError` for anything else
-    (floats, `Decimal`, `Fraction` and strings too), `ValueError` out of bounds.
+    (floats, `Decimal`, `Fraction` and strings too), and `ValueError` below `least` or above `most`.
     """
     if isinstance(value, bool):
         refuse(what, value, wanted)
@@ -86,7 +90,8 @@ def whole(
 def amounts(what: str, items: Mapping[Any, Any], *, least: int = 1, exact: bool = False) -> dict[str, Any]:
     """Check and return amounts by resource name. Raises `TypeError` and `ValueError`.
 
-    least: the smallest allowed amount. exact: allow a `Fraction`; a whole one becomes an int.
+    least: the smallest integer that is allowed.
+    exact: whether a positive `Fraction` is allowed too. If it is whole, it becomes an int.
     """
     checked: dict[str, Any] = {}
     for resource, amount in items.items():

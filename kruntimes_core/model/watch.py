@@ -16,7 +16,7 @@ from kruntimes_core.model.selectors import LabelSelector, LabelSet
 from kruntimes_core.model.validation import check_optional_text, check_text, refuse
 
 RBAC_COMMAND = "kruntimes config rbac"
-"""Prints the permissions that watches need."""
+"""The command that prints the permissions that watches need."""
 
 CORE_WITHOUT_NAMESPACE = frozenset({"namespaces", "nodes", "persistentvolumes"})
 CORE_WITH_NAMESPACE = frozenset(
@@ -148,7 +148,7 @@ class Watch:
             keys = {one.key for one in LabelSelector.parse(self.selector).requirements}
         except ValueError as error:
             raise ValueError(f"Watch.selector is no label selector, as for kubectl -l: {error}") from None
-        # As labels these would match nothing, and a switch would never be seen.
+        # As labels these would match nothing, so the plugin would never see its object.
         if fields := keys & {"metadata.name", "metadata.namespace"}:
             raise ValueError(
                 f"Watch.selector selects by labels, and {min(fields)} is a field:"

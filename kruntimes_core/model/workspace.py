@@ -125,6 +125,7 @@ def workspace_name(value: object) -> str | None:
 
 
 def _check_only(fields: Mapping[str, object], field: str, supported: str, path: str) -> None:
+    """Raise `DecodeError` if a field is set to anything but its only supported value."""
     given = fields.get(field)
     if given not in (None, "", supported):
         problem = f"{quoted(given)} is not supported: write {supported} or leave it out"

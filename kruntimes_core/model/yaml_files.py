@@ -56,7 +56,7 @@ def read_file(path: str | Path, most: int) -> bytes:
 
 
 def read_stream(stream: BinaryIO, name: str, most: int) -> bytes:
-    """Return the rest of a stream of at most `most` bytes. name: what error messages call the stream.
+    """Return the rest of a stream of at most `most` bytes. Error messages call the stream `name`.
 
     Raises `InputError` above `most` bytes, and `YamlError` at the first null byte, so that a device such as
     /dev/zero fails early.
@@ -89,9 +89,11 @@ def _too_large(name: str, most: int) -> InputError:
 def load_documents(text: str | bytes, source: str) -> Iterator[tuple[int, object]]:
     """Yield each document of a YAML or JSON text with the number of the line where it starts.
 
-    text: bytes are UTF-8, or UTF-16 with a byte order mark. source: the name that errors use, such
-    as a path. An empty document is None; an empty text has no document. Raises `YamlError`, at the
-    document that cannot be read; the documents before it have been yielded.
+    An empty document is None, and an empty text has no document.
+
+    text: a string, or bytes in UTF-8, or in UTF-16 with a byte order mark.
+    source: the name that errors use, such as a path.
+    Raises: `YamlError` for a document that cannot be read. Earlier YAML documents have been yielded by then.
     """
     decoded = decode(text, source)
     documents = _json_documents(decoded, source) if looks_like_json(decoded) else None
@@ -131,6 +133,7 @@ def _json_documents(text: str, source: str) -> list[tuple[int, object]] | None:
 
 
 def _with_lines(text: str, documents: list[tuple[int, object]]) -> Iterator[tuple[int, object]]:
+    """Yield each document with the number of its first line instead of its offset."""
     line = 1
     counted = 0
     for offset, value in documents:
@@ -151,6 +154,7 @@ def _is_yaml(text: str, error: JsonError) -> bool:
 
 
 def _yaml_documents(text: str, source: str) -> Iterator[tuple[int, object]]:
+    """Yield each YAML document with its first line, and turn PyYAML's errors into `YamlError`."""
     try:
         loader = YamlLoader(text)
         aliases = _ALIAS.search(text) is not None
@@ -174,6 +178,7 @@ def _yaml_documents(text: str, source: str) -> Iterator[tuple[int, object]]:
 
 
 def _marked(error: yaml.MarkedYAMLError, text: str, source: str) -> str:
+    """Write an error of PyYAML as `FILE:LINE: problem`."""
     mark = error.problem_mark or error.context_mark
     # The mark of a text that ends too early is at its very end, behind the last line with a character.
     line = min(mark.line + 1 if mark else 1, len(text.rstrip().splitlines()) or 1)
@@ -193,7 +198,7 @@ _LONE_SURROGATE = re.compile(
 
 
 class JsonError(Exception):
-    """A text that is not JSON. `line` is where, or None when that cannot be told."""
+    """A text that is not JSON. `line` is the line of the problem, or None if that is not known."""
 
     def __init__(self, problem: str, line: int | None = None) -> None:
         super().__init__(problem)
@@ -209,8 +214,8 @@ def read_json(text: str) -> list[tuple[int, object]]:
     """Return the documents of a JSON text, each with the offset of its first character.
 
     One text may have several documents, one after the other, as `kubectl` takes them. This reads
-    seventy times faster than the same text as YAML. Raises `JsonError`: not JSON, a key twice
-    in one object, NaN or Infinity, nested too deeply.
+    seventy times faster than the same text as YAML. Raises `JsonError` if the text is not JSON, repeats a key
+    in one object, has NaN or Infinity, or is nested too deeply.
     """
     if _SURROGATE.search(text):
         text = _LONE_SURROGATE.sub(lambda match: r"\ufffd" if match.group(1) else match.group(), text)
@@ -225,6 +230,7 @@ def read_json(text: str) -> list[tuple[int, object]]:
 
 
 def _decode_json(decoder: json.JSONDecoder, text: str, offset: int) -> tuple[object, int]:
+    """Return the JSON value that starts at `offset`, and the offset of its end. Raises `JsonError`."""
     try:
         return decoder.raw_decode(text, offset)
     except json.JSONDecodeError as error:
@@ -242,6 +248,7 @@ def _skip_space(text: str, offset: int) -> int:
 
 
 def _without_duplicates(pairs: list[tuple[str, object]]) -> dict[str, object]:
+    """Build the dict of a JSON object, or raise `JsonError` if a key occurs twice."""
     mapping = dict(pairs)
     if len(mapping) != len(pairs):
         seen: set[str] = set()
@@ -292,7 +299,7 @@ class YamlLoader(BaseLoader):
             self.deep_construct = False
 
     def construct_mapping(self, node: yaml.Node, deep: bool = False) -> dict[Hashable, Any]:
-        """Build a mapping; a missing entry means that two keys were equal."""
+        """Build a mapping, and refuse it if two of its keys are equal."""
         mapping: dict[Hashable, Any] = super().construct_mapping(node, deep=deep)  # type: ignore[arg-type]
         if len(mapping) != len(node.value):
             self._refuse_duplicates(node)
