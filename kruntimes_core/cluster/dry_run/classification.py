@@ -43,7 +43,7 @@ class DivergentPlacement:
     decided_by_plugins: bool
     """Whether plugins made the decision. Otherwise the scheduler made it from the Run alone."""
     profile: Profile
-    """Its plugins are called again."""
+    """The profile whose plugins are called again."""
     pod: str
     pod_uid: str | None
     hints: tuple[Hint, ...]
@@ -81,7 +81,10 @@ class DivergentPlacement:
         detail: str | None = None,
         scores: tuple[ScorePair, ...] = (),
     ) -> Difference:
-        """Return a `Difference` for this placement. plugin: the plugin that causes it, if one does."""
+        """Return a `Difference` for this placement.
+
+        plugin: the plugin that causes the difference, if one does.
+        """
         return Difference(
             run=self.run,
             kind=kind,
@@ -123,7 +126,10 @@ class PlacementEvaluator:
     def __init__(
         self, *, report: DryRunReport, plugin_worker: PluginWorker, wake: Callable[[], None]
     ) -> None:
-        """Begin with no evaluations. wake: called when one is queued, or the plugin worker is free again."""
+        """Begin with no evaluations.
+
+        wake: called when an evaluation is queued, or the plugin worker is free again.
+        """
         self._report = report
         self._plugin_worker = plugin_worker
         self._wake = wake
@@ -152,6 +158,7 @@ class PlacementEvaluator:
         self._wake()
 
     def _evaluated(self, placed: DivergentPlacement, found: Evaluated) -> None:
+        """Add the conclusion from an evaluation to the report. A plugin's error leaves it unexplained."""
         if isinstance(found, PluginError):
             unexplained = placed.difference(DifferenceKind.UNEXPLAINED, found.plugin, detail=found.problem)
             self._report.differ(unexplained)
@@ -177,6 +184,7 @@ def _decided_without_plugins(placed: DivergentPlacement) -> Difference:
 
 
 def _conclusion(placed: DivergentPlacement, evaluations: tuple[Evaluation, ...]) -> Difference | NotCompared:
+    """Return the difference that the evaluations show, or why the Run cannot be compared."""
     seen, *decided = evaluations
     if placed.decision.outcome is Outcome.WAITING:
         return _placed_waiting(placed, seen)
@@ -228,6 +236,7 @@ def _placed_elsewhere(placed: DivergentPlacement, decided: Evaluation, seen: Eva
 
 
 def _outscored(placed: DivergentPlacement, decided: Evaluation) -> Difference:
+    """Return the difference for a Pod that no plugin rejected, by comparing the scores of both Pods."""
     chosen = decided.scored.get(ours(placed.decision))
     other = decided.scored.get(placed.pod)
     scores = _score_pairs(placed.profile, chosen, other)

@@ -66,7 +66,7 @@ class ComparedRun:
     former: RunObservation
     seen: RunObservation
     decision: Decision | None
-    """See `current_decision`."""
+    """The dry run's decision, or None if it has none since the Run last changed."""
     unsent: UnsentDecision | None
     """The write by which that decision would be carried out."""
     same_pod: bool
@@ -99,7 +99,10 @@ class ComparedRun:
 
 
 class DryRunComparer(Observer):
-    """Called before and after the engine handles an event; an idle scheduling loop calls `process_next`."""
+    """Compares the two schedulers before and after the engine handles each event.
+
+    The scheduling loop calls `process_next` when it is idle.
+    """
 
     def __init__(
         self,
@@ -111,7 +114,10 @@ class DryRunComparer(Observer):
         log: Log,
         wake: Callable[[], None],
     ) -> None:
-        """Create the report and the parts that keep unsent writes. wake: called when work may be due."""
+        """Create the report and the parts that keep unsent writes.
+
+        wake: called when work may be due.
+        """
         self.report = DryRunReport(began=clock.now().wall, log=log)
         self._engine = engine
         self._clock = clock
@@ -141,7 +147,7 @@ class DryRunComparer(Observer):
         return len(self._unsent) + len(self._take_backs)
 
     def process_next(self) -> bool:
-        """Do one thing that is due. Return False if nothing is due."""
+        """Expire one unsent write or submit one evaluation. Return False if nothing is due."""
         return (
             self._unsent.process_next() or self._take_backs.process_next() or self._placements.process_next()
         )
@@ -201,7 +207,7 @@ class DryRunComparer(Observer):
         elif isinstance(event, events.RunsListed):
             self._unsent.review()
 
-    # Inside
+    # Comparing one Run
 
     def _look_at(self, entry: RunEntry, seen: RunObservation) -> ComparedRun:
         """Return the state of a Run before its event. Release its unsent decision if it is on another Pod."""

@@ -107,14 +107,14 @@ class Difference:
     ours: str
     """What would be done here: the name of a Pod, or `waiting`, `failed`, ..."""
     theirs: str
-    """What the running scheduler did, likewise."""
+    """What the running scheduler did, in the same form as `ours`."""
     plugin: str = ""
     """The plugin whose result makes the difference; empty if there is none."""
     reason: str = ""
     """The reason that this plugin, or the scheduler itself, gave."""
     detail: str = ""
     scores: tuple[ScorePair, ...] = ()
-    """Where scores make the difference: those of every scorer."""
+    """The scores of every scorer, if scores make the difference."""
     hints: tuple[Hint, ...] = ()
 
     @property
@@ -158,7 +158,7 @@ class DryRunReport:
     """Counts what was compared, and logs each difference."""
 
     def __init__(self, *, began: datetime, log: Log) -> None:
-        """Create an empty report. began: when counting started."""
+        """Create an empty report that counts from the time `began`."""
         self._log = log
         self.began = began
         self.agreed = 0
@@ -166,7 +166,7 @@ class DryRunReport:
         self.not_compared: Counter[NotCompared] = Counter()
         self.differences: Counter[DifferenceRow] = Counter()
         self.clear: Counter[DifferenceRow] = Counter()
-        """Those without a hint that they come from timing."""
+        """The counts of the differences without a hint that they come from timing."""
         self.last: dict[DifferenceRow, Difference] = {}
         """The latest difference of each row."""
         self.latest: deque[Difference] = deque(maxlen=_KEPT)
@@ -320,6 +320,7 @@ def register_dry_run_metrics(metrics: Metrics, report: DryRunReport, unsent: Cal
 
 
 def _differences(report: DryRunReport, plugins: Collection[str]) -> Samples:
+    """Return the counts of differences by kind and plugin, including the series that are still 0."""
     counts: Counter[tuple[str, ...]] = Counter(
         {
             (kind.value, plugin): 0

@@ -65,7 +65,7 @@ class UnsentDecisions:
     def __init__(
         self, *, engine: Engine, clock: Clock, report: DryRunReport, patience_seconds: float
     ) -> None:
-        """Begin with no decisions. patience_seconds: how long each waits for the running scheduler."""
+        """Begin with no decisions. Each one will wait `patience_seconds` for the running scheduler."""
         self._engine = engine
         self._clock = clock
         self._report = report
@@ -162,7 +162,7 @@ class UnsentDecisions:
         for unsent in list(self._unsent.values()):
             self._drop(unsent, NotCompared.STOPPED)
 
-    # Inside
+    # Helpers
 
     def _pending_entry(self, unsent: UnsentDecision) -> RunEntry | None:
         """Return the Run of a decision if the running scheduler has yet to decide on it, or else None."""
@@ -172,6 +172,7 @@ class UnsentDecisions:
         return entry
 
     def _expire(self, unsent: UnsentDecision, entry: RunEntry) -> None:
+        """Release a decision that was not followed in time, and report its Run unless that was done."""
         decision = entry.decision
         if decision is not None and unsent.key not in self._reported:
             self._reported.add(unsent.key)
@@ -191,6 +192,7 @@ class UnsentDecisions:
         self.release(unsent, _NOT_FOLLOWED)
 
     def _drop(self, unsent: UnsentDecision, why: NotCompared) -> None:
+        """Release a decision, and count it as not compared unless its Run was already reported."""
         if unsent.key not in self._reported:
             self._report.skip(why)
         self.release(unsent, NOT_SENT)

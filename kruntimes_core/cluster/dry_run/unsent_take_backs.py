@@ -24,14 +24,14 @@ class UnsentTakeBacks:
     def __init__(
         self, *, engine: Engine, clock: Clock, report: DryRunReport, patience_seconds: float
     ) -> None:
-        """Begin with no take-backs. patience_seconds: how long the running scheduler may need for one."""
+        """Begin with no take-backs. Each one will wait `patience_seconds` for the running scheduler."""
         self._engine = engine
         self._clock = clock
         self._report = report
         self._patience = ticks(patience_seconds)
         self._unsent: dict[RunKey, tuple[Write, RunObservation]] = {}
         self._due: dict[RunKey, int] = {}
-        """When each Run that is not reported yet will be, in ticks; the earliest first."""
+        """The tick at which to report each Run that is not reported yet, the earliest first."""
 
     def __len__(self) -> int:
         return len(self._due)

@@ -34,9 +34,12 @@ class EventReason(StrEnum):
     FAILED_SCHEDULING = "FailedScheduling"
     """The Run has waited a long time for a Pod."""
     NEVER_FITS = "NeverFits"
-    """The same, and the Run is in the tier `never`: it requests more than any Pod or its limit allows."""
+    """The Run has waited long and is in the tier `never`.
+
+    It requests more than any Pod or its limit allows.
+    """
     HEARTBEAT_STALE = "HeartbeatStale"
-    """The same, and no ready Pod of its Runtime has a fresh heartbeat."""
+    """The Run has waited a long time, and no ready Pod of its Runtime has a fresh heartbeat."""
     PLUGIN_ERROR = "PluginError"
     """A plugin has kept failing for the Run."""
     FAILED_UPDATE_STATUS = "FailedUpdateStatus"
@@ -81,7 +84,7 @@ class EventOutcome(StrEnum):
     UPDATED = "updated"
     """It already existed, and the count of its series was increased."""
     REFUSED = "refused"
-    """The API server does not want it."""
+    """The API server refused it."""
     FAILED = "failed"
     """There was no response, or one that says to try later."""
     DROPPED = "dropped"
@@ -144,7 +147,7 @@ class EventContent:
     related: ObjectReference | None = None
 
     def event(self, name: str, instance: str, now: datetime) -> dict[str, Any]:
-        """Return a new Event in the namespace of the object that it regards. instance: who reports it."""
+        """Return a new Event, reported by `instance`, in the namespace of the object that it regards."""
         related = {"related": self.related.body} if self.related is not None else {}
         return {
             "apiVersion": "events.k8s.io/v1",
@@ -162,13 +165,13 @@ class EventContent:
         }
 
     def name(self, number: int) -> str:
-        """Return a name for the Event, prefixed with the object's name. number: makes it unique."""
+        """Return a name for the Event: the object's name, followed by a number that makes it unique."""
         suffix = f".{number:0{_SUFFIX_DIGITS}x}"
         return self.regarding.name[: _NAME_LENGTH - len(suffix)].rstrip("-.") + suffix
 
 
 def shared_note(note: str, more: int) -> str:
-    """Return the note of an Event that also covers other Runs. more: how many others."""
+    """Return the note with a remark that its cause blocks `more` other Runs, if there are any."""
     if not more:
         return note
     added = _ALSO_BLOCKS.format(counted(more, _MORE_RUN))

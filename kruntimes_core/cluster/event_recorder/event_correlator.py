@@ -97,10 +97,10 @@ class EndingNamespaces:
         self._until: dict[str, int] = {}
 
     def add(self, namespace: str, now: int) -> None:
-        """Record that the API server accepts no Events in this namespace. now: in ticks."""
+        """Record that the API server accepts no Events in this namespace at the tick `now`."""
         self._until = {name: until for name, until in self._until.items() if until > now}
         self._until[namespace] = now + _ENDING_FOR
 
     def has(self, namespace: str, now: int) -> bool:
-        """Return whether an Event in this namespace would be refused. now: in ticks."""
+        """Return whether an Event in this namespace would be refused at the tick `now`."""
         return self._until.get(namespace, now) > now

@@ -74,7 +74,7 @@ class PendingCondition:
     said: str = ""
     """The API server's words for it. They often name the Run, so they are no part of a shared cause."""
     arrival: int = 0
-    """The place of the Run in the order of arrival; known once its cause is."""
+    """The Run's position in the order of arrival. It is set together with the cause."""
     shares: SharedCause | None = None
     """Its cause when it was looked at last."""
 
@@ -128,7 +128,10 @@ class SharedCause:
         return len(self.conditions) + self.rows.count
 
     def due_at(self, after: int) -> int:
-        """Return when the Event is due, in ticks. after: how long one of the Runs must have been blocked."""
+        """Return the tick at which the Event is due.
+
+        after: the ticks for which one of the Runs must have been blocked.
+        """
         since = min((one.since for one in self.conditions.values()), default=self.rows.blocked_since)
         return max(self.next_at, since + after)
 
@@ -216,7 +219,7 @@ class PendingConditions:
         """Return the condition of a Run, or None if it has none."""
         return self._conditions.get(key)
 
-    # Looking
+    # Evaluating the conditions
 
     def next_at(self, now: int) -> int:
         """Return the tick at which there is something to look at or to record.
@@ -260,7 +263,10 @@ class PendingConditions:
             del shared.conditions[condition.key]
 
     def blocks(self, condition: PendingCondition, cause: PendingCause, arrival: int) -> None:
-        """Assign a condition to its cause. arrival: the Run's place in the order of arrival."""
+        """Assign a condition to its cause.
+
+        arrival: the Run's position in the order of arrival.
+        """
         condition.arrival = arrival
         if condition.shares is None or condition.shares.cause != cause:
             self.early(condition)
@@ -270,7 +276,7 @@ class PendingConditions:
     # Recording
 
     def take(self, *, urgent: bool) -> SharedCause | None:
-        """Remove and return the next cause to record, or None. urgent: take an urgent or an ordinary one."""
+        """Remove and return the next cause of the urgent or the ordinary queue, or None if it is empty."""
         queue = self._urgent if urgent else self._others
         while self._update_first(queue):
             pass
@@ -280,7 +286,7 @@ class PendingConditions:
         """Schedule the next Event for a cause; sooner if this one could not be written."""
         shared.next_at = now + (self._repeat if written else self._after)
 
-    # Inside
+    # The steps of a round
 
     def _round_steps(self, now: Now, look_at: Callable[[PendingCondition], None]) -> Pausing[int]:
         """Do a round, and return the tick at which the next cause becomes due."""
@@ -332,6 +338,7 @@ class PendingConditions:
         return next_due
 
     def _update_firsts(self) -> bool:
+        """Update the first cause of one of the queues. Return False if both are up to date."""
         return self._update_first(self._urgent) or self._update_first(self._others)
 
     def _update_first(self, queue: _DueCauses) -> bool:

@@ -1,4 +1,9 @@
-"""Sends Events, with retries and pauses. The recorder and the scheduler never wait for each other."""
+"""Sends Events, with retries and pauses. The recorder and the scheduler never wait for each other.
+
+`EventSources` adds Events and conditions to an `EventQueue`. The task of `EventRecorder` takes one Event at a
+time from it, as fast as a token bucket allows, and pauses after a failure. `EventSender` makes the request,
+which creates the Event or increases the count of an equal one.
+"""
 
 from __future__ import annotations
 
@@ -72,7 +77,10 @@ class EventQueue:
         conditions: PendingConditions,
         evaluate: Callable[[PendingCondition], BlockedRun | EventContent | NoEvent],
     ) -> None:
-        """Create empty lanes. evaluate: returns what blocks a Run, if something still does."""
+        """Create empty lanes.
+
+        evaluate: returns what blocks a Run, if something still does.
+        """
         self._conditions = conditions
         self._evaluate = evaluate
         self._queues: dict[Lane, deque[QueuedEvent]] = {Lane.AT_ONCE: deque(), Lane.PLACEMENTS: deque()}
@@ -131,6 +139,7 @@ class EventQueue:
         return None
 
     def _look_at(self, condition: PendingCondition) -> None:
+        """Evaluate a condition, and assign it to its cause, defer it or end it."""
         match self._evaluate(condition):
             case BlockedRun(cause, arrival):
                 self._conditions.blocks(condition, cause, arrival)
@@ -146,6 +155,7 @@ class EventQueue:
         return queue.popleft() if queue else None
 
     def _of_cause(self, *, urgent: bool) -> QueuedEvent | None:
+        """Take the next cause that is due and return its Event, or None if no cause is due."""
         shared = self._conditions.take(urgent=urgent)
         return QueuedEvent(shared.content(), Lane.LASTING, shared) if shared is not None else None
 
@@ -243,6 +253,7 @@ class EventSender:
 
 
 def _later(status: Status) -> bool:
+    """Return whether a request that failed with this status may succeed later."""
     return status.code in _AGAIN or not 400 <= status.code < 500
 
 
@@ -251,6 +262,7 @@ def _title(namespace: str) -> str:
 
 
 def _not_sent(status: Status, verb: str, namespace: str) -> SendResult:
+    """Return the result for a request to which the API server responded with an error."""
     if status.namespace_gone:
         return SendResult(EventOutcome.REFUSED, namespace_ends=True)
     outcome = EventOutcome.FAILED if _later(status) else EventOutcome.REFUSED
@@ -299,7 +311,7 @@ class EventSink:
     """Where the Events of a scheduler go."""
 
     transport: Transport
-    """For Events alone, so that no bind waits behind one."""
+    """A transport for Events alone, so that no bind waits behind one."""
     instance: str
     """The reporting instance: the leader election identity, if there is one."""
     settings: EventSettings = EventSettings()
@@ -356,7 +368,7 @@ class EventRecorder:
             timeout_seconds=timeout_seconds,
         )
         self.counts: Counter[tuple[str, str]] = Counter()
-        """(reason, outcome)."""
+        """The number of Events by reason and outcome."""
         self.sources = EventSources(
             conditions=self._conditions,
             clock=clock,
@@ -390,7 +402,7 @@ class EventRecorder:
             else:
                 await self._send(event)
 
-    # Inside
+    # Helpers
 
     async def _wait(self, seconds: float) -> None:
         """Sleep for `seconds`, or until an Event is queued."""
@@ -440,7 +452,7 @@ class EventRecorder:
         self._requeue(event, outcome)
 
     def _pause_after(self, result: SendResult) -> None:
-        """Pause after a failure, longer each time."""
+        """Begin a pause after a failure, longer each time, and log it. Otherwise reset the backoff."""
         failure = self._refusals.note_failure(result.failure) if result.failure is not None else None
         before = self._problem
         self._problem = failure
@@ -452,7 +464,7 @@ class EventRecorder:
             return
         now = self._clock.now().ticks
         self._paused_until = now + ticks(self._pauses.next(failure.retry_after))
-        # Each kind once a minute at most, because some may be refused while others are not.
+        # Each kind is logged at most once a minute, because some Events may be refused while others are not.
         kind = failure.kind, failure.by_rbac
         is_new = before is None or (before.kind, before.by_rbac) != kind
         if is_new and now >= self._quiet_until.get(kind, 0):

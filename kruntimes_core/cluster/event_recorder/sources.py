@@ -108,7 +108,10 @@ class EventSources:
             self._conditions.end((event.namespace, event.uid))
 
     def overcommitted(self, pod: RuntimePod, run: Run | None) -> None:
-        """Queue the Event for an overcommitted Pod. run: the Run whose event showed it, if any."""
+        """Queue the Event for an overcommitted Pod.
+
+        run: the Run whose event showed that the Pod is overcommitted, if any.
+        """
         if self._may_record():
             note = "its runs request more than it advertises"
             related = run_reference(run) if run is not None else None
@@ -121,9 +124,10 @@ class EventSources:
         note = "the assigned runtime pod went away before the run started: it will be scheduled again"
         self._add(Lane.AT_ONCE, EventContent(EventReason.STRANDED_RUN, run, note))
 
-    # Inside
+    # Helpers
 
     def _applied(self, write: Write) -> None:
+        """Queue the Event for an applied write that failed a Run, or for a bind if those are recorded."""
         pending = write.pending
         if isinstance(pending, PendingTerminal) and pending.phase is Phase.FAILED:
             self._add(Lane.AT_ONCE, _invalid(write.namespace, write.name, write.uid, pending.reason))
@@ -146,7 +150,7 @@ class EventSources:
 
 @dataclass(frozen=True, slots=True)
 class BlockedRun:
-    """What blocks a Run, and the Run's place in the order of arrival."""
+    """What blocks a Run, and the Run's position in the order of arrival."""
 
     cause: PendingCause
     arrival: int

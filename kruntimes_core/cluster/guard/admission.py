@@ -32,7 +32,7 @@ _REPLICA_SET_CONTROLLER = (
     "system:serviceaccount:kube-system:replicaset-controller",
     "system:kube-controller-manager",
 )
-"""Its user, with and without `--use-service-account-credentials`."""
+"""The user names of the ReplicaSet controller, with and without `--use-service-account-credentials`."""
 
 
 class Refusal(NamedTuple):
@@ -44,10 +44,10 @@ class Refusal(NamedTuple):
 
 
 class DeletionReviewer:
-    """Answers the API server. A request for a Pod that is retired already writes nothing."""
+    """Allows or refuses deletions and evictions. It writes nothing for a Pod that is already retired."""
 
     def __init__(self, api: PodApi, cache: GuardCache, log: Log, namespaces: Collection[str | None]) -> None:
-        """namespaces: those that the cache covers; empty for all."""
+        """Create a reviewer for the `namespaces` that the cache covers. An empty collection means all."""
         self._namespaces = namespaces
         self._api = api
         self._cache = cache
@@ -75,6 +75,7 @@ class DeletionReviewer:
         return refusal
 
     async def _decide(self, request: Object) -> Refusal | None:
+        """Retire the request's Pod if necessary. Return a refusal, or None if it may be deleted now."""
         deadline = loop_time() + HOLD_SECONDS
         # `kubectl drain --dry-run=server` says so only in the Eviction.
         if request.get("dryRun") or _eviction_options(request).get("dryRun"):
@@ -115,7 +116,7 @@ class DeletionReviewer:
             owners = _owners(obj, runtime)
             # The API server checks disruption budgets only after it has asked the guard.
             if needs_budget:
-                # First as a dry run, so that a write which a policy refuses uses up no budget.
+                # A dry run comes first, so that a write which a policy refuses uses up no budget.
                 if not await self._api.retire(pod, owners, dry_run=True):
                     continue
                 if status := await self._api.charge_budget(pod):
@@ -194,6 +195,7 @@ def _owners(pod: Object, runtime: Object) -> list[Object]:
 
 
 def _will_be_deleted(pod: GuardedPod, runs: list[str]) -> str:
+    """Return the message that says when a retired Pod will be deleted, and how to force that."""
     ended = "has ended" if len(runs) == 1 else "have ended"
     when = f"when {the_runs(runs)} {ended}" if runs else "as soon as it is certain that no Run is on it"
     return (

@@ -73,7 +73,7 @@ class Retirement:
 
 
 def decode_pod(obj: Object) -> GuardedPod | None:
-    """Return the Pod that an object describes, or None if it is a stranger's or is being deleted already."""
+    """Return the Pod that an object describes, or None if it is not a Runtime's or is being deleted."""
     metadata = members(obj.get("metadata"))
     status = members(obj.get("status"))
     labels = texts(metadata.get("labels"))
@@ -126,7 +126,7 @@ class GuardCache:
         return sorted(run.key[1] for run in self._runs_by_pod.get(pod.key, {}).values() if run.keeps(pod))
 
     def put_pod(self, pod: GuardedPod) -> None:
-        """Store a version of a Pod."""
+        """Store a version of a Pod and track its retirement. Warn if a new Pod cannot be guarded."""
         before = self.pods.get(pod.key)
         self.pods[pod.key] = pod
         is_new = before is None or before.uid != pod.uid
@@ -151,7 +151,7 @@ class GuardCache:
         self.drop_run(run.key)
         self._runs[run.key] = run
         self._runs_by_pod.setdefault(run.pod, {})[run.key] = run
-        # Here, because a short Run can come and go between two rounds of the deleter.
+        # The wait restarts here, because a short Run can come and go between two rounds of the deleter.
         if (retirement := self.retirements.get(run.pod)) is not None and run.keeps(retirement.pod):
             retirement.start_over()
 
@@ -163,7 +163,7 @@ class GuardCache:
                 del self._runs_by_pod[run.pod]
 
     def replace_pods(self, observations: Iterable[GuardedPod], namespace: str | None, **_: object) -> None:
-        """Store a whole list of Pods. namespace: that of the list, or None for all."""
+        """Replace the Pods of a namespace with those of a list. A namespace of None means all."""
         listed = {pod.key: pod for pod in observations}
         for key in _missing(self.pods, listed, namespace):
             self.drop_pod(key)
@@ -171,7 +171,7 @@ class GuardCache:
             self.put_pod(pod)
 
     def replace_runs(self, observations: Iterable[PlacedRun], namespace: str | None, **_: object) -> None:
-        """Store a whole list of Runs. namespace: that of the list, or None for all."""
+        """Replace the Runs of a namespace with those of a list. A namespace of None means all."""
         listed = {run.key: run for run in observations}
         for key in _missing(self._runs, listed, namespace):
             self.drop_run(key)
@@ -180,4 +180,5 @@ class GuardCache:
 
 
 def _missing(known: Iterable[Key], listed: Mapping[Key, object], namespace: str | None) -> list[Key]:
+    """Return the known keys in a list's namespace that the list does not contain."""
     return [key for key in known if key not in listed and namespace in (None, key[0])]

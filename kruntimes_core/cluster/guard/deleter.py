@@ -40,8 +40,9 @@ class Deleter:
         limit_seconds: float,
         synced: Callable[[], bool],
     ) -> None:
-        """limit_seconds: how long a retired Pod may keep its Runs, or 0 for no limit.
+        """Create a deleter, which does nothing until `run` is called.
 
+        limit_seconds: how long a retired Pod may keep its Runs, or 0 for no limit.
         synced: returns whether the watches work, apart from those of paused namespaces.
         """
         self._api = api
@@ -56,7 +57,7 @@ class Deleter:
         self.deleted: Counter[str] = Counter(empty=0, time_limit=0)
 
     async def run(self) -> None:
-        """Work until cancelled."""
+        """Keep starting rounds in each namespace that has retired Pods, until cancelled."""
         tasks: dict[str, asyncio.Task[None]] = {}
         backoffs: dict[str, RetryBackoff] = {}
         async with asyncio.TaskGroup() as group:
@@ -84,6 +85,7 @@ class Deleter:
         return unpaused if unpaused and self._synced() else []
 
     async def _try_round(self, namespace: str, retired: list[Retirement], backoff: RetryBackoff) -> None:
+        """Run one round in a namespace, and back off if one of its steps fails."""
         if await self._round(namespace, retired):
             backoff.reset()
         else:

@@ -43,7 +43,11 @@ class Guard(Collector):
         namespaces: Sequence[str | None] = (),
         limit_seconds: float = 0,
     ) -> None:
-        """namespaces: empty for all. limit_seconds: see `Deleter`."""
+        """Create the cache, its watches, the reviewer and the deleter.
+
+        namespaces: the namespaces to guard, or an empty sequence for all.
+        limit_seconds: how long a retired Pod may keep its Runs, or 0 for no limit.
+        """
         api = PodApi(transport, clock)
         cache = GuardCache(log)
         self._api = api
@@ -90,7 +94,7 @@ class Guard(Collector):
     def _watch_changed(self, namespace: str | None) -> None:
         """Begin each wait anew after a watch has failed, because the scheduler's may have failed too.
 
-        namespace: that of the watch, or None if it has all. The waits in other namespaces go on.
+        namespace: the watch's namespace, or None if it covers all. The waits in other namespaces continue.
         """
         self._informers.update_pauses()
         self._cache.paused = self._informers.pauses
@@ -142,6 +146,7 @@ class Guard(Collector):
 
 
 def _by_key(drop: Callable[[Key], None]) -> Callable[..., Any]:
+    """Adapt a function that takes a key to the arguments of an event handler's `gone`."""
     return lambda namespace, name, **_: drop((namespace, name))
 
 

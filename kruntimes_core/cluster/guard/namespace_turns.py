@@ -15,5 +15,5 @@ class NamespaceTurns:
         self._turns: WeakValueDictionary[str, asyncio.Semaphore] = WeakValueDictionary()
 
     def of(self, namespace: str) -> asyncio.Semaphore:
-        """Return the turns of a namespace, of which `async with` takes one."""
+        """Return the semaphore of a namespace. Use it in `async with` to take a turn."""
         return self._turns.setdefault(namespace, asyncio.Semaphore(TURNS))

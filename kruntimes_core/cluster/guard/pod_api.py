@@ -139,6 +139,7 @@ class PodApi:
             return await get_object(self._transport, self._clock, resource.path(*key), resource.title) or {}
 
     async def _write(self, method: str, pod: GuardedPod, body: Object, *, dry_run: bool = False) -> bool:
+        """Patch or delete a Pod. Return False if it has changed or is gone."""
         with self._timing_refusals(method, PODS, pod.key[0]):
             response = await self._send(method, PODS, pod.key, body, dry_run=dry_run)
             if response.status < 300 or response.status in (404, 409):

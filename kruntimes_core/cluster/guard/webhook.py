@@ -1,4 +1,4 @@
-"""The HTTPS server that the API server asks.
+"""The HTTPS server that the API server calls before it deletes or evicts a Runtime Pod.
 
 API servers send no client certificate by default, so the path contains a secret. The secret and the
 certificate are read from their files whenever they are needed, so a renewal needs no restart.
@@ -42,6 +42,7 @@ class Webhook:
         self.tls.sni_callback = self._choose_certificate
 
     def _choose_certificate(self, connection: ssl.SSLObject | ssl.SSLSocket, *_: object) -> None:
+        """Read the certificate again during a TLS handshake, and use the newest usable one."""
         try:
             self._newest_tls = _read_certificate(self._cert_dir)
         except InputError as error:
@@ -51,7 +52,10 @@ class Webhook:
     async def respond(
         self, review: Callable[[Object], Awaitable[Refusal | None]], request: web.BaseRequest
     ) -> web.Response:
-        """Return the response to one HTTP request. review: decides it."""
+        """Return the response to one HTTP request.
+
+        review: decides the `request` of an AdmissionReview, and returns None to allow it.
+        """
         try:
             self._path = _read_path(self._secret_file)
         except InputError as error:
@@ -76,6 +80,7 @@ class Webhook:
 
 
 def _read_path(secret_file: Path) -> bytes:
+    """Return the URL path that contains the file's secret. Raise `InputError` if there is no usable one."""
     try:
         with secret_file.open("rb") as file:
             secret = file.read(_MOST_SECRET_BYTES).decode("utf-8-sig", "replace").strip()

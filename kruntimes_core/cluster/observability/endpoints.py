@@ -63,7 +63,7 @@ PageContent = tuple[str | AsyncGenerator[str, None], str]
 Page = Callable[[Mapping[str, str]], PageContent | Awaitable[PageContent]]
 """A debug page: from a query to its content. It may raise `PageError`; any other `InputError` is a 400."""
 Exposition = Callable[[str], tuple[bytes, str] | Awaitable[tuple[bytes, str]]]
-"""From an `Accept` header to metrics and their type."""
+"""A function that takes an `Accept` header, and returns the metrics and their media type."""
 _Pages = Mapping[str, RequestFunction]
 NO_SUCH_PAGE = "404: Not Found\n"
 ERROR_CODE_HEADER = "Kruntimes-Error-Code"
@@ -82,7 +82,10 @@ class PageError(InputError):
     """A debug page cannot be served. `status` is the HTTP status, and `str()` says why in one line."""
 
     def __init__(self, status: int, problem: str, code: str = "") -> None:
-        """code: tells programs the cause, if the status does not. It is sent as `ERROR_CODE_HEADER`."""
+        """Create the error with an HTTP status and a one-line message.
+
+        code: tells programs the cause, if the status does not. It is sent as `ERROR_CODE_HEADER`.
+        """
         super().__init__(problem)
         self.status = status
         self.code = code
@@ -162,7 +165,10 @@ class Endpoints:
         server: BoundedServer,
         tls: SSLContext | None = None,
     ) -> None:
-        """Listen with one more server until `close`. parts: its names in `listening`. Raises as `open`."""
+        """Listen with one more server until `close`. Raise `InputError` if the address cannot be used.
+
+        parts: the keys under which `listening` shows the address.
+        """
         try:
             runner = await listen(server, address.host, address.port, tls)
         except OSError as error:
@@ -198,6 +204,8 @@ async def _respond(pages: _Pages, request: web.BaseRequest) -> web.StreamRespons
 
 
 def _probe(checks: Checks) -> RequestFunction:
+    """Return the handler of a probe, which responds with 503 if one of the checks fails."""
+
     async def respond(request: web.BaseRequest) -> web.Response:
         found = list(checks())
         found += [replace(one, name=FORMER_CHECKS[one.name]) for one in found if one.name in FORMER_CHECKS]
@@ -226,6 +234,8 @@ def _exposition(metrics: Exposition) -> RequestFunction:
 
 
 def _shown(page: Page) -> RequestFunction:
+    """Return the handler that serves a page, and turns its `InputError` into an error response."""
+
     async def respond(request: web.BaseRequest) -> web.StreamResponse:
         try:
             content = page(request.query)
@@ -258,6 +268,7 @@ async def _streamed(
 
 
 def _same(one: ListenAddress, other: ListenAddress) -> bool:
+    """Return whether two addresses mean one socket. Each address with port 0 gets a port of its own."""
     return (one.host, one.port) == (other.host, other.port) and one.port != 0
 
 

@@ -23,7 +23,7 @@ from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.observability.log import Log, RareWarning
 
 CONNECTIONS = 64
-"""A kubelet, a few scrapers and a few people."""
+"""The limit of open connections, which is enough for a kubelet, a few scrapers and a few people."""
 SILENCE_SECONDS = 30.0
 """For how long a connection may be open without a whole request: the first one, or the next one."""
 _ACCEPTED_AT_ONCE = 16
@@ -45,7 +45,11 @@ class BoundedServer(web.Server):
         connections: int = CONNECTIONS,
         silence_seconds: float = SILENCE_SECONDS,
     ) -> None:
-        """Set the limits. problems: is told of requests that fail. connections: the most that may be open."""
+        """Create a server with limits on its connections.
+
+        problems: logs the requests that fail.
+        connections: how many connections may be open at a time.
+        """
         super().__init__(
             respond,
             handler_cancellation=True,

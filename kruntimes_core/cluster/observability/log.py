@@ -59,7 +59,10 @@ class Log:
         level: int = Level.INFO,
         form: Format = Format.TEXT,
     ) -> None:
-        """Set the level and the format. out: where lines go; a plain stream is written synchronously."""
+        """Set the level and the format.
+
+        out: where the lines go. A plain stream is written synchronously.
+        """
         self._out = out if isinstance(out, BackgroundWriter) else StreamWriter(out)
         self._lost = 0
         """How many lost lines the log has already reported."""
@@ -184,7 +187,7 @@ class PluginErrorLog:
     def __init__(self, log: Log, clock: Clock) -> None:
         self._log = log
         self._clock = clock
-        # Bounded by the plugins of the configuration.
+        # This cannot grow without limit, because its keys come from the configured plugins.
         self._warnings: dict[tuple[str, str], RareWarning] = {}
 
     def decided(self, decision: Decision) -> None:
@@ -193,7 +196,10 @@ class PluginErrorLog:
             self.failed(decision.error, f"{decision.run.namespace}/{decision.run.name}")
 
     def failed(self, error: PluginError, run: str | None = None) -> None:
-        """Log a plugin's error. run: the namespace and name of the Run that waits because of it, if any."""
+        """Log a plugin's error.
+
+        run: the namespace and name of the Run that waits because of it, if any.
+        """
         key = error.plugin, error.hook
         if key not in self._warnings:
             self._warnings[key] = RareWarning(self._log, self._clock)
@@ -212,7 +218,11 @@ class PluginLines:
         self._count = 0
 
     def __call__(self, level: int, source: str | None, text: str) -> None:
-        """Log one line. level: a `logging` level. source: the function or logger that it comes from."""
+        """Log one line of a plugin, unless this minute's limit is reached.
+
+        level: a level of the module `logging`.
+        source: the function or logger that the line comes from.
+        """
         if not self._log.speaks(_level(level)):  # a logger with a level of its own must not use up the limit
             return
         with self._lock:
@@ -236,6 +246,7 @@ class PluginLines:
 
 
 def _level(level: int) -> Level:
+    """Convert a level of the module `logging` to a `Level`."""
     if level >= logging.ERROR:
         return Level.ERROR
     if level >= logging.WARNING:

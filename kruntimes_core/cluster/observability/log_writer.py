@@ -13,7 +13,7 @@ from threading import Lock, Thread
 from typing import TextIO
 
 BUFFER_BYTES = 1 << 20
-"""Some thousand lines: a reader that is merely slow loses none."""
+"""The buffer takes some thousand lines, so a reader that is merely slow loses none."""
 _CLOSE_SECONDS = 1.0
 _RETRY_MILLISECONDS = 1_000
 
@@ -41,7 +41,7 @@ class BackgroundWriter:
     """Writes to a descriptor on a thread of its own. What does not fit in the buffer is lost."""
 
     def __init__(self, descriptor: int, buffer_bytes: int = BUFFER_BYTES) -> None:
-        """Start the thread. descriptor: may be blocking or non-blocking, and its other end may be gone."""
+        """Start the thread. The descriptor may be blocking or not, and its other end may be gone."""
         self._descriptor = descriptor
         self._limit = buffer_bytes
         self._lines: SimpleQueue[bytes | None] = SimpleQueue()

@@ -74,7 +74,7 @@ class Metrics(Collector):
         self._sources: list[Callable[[], Iterable[Metric]]] = []
         self._broken_sources = 0
         self.plugins: dict[str, ActivePlugin] = {}
-        """Those that have series of their own, by name."""
+        """The plugins that have series of their own, by name."""
         self._profiles = profiles
         self._cycle_seconds = self._histogram(
             "sync_duration_seconds",
@@ -115,13 +115,19 @@ class Metrics(Collector):
         self.plugins |= {plugin.name: plugin for profile in profiles.all for plugin in profile.plugins}
 
     def counter(self, name: str, text: str, labels: Labels, read: Callable[[], Samples]) -> None:
-        """Add a counter. name: without prefix and `_total`. read: called at each scrape."""
+        """Add a counter whose samples `read` returns at each scrape.
+
+        name: the metric's name without the prefix and without `_total`.
+        """
         self._sources.append(
             lambda: [_filled(CounterMetricFamily(PREFIX + name, text, labels=labels), read())]
         )
 
     def gauge(self, name: str, text: str, labels: Labels, read: Callable[[], Samples]) -> None:
-        """Add a gauge. name: without prefix. read: called at each scrape."""
+        """Add a gauge whose samples `read` returns at each scrape.
+
+        name: the metric's name without the prefix.
+        """
         self.gauges([(name, text, labels)], lambda: [read()])
 
     def gauges(
@@ -140,7 +146,7 @@ class Metrics(Collector):
         )
 
     def register(self, collect: Callable[[], Iterable[Metric]]) -> None:
-        """Add metrics that are in no registry. collect: called at each scrape."""
+        """Add metrics that are in no registry. Each scrape calls `collect` to read them."""
         self._sources.append(lambda: map(_without_created, collect()))
 
     def register_process(self) -> None:
@@ -345,4 +351,5 @@ def _filled(family: CounterMetricFamily | GaugeMetricFamily, samples: Samples) -
 
 
 def _closed(names: Iterable[_Name], counts: Mapping[_Name, int]) -> Samples:
+    """Return a sample for each member of an enum, with 0 for those that were never counted."""
     return {(name.value,): counts.get(name, 0) for name in names}

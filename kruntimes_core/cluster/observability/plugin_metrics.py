@@ -94,7 +94,11 @@ class PluginMetrics:
         count_error: Callable[[], None],
         log: Log,
     ) -> None:
-        """scrape_own: returns the scheduler's page. count_error: counts a collector that is left out."""
+        """Set the functions that connect this to the scheduler's own metrics.
+
+        scrape_own: returns the scheduler's page.
+        count_error: counts a collector that is left out.
+        """
         self._scrape_own = scrape_own
         self._count_error = count_error
         self._log = log
@@ -146,7 +150,10 @@ class PluginMetrics:
         return b"".join(texts), problems
 
     def _problem(self, reading: _Reading, taken: set[str]) -> str | None:
-        """Return why a reading cannot be shown, or None. taken: the names that are on the page already."""
+        """Return why a reading cannot be shown, or None if it can.
+
+        taken: the names that are on the page already.
+        """
         if reading.is_alive():
             return f"reading it takes more than {_LIMIT_SECONDS} seconds"
         # The whole prefix is reserved, because some of our metrics appear only later, or in a later release.

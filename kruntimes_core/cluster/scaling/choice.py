@@ -1,4 +1,4 @@
-"""Which Pods `scale` removes, and whether the ReplicaSet would delete exactly those."""
+"""Chooses the Pods that `scale` removes, and checks that the ReplicaSet would delete exactly those."""
 
 from __future__ import annotations
 
@@ -71,11 +71,12 @@ def check_resizable(state: State, goal: Goal) -> None:
 def choose(
     state: State, usage: PodRuns, goal: Goal, earlier: Collection[str] = (), spared: Collection[str] = ()
 ) -> list[Pod]:
-    """Return the Pods to remove. Raises `StoppedError` unless just these would go.
+    """Return the Pods to remove. Raise `StoppedError` unless Kubernetes would delete exactly these.
 
     Named Pods come first, then idle ones that are not ready, then drained ones, and then the emptiest.
 
-    earlier: the UIDs of an earlier choice, which stays if it can. spared: the UIDs of Pods that must stay.
+    earlier: the UIDs of the Pods that were chosen before, which are chosen again if possible.
+    spared: the UIDs of the Pods that must stay.
     """
 
     def order(pod: Pod) -> tuple[bool, tuple[bool, int], bool, bool, int]:

@@ -52,7 +52,7 @@ _NEW_POD_SECONDS = 0.3
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PodSelection:
-    """Which Pods to drain. The parts add up."""
+    """The Pods to drain. A Pod is selected if any of the fields selects it."""
 
     runtimes: Collection[str] = ()
     all_runtimes: bool = False
@@ -69,19 +69,22 @@ class UserChange(Protocol):
     """The user's command."""
 
     async def run(self) -> str:
-        """Run it to its end. Returns how it failed, or an empty string."""
+        """Run the command to its end. Return how it failed, or an empty string if it succeeded."""
 
     def interrupt(self) -> None:
-        """Ask it to end soon."""
+        """Ask the command to end soon."""
 
 
 class Drainer:
-    """One call of the command. Its methods raise `StoppedError`, `InputError` and `ApiFailure`."""
+    """Carries out one call of `drain`. Its methods raise `StoppedError`, `InputError` and `ApiFailure`."""
 
     def __init__(
         self, api: RuntimeApi, selection: PodSelection, progress: Progress, undo_command: str
     ) -> None:
-        """undo_command: what the user can type to reopen the selected Pods."""
+        """Prepare a drain with a new ID.
+
+        undo_command: what the user can type to reopen the selected Pods.
+        """
         self._api = api
         self._selection = selection
         self._progress = progress
@@ -96,7 +99,7 @@ class Drainer:
         self._drained: dict[str, Pod] = {}
         """The Pods that this command may have drained and has not reopened, by UID."""
         self._effects: Effects | None = None
-        """Those of the user's command, from step 3 on."""
+        """The effects of the user's command. It is None before step 3."""
 
     async def describe(self, *, with_change: bool) -> None:
         """Say what `drain` would do, and write nothing."""
@@ -109,7 +112,7 @@ class Drainer:
         self._check_pods(usage)
 
     async def drain(self, timeout_seconds: float, change: UserChange | None) -> None:
-        """Drain the Pods and wait until they are empty. With a change, make it, and reopen them."""
+        """Drain the Pods and wait until they are empty. If a change is given, make it and reopen them."""
         self._deadline = loop_time() + timeout_seconds
         try:
             await self._until_empty(timeout_seconds, with_change=change is not None)
@@ -192,9 +195,9 @@ class Drainer:
     # Steps 1 and 2
 
     async def _look_before(self, *, with_change: bool) -> PodRuns:
-        """Check names, permissions and rollouts before any write. Returns what is on the Pods."""
+        """Check names, permissions and rollouts before any write. Return what is on the Pods."""
         await self._resolve(pods_must_exist=True)
-        # No error, because a script may drain every node in turn.
+        # A node without Runtime Pods is not an error, because a script may drain every node in turn.
         nodes = {pod.node for pod in self._pods}
         for node in self._selection.nodes:
             if node not in nodes:
@@ -205,6 +208,7 @@ class Drainer:
         return await self._api.usage()
 
     async def _check_rollouts(self) -> None:
+        """Raise `StoppedError` if deleting a Pod could unblock the rollout of an undrained Runtime."""
         namespaces = {pod.namespace for pod in self._selected}
         deployments = await self._api.deployments()
         check_no_rollout_waits(
@@ -235,7 +239,10 @@ class Drainer:
         check_ties(usage, [pod for pod in selected if not pod.retired], self._pods)
 
     async def _until_empty(self, timeout_seconds: float, *, with_change: bool) -> None:
-        """Take steps 1 and 2. With a change, also note the state before it."""
+        """Drain the Pods and wait until they are empty (steps 1 and 2).
+
+        If a change follows, also record the state of the cluster before it.
+        """
         try:
             async with asyncio.timeout_at(self._deadline):
                 self._check_pods(await self._look_before(with_change=with_change))
@@ -251,6 +258,7 @@ class Drainer:
             raise self._progress.timed_out(timeout_seconds) from error
 
     async def _before_change(self, usage: PodRuns) -> Effects:
+        """Record the state before the user's command, and return the tracker of the command's effects."""
         runtimes = await self._api.runtimes() if self._runtimes else {}
         deployments = await self._api.deployments() if self._runtimes else {}
         return Effects(
@@ -262,6 +270,7 @@ class Drainer:
         )
 
     async def _drain_and_wait(self) -> PodRuns:
+        """Drain the selected Pods, wait until they stay empty, and return the last list of Runs."""
         empty = Emptying(self._api.outages, self._progress)
         confirmed: set[str] = set()
         while True:
@@ -282,7 +291,7 @@ class Drainer:
             await pause_after(began)
 
     async def _mark(self, pods: Collection[Pod]) -> bool:
-        """Drain these Pods of the last list. Returns whether that list showed them all drained."""
+        """Drain these Pods of the last list. Return whether that list already showed them all drained."""
         missing = [pod for pod in pods if self._id not in pod.drained_by and not pod.retired]
         for pod in missing:
             if pod.uid not in self._drained:
@@ -294,7 +303,10 @@ class Drainer:
     # Steps 3 and 4
 
     async def _make(self, change: UserChange, timeout_seconds: float, effects: Effects) -> None:
-        """Take steps 3 and 4. The first cancellation interrupts only the user's command."""
+        """Run the user's command and wait for its effects (steps 3 and 4).
+
+        The first cancellation interrupts only the user's command, and is raised after the wait.
+        """
         making = asyncio.ensure_future(self._change_and_wait(change, timeout_seconds, effects))
         try:
             await asyncio.shield(making)
@@ -311,6 +323,10 @@ class Drainer:
             raise
 
     async def _change_and_wait(self, change: UserChange, timeout_seconds: float, effects: Effects) -> None:
+        """Run the user's command and wait for its effects, while another task drains new Pods.
+
+        Raise `StoppedError` if the command fails, the wait times out, or Runs may have been harmed.
+        """
         marking = asyncio.ensure_future(self._keep_drained(effects.witness))
         try:
             if failure := await change.run():
@@ -343,6 +359,7 @@ class Drainer:
         effects.report_missing(self._selected)
 
     async def _lost_runs(self, witness: Witness) -> list[tuple[str, Key]]:
+        """Return the name and the Pod of each Run that may have ended because its Pod was deleted."""
         usage = await self._api.usage()
         self._pods = await self._api.pods()
         if not (suspected := witness.lost(usage, self._pods)):
@@ -384,11 +401,15 @@ class Drainer:
         self._report_drained("Kubernetes may still delete them")
 
     async def _release(self, pod: Pod) -> None:
-        """Remove this command's mark. If it has seen the Pod's rollout end, also one that was given up."""
+        """Remove this command's mark from a Pod.
+
+        If this command has seen the Pod's rollout end, remove the mark `GIVEN_UP` too.
+        """
         saw_the_end = self._effects is not None and self._of_runtimes(pod) and not self._at_risk(pod)
         await self._unmark(pod, [self._id, GIVEN_UP] if saw_the_end else [self._id])
 
     async def _reopen_all(self) -> None:
+        """Remove the marks of all calls of `drain` from the selected Pods."""
         while marked := self._marked:
             for pod in marked:
                 await self._unmark(pod, pod.drained_by)
@@ -396,6 +417,7 @@ class Drainer:
         self._drained = {}
 
     async def _unmark(self, pod: Pod, commands: Collection[str]) -> None:
+        """Try to remove the IDs of these commands from a Pod, and tell the user whether it reopens."""
         annotations = pod.without_drains(commands)
         if not await self._api.annotate(pod, annotations):
             return

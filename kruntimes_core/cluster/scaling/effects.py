@@ -30,7 +30,10 @@ class Effects:
         rollouts: Rollouts,
         to_delete: Collection[str],
     ) -> None:
-        """to_delete: the UIDs of the Pods that are selected by their names or nodes, and not by Runtime."""
+        """Begin with every selected Pod at risk.
+
+        to_delete: the UIDs of the Pods that are selected by their names or nodes, and not by Runtime.
+        """
         self._api = api
         self._progress = progress
         self.witness = witness
@@ -42,9 +45,10 @@ class Effects:
         """The Runtimes that have changed although their Pods were not drained."""
 
     async def wait(self, marking: asyncio.Future[None], allow: Callable[[float], None]) -> None:
-        """Return when no Pod is at risk any more.
+        """Wait until the command can no longer cause the deletion of a selected Pod.
 
-        marking: the task that drains new Pods, which may fail. allow: sets the time for a rollout to start.
+        marking: the task that drains new Pods. If it fails, its error is raised here.
+        allow: moves the deadline, given the seconds that a rollout may take to start.
         """
         rollouts = self.rollouts
         ended = loop_time()
@@ -81,7 +85,10 @@ class Effects:
             await asyncio.sleep(emptying.POLL_SECONDS)
 
     def harm(self, lost: Sequence[tuple[str, Key]] = ()) -> str:
-        """Say which Runtimes were not protected, and which Runs may have ended; empty if there are none."""
+        """Describe which Runtimes were not protected, and which Runs may have ended.
+
+        Return an empty string if there are none.
+        """
         sentences = []
         if self._endangered:
             sentences.append(
@@ -94,7 +101,7 @@ class Effects:
         return "; ".join(sentences)
 
     def report_missing(self, selected: Sequence[Pod]) -> None:
-        """Say so if the command has succeeded without the effect for which these Pods were drained."""
+        """Tell the user if the command succeeded without the effect for which these Pods were drained."""
         say = self._progress.say
         if left := self._not_deleted(selected):
             say(f"the command has not deleted {all_pods(left)} within {_WITHIN}")
@@ -114,7 +121,7 @@ class Effects:
         return [pod for pod in pods if pod.uid in self._to_delete and not pod.retired]
 
     def _the_rollouts(self, deployments: Mapping[Key, Deployment]) -> str:
-        """Refer to the rollouts that are under way, and say why the first one that is stuck is."""
+        """Describe the rollouts that are under way. If some are stuck, give the reason for the first."""
         keys = sorted(self.rollouts.under_way)
         what = f"the rollout of {self._the_runtimes(keys)}"
         for key in keys:

@@ -19,7 +19,7 @@ from kruntimes_core.model.metadata import UNSCHEDULABLE
 
 POLL_SECONDS = 1.0
 _UNDO_SECONDS = 25.0
-"""Less than the 30 s that a Pod has after SIGTERM by default."""
+"""The minimum time for undoing drains. It is less than the 30 s that a Pod has after SIGTERM by default."""
 
 
 class Emptying:
@@ -40,7 +40,7 @@ class Emptying:
         self._late_arrivals = 0
 
     def observe(self, pods: Sequence[Pod], usage: PodRuns, began: float) -> None:
-        """Take note of one round of lists. Raises `StoppedError` if the scheduler ignores the drain.
+        """Update `quiet` from one round of lists. Raise `StoppedError` if the scheduler ignores the drain.
 
         began: when the first of these lists began.
         """
@@ -74,11 +74,14 @@ class Emptying:
             self._progress.waiting_for = f"{some([pod.title for pod in pods])} to stay empty"
 
     def has_lasted(self, since: float | None) -> bool:
-        """Return whether others had `QUIET_SECONDS` between that time and the last observation."""
+        """Return whether `QUIET_SECONDS` passed between `since` and the last observation.
+
+        After an outage, the time counts only from when the scheduler and the controllers have reconnected.
+        """
         return since is not None and self._began - max(since, self._outages.caught_up_at) >= QUIET_SECONDS
 
     def _check_arrivals(self, pods: Iterable[Pod]) -> None:
-        """Stop at the second round in which a Run arrived on a Pod that had long been drained."""
+        """Raise `StoppedError` in the second round in which a Run arrives on a Pod drained long before."""
         late = next((pod for pod in pods if self.has_lasted(self._drained_at.get(pod.uid))), None)
         self._late_arrivals += late is not None
         if late is not None and self._late_arrivals > 1:
@@ -123,7 +126,7 @@ async def undo_until(
 ) -> None:
     """Undo a command's drains, trying until its deadline, but at least for `_UNDO_SECONDS`.
 
-    give_up: gets the reason if that fails, or if the user interrupts it.
+    give_up: called with the reason if that fails, or if the user interrupts it.
     """
     try:
         async with asyncio.timeout_at(max(deadline, loop_time() + _UNDO_SECONDS)):

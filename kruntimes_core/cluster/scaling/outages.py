@@ -1,4 +1,4 @@
-"""Waiting for an API server that fails for a while, so that a command does not leave Pods drained."""
+"""Waits for an API server that fails for a while, so that a command does not leave Pods drained."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _RETRY_SECONDS = 0.3
 _STARTING_SECONDS = 10.0
 """An API server that starts accepts connections before it has loaded the Roles and the CRDs."""
 _LONGEST_BACKOFF_SECONDS = 30.0
-"""That of client-go, which the controllers use."""
+"""The longest backoff of client-go, which the controllers use."""
 
 
 class Outages:
@@ -22,7 +22,7 @@ class Outages:
     def __init__(self, progress: Progress) -> None:
         self._progress = progress
         self.tolerated = False
-        """Set at the first write. Before that, nothing is lost if the command simply fails."""
+        """Whether to wait for an outage to end. The first write sets it: until then, failing is harmless."""
         self.caught_up_at = -inf
         """When the scheduler and the controllers will have reconnected. No wait for them counts earlier."""
         self._began: float | None = None
@@ -50,7 +50,7 @@ class Outages:
         await asyncio.sleep(_RETRY_SECONDS)
 
     def end(self) -> None:
-        """Note that a call has succeeded."""
+        """End the current outage, if there is one, because a call has succeeded."""
         if self._began is not None:
             # The other clients double their pauses, so they return up to twice the outage's length later.
             backoff = min(2 * (loop_time() - self._began), _LONGEST_BACKOFF_SECONDS)

@@ -13,14 +13,18 @@ _ENDLESS = " (a function, which ends when you set its spec.cancelRequested)"
 
 
 class StoppedError(Exception):
-    """To go on could end a Run, or the time is over. `str()` is one line that says what to do."""
+    """The command stopped because it timed out or could end a Run. `str()` says what to do, in one line."""
 
 
 class Progress:
     """Prints the lines of one command, and remembers what the command is waiting for."""
 
     def __init__(self, say: Callable[[str], None], note: Callable[[str], None] = lambda _: None) -> None:
-        """say: prints one line. note: prints a line of advice, which is not a part of the output."""
+        """Set the functions that print.
+
+        say: prints one line of output.
+        note: prints a line of advice, which is not a part of the output.
+        """
         self.say = say
         self.note = note
         self.failing = False
@@ -49,7 +53,7 @@ def all_pods(pods: Iterable[Pod]) -> str:
 
 
 def active_runs(usage: PodRuns, pods: Iterable[Pod]) -> str:
-    """Refer to the active Runs of some Pods in a sentence; empty if there are none."""
+    """Return a phrase that lists the active Runs of these Pods, or an empty string if there are none."""
     return the_runs(
         [
             f"{run.name} on {pod.title}{_ENDLESS if never_ends(run) else ''}"

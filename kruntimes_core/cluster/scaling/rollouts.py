@@ -1,4 +1,10 @@
-"""When the rollouts that a user's command may have caused are over."""
+"""Decides when the rollouts that a user's command may have caused are over.
+
+A change reaches the Runtime first, then its Deployment, and then the Pods. Between these steps, everything
+looks finished. So a Runtime counts as finished only when Kubernetes has no more of its Pods to delete, and
+neither it nor its Deployment has changed for a while. That wait is longest if the platform's controller has
+not yet reacted to any change of the Runtime.
+"""
 
 from __future__ import annotations
 
@@ -69,15 +75,18 @@ class Rollouts:
     def __init__(
         self, keys: Collection[Key], runtimes: Mapping[Key, Runtime], deployments: Mapping[Key, Deployment]
     ) -> None:
-        """runtimes, deployments: as they are before the command."""
+        """Begin to follow the Runtimes with these keys.
+
+        runtimes, deployments: the objects as they are before the command.
+        """
         self._changes = {key: _Changes(_revision(runtimes, key), _revision(deployments, key)) for key in keys}
         self.followed = frozenset(keys)
         self.unfinished = set(keys)
         """The Runtimes whose Pods Kubernetes may still delete."""
         self.under_way: set[Key] = set()
-        """Those of them that wait for a rollout, and not just for a change that may yet arrive."""
+        """The unfinished Runtimes that wait for a rollout, and not just for a change that may yet arrive."""
         self.late: set[Key] = set()
-        """Those of them that have waited a few seconds for the controller's first reaction."""
+        """The unfinished Runtimes that have waited a few seconds for the controller's first reaction."""
 
     @property
     def unchanged(self) -> list[Key]:
@@ -86,7 +95,7 @@ class Rollouts:
 
     @property
     def without_reaction(self) -> dict[Key, float]:
-        """The Runtimes with a change that had no effect of its own, and the seconds that it had for that."""
+        """The Runtimes with a change that had no effect of its own, and the seconds allowed for an effect."""
         return {key: one.patience for key, one in self._changes.items() if one.ignored}
 
     def observe(
@@ -98,7 +107,7 @@ class Rollouts:
         at: float,
         since: float,
     ) -> None:
-        """Update `unfinished` from one round of lists.
+        """Update `unfinished`, `under_way` and `late` from one round of lists.
 
         at: the time of the lists. since: from when the controllers have had the chance to react.
         """
@@ -127,7 +136,10 @@ def _steps(before: _Revision, after: _Revision) -> int:
 
 
 def _loses_pods(runtime: Runtime | None, deployments: Mapping[Key, Deployment], pods: Sequence[Pod]) -> bool:
-    """Return whether Kubernetes has yet to delete some of a Runtime's Pods. runtime: None if it is gone."""
+    """Return whether Kubernetes has yet to delete some of a Runtime's Pods.
+
+    runtime: the Runtime, or None if it is gone.
+    """
     if runtime is None:
         return bool(pods)
     state = State(runtime=runtime, pods=tuple(pods), deployments=deployments)

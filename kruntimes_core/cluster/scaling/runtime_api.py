@@ -67,7 +67,10 @@ class RuntimeApi:
         """The refusal to list Deployments, once there has been one."""
 
     async def state(self, name: str) -> State:
-        """Read a Runtime after its Pods: `State.abandoned` needs this order. Raises `InputError`."""
+        """Read a Runtime, its Pods and the Deployments. Raise `InputError` if there is no such Runtime.
+
+        The Runtime is read after its Pods, because `State.abandoned` relies on this order.
+        """
         selected = replace(PODS, selector=(("labelSelector", f"{RUNTIME_LABEL}={name}"),))
         pods = await self.pods(selected)
         deployments = await self.deployments()
@@ -109,14 +112,21 @@ class RuntimeApi:
         return PodRuns(await self._list(RUNS, self._decoder.run), (one.workspace for one in workspaces))
 
     async def annotate(self, pod: Pod, annotations: Annotations) -> bool:
-        """Write annotations. Returns whether the Pod certainly has them; if not, read it again."""
+        """Write annotations, and return whether the Pod certainly has them.
+
+        After False, the caller must read the Pod again.
+        """
         if all(pod.annotations.get(key) == value for key, value in annotations.items()):
             return True
         metadata = {"resourceVersion": pod.version, "annotations": annotations}
         return await self._write(PODS, (pod.namespace, pod.name), {"metadata": metadata})
 
     async def update(self, runtime: Runtime, claim: str | None, replicas: int | None = None) -> bool:
-        """Write the claim (None: remove it) and `replicas` at once. Returns as `annotate` does."""
+        """Set the claim and `replicas` in one write, and return whether it was certainly applied.
+
+        claim: the new claim, or None to remove it.
+        replicas: the new size, or None to keep the size.
+        """
         metadata = {"resourceVersion": runtime.version, "annotations": {CLAIM: claim}}
         spec = {} if replicas is None else {"spec": {"replicas": replicas}}
         return await self._write(RUNTIMES, runtime.key, {"metadata": metadata, **spec})
@@ -124,6 +134,7 @@ class RuntimeApi:
     # Reads
 
     async def _read(self, read: Callable[[], Awaitable[T]]) -> T:
+        """Return the result of `read`, and repeat the call during an outage that is tolerated."""
         while True:
             try:
                 result = await read()
@@ -169,6 +180,10 @@ class RuntimeApi:
     # Writes
 
     async def _write(self, resource: ApiResource, key: Key, body: Object) -> bool:
+        """Patch an object, and return whether the patch was certainly applied.
+
+        A cancellation waits until the request has ended.
+        """
         self.outages.tolerated = True
         sending = asyncio.ensure_future(self._patch(resource, key, body))
         try:
@@ -184,6 +199,7 @@ class RuntimeApi:
         return applied
 
     async def _patch(self, resource: ApiResource, key: Key, body: Object) -> bool:
+        """Send one merge patch. Return False if the object has changed or is gone."""
         (namespace, name), outdated_at = key, loop_time() + _FRESH_SECONDS
         title = in_namespace(resource.title, namespace)
         call = Call(

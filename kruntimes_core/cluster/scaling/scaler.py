@@ -62,7 +62,7 @@ _PARTIAL_SECONDS = 90.0
 
 
 class Scaler:
-    """One call of the command."""
+    """Carries out one call of `scale`."""
 
     def __init__(self, api: RuntimeApi, goal: Goal, progress: Progress) -> None:
         self._api = api
@@ -71,7 +71,7 @@ class Scaler:
         self._say = progress.say
         self._deadline = inf
         self._id = ""
-        """That of the current attempt."""
+        """The ID of the current attempt."""
         self._may_release: set[str] = set()
         """The IDs whose claims the undoing removes: its own, and those that it has set out to replace."""
         self._chosen: list[Pod] = []
@@ -80,12 +80,12 @@ class Scaler:
         self._kept_for = ""
         """The Runs because of which it keeps them, in words."""
         self._size = goal.replicas
-        """The size that it reaches."""
+        """The size that the Runtime has when the command succeeds."""
         self._drained: dict[str, Pod] = {}
         """The Pods that this command may have drained and has not reopened, by UID."""
 
     async def describe(self) -> None:
-        """Say what `scale` would do, and write nothing. Raises as `scale` does."""
+        """Say what `scale` would do, and write nothing. Raise the same errors as `scale`."""
         state = await self._first_state()
         if state.runtime.stage == REMOVING and state.claimed:
             self._say(f"would first wait for Kubernetes to delete {all_pods(state.claimed)}")
@@ -104,7 +104,7 @@ class Scaler:
         self._say(self._result(state.runtime.replicas, replicas, "would be scaled"))
 
     async def scale(self, timeout_seconds: float) -> None:
-        """Change the size. Raises `StoppedError`, `InputError`, `ApiFailure`.
+        """Change the size of the Runtime, or raise `StoppedError`, `InputError` or `ApiFailure`.
 
         Before it raises, and if it is cancelled, it undoes its drains.
         """
@@ -140,7 +140,10 @@ class Scaler:
         return await self._api.state(self._goal.runtime)
 
     def _begin(self, state: State) -> None:
-        """Fix the goal, and check it against the first state. Raises `StoppedError`, `InputError`."""
+        """Compute the goal of `--add`, check the goal against the first state, and print warnings.
+
+        Raise `StoppedError` or `InputError` if the command cannot continue.
+        """
         if self._goal.add:
             self._goal = replace(self._goal, replicas=state.runtime.replicas + self._goal.add)
         self._check(state)
@@ -186,7 +189,10 @@ class Scaler:
         return await self._api.update(runtime, f"{DRAINING} {self._id}") and await self._remove(runtime)
 
     def _choose(self, state: State, usage: PodRuns) -> list[Pod]:
-        """Return the current versions of the Pods that should go. Raises `StoppedError`."""
+        """Return the current versions of the Pods to remove, or raise `StoppedError`.
+
+        With `--partial`, spare the Pods to which a waiting Run is tied, and after the timeout all busy Pods.
+        """
         earlier = {pod.uid for pod in self._chosen}
         chosen = choose(state, usage, self._goal, earlier, self._spared)
         if not self._goal.partial:
@@ -204,7 +210,7 @@ class Scaler:
         return chosen
 
     async def _remove(self, before: Runtime) -> bool:
-        """Take steps 2 to 6. Returns False if other Pods have to go than the chosen ones.
+        """Drain and remove the chosen Pods (steps 2 to 6). Return False if other Pods have to go instead.
 
         Each round decides anew from what it reads, so a refused write is simply repeated.
         """
@@ -282,7 +288,10 @@ class Scaler:
             )
 
     async def _after_removal(self, state: State) -> State:
-        """Take step 6 for the claim of any command. Returns a state without a claim `removing`."""
+        """Wait for the Pods of a claim `removing` to be deleted, and remove the claim (step 6).
+
+        The claim may belong to any command. Return a state without such a claim.
+        """
         no_surplus_since: dict[str, float] = {}
         while state.runtime.stage == REMOVING:
             command = state.runtime.claimed_by
@@ -302,6 +311,7 @@ class Scaler:
     # Undoing
 
     async def _undo(self) -> None:
+        """Remove this command's claim `draining`, and then reopen the Pods that no claim covers."""
         if not self._may_release:
             return
         state = await self._state()
@@ -315,6 +325,7 @@ class Scaler:
         await self._reopen_abandoned()
 
     def _give_up(self, why: str) -> None:
+        """Tell the user what the command may leave behind, because undoing it has failed."""
         if self._goal.add:
             self._say(f"replicas may already be {self._goal.replicas}: check that before you add Pods again")
         if self._drained:
@@ -335,6 +346,7 @@ class Scaler:
                 self._say(f"{pod.name} stays drained, as it was before" if stays else f"reopened {pod.name}")
 
     def _result(self, before: int, after: int, scaled: str) -> str:
+        """Return the line that reports the old and the new size."""
         name = self._goal.runtime
         if before == after:
             return f"Runtime {name} already has replicas: {before}"
@@ -347,7 +359,7 @@ class Scaler:
 
 
 class _EmptyingWithCost(Emptying):
-    """Adds the wait of step 4 to that of step 3."""
+    """Waits until the Pods are empty (step 3), and then until their deletion cost has been seen (step 4)."""
 
     _cost_since: float | None = None
 
@@ -357,7 +369,7 @@ class _EmptyingWithCost(Emptying):
         return self.has_lasted(self._cost_since)
 
     def observe(self, pods: Sequence[Pod], usage: PodRuns, began: float) -> None:
-        """See `Emptying`."""
+        """Update `quiet`, and record since when the empty Pods have had the lowest deletion cost."""
         super().observe(pods, usage, began)
         if not (self.quiet and all(pod.goes_first for pod in pods)):
             self._cost_since = None

@@ -1,4 +1,4 @@
-"""Whether a Runtime has fewer Pods than `replicas` asks for, and why. More replicas then do not help."""
+"""Explains why a Runtime has fewer Pods than `replicas` asks for. More replicas then do not help."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ def pods_may_be_coming(state: State) -> bool:
 
 
 def shortage(state: State) -> str:
-    """Say how many Pods the Runtime has, and why it has no more; empty if none is missing.
+    """Describe how many Pods the Runtime has, and why no more. Return an empty string if none is missing.
 
     A Pod that cannot start counts as missing, because further Pods would have the same template.
     """
@@ -26,6 +26,7 @@ def shortage(state: State) -> str:
 
 
 def _reason(state: State, deployment: str) -> str:
+    """Return why Pods are missing, as the end of a sentence."""
     if state.deployment is not None and state.deployment.refused:
         retired = some([pod.name for pod in state.retired])
         return f"because {state.deployment.problem}" + (

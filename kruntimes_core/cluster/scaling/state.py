@@ -76,7 +76,7 @@ class Deployment(NamedTuple):
         return self.observed and self.replicas == runtime.replicas
 
     def with_problems_of(self, pods: Iterable[Pod]) -> Deployment:
-        """Return a copy that says which of its Pods holds up its rollout, if one does."""
+        """Return a copy that says which of its Pods blocks its rollout, if one does."""
         stuck = [pod for pod in pods if pod.is_replica and pod.runtime == self.runtime and pod.problem]
         if self.refused or not (self.rolling and stuck):
             return self
@@ -91,7 +91,7 @@ class Pod:
     namespace: str
     name: str
     title: str
-    """How messages call it: with its namespace if the command works in all namespaces."""
+    """Its name in messages, which includes its namespace if the command works in all namespaces."""
     uid: str
     version: str
     runtime: Key
@@ -178,14 +178,17 @@ class Pod:
         return {DRAIN_MARK: None, UNSCHEDULABLE: self._before_drain}
 
     def _drain_marks(self, commands: Collection[str]) -> Annotations:
+        """Return the annotations that keep this Pod drained for these calls of `drain`."""
         mark = {"ids": " ".join(sorted({*commands})), UNSCHEDULABLE: self._before_drain}
         return {DRAIN_MARK: json.dumps(texts(mark)), UNSCHEDULABLE: "true"}
 
     @property
     def _before_drain(self) -> str | None:
+        """The value that the annotation `UNSCHEDULABLE` had before any `drain`."""
         return (self._mark(DRAIN_MARK) if self.drained_by else self.annotations).get(UNSCHEDULABLE)
 
     def _mark(self, key: str) -> Mapping[str, str]:
+        """Decode the JSON in the annotation `key`. The result is empty if it is missing or invalid."""
         try:
             return texts(json.loads(self.annotations.get(key, "{}")))
         except ValueError:
@@ -199,7 +202,7 @@ class State:
     runtime: Runtime
     pods: tuple[Pod, ...]
     deployments: Mapping[Key, Deployment]
-    """By their Runtime. Empty if they cannot be read."""
+    """The Deployments by their Runtime. It is empty if they cannot be read."""
     retired: tuple[Pod, ...] = ()
     """The Runtime's retired Pods, which are no longer replicas."""
 
@@ -305,6 +308,7 @@ def decode_pod(obj: Object, *, with_namespace: bool) -> Pod | None:
 
 
 def _problem(status: Object) -> str:
+    """Return why a Pod does not start, or an empty string if its status gives no reason."""
     scheduled = condition(status.get("conditions"), "PodScheduled")
     if scheduled.get("status") == "False":
         return f"cannot be scheduled{_detail(scheduled.get('message'))}"
@@ -319,6 +323,7 @@ def _problem(status: Object) -> str:
 
 
 def _detail(message: object) -> str:
+    """Format a message as a one-line remark in parentheses. An empty message stays empty."""
     return f" ({' '.join(text(message).split())})" if text(message) else ""
 
 

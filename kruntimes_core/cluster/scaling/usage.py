@@ -35,7 +35,10 @@ class PodRuns:
                 self._workspaces.setdefault((one.namespace, one.bound_pod), []).append(one.name)
 
     def placed_on(self, pod: Pod) -> list[RunObservation]:
-        """Return its Runs, ended ones included. A Run without the UID of a Pod means the Pod of that name."""
+        """Return the Runs that are assigned to a Pod, including those that have ended.
+
+        A Run that does not record its Pod's UID is matched by the Pod's name alone.
+        """
         placed = self.placed.get((pod.namespace, pod.name), ())
         return [seen for seen in placed if seen.assigned_pod_uid in (None, pod.uid)]
 
@@ -44,7 +47,7 @@ class PodRuns:
         return [seen.run for seen in self.placed_on(pod) if seen.active]
 
     def lasting_on(self, pod: Pod, *, despite_timeout: bool = False) -> str:
-        """Describe what the Pod has that does not end by itself; empty if it has nothing.
+        """Describe a workspace or function on the Pod that never ends by itself, or return an empty string.
 
         despite_timeout: whether a function counts although it has a timeout.
         """

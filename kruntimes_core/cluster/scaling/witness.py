@@ -1,4 +1,4 @@
-"""What the user's command has done beyond the drain: Runs that lost their Pod, and Runtimes that will."""
+"""Detects harm from the user's command: Runs that lost their Pod, and Runtimes that lose undrained Pods."""
 
 from __future__ import annotations
 
@@ -26,7 +26,10 @@ class Witness:
         runtimes: Mapping[Key, Runtime],
         deployments: Mapping[Key, Deployment],
     ) -> None:
-        """Take the lists from before the command. drain_id: that of the `drain` that runs it."""
+        """Record the state of the cluster before the user's command.
+
+        drain_id: the ID of the `drain` that runs the command.
+        """
         self._id = drain_id
         self._runtimes = runtimes
         self._deployments = deployments
@@ -44,7 +47,7 @@ class Witness:
         self.note(pods)
 
     def note(self, pods: Iterable[Pod]) -> None:
-        """Take note of a list of Pods."""
+        """Record which of these Pods a `drain`, a `scale` or the guard takes care of."""
         for pod in pods:
             cared_for = bool(pod.drained_by or pod.scaled_by or pod.retired)
             self._of_others[pod.namespace, pod.name] = cared_for and self._id not in pod.drained_by
@@ -72,7 +75,10 @@ class Witness:
         return [key for key, exposed in counts.items() if loses_pods(key, exposed)]
 
     def lost(self, usage: PodRuns, pods: Iterable[Pod]) -> list[tuple[str, Key]]:
-        """Return each Run that may have ended with its Pod, and that Pod, if the lists are of one time."""
+        """Return the name and the Pod of each Run that may have ended with its Pod.
+
+        The result is reliable only if the lists of Runs and of Pods show the same moment.
+        """
         uids = {(pod.namespace, pod.name): pod.uid for pod in pods}
         return [
             (seen.run.name, pod)
