@@ -108,10 +108,11 @@ class Stays:
         if sign > 0:
             return Stays((*records, stay))
         if stay in records:
-            at = records.index(stay)
+            index = records.index(stay)
         else:  # a Pod that `dataclasses.replace` has copied has new records with equal values
-            at = next((at for at, one in enumerate(records) if one.read() == stay.read()), len(records))
-        return Stays(records[:at] + records[at + 1 :])
+            equal = (index for index, record in enumerate(records) if record.read() == stay.read())
+            index = next(equal, len(records))
+        return Stays(records[:index] + records[index + 1 :])
 
     def __add__(self, other: Stays) -> Stays:
         return Stays(self._records + other._records)
@@ -120,7 +121,7 @@ class Stays:
     def runs(self) -> tuple[ActiveRun, ...]:
         """The value of `RuntimePod.runs`."""
         if self._runs is None:
-            self._runs = tuple(sorted([one.read() for one in self._records], key=attrgetter("latest_end")))
+            self._runs = tuple(sorted([stay.read() for stay in self._records], key=attrgetter("latest_end")))
         return self._runs
 
     @property

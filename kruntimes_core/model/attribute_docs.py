@@ -29,25 +29,29 @@ class _Docstring:
     """The `__doc__` of a class. It reads the source only when it is asked, so imports take no longer."""
 
     def __init__(self, kind: type) -> None:
-        self._kind, self._own = kind, kind.__doc__ or ""
+        self._kind = kind
+        self._class_doc = kind.__doc__ or ""
 
     def __get__(self, *_: object) -> str:
         try:
             texts = of_attributes(self._kind)
         except OSError:  # it was installed without its source
-            return self._own
+            return self._class_doc
         entries = [f"\n{name}\n{indent(text, '    ')}" for name, text in texts.items() if name[0] != "_"]
-        return inspect.cleandoc(self._own) + HEADING + "\n".join(entries) if entries else self._own
+        if not entries:
+            return self._class_doc
+        return inspect.cleandoc(self._class_doc) + HEADING + "\n".join(entries)
 
 
 def of_attributes(kind: type) -> dict[str, str]:
     """Return the docstrings that follow assignments in a class or its `__init__`, by attribute."""
-    (definition,) = (one for one in ast.parse(inspect.getsource(kind)).body if isinstance(one, ast.ClassDef))
+    module = ast.parse(inspect.getsource(kind))
+    (definition,) = (node for node in module.body if isinstance(node, ast.ClassDef))
     constructors = [
-        one for one in definition.body if isinstance(one, ast.FunctionDef) and one.name == "__init__"
+        node for node in definition.body if isinstance(node, ast.FunctionDef) and node.name == "__init__"
     ]
     found = {}
-    for body in (definition.body, *(one.body for one in constructors)):
+    for body in (definition.body, *(constructor.body for constructor in constructors)):
         for statement, following in pairwise(body):
             match statement, following:
                 case (

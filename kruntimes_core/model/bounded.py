@@ -55,9 +55,9 @@ class BoundedCache(Generic[K, V]):
         """Cache a value, unless it is too large. `size` is how many bytes the value and its key take."""
         if size > self.largest:
             return
-        _, before = self._entries.pop(key, (None, 0))
+        _, former_size = self._entries.pop(key, (None, 0))
         self._entries[key] = (value, size)
-        self.size += size - before
+        self.size += size - former_size
         while self.size > self.budget:
             for oldest in list(self._entries)[: (len(self._entries) + 1) // 2]:
                 self._entries.pop(oldest, None)

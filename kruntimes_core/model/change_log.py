@@ -19,7 +19,9 @@ class ChangeMark(NamedTuple):
         """Log a change of `key` in a mapping of `size` keys, and return the position of the new version."""
         log, length = self
         if length != len(log) or length > 4 * size + 64:
-            log, length = [], 0  # the log has changes of another copy, or is long: begin a new one
+            # The log has changes of another copy, or has grown too long, so a new one begins.
+            log = []
+            length = 0
         log.append(key)
         return ChangeMark(log, length + 1)
 

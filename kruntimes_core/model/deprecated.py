@@ -43,8 +43,8 @@ def differing(self: Mapping[Any, int], other: Mapping[Any, int]) -> list[Any]:
     return [*_only_in(other, self), *_only_in(self, other)]
 
 
-def _only_in(one: Mapping[Any, int], other: Mapping[Any, int]) -> Iterator[Any]:
-    return (labels for labels in one if labels not in other)
+def _only_in(targets: Mapping[Any, int], other: Mapping[Any, int]) -> Iterator[Any]:
+    return (labels for labels in targets if labels not in other)
 
 
 def set_of_requirements(selector: _Class) -> _Class:
@@ -54,7 +54,7 @@ def set_of_requirements(selector: _Class) -> _Class:
         def method(self: Any, *others: Any) -> Any:
             """Deprecated: use `requirements`."""
             warn("a LabelSelector as a set", "its requirements")
-            sets = (one.requirements if isinstance(one, selector) else one for one in others)  # type: ignore[attr-defined]
+            sets = (other.requirements if isinstance(other, selector) else other for other in others)  # type: ignore[attr-defined]
             return getattr(self.requirements, name)(*sets)
 
         return method

@@ -148,11 +148,14 @@ def advertised(pod: RuntimePod) -> dict[str, str]:
 
 
 def _terms(required: Iterable[AffinityTerm], preferred: Iterable[WeightedTerm]) -> ObjectDict:
-    weighted = [{"weight": one.weight, "runAffinityTerm": _term(one.term)} for one in preferred]
-    return omit_empty(**{REQUIRED_TERMS: [_term(one) for one in required], PREFERRED_TERMS: weighted})
+    weighted = [{"weight": entry.weight, "runAffinityTerm": _term(entry.term)} for entry in preferred]
+    return omit_empty(**{REQUIRED_TERMS: [_term(term) for term in required], PREFERRED_TERMS: weighted})
 
 
 def _term(term: AffinityTerm) -> ObjectDict:
-    parts = sorted((one.key, one.operator.value, sorted(one.values)) for one in term.selector.requirements)
+    parts = sorted(
+        (requirement.key, requirement.operator.value, sorted(requirement.values))
+        for requirement in term.selector.requirements
+    )
     expressions = [omit_empty(key=key, operator=operator, values=values) for key, operator, values in parts]
     return {"labelSelector": {"matchExpressions": expressions}, "topologyKey": RUNTIME_POD_TOPOLOGY}

@@ -90,7 +90,7 @@ class Hold:
 
     def _forecast(self, expected: timedelta, now: datetime) -> tuple[datetime | None, Mapping[str, int]]:
         """Return `forecast` for the holder, if each Run without a timeout lasts as long as `expected`."""
-        ends = [(expected_end(one, expected, now), one.request) for one in self.pod.runs]
+        ends = [(expected_end(run, expected, now), run.request) for run in self.pod.runs]
         return forecast(self.pod, self.run.request, sorted(ends, key=itemgetter(0)))
 
 
@@ -117,7 +117,7 @@ def delayed(hold: Hold, now: datetime) -> DelayedHold:
 
     hold: the hold with the Pod as it was before the placement.
     """
-    arguments = {one.name: getattr(hold, one.name) for one in fields(Hold) if one.init}
+    arguments = {member.name: getattr(hold, member.name) for member in fields(Hold) if member.init}
     return DelayedHold(**arguments, former_start=hold._expected_start or now)
 
 
@@ -149,7 +149,9 @@ def is_exempt(
 
 def cannot_delay(hold: Hold, need: Need, now: datetime) -> bool:
     """Return whether a Run with this need can use the Pod without delaying the holder (see `Hold.allows`)."""
-    lasts = min(need.longest_stay, (need.open_ended and hold.expected_duration) or timedelta.max)
+    lasts = need.longest_stay
+    if need.open_ended and hold.expected_duration:
+        lasts = min(lasts, hold.expected_duration)
     start = hold._expected_start
     return (start is not None and lasts <= start - now) or fits(hold.pod.capacity, hold._usage, need.request)
 

@@ -68,9 +68,9 @@ def plain_value(value: object) -> Any:
     return json.loads(json.dumps(value, default=_as_dict))
 
 
-def same_value(one: object, other: object) -> bool:
+def same_value(value: object, other: object) -> bool:
     """Return whether no hook could tell two frozen values apart. `1` and `True` are equal, but differ."""
-    return one is other or (one == other and repr(one) == repr(other))
+    return value is other or (value == other and repr(value) == repr(other))
 
 
 def _as_dict(value: object) -> dict[Any, Any]:
@@ -165,9 +165,14 @@ class KeptValues:
         # If the object stays in its row, the second entry replaces the first.
         changes = {row: new for row, new in ((old_row, None), (new_row, value)) if row is not None}
         for row, new in changes.items():
-            rows = rows.replacing(row, rows.get(row, SortedMap()).replacing(key, new) or None)
+            row_values = rows.get(row, SortedMap()).replacing(key, new)
+            # A row that has become empty is removed.
+            rows = rows.replacing(row, row_values or None)
             mark = mark.after(row, len(by_key))
-        in_rows += (fails and new_row is not None) - (failed_before and old_row is not None)
+        if failed_before and old_row is not None:
+            in_rows -= 1
+        if fails and new_row is not None:
+            in_rows += 1
         return KeptValues(index, by_key, failures, rows, mark, in_rows)
 
     def _row_of(self, value: Any) -> str | None:
@@ -184,7 +189,9 @@ class KeptValues:
             now = self.for_hooks
             before = former.for_hooks
             changed = sorted(key for key in {*now, *before} if not same_value(now.get(key), before.get(key)))
-        return [*changed, *([] if self.failures is former.failures else [WholeWatch.FAILURES])]
+        if self.failures is former.failures:
+            return [*changed]
+        return [*changed, WholeWatch.FAILURES]
 
 
 NO_VALUES = KeptValues()
@@ -224,10 +231,10 @@ class Watched:
 
     def without(self, plugins: Container[str]) -> Watched:
         """Return a copy that does not wait for the objects of these plugins, as if they were disabled."""
-        left = tuple(one for one in self.all_missing if one.plugin not in plugins)
-        if left == self.all_missing:
+        remaining = tuple(missing for missing in self.all_missing if missing.plugin not in plugins)
+        if remaining == self.all_missing:
             return self
-        return Watched(self.values, left[0] if left else None, left[1:], self.wrong_keys)
+        return Watched(self.values, remaining[0] if remaining else None, remaining[1:], self.wrong_keys)
 
 
 NOTHING_WATCHED = Watched()

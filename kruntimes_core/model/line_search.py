@@ -48,7 +48,8 @@ def locate(text: str | bytes, path: Iterable[Step]) -> int | None:
 
     path: keys and list positions, as in `("plugins", "enabled", 0, "weight")`.
     """
-    trail = (document := Wanted()).trail(path)
+    document = Wanted()
+    trail = document.trail(path)
     try:
         find_lines(decode(text, ""), {0: document})
     except YamlError:
@@ -58,7 +59,7 @@ def locate(text: str | bytes, path: Iterable[Step]) -> int | None:
 
 def nearest_line(trail: list[Wanted]) -> int | None:
     """Return the line of the last field of a trail that was found."""
-    return next((one.line for one in reversed(trail) if one.line), None)
+    return next((wanted.line for wanted in reversed(trail) if wanted.line), None)
 
 
 def find_lines(text: str, documents: Mapping[int, Wanted]) -> None:
@@ -97,22 +98,22 @@ def _members(text: str, offset: int) -> Iterator[tuple[str, int, int]]:
         return
     decoder = json.JSONDecoder()
     count = 0
-    position = _next(text, offset + 1)
+    position = _skip_space(text, offset + 1)
     while text[position] not in "}]":
         start = position
         step = str(count)
         if opening == "{":
             step, position = decoder.raw_decode(text, position)
-            position = _next(text, _next(text, position) + 1)
+            position = _skip_space(text, _skip_space(text, position) + 1)
         yield step, start, position
         _, position = decoder.raw_decode(text, position)
-        position = _next(text, position)
+        position = _skip_space(text, position)
         if text[position] == ",":
-            position = _next(text, position + 1)
+            position = _skip_space(text, position + 1)
         count += 1
 
 
-def _next(text: str, offset: int) -> int:
+def _skip_space(text: str, offset: int) -> int:
     match = _SPACE.match(text, offset)
     return match.end() if match else offset
 

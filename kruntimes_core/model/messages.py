@@ -72,7 +72,8 @@ def did_you_mean(word: str, known: Iterable[str]) -> str:
     otherwise `: known are A, B`. It is empty if no name is known.
     """
     names = sorted(known)
-    if (similar := _closest(word, names)) is not None:
+    similar = _closest(word, names)
+    if similar is not None:
         return f": write {similar}" if _plain(similar) == _plain(word) else f": did you mean {similar}?"
     return f": known are {', '.join(names)}" if names else ""
 
@@ -88,7 +89,7 @@ def _closest(word: str, names: list[str]) -> str | None:
     from difflib import get_close_matches
 
     plain = {_plain(name): name for name in reversed(names)}
-    return next((plain[one] for one in get_close_matches(_plain(word), plain, n=1)), None)
+    return next((plain[match] for match in get_close_matches(_plain(word), plain, n=1)), None)
 
 
 def object_hint(name: str, known: Collection[str]) -> str:

@@ -71,8 +71,8 @@ class PersistentMap(Mapping[K, V]):
         copy._size = self._size
         copy._hash = None
         copy._order = None
-        at = hash(key) % len(parts) if len(parts) > 1 else 0
-        part = parts[at] = parts[at].copy()
+        index = hash(key) % len(parts) if len(parts) > 1 else 0
+        part = parts[index] = parts[index].copy()
         return copy, part
 
     def unordered_items(self) -> Iterable[tuple[K, V]]:

@@ -149,7 +149,8 @@ class _FromStays:
     """A field of `RuntimePod` that may be given as `Stays`, which computes its value when it is read."""
 
     def __init__(self, name: str) -> None:
-        self._name, self.slot = name, vars(RuntimePod)[name]
+        self._name = name
+        self.slot = vars(RuntimePod)[name]
 
     def __get__(self, pod: RuntimePod | None, owner: type) -> Any:
         given = self.slot.__get__(pod, owner)
@@ -190,7 +191,7 @@ def undrained(pod: RuntimePod) -> RuntimePod:
 def nameless_order(pod: RuntimePod) -> tuple[Any, ...]:
     """Return a key that sorts Pods by what a copy keeps: capacity, labels, annotations and node."""
     maps = (pod.capacity, pod.labels, pod.annotations)
-    return (*(tuple(sorted(one.items())) for one in maps), pod.node or "")
+    return (*(tuple(sorted(mapping.items())) for mapping in maps), pod.node or "")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -130,7 +130,12 @@ def _read_text(text: str) -> int | Fraction:
     if not digits:
         return 0
     binary = _BINARY.get(suffix)
-    power = int(exponent) if exponent else 0 if binary else _DECIMAL[suffix]
+    if exponent:
+        power = int(exponent)
+    elif binary:
+        power = 0
+    else:
+        power = _DECIMAL[suffix]
     power -= len(fraction)
     if len(digits) + power > _MAX_DIGITS:
         raise _TooLargeError(text, negative=sign == "-")

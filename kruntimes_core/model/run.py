@@ -128,7 +128,7 @@ class Run:
     def __post_init__(self) -> None:
         """Check the fields, and convert plain mappings. Raises: `TypeError`, `ValueError`."""
         # Decoded values have the right types. So for most of a hundred thousand Runs this check is enough.
-        decoded = (
+        has_right_types = (
             (type(self.namespace), type(self.name), type(self.uid), type(self.runtime)) == _FOUR_TEXTS
             and (type(self.labels), type(self.annotations), type(self.request)) == _MAP_TYPES
             and (self.created is None or self.created.tzinfo is UTC)
@@ -139,7 +139,7 @@ class Run:
             and (self.timeout is None or type(self.timeout) is timedelta)
             and (type(self.max_attempts), type(self.function)) == (int, bool)
         )
-        if not decoded:
+        if not has_right_types:
             self._convert()
 
     def _convert(self) -> None:
@@ -175,7 +175,7 @@ def run_size(run: Run) -> int:
 
 
 # These defaults of a Run are shared, because creating them takes longer than creating the Run.
-_NOTHING_ASKED: dict[str, Any] = {
+_SHARED_DEFAULTS: dict[str, Any] = {
     "labels": LabelSet(),
     "annotations": FrozenMap(),
     "request": Request({"runs": 1}),
@@ -185,7 +185,7 @@ _NOTHING_ASKED: dict[str, Any] = {
 
 def run_identity(run: Run) -> Run:
     """Return a copy with only the Run's identity, which takes little memory after the Run is deleted."""
-    return Run(namespace=run.namespace, name=run.name, uid=run.uid, runtime=run.runtime, **_NOTHING_ASKED)
+    return Run(namespace=run.namespace, name=run.name, uid=run.uid, runtime=run.runtime, **_SHARED_DEFAULTS)
 
 
 class InvalidReason(StrEnum):
@@ -299,8 +299,10 @@ class RunDecoder:
         fields = members(obj)
         metadata = members(fields.get("metadata"))
         status = members(fields.get("status"))
-        unchanged = before is not None and self._asks_the_same(fields, before)
-        desired = before if before is not None and unchanged else self._desired(fields, metadata, status)
+        if before is not None and self._requests_the_same(fields, before):
+            desired = before
+        else:
+            desired = self._desired(fields, metadata, status)
         phase = _phase(status.get("phase"))
         conditions = status.get("conditions")
         deleting = marked_for_deletion(metadata)
@@ -324,7 +326,7 @@ class RunDecoder:
             uses=desired.uses,
         )
 
-    def _asks_the_same(self, fields: Mapping[str, object], before: RunObservation) -> bool:
+    def _requests_the_same(self, fields: Mapping[str, object], before: RunObservation) -> bool:
         """Return whether this version of the Run certainly requests the same as the version `before`.
 
         An API server increments the generation with every change outside of `metadata` and `status`. So if
@@ -410,12 +412,12 @@ class RunDecoder:
                 amounts[resource] = _amount(resource, quantity)
             except DecodeError as error:
                 invalid = invalid or _invalid(InvalidReason.RESOURCES, error)
-                amounts[resource] = _readable(resource, quantity)
-        one = {_RUNS: 1}
-        uses = self._requests.of(
-            one | {resource: amount for resource, amount in amounts.items() if amount > 0}
-        )
-        return _Resources(uses if invalid is None else self._requests.of(one), uses, invalid)
+                amounts[resource] = _readable_amount(resource, quantity)
+        one_slot = {_RUNS: 1}
+        positive = {resource: amount for resource, amount in amounts.items() if amount > 0}
+        uses = self._requests.of(one_slot | positive)
+        request = uses if invalid is None else self._requests.of(one_slot)
+        return _Resources(request, uses, invalid)
 
     def _compile_affinity(self, value: object) -> tuple[Affinity, InvalidInput | None]:
         """Return the shared affinity and None, or an empty affinity and the reason why it is invalid."""
@@ -423,7 +425,8 @@ class RunDecoder:
             affinity = compile_affinity(value)
             invalid = None
         except DecodeError as error:
-            affinity, invalid = Affinity(), _invalid(InvalidReason.AFFINITY, error)
+            affinity = Affinity()
+            invalid = _invalid(InvalidReason.AFFINITY, error)
         key = (affinity.required, affinity.required_anti, affinity.preferred, affinity.preferred_anti)
         return self._affinities.setdefault(key, affinity), invalid
 
@@ -460,7 +463,9 @@ def _shared_time(value: object) -> datetime | None:
 def _timeout(value: object) -> timedelta | None:
     """Parse `spec.timeout`. Return None if it is absent, unreadable, negative or rounds to zero."""
     seconds = None if value is None else parse_duration(value)
-    return (timedelta(seconds=seconds) or None) if seconds is not None and seconds > 0 else None
+    if seconds is None or seconds <= 0:
+        return None
+    return timedelta(seconds=seconds) or None
 
 
 def _backoff_seconds(value: object) -> float:
@@ -494,7 +499,7 @@ def _amount(resource: object, value: object) -> int:
         raise DecodeError(path, str(error), unreadable=error.unreadable) from None
 
 
-def _readable(resource: object, value: object) -> int:
+def _readable_amount(resource: object, value: object) -> int:
     """Return what can be read of an invalid amount, because an active Run must count as using that much.
 
     A fraction is rounded up, an amount above 2^63-1 counts as 2^63-1, and an unreadable one counts as 0.
@@ -525,7 +530,7 @@ def _invalid_object(fields: Mapping[str, object], run: Run) -> InvalidInput | No
         _check_texts(metadata, "labels", run.labels)
         _check_texts(metadata, "annotations", texts(metadata.get("annotations")))
         if not run.runtime:
-            _check_runtime(fields.get("spec"))
+            _refuse_runtime(fields.get("spec"))
         if not isinstance(fields.get("status"), Mapping | None):
             raise DecodeError("status", f"{quoted(fields['status'])} is not an object")
     except DecodeError as error:
@@ -545,7 +550,7 @@ def _check_texts(metadata: Mapping[str, object], field: str, readable: Mapping[s
         raise DecodeError(f"metadata.{field}", problem)
 
 
-def _check_runtime(spec: object) -> None:
+def _refuse_runtime(spec: object) -> None:
     """Raise the `DecodeError` that says why no Runtime could be read from `spec`."""
     if not isinstance(spec, Mapping):
         raise DecodeError("spec", f"{quoted(spec)} is not an object: write spec.runtime and more")

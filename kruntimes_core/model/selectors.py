@@ -275,7 +275,8 @@ def satisfied_selector(shape: Shape, labels: Mapping[str, str]) -> LabelSelector
     """Return the only selector of this shape that the labels satisfy, or None if they lack a key."""
     text = ""
     for key in shape:
-        if (value := labels.get(key)) is None:
+        value = labels.get(key)
+        if value is None:
             return None
         text += f"{key}\0In\0{value}\0\n"
     return bytes.__new__(LabelSelector, _encoded(text))
@@ -391,15 +392,15 @@ def compile_affinity(value: object) -> Affinity:
 
 
 def _terms(
-    affinity: Mapping[str, object], half: str, when: str, compile_term: Callable[[object, str], T]
+    affinity: Mapping[str, object], section: str, list_name: str, compile_term: Callable[[object, str], T]
 ) -> tuple[T, ...]:
     """Compile one of the four lists of terms in `spec.affinity`."""
-    path = f"spec.affinity.{half}"
-    terms = optional_list(optional_members(affinity.get(half), path).get(when), f"{path}.{when}")
+    path = f"spec.affinity.{section}"
+    terms = optional_list(optional_members(affinity.get(section), path).get(list_name), f"{path}.{list_name}")
     if len(terms) > _MAX_TERMS:
         problem = f"{len(terms)} terms are too many: write at most {_MAX_TERMS}"
-        raise DecodeError(f"{path}.{when}", problem, unreadable=False)
-    return tuple(compile_term(entry, f"{path}.{when}[{place}]") for place, entry in enumerate(terms))
+        raise DecodeError(f"{path}.{list_name}", problem, unreadable=False)
+    return tuple(compile_term(entry, f"{path}.{list_name}[{index}]") for index, entry in enumerate(terms))
 
 
 def _weighted(value: object, path: str) -> WeightedTerm:
@@ -438,8 +439,8 @@ def compile_selector(value: object) -> LabelSelector:
         path = "labelSelector.matchLabels"
         values = frozenset({_label_value(label, key, path)})
         requirements.add(Requirement(_key(key, path), Operator.IN, values))
-    for place, expression in enumerate(expressions):
-        requirements.add(_requirement(expression, f"labelSelector.matchExpressions[{place}]"))
+    for index, expression in enumerate(expressions):
+        requirements.add(_requirement(expression, f"labelSelector.matchExpressions[{index}]"))
     if not requirements:
         problem = "it is empty and would match every Run: write matchLabels or matchExpressions"
         raise DecodeError("labelSelector", problem, unreadable=False)
@@ -496,15 +497,15 @@ def written_requirements(text: str) -> Iterator[tuple[str, str, list[str]]]:
 
     The operator is an `Operator`, `<` or `>`. Raises `ValueError` if the text cannot be parsed.
     """
-    place = 0
+    position = 0
     more = bool(text.strip())
     while more:
-        found = _REQUIREMENT.match(text, place)
+        found = _REQUIREMENT.match(text, position)
         if found is None or (found["negated"] and (found["operator"] or found["set"])):
-            rest = text[place:]
+            rest = text[position:]
             raise ValueError(f"cannot read {rest!r}" if rest else "a requirement is missing at the end")
         yield found["key"], *_operator_and_values(found)
-        place = found.end()
+        position = found.end()
         more = bool(found["end"])
 
 

@@ -56,7 +56,8 @@ class Pods(Mapping[str, RuntimePod]):
     def detached(self) -> Pods:
         """Return a copy with a new, empty log, so that changes to the copy do not appear in this log."""
         copy = Pods.__new__(Pods)
-        copy._by_name, copy.mark = self._by_name, ChangeMark([], 0)
+        copy._by_name = self._by_name
+        copy.mark = ChangeMark([], 0)
         return copy
 
     def changed_since(self, mark: ChangeMark) -> list[str] | None:

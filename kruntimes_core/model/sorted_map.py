@@ -29,8 +29,8 @@ class SortedMap(Mapping[str, V]):
 
     def replacing(self, key: str, value: V | None) -> SortedMap[V]:
         """Return a copy in which `key` has this value, or is absent if the value is None."""
-        at = bisect_right(self._limits, key)
-        former = self._parts[at]
+        index = bisect_right(self._limits, key)
+        former = self._parts[index]
         limits = self._limits
         part = _replaced(former, key, value)
         parts = [part]
@@ -38,16 +38,16 @@ class SortedMap(Mapping[str, V]):
             items = list(part.items())
             half = len(part) // 2
             parts = [dict(items[:half]), dict(items[half:])]
-            limits = [*limits[:at], items[half][0], *limits[at:]]
+            limits = [*limits[:index], items[half][0], *limits[index:]]
         elif not part and limits:
             # The part before it takes over its range. For the first part, the next one does.
             parts = []
             limits = limits[:]
-            del limits[max(at - 1, 0)]
+            del limits[max(index - 1, 0)]
         changed: SortedMap[V] = object.__new__(SortedMap)
         changed._parts = self._parts[:]
         changed._limits = limits
-        changed._parts[at : at + 1] = parts
+        changed._parts[index : index + 1] = parts
         changed._size = self._size + len(part) - len(former)
         return changed
 
@@ -85,4 +85,4 @@ def _replaced(part: dict[str, V], key: str, value: V | None) -> dict[str, V]:
     changed[key] = value
     if key in part or key > next(reversed(part), ""):
         return changed
-    return {one: changed[one] for one in sorted(changed)}
+    return {sorted_key: changed[sorted_key] for sorted_key in sorted(changed)}

@@ -121,18 +121,18 @@ def condition(kind: str, status: str, reason: str, message: str, now: datetime) 
     }
 
 
-def with_conditions(standing: Iterable[object], wanted: Iterable[Mapping[str, str]]) -> list[object]:
+def with_conditions(existing: Iterable[object], wanted: Iterable[Mapping[str, str]]) -> list[object]:
     """Return the existing conditions, in which each wanted one replaces that of its type or is appended.
 
     A type occurs once, so a second entry of a wanted type is dropped. The API allows 16 conditions and
     would refuse a patch with more, so a new type beyond that is left out.
     """
-    conditions = list(standing)
+    conditions = list(existing)
     for new in wanted:
-        places = [place for place, old in enumerate(conditions) if _type(old) == new["type"]]
-        if places:
-            conditions[places[0]] = _changed(conditions[places[0]], new)
-            conditions = [old for place, old in enumerate(conditions) if place not in places[1:]]
+        indexes = [index for index, old in enumerate(conditions) if _type(old) == new["type"]]
+        if indexes:
+            conditions[indexes[0]] = _merged(conditions[indexes[0]], new)
+            conditions = [old for index, old in enumerate(conditions) if index not in indexes[1:]]
         elif len(conditions) < _MAX_CONDITIONS:
             conditions.append(dict(new))
     return conditions
@@ -142,12 +142,15 @@ def _type(condition: object) -> object:
     return condition.get("type") if isinstance(condition, Mapping) else None
 
 
-def _changed(old: object, new: Mapping[str, str]) -> dict[str, object]:
+def _merged(old: object, new: Mapping[str, str]) -> dict[str, object]:
     """Merge `new` into the old condition. Unknown fields stay, and so does the time of an equal status."""
     before = dict(old) if isinstance(old, Mapping) else {}
     since = before.get("lastTransitionTime")
     keeps_time = before.get("status") == new["status"] and isinstance(since, str) and since
-    return {**before, **new, **({"lastTransitionTime": since} if keeps_time else {})}
+    merged = {**before, **new}
+    if keeps_time:
+        merged["lastTransitionTime"] = since
+    return merged
 
 
 def _cut(text: str, length: int) -> str:

@@ -49,13 +49,13 @@ class SelectorIndex:
 
     def matching(self, labels: LabelSet) -> list[LabelSelector]:
         """Return the selectors that `labels` satisfy. The caller must not change the list."""
-        looked_at, found = self._found.get(labels, (0, []))
-        if looked_at < len(self.selectors):
-            later = list(self.selectors)[looked_at:]
+        compared, found = self._found.get(labels, (0, []))
+        if compared < len(self.selectors):
+            later = list(self.selectors)[compared:]
             found = found + [selector for selector in later if labels.satisfies(selector)]
             if len(self._found) >= _REMEMBERED_LABEL_SETS:
                 self._found.clear()
-            self._found[labels] = (looked_at + len(later), found)
+            self._found[labels] = (compared + len(later), found)
         return found
 
     def forget(self, labels: LabelSet) -> None:
@@ -81,10 +81,13 @@ class SelectorCounts(dict[LabelSelector, int]):
         if table is None:
             counted: Counter[LabelSelector] = Counter()
             for labels, number in sets.unordered_items():
-                if (selector := satisfied_selector(shape, labels)) is not None:
+                selector = satisfied_selector(shape, labels)
+                if selector is not None:
                     counted[selector] += number
             table = PersistentMap(counted)
-            self.by_shape = dict([*self.by_shape.items(), (shape, table)][-_COUNTED_SHAPES:])
+            tables = [*self.by_shape.items(), (shape, table)]
+            # Only the newest shapes are kept.
+            self.by_shape = dict(tables[-_COUNTED_SHAPES:])
         return table
 
     def remember(self, selector: LabelSelector, number: int) -> None:
@@ -152,9 +155,12 @@ class Targets(Mapping[LabelSet, int]):
         often.
         """
         counts = self._counts
-        if counts is not None and (shape := shape_of(selector)) is not None:
-            return counts.of_shape(shape, self._sets).get(selector, 0)
-        counted = counts.get(selector) if counts is not None else None
+        counted = None
+        if counts is not None:
+            shape = shape_of(selector)
+            if shape is not None:
+                return counts.of_shape(shape, self._sets).get(selector, 0)
+            counted = counts.get(selector)
         if counted is None:
             counted = sum(n for labels, n in self._sets.unordered_items() if labels.satisfies(selector))
             if counts is not None and selector_size(selector) <= LARGE:

@@ -84,10 +84,10 @@ def format_duration(exact_seconds: float) -> str:
     if exact_seconds < -1:
         return "<invalid>"
     seconds = max(0, int(exact_seconds))
-    for below, unit, sign, smaller, smaller_sign in _STEPS:
-        if seconds < below:
+    for upper_bound, unit, symbol, smaller, smaller_symbol in _STEPS:
+        if seconds < upper_bound:
             rest = seconds % unit // smaller if smaller else 0
-            return f"{seconds // unit}{sign}" + (f"{rest}{smaller_sign}" if rest else "")
+            return f"{seconds // unit}{symbol}" + (f"{rest}{smaller_symbol}" if rest else "")
     return f"{seconds // _YEAR}y"
 
 
@@ -118,13 +118,14 @@ def _nanoseconds(text: str) -> int | None:
     """Return the sum of an unsigned duration's parts, or None. As in Go, the units may be in any order."""
     if text == "0":
         return 0
-    total = place = 0
-    while place < len(text):
-        part = _DURATION_PART.match(text, place)
+    total = 0
+    position = 0
+    while position < len(text):
+        part = _DURATION_PART.match(text, position)
         if part is None:
             return None
         whole, fraction, unit = part.groups("")
         scale = _UNIT_NANOSECONDS[unit]
         total += int(whole or "0") * scale + int(fraction or "0") * scale // 10 ** len(fraction)
-        place = part.end()
+        position = part.end()
     return total if text else None

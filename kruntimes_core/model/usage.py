@@ -16,7 +16,8 @@ def added(totals: Mapping[str, Any], amounts: Mapping[str, Any], sign: int = 1) 
     """Return the totals plus (`sign` 1) or minus (-1) the amounts, without resources that come to zero."""
     result = dict(totals.items())
     for resource, amount in amounts.items():
-        if total := result.get(resource, 0) + sign * amount:
+        total = result.get(resource, 0) + sign * amount
+        if total:
             result[resource] = total
         else:
             result.pop(resource, None)

@@ -127,7 +127,7 @@ def member(what: str, value: object, kind: type[E]) -> E:
     try:
         return kind(str(value))
     except ValueError:
-        known = ", ".join(one.value for one in kind)
+        known = ", ".join(choice.value for choice in kind)
         raise ValueError(f"{what} is {quoted(value)}: give one of {known}") from None
 
 

@@ -145,11 +145,12 @@ class Watch:
 
     def _check_selector(self) -> None:
         try:
-            keys = {one.key for one in LabelSelector.parse(self.selector).requirements}
+            keys = {requirement.key for requirement in LabelSelector.parse(self.selector).requirements}
         except ValueError as error:
             raise ValueError(f"Watch.selector is no label selector, as for kubectl -l: {error}") from None
         # As labels these would match nothing, so the plugin would never see its object.
-        if fields := keys & {"metadata.name", "metadata.namespace"}:
+        fields = keys & {"metadata.name", "metadata.namespace"}
+        if fields:
             raise ValueError(
                 f"Watch.selector selects by labels, and {min(fields)} is a field:"
                 " give namespace, and look the object up by its key in the hook"
@@ -175,7 +176,10 @@ def wrong_version(watch: Watch, objects: Iterable[Object] = ()) -> str | None:
     source = source_of(watch)
     if not source.version:
         return None
-    for crd in (*objects, *(_own_crds() if source.group == _OWN_GROUP else ())):
+    candidates = list(objects)
+    if source.group == _OWN_GROUP:
+        candidates.extend(_own_crds())
+    for crd in candidates:
         if crd.get("kind") == "CustomResourceDefinition" and object_key(crd) == source.resource:
             served = _served_versions(crd)
             if served and source.version not in served:
@@ -198,8 +202,9 @@ _own_crds = cache(crds)
 
 def _served_versions(crd: Object) -> list[str]:
     versions = members(crd.get("spec")).get("versions")
-    entries = map(members, versions if isinstance(versions, list) else ())
-    return [text(one.get("name")) for one in entries if one.get("served")]
+    if not isinstance(versions, list):
+        return []
+    return [text(version.get("name")) for version in map(members, versions) if version.get("served")]
 
 
 def selects(watch: Watch, obj: Object) -> bool:

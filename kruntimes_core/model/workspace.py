@@ -80,7 +80,10 @@ _PHASES = {phase.value: phase for phase in WorkspacePhase}
 
 def decode_workspace(obj: Mapping[str, object]) -> WorkspaceObservation:
     """Decode one version of a PersistentWorkspace. A field of a wrong type is read as empty or unknown."""
-    metadata, spec, status = (members(members(obj).get(part)) for part in ("metadata", "spec", "status"))
+    fields = members(obj)
+    metadata = members(fields.get("metadata"))
+    spec = members(fields.get("spec"))
+    status = members(fields.get("status"))
     accepted = condition(status.get("conditions"), ACCEPTED)
     workspace = Workspace(
         namespace=text(metadata.get("namespace")),

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Callable, Hashable, Iterator
+from collections.abc import Callable, Collection, Hashable, Iterator
 from pathlib import Path
 from typing import Any, BinaryIO, NoReturn
 
@@ -35,8 +35,8 @@ SETTINGS_BYTES = 16 << 20
 """The size limit of a configuration or kubeconfig. A ConfigMap has 1 MB, and 1,000 clusters take 4 MB."""
 MANIFEST_BYTES = 2 << 30
 """The size limit of a file of manifests: 100,000 Runs of 20 kB, which is ten times their usual size."""
-_STEP_BYTES = 1 << 20
-_WIDE = (b"\xff\xfe", b"\xfe\xff")
+_CHUNK_BYTES = 1 << 20
+_UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
 """The byte order marks of UTF-16, the only accepted encoding that contains null bytes."""
 
 
@@ -61,22 +61,22 @@ def read_stream(stream: BinaryIO, name: str, most: int) -> bytes:
     Raises `InputError` above `most` bytes, and `YamlError` at the first null byte, so that a device such as
     /dev/zero fails early.
     """
-    steps: list[bytes] = []
+    chunks: list[bytes] = []
     left = most
     # Stop after a short read, or a user at a terminal would have to press Ctrl-D twice.
-    while not steps or len(steps[-1]) == _STEP_BYTES:
-        step = stream.read(_STEP_BYTES)
-        steps.append(step)
-        left -= len(step)
+    while not chunks or len(chunks[-1]) == _CHUNK_BYTES:
+        chunk = stream.read(_CHUNK_BYTES)
+        chunks.append(chunk)
+        left -= len(chunk)
         if left < 0:
             raise _too_large(name, most)
-        if b"\0" in step and not steps[0].startswith(_WIDE):
-            raise _no_text(name, steps)
-    return b"".join(steps)
+        if b"\0" in chunk and not chunks[0].startswith(_UTF16_MARKS):
+            raise _null_byte_error(name, chunks)
+    return b"".join(chunks)
 
 
-def _no_text(name: str, steps: list[bytes]) -> YamlError:
-    before = b"".join(steps).partition(b"\0")[0]
+def _null_byte_error(name: str, chunks: list[bytes]) -> YamlError:
+    before = b"".join(chunks).partition(b"\0")[0]
     line = 1 + before.count(b"\n")
     return YamlError(f"{name}:{line}: this is not text: there is a null byte in it: name a text file")
 
@@ -167,7 +167,7 @@ def _yaml_documents(text: str, source: str) -> Iterator[tuple[int, object]]:
                 raise YamlError(f"{source}:{line}: {problem}")
             yield line, document
     except yaml.MarkedYAMLError as error:
-        raise YamlError(_marked(error, text, source)) from error
+        raise YamlError(_error_message(error, text, source)) from error
     except yaml.YAMLError as error:
         position = getattr(error, "position", None)
         line = 1 + text.encode()[:position].count(b"\n")
@@ -177,7 +177,7 @@ def _yaml_documents(text: str, source: str) -> Iterator[tuple[int, object]]:
         raise YamlError(f"{source}: nested too deeply: give fewer levels") from error
 
 
-def _marked(error: yaml.MarkedYAMLError, text: str, source: str) -> str:
+def _error_message(error: yaml.MarkedYAMLError, text: str, source: str) -> str:
     """Write an error of PyYAML as `FILE:LINE: problem`."""
     mark = error.problem_mark or error.context_mark
     # The mark of a text that ends too early is at its very end, behind the last line with a character.
@@ -252,8 +252,10 @@ def _without_duplicates(pairs: list[tuple[str, object]]) -> dict[str, object]:
     mapping = dict(pairs)
     if len(mapping) != len(pairs):
         seen: set[str] = set()
-        twice = next(key for key, _ in pairs if key in seen or seen.add(key))  # type: ignore[func-returns-value]
-        raise JsonError(f"the key {twice!r} occurs twice in one object: keep one of them")
+        for key, _ in pairs:
+            if key in seen:
+                raise JsonError(f"the key {key!r} occurs twice in one object: keep one of them")
+            seen.add(key)
     return mapping
 
 
@@ -368,7 +370,11 @@ def is_bomb(document: object, length: int) -> bool:
     todo = [document]  # iterative, because Python limits recursion
     while todo and left > 0:
         value = todo.pop()
-        parts = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+        parts: Collection[object] = ()
+        if isinstance(value, dict):
+            parts = value.values()
+        elif isinstance(value, list):
+            parts = value
         left -= 1 + len(parts)
         todo.extend([part for part in parts if isinstance(part, dict | list)])
     return left <= 0
