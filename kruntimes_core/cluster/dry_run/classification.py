@@ -28,7 +28,7 @@ from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
 # An evaluation on a thousand Pods takes some milliseconds, so this is a few seconds of work.
-_LONGEST = 500
+_MAX_WAITING = 500
 
 Evaluated = tuple[Evaluation, ...] | PluginError
 
@@ -99,10 +99,10 @@ class DivergentPlacement:
 
     def turned_down(self, kind: DifferenceKind) -> Difference | None:
         """Return the difference if the dry run chose this Pod and `reserve` rejected it, or else None."""
-        down = self.decision.turned_down.get(self.pod)
-        if down is None:
+        rejection = self.decision.turned_down.get(self.pod)
+        if rejection is None:
             return None
-        return self.difference(kind, down.plugin or "", down.reject.reason, down.reject.detail)
+        return self.difference(kind, rejection.plugin or "", rejection.reject.reason, rejection.reject.detail)
 
     def rejected(self, kind: DifferenceKind, verdict: tuple[int, Reject]) -> Difference:
         """Return the difference for a Pod that a filter rejects.
@@ -112,8 +112,8 @@ class DivergentPlacement:
         placed = self
         if self.contended and Hint.FOLLOWS not in self.hints:
             placed = replace(self, hints=(*self.hints, Hint.FOLLOWS))
-        place, reject = verdict
-        plugin = self.profile.implementing("filter")[place].name
+        index, reject = verdict
+        plugin = self.profile.implementing("filter")[index].name
         return placed.difference(kind, plugin, reject.reason, reject.detail)
 
 
@@ -139,7 +139,7 @@ class PlacementEvaluator:
         """Report the difference. If plugins made the decision, report it once they have been called again."""
         if not placed.decided_by_plugins:
             self._report.differ(_decided_without_plugins(placed))
-        elif len(self._waiting) >= _LONGEST:
+        elif len(self._waiting) >= _MAX_WAITING:
             why = "too many differences at a time"
             self._report.differ(placed.difference(DifferenceKind.UNEXPLAINED, detail=why))
         else:
@@ -148,16 +148,19 @@ class PlacementEvaluator:
 
     def process_next(self) -> bool:
         """Submit the next evaluation, unless its profile is busy. Return whether one was submitted."""
-        if not self._waiting or (work := self._waiting[0].work()).profile.name in self._plugin_worker.busy:
+        if not self._waiting:
+            return False
+        work = self._waiting[0].work()
+        if work.profile.name in self._plugin_worker.busy:
             return False
         self._plugin_worker.submit(work, partial(self._finished, self._waiting.popleft()))
         return True
 
     def _finished(self, placed: DivergentPlacement, result: tuple[Evaluation, ...] | PluginFailure) -> None:
-        self._evaluated(placed, result.error if isinstance(result, PluginFailure) else result)
+        self._report_evaluation(placed, result.error if isinstance(result, PluginFailure) else result)
         self._wake()
 
-    def _evaluated(self, placed: DivergentPlacement, found: Evaluated) -> None:
+    def _report_evaluation(self, placed: DivergentPlacement, found: Evaluated) -> None:
         """Add the conclusion from an evaluation to the report. A plugin's error leaves it unexplained."""
         if isinstance(found, PluginError):
             unexplained = placed.difference(DifferenceKind.UNEXPLAINED, found.plugin, detail=found.problem)
@@ -255,8 +258,13 @@ def _score_pairs(
     if chosen is None or other is None:
         return ()
     return tuple(
-        ScorePair(plugin.name, plugin.weight, Score(safe_str(mine), left), Score(safe_str(its), right))
-        for plugin, mine, left, its, right in zip(
+        ScorePair(
+            plugin.name,
+            plugin.weight,
+            Score(safe_str(chosen_raw), chosen_score),
+            Score(safe_str(other_raw), other_score),
+        )
+        for plugin, chosen_raw, chosen_score, other_raw, other_score in zip(
             profile.implementing("score"),
             chosen.raw,
             chosen.normalized,

@@ -193,7 +193,7 @@ class DryRunComparer(Observer):
         if isinstance(event, events.RunObserved):
             entry = pending_run(self._engine, event)
             if entry is not None:
-                self._compared = self._look_at(entry, event.observation)
+                self._compared = self._capture_state(entry, event.observation)
 
     def after(self, event: events.Event) -> None:
         """Compare the Run of an event that the engine has handled, and drop obsolete unsent writes."""
@@ -201,7 +201,7 @@ class DryRunComparer(Observer):
         compared = self._compared
         self._compared = None
         if compared is not None and compared.counted:
-            self._observed(compared)
+            self._compare_observation(compared)
         elif isinstance(event, events.RunGone):
             self._unsent.gone(event)
         elif isinstance(event, events.RunsListed):
@@ -209,7 +209,7 @@ class DryRunComparer(Observer):
 
     # Comparing one Run
 
-    def _look_at(self, entry: RunEntry, seen: RunObservation) -> ComparedRun:
+    def _capture_state(self, entry: RunEntry, seen: RunObservation) -> ComparedRun:
         """Return the state of a Run before its event. Release its unsent decision if it is on another Pod."""
         unsent = self._unsent.of(entry.key)
         decision = current_decision(entry, unsent)
@@ -235,20 +235,20 @@ class DryRunComparer(Observer):
             contended=contended,
         )
 
-    def _observed(self, compared: ComparedRun) -> None:
+    def _compare_observation(self, compared: ComparedRun) -> None:
         """Compare what the running scheduler did, if anything, once the engine has accepted the event."""
         if compared.seen.phase is Phase.PENDING:
             if not compared.same_request:
-                self._changed(compared)
+                self._release_obsolete(compared)
             return
-        self._decided(compared)
+        self._compare_decision(compared)
         key = compared.entry.key
         unsent = compared.unsent
         self._unsent.forget(key)
         if unsent is not None and self._unsent.of(key) is unsent:
             self._unsent.release(unsent, NOT_SENT, followed=compared.same_pod)
 
-    def _changed(self, compared: ComparedRun) -> None:
+    def _release_obsolete(self, compared: ComparedRun) -> None:
         """Release the unsent decision of a Run that has changed, because that decision is obsolete."""
         late = self._unsent.forget(compared.entry.key)
         if compared.unsent is not None:
@@ -256,17 +256,17 @@ class DryRunComparer(Observer):
             if not late:
                 self.report.skip(NotCompared.CHANGED)
 
-    def _decided(self, compared: ComparedRun) -> None:
+    def _compare_decision(self, compared: ComparedRun) -> None:
         """Compare a Run that the running scheduler placed or ended, or count why that is not possible."""
-        skipped = self._why_not(compared)
+        skipped = self._why_not_compared(compared)
         if skipped is not None:
             self.report.skip(skipped)
         elif compared.decision is not None and compared.seen.active:
-            self._placed(compared, compared.decision)
+            self._compare_placement(compared, compared.decision)
         elif compared.decision is not None:
-            self._ended(compared, compared.decision)
+            self._compare_ending(compared, compared.decision)
 
-    def _why_not(self, compared: ComparedRun) -> NotCompared | None:
+    def _why_not_compared(self, compared: ComparedRun) -> NotCompared | None:
         """Return why the Run cannot be compared, or None if it can."""
         seen = compared.seen
         if not self._engine.decides_in(seen.run.namespace) or not (seen.active or seen.phase in _ENDS):
@@ -279,7 +279,7 @@ class DryRunComparer(Observer):
             return NotCompared.CHANGED
         return NotCompared.BEFORE if compared.decision is None else None
 
-    def _placed(self, compared: ComparedRun, decision: Decision) -> None:
+    def _compare_placement(self, compared: ComparedRun, decision: Decision) -> None:
         """Count an agreement if the running scheduler chose the same Pod, and otherwise explain why not."""
         if compared.same_pod:
             self.report.agree()
@@ -298,19 +298,19 @@ class DryRunComparer(Observer):
             )
         )
 
-    def _ended(self, compared: ComparedRun, decision: Decision) -> None:
+    def _compare_ending(self, compared: ComparedRun, decision: Decision) -> None:
         """Report whether the dry run agrees on a Run that the running scheduler failed or cancelled."""
-        theirs = _ENDS[compared.seen.phase]
-        if decision.outcome is theirs:
+        observed_outcome = _ENDS[compared.seen.phase]
+        if decision.outcome is observed_outcome:
             self.report.agree()
             return
-        otherwise = decision.outcome in _ENDS.values()
+        also_ends = decision.outcome in _ENDS.values()
         self.report.differ(
             Difference(
                 run=decision.run,
-                kind=DifferenceKind.ENDED_OTHERWISE if otherwise else DifferenceKind.ENDED,
+                kind=DifferenceKind.ENDED_OTHERWISE if also_ends else DifferenceKind.ENDED,
                 ours=ours(decision),
-                theirs=theirs.lower(),
+                theirs=observed_outcome.lower(),
                 detail=compared.seen.message,
                 hints=compared.hints,
             )

@@ -131,7 +131,7 @@ def ours(decision: Decision) -> str:
 
 
 API_VERSION = "kruntimes.io/dry-run/v1"
-_KEPT = 100
+_MAX_LATEST = 100
 
 BLAMED = frozenset(
     {
@@ -169,7 +169,7 @@ class DryRunReport:
         """The counts of the differences without a hint that they come from timing."""
         self.last: dict[DifferenceRow, Difference] = {}
         """The latest difference of each row."""
-        self.latest: deque[Difference] = deque(maxlen=_KEPT)
+        self.latest: deque[Difference] = deque(maxlen=_MAX_LATEST)
 
     @property
     def differed(self) -> int:
@@ -189,14 +189,13 @@ class DryRunReport:
         row = DifferenceRow(difference.kind, difference.plugin, difference.reason)
         self.differences[row] += 1
         self.clear[row] += difference.clear
-        difference = replace(
-            difference, run=run_identity(difference.run)
-        )  # it is kept, and the Run may be large
+        # Only the Run's identity is kept, because the Run may be large.
+        difference = replace(difference, run=run_identity(difference.run))
         self.last[row] = difference
         self.latest.append(difference)
-        self._say(difference)
+        self._log_difference(difference)
 
-    def _say(self, difference: Difference) -> None:
+    def _log_difference(self, difference: Difference) -> None:
         run = difference.run
         self._log.info(
             "the running scheduler decided differently",
@@ -237,7 +236,7 @@ def report_document(report: DryRunReport, unsent: int, now: datetime) -> dict[st
         "differences": [
             _row_document(report, row, number) for row, number in report.differences.most_common()
         ],
-        "latest": [_difference(one) for one in report.latest],
+        "latest": [_difference_document(difference) for difference in report.latest],
     }
 
 
@@ -259,27 +258,27 @@ def _row_document(report: DryRunReport, row: DifferenceRow, number: int) -> dict
     }
 
 
-def _difference(one: Difference) -> dict[str, Any]:
+def _difference_document(difference: Difference) -> dict[str, Any]:
     return {
-        "namespace": one.run.namespace,
-        "run": one.run.name,
-        "uid": one.run.uid,
-        "runtime": one.run.runtime,
-        "kind": one.kind.value,
-        "ours": one.ours,
-        "theirs": one.theirs,
-        "plugin": one.plugin or None,
-        "reason": one.reason or None,
-        "detail": one.detail or None,
+        "namespace": difference.run.namespace,
+        "run": difference.run.name,
+        "uid": difference.run.uid,
+        "runtime": difference.run.runtime,
+        "kind": difference.kind.value,
+        "ours": difference.ours,
+        "theirs": difference.theirs,
+        "plugin": difference.plugin or None,
+        "reason": difference.reason or None,
+        "detail": difference.detail or None,
         "scores": {
             pair.plugin: {
                 "weight": pair.weight,
                 "ours": _score(pair.ours),
                 "theirs": _score(pair.theirs),
             }
-            for pair in one.scores
+            for pair in difference.scores
         },
-        "hints": [hint.value for hint in one.hints],
+        "hints": [hint.value for hint in difference.hints],
     }
 
 
@@ -303,7 +302,7 @@ def register_dry_run_metrics(metrics: Metrics, report: DryRunReport, unsent: Cal
         "dry_run_differences",
         "Runs for which the running scheduler decided differently, by kind and responsible plugin.",
         ("kind", "plugin"),
-        lambda: _differences(report, metrics.plugins.keys()),
+        lambda: _difference_samples(report, metrics.plugins.keys()),
     )
     metrics.counter(
         "dry_run_not_compared",
@@ -319,15 +318,14 @@ def register_dry_run_metrics(metrics: Metrics, report: DryRunReport, unsent: Cal
     )
 
 
-def _differences(report: DryRunReport, plugins: Collection[str]) -> Samples:
+def _difference_samples(report: DryRunReport, plugins: Collection[str]) -> Samples:
     """Return the counts of differences by kind and plugin, including the series that are still 0."""
-    counts: Counter[tuple[str, ...]] = Counter(
-        {
-            (kind.value, plugin): 0
-            for kind in DifferenceKind
-            for plugin in ("", *(plugins if kind in BLAMED else ()))
-        }
-    )
+    counts: Counter[tuple[str, ...]] = Counter()
+    for kind in DifferenceKind:
+        counts[kind.value, ""] = 0
+        if kind in BLAMED:
+            for plugin in plugins:
+                counts[kind.value, plugin] = 0
     for row, number in dict(report.differences).items():
         counts[row.kind.value, row.plugin if row.plugin in plugins else ""] += number
     return dict(counts)

@@ -40,7 +40,7 @@ reserves keeps other Runs out.
 """
 
 # Older binds that were not followed say little about what is decided now.
-_REMEMBERED = 1_000
+_MAX_DIVERGED = 1_000
 _NOT_FOLLOWED = Refused(0, retry_after=3600.0)
 """The write was never sent; the Run is tried again after the longest backoff, and not before."""
 
@@ -71,7 +71,7 @@ class UnsentDecisions:
         self._report = report
         self._patience = ticks(patience_seconds)
         self._unsent: dict[RunKey, UnsentDecision] = {}
-        self._diverged: deque[tuple[str, int, int]] = deque(maxlen=_REMEMBERED)
+        self._diverged: deque[tuple[str, int, int]] = deque(maxlen=_MAX_DIVERGED)
         """Binds that were not followed: the namespace, and when the reservation began and ended."""
         self._reported: set[RunKey] = set()
 
@@ -102,7 +102,10 @@ class UnsentDecisions:
     def follows_divergence(self, unsent: UnsentDecision) -> bool:
         """Return whether this decision counted a bind in its namespace that was later not followed."""
         namespace = unsent.write.namespace
-        return any(where == namespace and begin <= unsent.at <= end for where, begin, end in self._diverged)
+        return any(
+            bind_namespace == namespace and begin <= unsent.at <= end
+            for bind_namespace, begin, end in self._diverged
+        )
 
     def contended(self, key: RunKey, pod: str) -> bool:
         """Return whether a Run other than this one has an unsent bind to that Pod."""

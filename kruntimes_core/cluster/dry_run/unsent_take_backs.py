@@ -38,7 +38,8 @@ class UnsentTakeBacks:
 
     def add(self, write: Write) -> None:
         """Keep a take-back unsent, and start the time after which its Run is reported."""
-        if (entry := self._entry(write)) is not None:
+        entry = self._entry(write)
+        if entry is not None:
             self._unsent[entry.key] = write, entry.observation
             self._due[entry.key] = self._clock.now().ticks + self._patience
 

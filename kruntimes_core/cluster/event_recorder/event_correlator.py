@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from kruntimes_core.cluster.event_recorder.event import EventContent
 from kruntimes_core.engine.clock import SECOND
 
-_KEPT = 3_600 * SECOND
+_EVENT_TTL = 3_600 * SECOND
 """How long an API server keeps an Event after its last write, unless it is configured otherwise."""
 _MOST_EVENTS = 20_000
 _BURST_SECONDS = 5
@@ -46,7 +46,7 @@ class EventCorrelator:
         now: in ticks. wall_number: grows with time, even across replicas and restarts.
         """
         event = self._events.get(content)
-        if event is None or now - event.at >= _KEPT:
+        if event is None or now - event.at >= _EVENT_TTL:
             self._number = max(self._number + 1, wall_number)
             event = CorrelatedEvent(content.name(self._number), at=now)
             self._events[content] = event

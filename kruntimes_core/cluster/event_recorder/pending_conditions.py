@@ -29,7 +29,7 @@ _MOST_CONDITIONS = 20_000
 # Rounds per `EventSettings.after`. A round over 20,000 conditions takes about 0.1 s.
 _ROUNDS_AT_LEAST = 4
 _ROUNDS_AT_MOST = 20
-_OF_TIER = {Tier.NOW: EventReason.FAILED_SCHEDULING, Tier.NEVER: EventReason.NEVER_FITS}
+_REASON_BY_TIER = {Tier.NOW: EventReason.FAILED_SCHEDULING, Tier.NEVER: EventReason.NEVER_FITS}
 
 
 class ConditionKind(Enum):
@@ -71,7 +71,7 @@ class PendingCondition:
     """When it was observed last."""
     refusal: str = ""
     """UNWRITTEN only: the result of the last write."""
-    said: str = ""
+    server_message: str = ""
     """The API server's words for it. They often name the Run, so they are no part of a shared cause."""
     arrival: int = 0
     """The Run's position in the order of arrival. It is set together with the cause."""
@@ -132,14 +132,18 @@ class SharedCause:
 
         after: the ticks for which one of the Runs must have been blocked.
         """
-        since = min((one.since for one in self.conditions.values()), default=self.rows.blocked_since)
+        since = min(
+            (condition.since for condition in self.conditions.values()), default=self.rows.blocked_since
+        )
         return max(self.next_at, since + after)
 
     def content(self) -> EventContent:
         """Return an Event regarding the oldest of the Runs."""
         run = reference_to_run(self.cause.namespace, *self.oldest())
         condition = self.conditions.get((run.namespace, run.uid))
-        note = f"{self.cause.note}: {condition.said}" if condition and condition.said else self.cause.note
+        note = self.cause.note
+        if condition and condition.server_message:
+            note = f"{note}: {condition.server_message}"
         return EventContent(self.cause.reason, run, shared_note(note, self.count - 1))
 
     def oldest(self) -> tuple[str, str]:
@@ -190,23 +194,30 @@ class PendingConditions:
     # What is observed
 
     def observe(
-        self, key: RunKey, name: str, kind: ConditionKind, now: int, refusal: str = "", said: str = ""
+        self,
+        key: RunKey,
+        name: str,
+        kind: ConditionKind,
+        now: int,
+        refusal: str = "",
+        server_message: str = "",
     ) -> bool:
         """Record that a Run is blocked.
 
         Return False, and record nothing, if there are too many conditions.
         """
-        found = self._conditions.get(key)
-        if found is None:
+        condition = self._conditions.get(key)
+        if condition is None:
             if len(self._conditions) >= self._most:
                 return False
-            found = self._conditions[key] = PendingCondition(key, name, kind, now, now)
-        elif found.kind is not kind:
-            found.kind = kind
-            found.since = now
-        found.last = now
-        found.refusal = refusal
-        found.said = said
+            condition = PendingCondition(key, name, kind, now, now)
+            self._conditions[key] = condition
+        elif condition.kind is not kind:
+            condition.kind = kind
+            condition.since = now
+        condition.last = now
+        condition.refusal = refusal
+        condition.server_message = server_message
         return True
 
     def end(self, key: RunKey) -> None:
@@ -243,8 +254,10 @@ class PendingConditions:
             next(self._round)
         except StopIteration as end:
             # The pause counts from the end of the round, or long rounds would leave no time for Events.
-            longest, shortest = self._after // _ROUNDS_AT_LEAST, self._after // _ROUNDS_AT_MOST
-            self._round, self._round_at = None, now.ticks + max(shortest, min(longest, end.value - now.ticks))
+            longest = self._after // _ROUNDS_AT_LEAST
+            shortest = self._after // _ROUNDS_AT_MOST
+            self._round = None
+            self._round_at = now.ticks + max(shortest, min(longest, end.value - now.ticks))
         return self._round is not None
 
     def abandon_round(self) -> None:
@@ -270,7 +283,8 @@ class PendingConditions:
         condition.arrival = arrival
         if condition.shares is None or condition.shares.cause != cause:
             self.early(condition)
-            shared = condition.shares = self._causes.setdefault(cause, SharedCause(cause))
+            shared = self._causes.setdefault(cause, SharedCause(cause))
+            condition.shares = shared
             shared.conditions[condition.key] = condition
 
     # Recording
@@ -302,19 +316,19 @@ class PendingConditions:
 
     def _read_rows(self, now: Now) -> Pausing[None]:
         """Give each cause the rows of the Runs that now wait for it."""
-        found: defaultdict[PendingCause, WaitingRows] = defaultdict(WaitingRows)
+        rows_by_cause: defaultdict[PendingCause, WaitingRows] = defaultdict(WaitingRows)
         for group in (yield from self._pending.groups_in_steps(now)):
-            if group.tier in _OF_TIER:
+            if group.tier in _REASON_BY_TIER:
                 stale = group.outage and not group.pods_ended
-                reason = EventReason.HEARTBEAT_STALE if stale else _OF_TIER[group.tier]
-                found[PendingCause(group.namespace, group.runtime, reason, group.message)].add(group)
+                reason = EventReason.HEARTBEAT_STALE if stale else _REASON_BY_TIER[group.tier]
+                rows_by_cause[PendingCause(group.namespace, group.runtime, reason, group.message)].add(group)
             yield
         for shared in list(self._with_rows):
-            if shared.cause not in found:
+            if shared.cause not in rows_by_cause:
                 shared.rows = WaitingRows()
                 self._with_rows.remove(shared)
             yield
-        for cause, rows in found.items():
+        for cause, rows in rows_by_cause.items():
             shared = self._causes.setdefault(cause, SharedCause(cause))
             shared.rows = rows
             self._with_rows.add(shared)
@@ -322,13 +336,17 @@ class PendingConditions:
 
     def _queue_due_causes(self, now: int) -> Pausing[int]:
         """Queue the causes that are due, and return when the next one will be. Unrecorded causes stay due."""
-        self._urgent, self._others, next_due = [], [], now + self._after
-        for place, shared in enumerate(list(self._causes.values())):
+        self._urgent = []
+        self._others = []
+        next_due = now + self._after
+        for index, shared in enumerate(list(self._causes.values())):
             if shared.count:
-                shared.found_at, due_at, reason = now, shared.due_at(self._after), shared.cause.reason
+                shared.found_at = now
+                due_at = shared.due_at(self._after)
+                reason = shared.cause.reason
                 if due_at <= now:
                     queue = self._urgent if reason.urgent else self._others
-                    heapq.heappush(queue, (reason is not EventReason.HEARTBEAT_STALE, due_at, place, shared))
+                    heapq.heappush(queue, (reason is not EventReason.HEARTBEAT_STALE, due_at, index, shared))
                 else:
                     next_due = min(next_due, due_at)
             elif now - shared.found_at >= self._after:
@@ -354,7 +372,10 @@ class PendingConditions:
             heapq.heappop(queue)
             return True
         rows = shared.rows
-        if not rows.count or (remaining := self._pending.remaining(rows.oldest)) is rows.oldest:
+        if not rows.count:
+            return False
+        remaining = self._pending.remaining(rows.oldest)
+        if remaining is rows.oldest:
             return False
         rows.replace_oldest(remaining)
         if rows.count and rows.oldest.blocked_since + self._after > shared.found_at:

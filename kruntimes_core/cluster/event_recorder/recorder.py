@@ -84,8 +84,10 @@ class EventQueue:
         self._conditions = conditions
         self._evaluate = evaluate
         self._queues: dict[Lane, deque[QueuedEvent]] = {Lane.AT_ONCE: deque(), Lane.PLACEMENTS: deque()}
-        self._urgent = deque([partial(self._first, Lane.AT_ONCE), partial(self._of_cause, urgent=True)])
-        self._others = deque([partial(self._of_cause, urgent=False), partial(self._first, Lane.PLACEMENTS)])
+        self._urgent = deque([partial(self._pop_lane, Lane.AT_ONCE), partial(self._pop_cause, urgent=True)])
+        self._others = deque(
+            [partial(self._pop_cause, urgent=False), partial(self._pop_lane, Lane.PLACEMENTS)]
+        )
 
     @property
     def lengths(self) -> dict[Lane, int]:
@@ -126,7 +128,7 @@ class EventQueue:
 
         A round ends before an Event is sent: only then is it known how many Runs share each cause.
         """
-        return self._conditions.step(now, self._look_at)
+        return self._conditions.step(now, self._update_condition)
 
     def pop(self) -> QueuedEvent | None:
         """Remove and return the next Event to send, or None if there is none."""
@@ -138,7 +140,7 @@ class EventQueue:
                     return event
         return None
 
-    def _look_at(self, condition: PendingCondition) -> None:
+    def _update_condition(self, condition: PendingCondition) -> None:
         """Evaluate a condition, and assign it to its cause, defer it or end it."""
         match self._evaluate(condition):
             case BlockedRun(cause, arrival):
@@ -150,11 +152,11 @@ class EventQueue:
                 if isinstance(found, EventContent):
                     self._queues[Lane.AT_ONCE].append(QueuedEvent(found, Lane.AT_ONCE))
 
-    def _first(self, lane: Lane) -> QueuedEvent | None:
+    def _pop_lane(self, lane: Lane) -> QueuedEvent | None:
         queue = self._queues[lane]
         return queue.popleft() if queue else None
 
-    def _of_cause(self, *, urgent: bool) -> QueuedEvent | None:
+    def _pop_cause(self, *, urgent: bool) -> QueuedEvent | None:
         """Take the next cause that is due and return its Event, or None if no cause is due."""
         shared = self._conditions.take(urgent=urgent)
         return QueuedEvent(shared.content(), Lane.LASTING, shared) if shared is not None else None
@@ -164,8 +166,8 @@ _PATCH = "application/merge-patch+json"
 # Only the status of the response is read, so the response may be short.
 _ACCEPT = "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json"
 _METHODS = {"create": "POST", "patch": "PATCH"}
-_AGAIN = (408, 429)
-_OF_CREDENTIALS = (401, 403)
+_RETRYABLE_CODES = (408, 429)
+_AUTH_CODES = (401, 403)
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,7 +200,7 @@ class EventSender:
         event = self._correlator.of(content, now.ticks, round(now.wall.timestamp() * 10**9))
         if not event.count:
             return await self._create(content, event)
-        result = await self._count_on(content, event)
+        result = await self._increase_count(content, event)
         if result is None:
             # The API server keeps an Event for an hour or so, or it was deleted.
             self._correlator.forget(content)
@@ -215,11 +217,11 @@ class EventSender:
         if status.code in (200, 201) or status.reason == "AlreadyExists":
             self._correlator.written(content, event, self._clock.now().ticks)
             return SendResult(EventOutcome.CREATED)
-        if not _later(status):
+        if not _is_retryable(status):
             self._correlator.forget(content)
         return _not_sent(status, "create", namespace)
 
-    async def _count_on(self, content: EventContent, event: CorrelatedEvent) -> SendResult | None:
+    async def _increase_count(self, content: EventContent, event: CorrelatedEvent) -> SendResult | None:
         """Increase the count of an Event's series. Return the result, or None if the Event is gone."""
         body = series(event.count + 1, self._clock.now().wall)
         namespace = content.regarding.namespace
@@ -252,9 +254,9 @@ class EventSender:
         return status_of(response, self._clock.now().wall)
 
 
-def _later(status: Status) -> bool:
+def _is_retryable(status: Status) -> bool:
     """Return whether a request that failed with this status may succeed later."""
-    return status.code in _AGAIN or not 400 <= status.code < 500
+    return status.code in _RETRYABLE_CODES or not 400 <= status.code < 500
 
 
 def _title(namespace: str) -> str:
@@ -265,18 +267,18 @@ def _not_sent(status: Status, verb: str, namespace: str) -> SendResult:
     """Return the result for a request to which the API server responded with an error."""
     if status.namespace_gone:
         return SendResult(EventOutcome.REFUSED, namespace_ends=True)
-    outcome = EventOutcome.FAILED if _later(status) else EventOutcome.REFUSED
-    if status.code in _OF_CREDENTIALS:
+    outcome = EventOutcome.FAILED if _is_retryable(status) else EventOutcome.REFUSED
+    if status.code in _AUTH_CODES:
         return SendResult(outcome, refused(status, verb, _title(namespace)))
-    said = f" ({status.message})" if status.message else ""
-    why = f"the API server responded with {status.code}{said}"
+    detail = f" ({status.message})" if status.message else ""
+    why = f"the API server responded with {status.code}{detail}"
     failure = ApiFailure(FailureKind.UNAVAILABLE, verb, _title(namespace), why, status.retry_after)
     return SendResult(outcome, failure)
 
 
-_LONGEST_REST = SECOND
+_LONGEST_SLEEP = SECOND
 """Timers of the loop stand still while the machine is suspended, and a pending condition wakes no loop."""
-_QUIET = 60 * SECOND
+_WARNING_INTERVAL = 60 * SECOND
 _FIRST_PAUSE_SECONDS = 1.0
 _LONGEST_PAUSE_SECONDS = 60.0
 
@@ -393,8 +395,9 @@ class EventRecorder:
     async def run(self) -> None:
         """Send Events until cancelled."""
         while True:
-            if (rest := self._rest()) > 0:
-                await self._wait(min(rest, _LONGEST_REST) / SECOND)
+            idle_ticks = self._idle_ticks()
+            if idle_ticks > 0:
+                await self._wait(min(idle_ticks, _LONGEST_SLEEP) / SECOND)
                 continue
             event = self._next()
             if event is None:
@@ -411,12 +414,12 @@ class EventRecorder:
         timer.cancel()
         self._woken.clear()
 
-    def _rest(self) -> int:
+    def _idle_ticks(self) -> int:
         """Return the ticks until there is something to do. If no Events may be sent, drop the queued ones."""
         if not self._may_record():
             for event in self._queue.clear():
                 self._dropped(event.content.reason)
-            return _LONGEST_REST
+            return _LONGEST_SLEEP
         now = self._clock.now().ticks
         return max(self._queue.next_at(now), self._paused_until, self._bucket.free_at(now)) - now
 
@@ -468,7 +471,7 @@ class EventRecorder:
         kind = failure.kind, failure.by_rbac
         is_new = before is None or (before.kind, before.by_rbac) != kind
         if is_new and now >= self._quiet_until.get(kind, 0):
-            self._quiet_until[kind] = now + _QUIET
+            self._quiet_until[kind] = now + _WARNING_INTERVAL
             needed = "create,patch" if failure.by_rbac else None
             self._log.warning(str(failure), verbs_needed=needed, meanwhile="runs are placed without events")
 

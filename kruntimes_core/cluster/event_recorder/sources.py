@@ -130,7 +130,9 @@ class EventSources:
         """Queue the Event for an applied write that failed a Run, or for a bind if those are recorded."""
         pending = write.pending
         if isinstance(pending, PendingTerminal) and pending.phase is Phase.FAILED:
-            self._add(Lane.AT_ONCE, _invalid(write.namespace, write.name, write.uid, pending.reason))
+            self._add(
+                Lane.AT_ONCE, _invalid_run_event(write.namespace, write.name, write.uid, pending.reason)
+            )
         elif isinstance(pending, PendingBind) and self._placements:
             run = reference_to_run(write.namespace, write.name, write.uid)
             pod = pod_reference(pending.assumption.pod)
@@ -138,9 +140,9 @@ class EventSources:
             self._add(Lane.PLACEMENTS, scheduled)
 
     def _note_blocked(
-        self, key: RunKey, name: str, kind: ConditionKind, refusal: str = "", said: str = ""
+        self, key: RunKey, name: str, kind: ConditionKind, refusal: str = "", server_message: str = ""
     ) -> None:
-        if not self._conditions.observe(key, name, kind, self._clock.now().ticks, refusal, said):
+        if not self._conditions.observe(key, name, kind, self._clock.now().ticks, refusal, server_message):
             self._dropped(kind.value)
 
     def _is_unwritten(self, key: RunKey) -> bool:
@@ -170,7 +172,7 @@ class ConditionEvents:
         if entry is None or entry.key != condition.key or entry.decision is None:
             return NoEvent.OVER
         if entry.observation.phase is not Phase.PENDING or entry.observation.deleting:
-            return _ended(condition, entry, entry.decision)
+            return _event_for_ended_run(condition, entry, entry.decision)
         if condition.last - condition.since < self._after:
             # A single failure is not a lasting one, however long the Run waited before or after it.
             return NoEvent.EARLY
@@ -189,14 +191,16 @@ class ConditionEvents:
         return None
 
 
-def _ended(condition: PendingCondition, entry: RunEntry, decision: Decision) -> EventContent | NoEvent:
+def _event_for_ended_run(
+    condition: PendingCondition, entry: RunEntry, decision: Decision
+) -> EventContent | NoEvent:
     """Return the Event of a Run that was failed by a write whose response was lost."""
     unwritten = condition.kind is ConditionKind.UNWRITTEN and decision.outcome is Outcome.FAILED
     if not unwritten or entry.observation.phase is not Phase.FAILED:
         return NoEvent.OVER
-    return _invalid(entry.run.namespace, entry.run.name, entry.run.uid, decision.reason)
+    return _invalid_run_event(entry.run.namespace, entry.run.name, entry.run.uid, decision.reason)
 
 
-def _invalid(namespace: str, name: str, uid: str, reason: str) -> EventContent:
+def _invalid_run_event(namespace: str, name: str, uid: str, reason: str) -> EventContent:
     note = f"can never be scheduled ({reason}): status.message says what to correct"
     return EventContent(EventReason.INVALID_RUN, reference_to_run(namespace, name, uid), note)

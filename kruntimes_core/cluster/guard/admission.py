@@ -105,7 +105,11 @@ class DeletionReviewer:
         Return a refusal if it must stay as it is, and None if the guard has no reason to delay its deletion.
         """
         needs_budget = request.get("subResource") == "eviction"
-        while (pod := decode_pod(obj := await self._api.pod(key))) is not None and not _is_disrupted(obj):
+        while True:
+            obj = await self._api.pod(key)
+            pod = decode_pod(obj)
+            if pod is None or _is_disrupted(obj):
+                return None
             runtime = await self._api.runtime(pod)
             if not runtime or marked_for_deletion(members(runtime.get("metadata"))):
                 return None
@@ -127,7 +131,6 @@ class DeletionReviewer:
                 runs = len(self._cache.runs_on(pod))
                 self._log.info("retired", pod=pod.title, asked_by=_user(request), runs=runs)
                 return pod
-        return None
 
     def _why_not_watched(self, namespace: str) -> str:
         """Return why the cache does not know the Runs of a namespace, or an empty string if it does."""
@@ -190,8 +193,9 @@ def _owners(pod: Object, runtime: Object) -> list[Object]:
         "uid": metadata.get("uid"),
         "controller": True,
     }
-    others = [members(one) for one in listed] if isinstance(listed, list) else []
-    return [owner, *(one for one in others if not one.get("controller") and one.get("uid") != owner["uid"])]
+    others = [members(other) for other in listed] if isinstance(listed, list) else []
+    kept = [other for other in others if not other.get("controller") and other.get("uid") != owner["uid"]]
+    return [owner, *kept]
 
 
 def _will_be_deleted(pod: GuardedPod, runs: list[str]) -> str:

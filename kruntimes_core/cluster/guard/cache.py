@@ -139,7 +139,8 @@ class GuardCache:
         if is_new or not pod.fully_retired:
             self.retirements.pop(pod.key, None)
         if pod.retired:
-            self.retirements.setdefault(pod.key, Retirement(pod)).pod = pod
+            retirement = self.retirements.setdefault(pod.key, Retirement(pod))
+            retirement.pod = pod
 
     def drop_pod(self, key: Key) -> None:
         """Forget a Pod that is gone or is being deleted."""
@@ -152,12 +153,14 @@ class GuardCache:
         self._runs[run.key] = run
         self._runs_by_pod.setdefault(run.pod, {})[run.key] = run
         # The wait restarts here, because a short Run can come and go between two rounds of the deleter.
-        if (retirement := self.retirements.get(run.pod)) is not None and run.keeps(retirement.pod):
+        retirement = self.retirements.get(run.pod)
+        if retirement is not None and run.keeps(retirement.pod):
             retirement.start_over()
 
     def drop_run(self, key: Key) -> None:
         """Forget a Run that is no longer active."""
-        if (run := self._runs.pop(key, None)) is not None:
+        run = self._runs.pop(key, None)
+        if run is not None:
             del self._runs_by_pod[run.pod][key]
             if not self._runs_by_pod[run.pod]:
                 del self._runs_by_pod[run.pod]

@@ -76,12 +76,12 @@ class Deleter:
     def _retired_by_namespace(self) -> dict[str, list[Retirement]]:
         """Return the retired Pods of each namespace that has some, and whose watches work."""
         retired = defaultdict(list)
-        for (namespace, _), one in self._cache.retirements.items():
-            retired[namespace].append(one)
+        for (namespace, _), retirement in self._cache.retirements.items():
+            retired[namespace].append(retirement)
         return {namespace: retired[namespace] for namespace in self._with_working_watches(retired)}
 
     def _with_working_watches(self, namespaces: Collection[str]) -> list[str]:
-        unpaused = [one for one in namespaces if one not in self._cache.paused]
+        unpaused = [namespace for namespace in namespaces if namespace not in self._cache.paused]
         return unpaused if unpaused and self._synced() else []
 
     async def _try_round(self, namespace: str, retired: list[Retirement], backoff: RetryBackoff) -> None:
@@ -96,38 +96,40 @@ class Deleter:
         began = loop_time()
         to_confirm = list[Retirement]()
         steps = list[Awaitable[None]]()
-        for one in retired:
-            if not one.pod.fully_retired or self._is_due(one):
-                steps.append(self._write(namespace, one))
-            elif self._cache.runs_on(one.pod):
-                one.start_over()
-            elif one.idle_since is None:
-                one.idle_since = began
-            elif one.empty_since is None and began - one.idle_since >= QUIET_SECONDS:
-                to_confirm.append(one)
+        for retirement in retired:
+            if not retirement.pod.fully_retired or self._is_due(retirement):
+                steps.append(self._write(namespace, retirement))
+            elif self._cache.runs_on(retirement.pod):
+                retirement.start_over()
+            elif retirement.idle_since is None:
+                retirement.idle_since = began
+            elif retirement.empty_since is None and began - retirement.idle_since >= QUIET_SECONDS:
+                to_confirm.append(retirement)
         if to_confirm:
             steps.append(self._confirm(namespace, to_confirm))
-        return all(await asyncio.gather(*map(self._survive, steps)))
+        return all(await asyncio.gather(*map(self._try_step, steps)))
 
-    def _is_due(self, one: Retirement) -> bool:
+    def _is_due(self, retirement: Retirement) -> bool:
         """Return whether to delete a Pod now: it has reached the time limit, or is known to be empty."""
-        if 0 < self._limit_seconds <= self.retired_seconds(one.pod):
+        if 0 < self._limit_seconds <= self.retired_seconds(retirement.pod):
             return True
-        confirmed = one.empty_since is not None and loop_time() - one.empty_since >= _HEAD_START_SECONDS
-        return confirmed and not self._cache.runs_on(one.pod)
+        confirmed = (
+            retirement.empty_since is not None and loop_time() - retirement.empty_since >= _HEAD_START_SECONDS
+        )
+        return confirmed and not self._cache.runs_on(retirement.pod)
 
-    async def _write(self, namespace: str, one: Retirement) -> None:
+    async def _write(self, namespace: str, retirement: Retirement) -> None:
         """Complete the retirement of a Pod or delete it, when its turn has come."""
         async with self._turns.of(namespace):
             # The wait may have been long. Meanwhile a watch may have failed, or a tied Run may have come.
             if not self._with_working_watches([namespace]):
                 return
-            if not one.pod.fully_retired:
-                await self._api.retire(one.pod)
-            elif self._is_due(one):
-                await self._delete(one.pod)
+            if not retirement.pod.fully_retired:
+                await self._api.retire(retirement.pod)
+            elif self._is_due(retirement):
+                await self._delete(retirement.pod)
 
-    async def _survive(self, step: Awaitable[object]) -> bool:
+    async def _try_step(self, step: Awaitable[object]) -> bool:
         """Take one step, and return whether it worked. If not, a later round repeats it."""
         try:
             await step
@@ -139,12 +141,12 @@ class Deleter:
     async def _confirm(self, namespace: str, idle: list[Retirement]) -> None:
         """Note which of these Pods are empty, with one list for all of them."""
         runs = await self._api.active_runs(namespace)
-        for one in idle:
+        for retirement in idle:
             # `idle_since` is None if the watch has shown a Run, or has failed, during the list.
-            if one.idle_since is None or any(run.keeps(one.pod) for run in runs):
-                one.start_over()
+            if retirement.idle_since is None or any(run.keeps(retirement.pod) for run in runs):
+                retirement.start_over()
             else:
-                one.empty_since = loop_time()
+                retirement.empty_since = loop_time()
 
     async def _delete(self, pod: GuardedPod) -> None:
         runs = self._cache.runs_on(pod)

@@ -74,13 +74,13 @@ class Guard(Collector):
         reflectors = [
             Reflector(
                 transport=paced,
-                handler=one,
+                handler=handler,
                 clock=clock,
                 random=random,
                 log=log,
-                changed=partial(self._watch_changed, one.namespace),
+                changed=partial(self._watch_changed, handler.namespace),
             )
-            for one in handlers
+            for handler in handlers
         ]
         self._informers = Informers(reflectors, log)
         self._deleter = Deleter(api, cache, clock, log, random, limit_seconds, lambda: self._informers.synced)
@@ -98,8 +98,8 @@ class Guard(Collector):
         """
         self._informers.update_pauses()
         self._cache.paused = self._informers.pauses
-        for (where, _), retirement in self._cache.retirements.items():
-            if namespace in (None, where):
+        for (pod_namespace, _), retirement in self._cache.retirements.items():
+            if namespace in (None, pod_namespace):
                 retirement.start_over()
 
     def alive(self) -> list[HealthCheck]:
@@ -112,7 +112,9 @@ class Guard(Collector):
 
     def collect(self) -> Iterator[Metric]:
         """Yield the guard's metrics."""
-        retired = [self._deleter.retired_seconds(one.pod) for one in self._cache.retirements.values()]
+        retired = [
+            self._deleter.retired_seconds(retirement.pod) for retirement in self._cache.retirements.values()
+        ]
         unprotected = sum(not pod.has_grace_period for pod in self._cache.pods.values())
         paused = len(self._cache.paused)
         yield _counter(

@@ -65,13 +65,15 @@ class Webhook:
             return web.Response(text=NO_SUCH_PAGE, status=404)
         try:
             body = await request.clone(client_max_size=_MOST_REVIEW_BYTES).read()
-            asked = members(members(read_json(body)).get("request"))
+            admission_request = members(members(read_json(body)).get("request"))
         except ValueError:
-            asked = {}
-        if not (uid := text(asked.get("uid"))):
+            admission_request = {}
+        uid = text(admission_request.get("uid"))
+        if not uid:
             return web.Response(text="the body is not an AdmissionReview\n", status=400)
         response: dict[str, object] = {"uid": uid, "allowed": True}
-        if (refusal := await review(asked)) is not None:
+        refusal = await review(admission_request)
+        if refusal is not None:
             reason = {"reason": "TooManyRequests"} if refusal.code == 429 else {}
             response |= {"allowed": False, "status": {**refusal._asdict(), **reason}}
         return web.json_response(

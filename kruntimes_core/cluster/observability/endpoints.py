@@ -51,7 +51,9 @@ def probe_text(checks: Sequence[HealthCheck], verbose: bool, *, names: bool = Fa
 
 
 def _line(check: HealthCheck, names: bool) -> str:
-    text = ("" if names else check.without_names) or check.why or check.note
+    text = check.why or check.note
+    if not names and check.without_names:
+        text = check.without_names
     if not check.passes:
         return f"[-]{check.name} failed: {text}"
     return f"[+]{check.name} ok: {text}" if text else f"[+]{check.name} ok"
@@ -119,10 +121,10 @@ class Endpoints:
             "/livez": _probe(alive),
             "/readyz": _probe(ready),
         }
-        beside = {path: _shown(page) for path, page in (counts or {}).items()}
-        self._metrics: _Pages = {"/metrics": _exposition(metrics), **beside}
+        count_pages = {path: _page_handler(page) for path, page in (counts or {}).items()}
+        self._metrics: _Pages = {"/metrics": _exposition(metrics), **count_pages}
         pages = {"/checks": _checks_page(alive, ready), **(debug or {})}
-        self._debug: _Pages = {path: _shown(page) for path, page in pages.items()}
+        self._debug: _Pages = {path: _page_handler(page) for path, page in pages.items()}
         self._problems = problems
         self._runners: list[web.ServerRunner] = []
         self.listening: dict[str, tuple[str, int]] = {}
@@ -135,7 +137,7 @@ class Endpoints:
         debug: ListenAddress | None = None,
     ) -> None:
         """Listen on each address that is not None. Raises `InputError` for an address that cannot be used."""
-        if probes is not None and metrics is not None and _same(probes, metrics):
+        if probes is not None and metrics is not None and _same_socket(probes, metrics):
             await self._serve(probes, ("probes", "metrics"), {**self._probes, **self._metrics})
         else:
             await self._serve(probes, ("probes",), self._probes)
@@ -152,8 +154,10 @@ class Endpoints:
             return
 
         async def respond(request: web.BaseRequest) -> web.StreamResponse:
-            if "debug" in parts and (refused := foreign_page(request) or _other_origin(request)):
-                return web.Response(text=f"{refused}\n", status=403)
+            if "debug" in parts:
+                refused = foreign_page(request) or _other_origin(request)
+                if refused:
+                    return web.Response(text=f"{refused}\n", status=403)
             return await _respond(pages, request)
 
         await self.serve(address, parts, BoundedServer(respond, self._problems))
@@ -173,7 +177,7 @@ class Endpoints:
             runner = await listen(server, address.host, address.port, tls)
         except OSError as error:
             raise InputError(
-                f"cannot listen on {address}: {_why(error)}: choose another {address.flag}"
+                f"cannot listen on {address}: {_describe_listen_error(error)}: choose another {address.flag}"
             ) from error
         self._runners.append(runner)
         self.listening |= dict.fromkeys(parts, runner.addresses[0][:2])
@@ -207,10 +211,12 @@ def _probe(checks: Checks) -> RequestFunction:
     """Return the handler of a probe, which responds with 503 if one of the checks fails."""
 
     async def respond(request: web.BaseRequest) -> web.Response:
-        found = list(checks())
-        found += [replace(one, name=FORMER_CHECKS[one.name]) for one in found if one.name in FORMER_CHECKS]
-        status = 200 if all(check.passes for check in found) else 503
-        return web.Response(text=probe_text(found, "verbose" in request.query), status=status)
+        results = list(checks())
+        results += [
+            replace(check, name=FORMER_CHECKS[check.name]) for check in results if check.name in FORMER_CHECKS
+        ]
+        status = 200 if all(check.passes for check in results) else 503
+        return web.Response(text=probe_text(results, "verbose" in request.query), status=status)
 
     return respond
 
@@ -233,7 +239,7 @@ def _exposition(metrics: Exposition) -> RequestFunction:
     return respond
 
 
-def _shown(page: Page) -> RequestFunction:
+def _page_handler(page: Page) -> RequestFunction:
     """Return the handler that serves a page, and turns its `InputError` into an error response."""
 
     async def respond(request: web.BaseRequest) -> web.StreamResponse:
@@ -267,12 +273,12 @@ async def _streamed(
     return response
 
 
-def _same(one: ListenAddress, other: ListenAddress) -> bool:
+def _same_socket(first: ListenAddress, second: ListenAddress) -> bool:
     """Return whether two addresses mean one socket. Each address with port 0 gets a port of its own."""
-    return (one.host, one.port) == (other.host, other.port) and one.port != 0
+    return (first.host, first.port) == (second.host, second.port) and first.port != 0
 
 
-def _why(error: OSError) -> str:
+def _describe_listen_error(error: OSError) -> str:
     known = {
         errno.EADDRINUSE: "the port is in use",
         errno.EACCES: "it is not allowed",

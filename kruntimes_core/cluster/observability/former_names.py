@@ -19,5 +19,5 @@ def with_former_names(family: Metric) -> Iterator[Metric]:
     yield family
     if former := FORMER_GAUGES.get(family.name):
         copy = Metric(former, f"Deprecated: use {family.name}.", family.type)
-        copy.samples = [one._replace(name=former) for one in family.samples]
+        copy.samples = [sample._replace(name=former) for sample in family.samples]
         yield copy

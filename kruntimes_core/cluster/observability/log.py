@@ -109,10 +109,10 @@ class Log:
     def _line(self, level: Level, message: str, fields: dict[str, object]) -> str:
         moment = self._clock.now().wall.isoformat(timespec="milliseconds").replace("+00:00", "Z")
         if self._form is Format.JSON:
-            head = {"time": moment, "level": level.name.lower(), "message": _sound(message)}
+            head = {"time": moment, "level": level.name.lower(), "message": _without_surrogates(message)}
             return f"{_dumped({**head, **_texts(fields)})}\n"
-        said = "".join(f" {name}={_quoted(value)}" for name, value in _texts(fields).items())
-        return f"{moment} {level.name:<7} {_escaped(message)}{said}\n"
+        pairs = "".join(f" {name}={_quoted(value)}" for name, value in _texts(fields).items())
+        return f"{moment} {level.name:<7} {_escaped(message)}{pairs}\n"
 
 
 class RareWarning:
@@ -123,7 +123,7 @@ class RareWarning:
         """How often it happened so far."""
         self._log = log
         self._clock = clock
-        self._said = 0
+        self._reported_count = 0
         self._quiet_until = 0
 
     def __call__(self, message: str, **fields: object) -> None:
@@ -133,9 +133,9 @@ class RareWarning:
         if now < self._quiet_until:
             return
         self._quiet_until = now + _PAUSE
-        unsaid = self.count - self._said - 1
-        self._said = self.count
-        self._log.warning(message, **fields, unsaid=unsaid or None)
+        suppressed = self.count - self._reported_count - 1
+        self._reported_count = self.count
+        self._log.warning(message, **fields, unsaid=suppressed or None)
 
 
 def log_loop_problems(loop: asyncio.AbstractEventLoop, log: Log, clock: Clock) -> None:
@@ -226,23 +226,23 @@ class PluginLines:
         if not self._log.speaks(_level(level)):  # a logger with a level of its own must not use up the limit
             return
         with self._lock:
-            unsaid = self._unsaid()
+            suppressed = self._advance_window()
             self._count += 1
             within_limit = self._count <= PLUGIN_LINES
-        if unsaid:
-            self._log.warning("plugins wrote more lines than the log allows", unsaid=unsaid)
+        if suppressed:
+            self._log.warning("plugins wrote more lines than the log allows", unsaid=suppressed)
         if within_limit:
             self._log.write(_level(level), text, logger=source or "stdout")
 
-    def _unsaid(self) -> int:
+    def _advance_window(self) -> int:
         """Start the next minute if this one is over, and return how many lines were dropped."""
         now = self._clock.now().ticks
         if now < self._until:
             return 0
-        unsaid = max(0, self._count - PLUGIN_LINES)
+        suppressed = max(0, self._count - PLUGIN_LINES)
         self._until = now + _PAUSE
         self._count = 0
-        return unsaid
+        return suppressed
 
 
 def _level(level: int) -> Level:
@@ -262,10 +262,10 @@ def _texts(fields: dict[str, object]) -> dict[str, object]:
 def _value(value: object) -> object:
     if isinstance(value, bool | int) or (isinstance(value, float) and math.isfinite(value)):
         return value
-    return _sound(str(value))  # JSON has only finite numbers
+    return _without_surrogates(str(value))  # JSON has only finite numbers
 
 
-def _sound(text: str) -> str:
+def _without_surrogates(text: str) -> str:
     """Return `text` without lone surrogates, which some readers of JSON refuse."""
     return text if text.isascii() else text.encode("utf-16", "surrogatepass").decode("utf-16", "replace")
 
@@ -277,7 +277,7 @@ def _dumped(value: object) -> str:
 
 def _escaped(text: str) -> str:
     """Escape a message. It gets quotes only if it could be mistaken for fields."""
-    dumped = _dumped(_sound(text))
+    dumped = _dumped(_without_surrogates(text))
     return dumped if "=" in text else dumped[1:-1].replace('\\"', '"')
 
 

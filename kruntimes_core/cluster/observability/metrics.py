@@ -53,7 +53,7 @@ _QUEUE_BUCKETS = (0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, *_TENANT_QUEUE_BUCKE
 Encoder = Callable[[Collector], bytes]
 Labels = tuple[str, ...]
 Samples = Mapping[Labels, float]
-_NO_FAILURES: Samples = {(reason,): 0.0 for reason in (*[one.value for one in InvalidReason], OTHER)}
+_NO_FAILURES: Samples = {(reason,): 0.0 for reason in (*[invalid.value for invalid in InvalidReason], OTHER)}
 _Name = TypeVar("_Name", bound=StrEnum)
 
 
@@ -170,7 +170,7 @@ class Metrics(Collector):
         """Read every source. One that raises is left out of the scrape, and counted."""
         for source in tuple(self._sources):
             try:
-                families = [one for family in source() for one in with_former_names(family)]
+                families = [metric for family in source() for metric in with_former_names(family)]
             except Exception:  # noqa: BLE001 - counted, and shown as a metric of its own
                 self.count_error()
                 continue
@@ -228,13 +228,13 @@ class Metrics(Collector):
             "reservation_conflicts",
             "Reservations lost to a conflict, by stage.",
             ("stage",),
-            lambda: _closed(ConflictStage, counters.reservation_conflicts),
+            lambda: _enum_samples(ConflictStage, counters.reservation_conflicts),
         )
         self.counter(
             "pending_run_wakeups",
             "Activations of waiting Runs, by what caused them.",
             ("source",),
-            lambda: _closed(WakeupSource, counters.wakeups),
+            lambda: _enum_samples(WakeupSource, counters.wakeups),
         )
         self.counter(
             "failed_runs",
@@ -260,12 +260,14 @@ class Metrics(Collector):
 
     def _register_plugins(self, counters: Counters) -> None:
         def rejections() -> Samples:
-            none = {(one.name, reason): 0.0 for one in self.plugins.values() for reason in one.reasons}
-            return none | counted(counters.filter_rejections)
+            zeros = {
+                (plugin.name, reason): 0.0 for plugin in self.plugins.values() for reason in plugin.reasons
+            }
+            return zeros | counted(counters.filter_rejections)
 
         def errors() -> Samples:
-            none = {(one.name, hook): 0.0 for one in self.plugins.values() for hook in one.called}
-            return none | counted(counters.plugin_errors)
+            zeros = {(plugin.name, hook): 0.0 for plugin in self.plugins.values() for hook in plugin.called}
+            return zeros | counted(counters.plugin_errors)
 
         self.counter(
             "filter_rejections",
@@ -281,8 +283,10 @@ class Metrics(Collector):
         )
 
         def early_retries() -> Samples:
-            none: Samples = {(one.name,): 0.0 for one in self.plugins.values() if "filter" in one.hooks}
-            return {**none, **_by_name(counters.early_retries)}
+            zeros: Samples = {
+                (plugin.name,): 0.0 for plugin in self.plugins.values() if "filter" in plugin.hooks
+            }
+            return {**zeros, **_by_name(counters.early_retries)}
 
         self.counter(
             "plugin_early_retries",
@@ -337,7 +341,9 @@ def _plugin_info(profiles: Profiles) -> Metric:
         labels=("plugin", "distribution", "version"),
     )
     active = {
-        (one.name, one.distribution, one.version) for profile in profiles.all for one in profile.plugins
+        (plugin.name, plugin.distribution, plugin.version)
+        for profile in profiles.all
+        for plugin in profile.plugins
     }
     for labels in sorted(active):
         family.add_metric(labels, {})
@@ -350,6 +356,6 @@ def _filled(family: CounterMetricFamily | GaugeMetricFamily, samples: Samples) -
     return family
 
 
-def _closed(names: Iterable[_Name], counts: Mapping[_Name, int]) -> Samples:
+def _enum_samples(names: Iterable[_Name], counts: Mapping[_Name, int]) -> Samples:
     """Return a sample for each member of an enum, with 0 for those that were never counted."""
     return {(name.value,): counts.get(name, 0) for name in names}

@@ -23,7 +23,7 @@ from kruntimes_core.framework.runtime.plugin_calls import describe
 
 _LIMIT_SECONDS = 2
 """How long a scrape waits for all collectors together. By default, Prometheus gives up after 10 seconds."""
-_OF_THE_LIBRARY = (GC_COLLECTOR, PLATFORM_COLLECTOR, PROCESS_COLLECTOR)
+_LIBRARY_COLLECTORS = (GC_COLLECTOR, PLATFORM_COLLECTOR, PROCESS_COLLECTOR)
 _END_OF_PAGE = b"# EOF\n"
 """The last line in OpenMetrics, which a page may have only once."""
 _ESCAPED = re.compile(r"[^a-zA-Z0-9_:]")
@@ -51,8 +51,8 @@ class _WholeRegistry(Collector):
     """
 
     def collect(self) -> Sequence[Metric]:
-        of_the_library = {family.name for one in _OF_THE_LIBRARY for family in one.collect()}
-        return [family for family in REGISTRY.collect() if family.name not in of_the_library]
+        library_names = {family.name for collector in _LIBRARY_COLLECTORS for family in collector.collect()}
+        return [family for family in REGISTRY.collect() if family.name not in library_names]
 
 
 _WHOLE_REGISTRY = _WholeRegistry()
@@ -113,9 +113,9 @@ class PluginMetrics:
         """Return all metrics in the format that an `Accept` header asks for, and their media type."""
         registered = registered_collectors() or {_WHOLE_REGISTRY: ["all metrics of plugins"]}
         collectors = {
-            one: names[0] if names else type(one).__qualname__
-            for one, names in registered.items()
-            if one not in _OF_THE_LIBRARY
+            collector: names[0] if names else type(collector).__qualname__
+            for collector, names in registered.items()
+            if collector not in _LIBRARY_COLLECTORS
         }
         text = b""
         if collectors:
@@ -133,12 +133,16 @@ class PluginMetrics:
         started = {}
         for collector, title in collectors.items():
             if collector not in self._readings or not self._readings[collector].is_alive():
-                started[collector] = self._readings[collector] = _Reading(collector, title, encode)
-                started[collector].start()
+                reading = _Reading(collector, title, encode)
+                started[collector] = reading
+                self._readings[collector] = reading
+                reading.start()
         texts: list[bytes] = []
         taken: set[str] = set()
         problems = {
-            one: "it has not returned since an earlier scrape" for one in collectors if one not in started
+            collector: "it has not returned since an earlier scrape"
+            for collector in collectors
+            if collector not in started
         }
         for collector, reading in started.items():
             reading.join(max(deadline - time.monotonic(), 0))
@@ -157,10 +161,11 @@ class PluginMetrics:
         if reading.is_alive():
             return f"reading it takes more than {_LIMIT_SECONDS} seconds"
         # The whole prefix is reserved, because some of our metrics appear only later, or in a later release.
-        if ours := [name for name in reading.names if name.startswith(PREFIX) or name in self._process_names]:
-            return f"the name {min(ours)} belongs to the scheduler: give it a prefix of your own"
-        if twice := reading.names & taken:
-            return f"another metric has the name {min(twice)}: rename one"
+        reserved = [name for name in reading.names if name.startswith(PREFIX) or name in self._process_names]
+        if reserved:
+            return f"the name {min(reserved)} belongs to the scheduler: give it a prefix of your own"
+        if duplicates := reading.names & taken:
+            return f"another metric has the name {min(duplicates)}: rename one"
         return reading.problem
 
     def _report(self, problems: Mapping[Collector, str], titles: Mapping[Collector, str]) -> None:

@@ -38,12 +38,14 @@ def check_named(state: State, goal: Goal) -> None:
     """Raise `InputError` unless the named Pods can be among those that go."""
     names = [pod.name for pod in state.pods]
     # If nothing is left to remove, an earlier call of the same command may have removed them.
-    if goal.replicas < state.runtime.replicas and (
-        unknown := [one for one in goal.named if one not in names]
-    ):
-        raise InputError(f"the Runtime has no Pod {unknown[0]}{did_you_mean(unknown[0], names)}")
+    if goal.replicas < state.runtime.replicas:
+        unknown = [name for name in goal.named if name not in names]
+        if unknown:
+            raise InputError(f"the Runtime has no Pod {unknown[0]}{did_you_mean(unknown[0], names)}")
     before = min(state.runtime.replicas, len(names))
-    if (count := len({*goal.named} & {*names})) > (surplus := max(before - goal.replicas, 0)):
+    count = len({*goal.named} & {*names})
+    surplus = max(before - goal.replicas, 0)
+    if count > surplus:
         raise InputError(
             f"--pod names {counted(count, 'Pod')} to remove, but going from {before}"
             f" to {goal.replicas} replicas removes {surplus}: name fewer Pods, or lower --replicas"
@@ -85,20 +87,22 @@ def choose(
         return pod.name not in goal.named, rank, pod.uid not in earlier, not pod.drained, runs
 
     _check_number(state)
-    lasting = {
-        pod.uid: what
-        for pod in state.pods
-        if pod.name not in goal.named and (what := usage.lasting_on(pod, despite_timeout=True))
-    }
-    free = [pod for pod in reversed(state.pods) if pod.uid not in lasting and pod.uid not in spared]
+    lasting: dict[str, str] = {}
+    for pod in state.pods:
+        if pod.name in goal.named:
+            continue
+        if obstacle := usage.lasting_on(pod, despite_timeout=True):
+            lasting[pod.uid] = obstacle
+    removable = [pod for pod in reversed(state.pods) if pod.uid not in lasting and pod.uid not in spared]
     surplus = max(len(state.pods) - goal.replicas, 0)
-    if len(free) < surplus and lasting and not (goal.partial and (free or spared)):
+    if len(removable) < surplus and lasting and not (goal.partial and (removable or spared)):
         kept = next(pod for pod in state.pods if pod.uid in lasting)
         raise StoppedError(
             f"too few Pods can go, because {kept.name} has {lasting[kept.uid]}:"
             " name a Pod with --pod to remove it all the same"
         )
-    if chosen := sorted(free, key=order)[:surplus]:
+    chosen = sorted(removable, key=order)[:surplus]
+    if chosen:
         check_no_rollout_waits(state.deployments.values())
         _check_order_of_deletion(state, usage, chosen)
     return chosen

@@ -103,7 +103,7 @@ class Drainer:
 
     async def describe(self, *, with_change: bool) -> None:
         """Say what `drain` would do, and write nothing."""
-        usage = await self._look_before(with_change=with_change)
+        usage = await self._preflight(with_change=with_change)
         for pod in self._selected:
             runs = active_runs(usage, [pod])
             self._say(f"would drain {pod.title}" + (f" and wait for {runs}" if runs else ""))
@@ -117,7 +117,7 @@ class Drainer:
         try:
             await self._until_empty(timeout_seconds, with_change=change is not None)
             if change is not None and self._effects is not None:
-                await self._make(change, timeout_seconds, self._effects)
+                await self._make_change(change, timeout_seconds, self._effects)
         except (Exception, asyncio.CancelledError):
             await undo_until(self._deadline, self._reopen, self._report_drained)
             raise
@@ -152,20 +152,21 @@ class Drainer:
         return [
             pod
             for pod in self._pods
-            if self._of_runtimes(pod) or pod.node in selection.nodes or selection.names(pod)
+            if self._in_selected_runtime(pod) or pod.node in selection.nodes or selection.names(pod)
         ]
 
-    def _of_runtimes(self, pod: Pod) -> bool:
+    def _in_selected_runtime(self, pod: Pod) -> bool:
         """Return whether a Pod belongs to a Runtime that is drained as a whole."""
         return (pod.is_replica or pod.retired) and pod.runtime in self._runtimes
 
     def _at_risk(self, pod: Pod) -> bool:
         """Return whether the user's command may still cause the deletion of a selected Pod."""
-        if (effects := self._effects) is None:
+        effects = self._effects
+        if effects is None:
             return False
-        return (
-            pod.runtime in effects.rollouts.unfinished if self._of_runtimes(pod) else effects.awaits_deletion
-        )
+        if self._in_selected_runtime(pod):
+            return pod.runtime in effects.rollouts.unfinished
+        return effects.awaits_deletion
 
     @property
     def _marked(self) -> list[Pod]:
@@ -188,13 +189,15 @@ class Drainer:
             }
         self._pods = await self._api.pods()
         known = {name for pod in self._pods for name in (pod.name, f"{pod.namespace}/{pod.name}")}
-        if pods_must_exist and (unknown := [name for name in selection.pods if name not in known]):
+        if not pods_must_exist:
+            return
+        if unknown := [name for name in selection.pods if name not in known]:
             hint = object_hint(unknown[0], [pod.title for pod in self._pods])
             raise InputError(f"there is no Runtime Pod {unknown[0]}{hint}")
 
     # Steps 1 and 2
 
-    async def _look_before(self, *, with_change: bool) -> PodRuns:
+    async def _preflight(self, *, with_change: bool) -> PodRuns:
         """Check names, permissions and rollouts before any write. Return what is on the Pods."""
         await self._resolve(pods_must_exist=True)
         # A node without Runtime Pods is not an error, because a script may drain every node in turn.
@@ -212,7 +215,9 @@ class Drainer:
         namespaces = {pod.namespace for pod in self._selected}
         deployments = await self._api.deployments()
         check_no_rollout_waits(
-            one for key, one in deployments.items() if key[0] in namespaces and key not in self._runtimes
+            deployment
+            for key, deployment in deployments.items()
+            if key[0] in namespaces and key not in self._runtimes
         )
 
     def _check_pods(self, usage: PodRuns) -> None:
@@ -224,11 +229,12 @@ class Drainer:
                 f"kruntimes scale has drained {all_pods(scaled)}: wait until it has finished, or run it again"
                 " if it has crashed"
             )
-        lasting = [
-            f"{pod.title} has {what}"
-            for pod in selected
-            if not self._selection.names(pod) and (what := usage.lasting_on(pod))
-        ]
+        lasting = []
+        for pod in selected:
+            if self._selection.names(pod):
+                continue
+            if obstacle := usage.lasting_on(pod):
+                lasting.append(f"{pod.title} has {obstacle}")
         if lasting:
             raise StoppedError(
                 f"{some(lasting)}, which will not end by itself: to go on all the same, add --pod for each"
@@ -245,7 +251,7 @@ class Drainer:
         """
         try:
             async with asyncio.timeout_at(self._deadline):
-                self._check_pods(await self._look_before(with_change=with_change))
+                self._check_pods(await self._preflight(with_change=with_change))
                 if self._runtimes:
                     self._say("new Runs wait in the queue until the Pods are reopened")
                 elif self._selected:
@@ -266,12 +272,12 @@ class Drainer:
             self._progress,
             Witness(self._id, usage, self._pods, runtimes, deployments),
             Rollouts(self._runtimes, runtimes, deployments),
-            {pod.uid for pod in self._selected if not self._of_runtimes(pod)},
+            {pod.uid for pod in self._selected if not self._in_selected_runtime(pod)},
         )
 
     async def _drain_and_wait(self) -> PodRuns:
         """Drain the selected Pods, wait until they stay empty, and return the last list of Runs."""
-        empty = Emptying(self._api.outages, self._progress)
+        emptying = Emptying(self._api.outages, self._progress)
         confirmed: set[str] = set()
         while True:
             began = loop_time()
@@ -285,8 +291,8 @@ class Drainer:
                 elif pod.uid in confirmed and not pod.retired:
                     raise StoppedError(f"somebody has reopened {pod.title}: find out why, and try again")
             complete = await self._mark(self._selected)
-            empty.observe(self._selected, usage, began)
-            if complete and empty.quiet:
+            emptying.observe(self._selected, usage, began)
+            if complete and emptying.quiet:
                 return usage
             await pause_after(began)
 
@@ -302,14 +308,14 @@ class Drainer:
 
     # Steps 3 and 4
 
-    async def _make(self, change: UserChange, timeout_seconds: float, effects: Effects) -> None:
+    async def _make_change(self, change: UserChange, timeout_seconds: float, effects: Effects) -> None:
         """Run the user's command and wait for its effects (steps 3 and 4).
 
         The first cancellation interrupts only the user's command, and is raised after the wait.
         """
-        making = asyncio.ensure_future(self._change_and_wait(change, timeout_seconds, effects))
+        change_task = asyncio.ensure_future(self._change_and_wait(change, timeout_seconds, effects))
         try:
-            await asyncio.shield(making)
+            await asyncio.shield(change_task)
         except asyncio.CancelledError:
             change.interrupt()
             self._say(
@@ -317,7 +323,7 @@ class Drainer:
                 f" to leave these drained: {all_pods(self._selected)}"
             )
             try:
-                await making
+                await change_task
             except StoppedError as error:
                 self._say(str(error))
             raise
@@ -329,7 +335,8 @@ class Drainer:
         """
         marking = asyncio.ensure_future(self._keep_drained(effects.witness))
         try:
-            if failure := await change.run():
+            failure = await change.run()
+            if failure:
                 self._say(f"the command {failure}")
             ended = loop_time()
 
@@ -362,11 +369,12 @@ class Drainer:
         """Return the name and the Pod of each Run that may have ended because its Pod was deleted."""
         usage = await self._api.usage()
         self._pods = await self._api.pods()
-        if not (suspected := witness.lost(usage, self._pods)):
+        suspected = witness.lost(usage, self._pods)
+        if not suspected:
             return []
         # A Run may have succeeded between those two lists, before its Pod went.
         confirmed = set(witness.lost(await self._api.usage(), self._pods))
-        return [one for one in suspected if one in confirmed]
+        return [run_and_pod for run_and_pod in suspected if run_and_pod in confirmed]
 
     async def _keep_drained(self, witness: Witness) -> None:
         """Drain each new Pod that is at risk, and reopen the Pods of each Runtime whose wait is over."""
@@ -388,12 +396,12 @@ class Drainer:
             return
         while True:
             self._pods = await self._api.pods()
-            ours = [pod for pod in self._pods if self._id in pod.annotations.get(DRAIN_MARK, "")]
+            marked = [pod for pod in self._pods if self._id in pod.annotations.get(DRAIN_MARK, "")]
             given_up = [pod for pod in self._selected if GIVEN_UP in pod.drained_by]
-            self._drained = {pod.uid: pod for pod in (*ours, *given_up)}
-            if not ours:
+            self._drained = {pod.uid: pod for pod in (*marked, *given_up)}
+            if not marked:
                 break
-            for pod in ours:
+            for pod in marked:
                 if pod.drained and self._at_risk(pod):
                     await self._api.annotate(pod, pod.with_drain_given_up(self._id))
                 else:
@@ -405,7 +413,7 @@ class Drainer:
 
         If this command has seen the Pod's rollout end, remove the mark `GIVEN_UP` too.
         """
-        saw_the_end = self._effects is not None and self._of_runtimes(pod) and not self._at_risk(pod)
+        saw_the_end = self._effects is not None and self._in_selected_runtime(pod) and not self._at_risk(pod)
         await self._unmark(pod, [self._id, GIVEN_UP] if saw_the_end else [self._id])
 
     async def _reopen_all(self) -> None:

@@ -70,13 +70,13 @@ class Effects:
             self.awaits_deletion = bool(left) and loop_time() - since < NO_CHANGE_SECONDS
             if rollouts.late:
                 allow(NO_REACTION_SECONDS)
-                late = f"{self._the_runtimes(rollouts.late)}, up to {NO_REACTION_SECONDS:g} s"
+                late = f"{self._describe_runtimes(rollouts.late)}, up to {NO_REACTION_SECONDS:g} s"
                 self._progress.wait_for(f"the platform's controller to react to the change of {late}")
             elif rollouts.under_way:
-                self._progress.wait_for(self._the_rollouts(deployments))
+                self._progress.wait_for(self._describe_rollouts(deployments))
             elif rollouts.unfinished:
                 self._progress.wait_for(
-                    f"a change of {self._the_runtimes(rollouts.unfinished)}, up to {_WITHIN}"
+                    f"a change of {self._describe_runtimes(rollouts.unfinished)}, up to {_WITHIN}"
                 )
             elif self.awaits_deletion:
                 self._progress.wait_for(f"the deletion of {some(left)}, up to {_WITHIN}")
@@ -92,8 +92,8 @@ class Effects:
         sentences = []
         if self._endangered:
             sentences.append(
-                f"{self._the_runtimes(self._endangered)} also changed, without a drain, so Runs can end with"
-                " the old Pods: name every Runtime that your command can change, or give -A"
+                f"{self._describe_runtimes(self._endangered)} also changed, without a drain, so Runs"
+                " can end with the old Pods: name every Runtime that your command can change, or give -A"
             )
         if lost:
             runs = ", ".join(f"{run} on {self._title(pod)}" for run, pod in lost)
@@ -106,13 +106,14 @@ class Effects:
         if left := self._not_deleted(selected):
             say(f"the command has not deleted {all_pods(left)} within {_WITHIN}")
         if unchanged := self.rollouts.unchanged:
-            advice = ": a change that arrives later can end Runs, so the command must wait for its effect"
-            none_changed = len(unchanged) == len(self.rollouts.followed)
-            say(f"nothing changed in {self._the_runtimes(unchanged)} within {_WITHIN}{advice * none_changed}")
+            line = f"nothing changed in {self._describe_runtimes(unchanged)} within {_WITHIN}"
+            if len(unchanged) == len(self.rollouts.followed):
+                line += ": a change that arrives later can end Runs, so the command must wait for its effect"
+            say(line)
         if ignored := self.rollouts.without_reaction:
             pods = [pod for pod in selected if pod.runtime in ignored]
             say(
-                f"warning: a change of {self._the_runtimes(ignored)} caused no rollout of its own within"
+                f"warning: a change of {self._describe_runtimes(ignored)} caused no rollout of its own within"
                 f" {min(ignored.values()):g} s. If the platform's controller is down, it will replace or"
                 f" delete these Pods later: {all_pods(pods)}"
             )
@@ -120,17 +121,18 @@ class Effects:
     def _not_deleted(self, pods: Sequence[Pod]) -> list[Pod]:
         return [pod for pod in pods if pod.uid in self._to_delete and not pod.retired]
 
-    def _the_rollouts(self, deployments: Mapping[Key, Deployment]) -> str:
+    def _describe_rollouts(self, deployments: Mapping[Key, Deployment]) -> str:
         """Describe the rollouts that are under way. If some are stuck, give the reason for the first."""
         keys = sorted(self.rollouts.under_way)
-        what = f"the rollout of {self._the_runtimes(keys)}"
+        what = f"the rollout of {self._describe_runtimes(keys)}"
         for key in keys:
-            if key in deployments and (problem := deployments[key].problem):
+            problem = deployments[key].problem if key in deployments else ""
+            if problem:
                 which = "which" if len(keys) == 1 else f"of which {self._title(key)}"
                 return f"{what}, {which} is stuck because {problem}"
         return what
 
-    def _the_runtimes(self, keys: Collection[Key]) -> str:
+    def _describe_runtimes(self, keys: Collection[Key]) -> str:
         names = [self._title(key) for key in sorted(keys)]
         return f"Runtime{'s' * (len(names) > 1)} {some(names)}"
 

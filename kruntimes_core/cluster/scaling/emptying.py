@@ -83,8 +83,10 @@ class Emptying:
     def _check_arrivals(self, pods: Iterable[Pod]) -> None:
         """Raise `StoppedError` in the second round in which a Run arrives on a Pod drained long before."""
         late = next((pod for pod in pods if self.has_lasted(self._drained_at.get(pod.uid))), None)
-        self._late_arrivals += late is not None
-        if late is not None and self._late_arrivals > 1:
+        if late is None:
+            return
+        self._late_arrivals += 1
+        if self._late_arrivals > 1:
             raise StoppedError(
                 f"Runs keep arriving on the drained Pod {late.title}: the scheduler ignores"
                 f" {UNSCHEDULABLE}, as the Go scheduler does, or is far behind"
@@ -110,14 +112,15 @@ def check_ties(usage: PodRuns, drained: Collection[Pod], pods: Iterable[Pod]) ->
 
 def check_no_rollout_waits(deployments: Iterable[Deployment]) -> None:
     """Raise `StoppedError` if deleting a Pod could free the quota or the node for which a rollout waits."""
-    for one in deployments:
-        if one.rolling and (one.refused or one.unschedulable):
-            namespace, name = one.runtime
-            freed, cure = ("a quota", "raising the quota") if one.refused else ("a node", "adding a node")
+    for deployment in deployments:
+        if deployment.rolling and (deployment.refused or deployment.unschedulable):
+            namespace, name = deployment.runtime
+            freed = "a quota" if deployment.refused else "a node"
+            remedy = "raising the quota" if deployment.refused else "adding a node"
             raise StoppedError(
-                f"the rollout of Runtime {name} in {namespace} waits because {one.problem}, so deleting a Pod"
-                f" could free {freed} and let it delete busy Pods: end that rollout first, by {cure} or"
-                f" reverting the change under kruntimes drain {name}"
+                f"the rollout of Runtime {name} in {namespace} waits because {deployment.problem},"
+                f" so deleting a Pod could free {freed} and let it delete busy Pods: end that rollout first,"
+                f" by {remedy} or reverting the change under kruntimes drain {name}"
             )
 
 

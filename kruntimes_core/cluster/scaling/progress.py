@@ -43,7 +43,8 @@ class Progress:
         """Return the error for a wait that has lasted too long."""
         what = "the API server" if self.failing else self.waiting_for
         endless = self.waits_for_function and not self.failing
-        advice = advice or ("cancel such functions first" if endless else "raise --timeout")
+        if not advice:
+            advice = "cancel such functions first" if endless else "raise --timeout"
         return StoppedError(f"timed out after {seconds:g} s of waiting for {what}: {advice}")
 
 

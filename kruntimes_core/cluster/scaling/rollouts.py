@@ -59,13 +59,13 @@ class _Changes:
 
     def note(self, runtime: _Revision, deployment: _Revision, at: float) -> None:
         """Count the changes up to these revisions."""
-        asked = _steps(self.runtime, runtime)
-        answered = _steps(self.deployment, deployment)
+        runtime_changes = _count_changes(self.runtime, runtime)
+        deployment_changes = _count_changes(self.deployment, deployment)
         self.runtime = runtime
         self.deployment = deployment
-        self.reacted |= bool(answered and self.unanswered + asked)
-        self.unanswered = max(self.unanswered + asked - answered, 0)
-        if asked or answered:
+        self.reacted |= bool(deployment_changes and self.unanswered + runtime_changes)
+        self.unanswered = max(self.unanswered + runtime_changes - deployment_changes, 0)
+        if runtime_changes or deployment_changes:
             self.seen_at = at
 
 
@@ -91,12 +91,12 @@ class Rollouts:
     @property
     def unchanged(self) -> list[Key]:
         """The Runtimes that have not changed, and neither have their Deployments."""
-        return [key for key, one in self._changes.items() if not one.any]
+        return [key for key, changes in self._changes.items() if not changes.any]
 
     @property
     def without_reaction(self) -> dict[Key, float]:
         """The Runtimes with a change that had no effect of its own, and the seconds allowed for an effect."""
-        return {key: one.patience for key, one in self._changes.items() if one.ignored}
+        return {key: changes.patience for key, changes in self._changes.items() if changes.ignored}
 
     def observe(
         self,
@@ -115,7 +115,9 @@ class Rollouts:
         for pod in pods:
             if pod.is_replica:
                 replicas.setdefault(pod.runtime, []).append(pod)
-        self.unfinished, self.under_way, self.late = set(), set(), set()
+        self.unfinished = set()
+        self.under_way = set()
+        self.late = set()
         for key, changes in self._changes.items():
             changes.note(_revision(runtimes, key), _revision(deployments, key), at)
             loses_pods = _loses_pods(runtimes.get(key), deployments, replicas.get(key, ()))
@@ -128,7 +130,7 @@ class Rollouts:
                     self.late.add(key)
 
 
-def _steps(before: _Revision, after: _Revision) -> int:
+def _count_changes(before: _Revision, after: _Revision) -> int:
     """Return how often an object's `spec` has changed. Its creation and its deletion count as one change."""
     if before and after and before[0] == after[0]:
         return abs(after[1] - before[1])

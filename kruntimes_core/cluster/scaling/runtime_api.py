@@ -88,7 +88,7 @@ class RuntimeApi:
 
     async def runtimes(self) -> dict[Key, Runtime]:
         """List the Runtimes."""
-        return {one.key: one for one in await self._list(RUNTIMES, decode_runtime)}
+        return {runtime.key: runtime for runtime in await self._list(RUNTIMES, decode_runtime)}
 
     async def deployments(self) -> dict[Key, Deployment]:
         """List the Deployments by their Runtime. There are none if they are forbidden or not served."""
@@ -102,14 +102,14 @@ class RuntimeApi:
                 raise
             self.deployments_forbidden = failure
             return {}
-        pods = await self.pods() if any(one.rolling for one in listed) else ()
+        pods = await self.pods() if any(deployment.rolling for deployment in listed) else ()
         stuck = [pod for pod in pods if pod.problem]
-        return {one.runtime: one.with_problems_of(stuck) for one in listed}
+        return {deployment.runtime: deployment.with_problems_of(stuck) for deployment in listed}
 
     async def usage(self) -> PodRuns:
         """List the Runs and the workspaces."""
         workspaces = await self._list_if_served(WORKSPACES, self._decoder.workspace)
-        return PodRuns(await self._list(RUNS, self._decoder.run), (one.workspace for one in workspaces))
+        return PodRuns(await self._list(RUNS, self._decoder.run), (seen.workspace for seen in workspaces))
 
     async def annotate(self, pod: Pod, annotations: Annotations) -> bool:
         """Write annotations, and return whether the Pod certainly has them.
@@ -200,7 +200,8 @@ class RuntimeApi:
 
     async def _patch(self, resource: ApiResource, key: Key, body: Object) -> bool:
         """Send one merge patch. Return False if the object has changed or is gone."""
-        (namespace, name), outdated_at = key, loop_time() + _FRESH_SECONDS
+        namespace, name = key
+        outdated_at = loop_time() + _FRESH_SECONDS
         title = in_namespace(resource.title, namespace)
         call = Call(
             method="PATCH",

@@ -101,7 +101,7 @@ class Scaler:
                 self._say(f"would drain {pod.name}" + (f" and wait for {runs}" if runs else ""))
         if left := [pod for pod in state.pods if pod.scaled_by and pod not in self._chosen]:
             self._say(f"would undo the drain of {all_pods(left)}")
-        self._say(self._result(state.runtime.replicas, replicas, "would be scaled"))
+        self._say(self._result_line(state.runtime.replicas, replicas, "would be scaled"))
 
     async def scale(self, timeout_seconds: float) -> None:
         """Change the size of the Runtime, or raise `StoppedError`, `InputError` or `ApiFailure`.
@@ -123,9 +123,11 @@ class Scaler:
     async def _first_state(self) -> State:
         """Read the state, once the controllers have had time to react to a change that was just made."""
         patient_until = loop_time() + SETTLE_SECONDS
-        while self._is_unsettled(state := await self._state()) and loop_time() < patient_until:
+        state = await self._state()
+        while self._is_unsettled(state) and loop_time() < patient_until:
             self._progress.wait_for("the Runtime's Deployment to catch up")
             await asyncio.sleep(emptying.POLL_SECONDS)
+            state = await self._state()
         if self._api.deployments_forbidden is not None:
             self._say(
                 "warning: without the permission to list deployments.apps, a rollout that waits for a quota"
@@ -153,8 +155,10 @@ class Scaler:
             if self._goal.add:
                 raise StoppedError(f"added nothing, since more replicas would not help: {missing}")
             self._say(f"warning: more replicas may not help: {missing}")
-        elif self._goal.add and (unready := [pod.name for pod in state.pods if not pod.ready]):
-            self._say(f"warning: the current size includes Pods that are not ready: {some(unready)}")
+        elif self._goal.add:
+            unready = [pod.name for pod in state.pods if not pod.ready]
+            if unready:
+                self._say(f"warning: the current size includes Pods that are not ready: {some(unready)}")
         self._progress.note(
             "if a manifest sets replicas, raise it there too, or its next apply removes the added Pods"
         )
@@ -166,14 +170,14 @@ class Scaler:
             check_resizable(state, self._goal)
 
     async def _scale(self) -> None:
-        state = await self._after_removal(await self._first_state())
+        state = await self._finish_removal(await self._first_state())
         before = state.runtime.replicas
         self._begin(state)
         while not await self._attempt(state):
-            state = await self._after_removal(await self._state())
+            state = await self._finish_removal(await self._state())
             self._check(state)
         await self._reopen_abandoned()
-        self._say(self._result(before, self._size, "scaled"))
+        self._say(self._result_line(before, self._size, "scaled"))
 
     async def _attempt(self, state: State) -> bool:
         """Try to reach the goal from this state. Returns False if the state has to be read again."""
@@ -183,10 +187,13 @@ class Scaler:
         self._may_release |= {self._id, runtime.claimed_by}
         if replicas >= runtime.replicas:
             self._size = replicas
-            done = (runtime.replicas, runtime.stage) == (replicas, "")
-            return done or await self._api.update(runtime, None, replicas)
+            if runtime.replicas == replicas and not runtime.stage:
+                return True
+            return await self._api.update(runtime, None, replicas)
         self._chosen = self._choose(state, await self._api.usage())
-        return await self._api.update(runtime, f"{DRAINING} {self._id}") and await self._remove(runtime)
+        if not await self._api.update(runtime, f"{DRAINING} {self._id}"):
+            return False
+        return await self._remove(runtime)
 
     def _choose(self, state: State, usage: PodRuns) -> list[Pod]:
         """Return the current versions of the Pods to remove, or raise `StoppedError`.
@@ -200,10 +207,13 @@ class Scaler:
             return chosen
         others = [pod for pod in state.pods if pod not in chosen]
         late = loop_time() >= self._deadline
-        if busy := [pod for pod in chosen if usage.tied_to(pod, others) or (late and usage.active_on(pod))]:
+        busy = [pod for pod in chosen if usage.tied_to(pod, others) or (late and usage.active_on(pod))]
+        if busy:
             self._kept_for = active_runs(usage, busy)
-            # After the timeout there is no time to drain other Pods in their place.
-            self._spared |= {pod.uid for pod in (*busy, *(others if late else ()))}
+            self._spared |= {pod.uid for pod in busy}
+            if late:
+                # After the timeout there is no time to drain other Pods instead.
+                self._spared |= {pod.uid for pod in others}
             return self._choose(state, usage)
         if self._size_without(state, chosen) >= state.runtime.replicas:
             raise StoppedError(f"no Pod has become idle, because of {self._kept_for}: try again later")
@@ -239,7 +249,7 @@ class Scaler:
             await self._drain(pods, goes_first=empty.quiet)
             await self._reopen([pod for pod in state.abandoned if pod not in pods])
             await pause_after(began)
-        self._check_removed(last, await self._after_removal(await self._state()))
+        self._check_removed(last, await self._finish_removal(await self._state()))
         return True
 
     async def _drain(self, pods: Iterable[Pod], *, goes_first: bool) -> None:
@@ -272,22 +282,24 @@ class Scaler:
 
     def _check_removed(self, before: State, after: State) -> None:
         """Raise `StoppedError` if a chosen Pod stayed, unless one that had not started went in its place."""
-        left = {pod.uid for pod in after.pods}
+        remaining = {pod.uid for pod in after.pods}
         chosen = {pod.uid for pod in self._chosen}
-        stayed = [pod for pod in self._chosen if pod.uid in left]
-        instead = [pod for pod in before.pods if pod.uid not in left and pod.uid not in chosen]
-        if stayed and (at_risk := [pod for pod in instead if pod.ready]):
+        stayed = [pod for pod in self._chosen if pod.uid in remaining]
+        others_deleted = [pod for pod in before.pods if pod.uid not in remaining and pod.uid not in chosen]
+        if not stayed:
+            return
+        if at_risk := [pod for pod in others_deleted if pod.ready]:
             raise StoppedError(
                 f"Kubernetes kept {all_pods(stayed)} and deleted {all_pods(at_risk)}, which may have become"
                 " unready at the last moment: check the Runs that were there"
             )
-        if len(stayed) > len(instead):
+        if len(stayed) > len(others_deleted):
             raise StoppedError(
                 f"replicas was lowered, but Kubernetes kept {all_pods(stayed)}:"
                 " check whether another Pod failed, or something else writes replicas"
             )
 
-    async def _after_removal(self, state: State) -> State:
+    async def _finish_removal(self, state: State) -> State:
         """Wait for the Pods of a claim `removing` to be deleted, and remove the claim (step 6).
 
         The claim may belong to any command. Return a state without such a claim.
@@ -297,14 +309,17 @@ class Scaler:
             command = state.runtime.claimed_by
             if state.lags or len(state.pods) > state.runtime.replicas:
                 no_surplus_since.pop(command, None)
-            since = max(no_surplus_since.setdefault(command, loop_time()), self._api.outages.caught_up_at)
+            no_surplus_since.setdefault(command, loop_time())
+            since = max(no_surplus_since[command], self._api.outages.caught_up_at)
             settled = loop_time() - since >= SETTLE_SECONDS
             if state.claimed and not settled:
                 self._progress.wait_for(f"Kubernetes to delete {some([pod.name for pod in state.claimed])}")
                 await asyncio.sleep(emptying.POLL_SECONDS)
-            # The Pods were read before the Runtime, so they may be from before this claim's marks.
-            elif (again := await self._state()).runtime == state.runtime and (settled or not again.claimed):
-                await self._api.update(state.runtime, None)
+            else:
+                # The Pods were read before the Runtime, so they may be from before this claim's marks.
+                reread = await self._state()
+                if reread.runtime == state.runtime and (settled or not reread.claimed):
+                    await self._api.update(state.runtime, None)
             state = await self._state()
         return state
 
@@ -345,7 +360,7 @@ class Scaler:
                 stays = restored[UNSCHEDULABLE] == "true"
                 self._say(f"{pod.name} stays drained, as it was before" if stays else f"reopened {pod.name}")
 
-    def _result(self, before: int, after: int, scaled: str) -> str:
+    def _result_line(self, before: int, after: int, scaled: str) -> str:
         """Return the line that reports the old and the new size."""
         name = self._goal.runtime
         if before == after:

@@ -18,7 +18,8 @@ def shortage(state: State) -> str:
 
     A Pod that cannot start counts as missing, because further Pods would have the same template.
     """
-    (_, name), replicas = state.runtime.key, state.runtime.replicas
+    _, name = state.runtime.key
+    replicas = state.runtime.replicas
     count = sum(not pod.cannot_start for pod in state.pods)
     if count >= replicas:
         return ""

@@ -145,7 +145,10 @@ class Pod:
 
     def without_scale(self) -> Annotations:
         """Return the annotations as they were before any `scale`. An operator's later reopening stays."""
-        return {SCALE_MARK: None, **self._before_scale, **({} if self.drained else {UNSCHEDULABLE: None})}
+        restored: Annotations = {SCALE_MARK: None, **self._before_scale}
+        if not self.drained:
+            restored[UNSCHEDULABLE] = None
+        return restored
 
     @property
     def _before_scale(self) -> Annotations:
@@ -165,11 +168,13 @@ class Pod:
 
     def with_drain_given_up(self, command: str) -> Annotations:
         """Return the annotations after a call of `drain` that has to leave this Pod drained."""
-        return self._drain_marks([GIVEN_UP if one == command else one for one in self.drained_by])
+        return self._drain_marks(
+            [GIVEN_UP if drain_id == command else drain_id for drain_id in self.drained_by]
+        )
 
     def without_drains(self, commands: Collection[str]) -> Annotations:
         """Return the annotations after these calls of `drain`. The last one to leave reopens the Pod."""
-        if others := [one for one in self.drained_by if one not in commands]:
+        if others := [drain_id for drain_id in self.drained_by if drain_id not in commands]:
             return self._drain_marks(others)
         if self.scaled_by and self.drained_by:
             # `scale` of release 0.3.0 took the drain for an operator's, and would restore it for good.
@@ -281,8 +286,8 @@ def decode_pod(obj: Object, *, with_namespace: bool) -> Pod | None:
     retired = selects_replicas(labels) and is_retired(labels)
     is_replica = selects_replicas(labels) and bool(metadata.get("ownerReferences")) and not retired
     # Other applications use the label `runtime` too, but their Pods send no heartbeat.
-    is_stranger = not is_replica and not condition(conditions, RUNTIMED_READY)
-    if is_stranger or has_ended(obj) or marked_for_deletion(metadata):
+    is_unrelated = not is_replica and not condition(conditions, RUNTIMED_READY)
+    if is_unrelated or has_ended(obj) or marked_for_deletion(metadata):
         return None
     namespace = text(metadata.get("namespace"))
     name = text(metadata.get("name"))
@@ -316,7 +321,8 @@ def _problem(status: Object) -> str:
         containers = status.get(kind)
         if isinstance(containers, list):
             for container in containers:
-                reason = text(members(members(members(container).get("state")).get("waiting")).get("reason"))
+                state = members(members(container).get("state"))
+                reason = text(members(state.get("waiting")).get("reason"))
                 if reason not in ("", "ContainerCreating", "PodInitializing"):
                     return f"does not start{_detail(reason)}"
     return ""

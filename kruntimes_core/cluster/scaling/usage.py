@@ -30,9 +30,10 @@ class PodRuns:
                 self._waiting.setdefault((run.namespace, run.runtime), []).append(run)
         self._workspaces: dict[Key, list[str]] = {}
         """The names of the bound workspaces, by their Pod."""
-        for one in workspaces:
-            if one.phase is WorkspacePhase.BOUND and one.bound_pod:
-                self._workspaces.setdefault((one.namespace, one.bound_pod), []).append(one.name)
+        for workspace in workspaces:
+            if workspace.phase is WorkspacePhase.BOUND and workspace.bound_pod:
+                pod_key = (workspace.namespace, workspace.bound_pod)
+                self._workspaces.setdefault(pod_key, []).append(workspace.name)
 
     def placed_on(self, pod: Pod) -> list[RunObservation]:
         """Return the Runs that are assigned to a Pod, including those that have ended.
@@ -64,7 +65,10 @@ class PodRuns:
         A Run on the Pod may be waiting for them, as a sandbox waits for its calls. Then a drain never ends.
         """
         waiting = self._waiting.get(pod.runtime)
-        if not waiting or not (targets := self._targets_on(pod)):
+        if not waiting:
+            return []
+        targets = self._targets_on(pod)
+        if not targets:
             return []
         workspaces = self._workspaces.get((pod.namespace, pod.name), ())
         elsewhere = [self._targets_on(other) for other in others if other.runtime == pod.runtime]

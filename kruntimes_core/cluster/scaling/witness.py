@@ -34,7 +34,7 @@ class Witness:
         self._runtimes = runtimes
         self._deployments = deployments
         names = {(pod.namespace, pod.name) for pod in pods}
-        self._over = {
+        self._already_ended = {
             seen.run.uid
             for pod, placed in usage.placed.items()
             for seen in placed
@@ -43,14 +43,14 @@ class Witness:
         """The UIDs of the Runs that had ended or lost their Pod before the command."""
         self._exposed = {pod.uid: pod for pod in pods if pod.is_replica}
         """By UID, the replicas from before the command that nobody has drained since."""
-        self._of_others: dict[Key, bool] = {}
+        self._handled_by_others: dict[Key, bool] = {}
         self.note(pods)
 
     def note(self, pods: Iterable[Pod]) -> None:
         """Record which of these Pods a `drain`, a `scale` or the guard takes care of."""
         for pod in pods:
             cared_for = bool(pod.drained_by or pod.scaled_by or pod.retired)
-            self._of_others[pod.namespace, pod.name] = cared_for and self._id not in pod.drained_by
+            self._handled_by_others[pod.namespace, pod.name] = cared_for and self._id not in pod.drained_by
             if cared_for:
                 self._exposed.pop(pod.uid, None)
 
@@ -83,9 +83,9 @@ class Witness:
         return [
             (seen.run.name, pod)
             for pod, placed in usage.placed.items()
-            if not self._of_others.get(pod)
+            if not self._handled_by_others.get(pod)
             for seen in placed
             if (pod not in uids or seen.assigned_pod_uid not in (None, uids[pod]))
-            and seen.run.uid not in self._over
+            and seen.run.uid not in self._already_ended
             and seen.phase not in (Phase.SUCCEEDED, Phase.CANCELLED)
         ]

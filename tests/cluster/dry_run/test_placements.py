@@ -239,7 +239,7 @@ def test_a_difference_is_unexplained_if_a_plugin_scores_differently_when_called_
 def test_more_differences_than_can_be_explained_are_counted_all_the_same(
     profiles: Profiles, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("kruntimes_core.cluster.dry_run.classification._LONGEST", 0)
+    monkeypatch.setattr("kruntimes_core.cluster.dry_run.classification._MAX_WAITING", 0)
 
     async def scene(site: SchedulerCluster, other: Beside) -> None:
         await other.starts_with("r1", pods=TWO_PODS)
