@@ -219,9 +219,11 @@ def describe_plugins(
             for claim in registry.discovered(name)
         ]
     if decides is not None:
-        attempts = {(one.name, plugin.name): plugin for one in decides.all for plugin in one.plugins}
+        attempts = {
+            (profile.name, plugin.name): plugin for profile in decides.all for plugin in profile.plugins
+        }
     builders = _builders(configuration, registry, attempts)
-    return [state for one in builders for state in one.states(imports=decides is None)]
+    return [state for builder in builders for state in builder.states(imports=decides is None)]
 
 
 def plugins_document(states: Sequence[PluginState]) -> dict[str, Any]:
@@ -245,9 +247,9 @@ def to_install(*names: str) -> str:
 def _builders(
     configuration: Configuration, registry: PluginRegistry, attempts: BuildAttempts | None
 ) -> list[_ProfileBuilder]:
-    noted: BuildAttempts = {} if attempts is None else attempts
+    shared_attempts: BuildAttempts = {} if attempts is None else attempts
     profiles = configured_profiles(configuration)
-    return [_ProfileBuilder(profile, registry, configuration.origin, noted) for profile in profiles]
+    return [_ProfileBuilder(profile, registry, configuration.origin, shared_attempts) for profile in profiles]
 
 
 @dataclass(frozen=True, slots=True)
@@ -266,19 +268,19 @@ class _ProfileBuilder:
         """
         path = self.profile.path
         plugins = self.profile.plugins
-        named = [((*path, "disabled", at), name) for at, name in enumerate(plugins.disabled)]
-        named += [((*path, "enabled", at), entry.name) for at, entry in enumerate(plugins.enabled)]
-        for place, name in named:
+        named = [((*path, "disabled", index), name) for index, name in enumerate(plugins.disabled)]
+        named += [((*path, "enabled", index), entry.name) for index, entry in enumerate(plugins.enabled)]
+        for entry_path, name in named:
             if name == EVERY or self.registry.discovered(name):
                 continue
             if name in SUPPLIED:
                 if name in plugins.disabled:
                     continue
-                raise self.origin.error(place, f"plugin {name} is not installed: {to_install(name)}")
+                raise self.origin.error(entry_path, f"plugin {name} is not installed: {to_install(name)}")
             hint = did_you_mean(name, self.registry.names)
             if name not in plugins.disabled and similar_object(name, self.registry.names) is None:
                 hint += "; if it is a file, give it with --plugin, or with the chart's plugins.files"
-            raise self.origin.error(place, f"no plugin {name!r} is installed{hint}")
+            raise self.origin.error(entry_path, f"no plugin {name!r} is installed{hint}")
 
     def build(self) -> Profile:
         """Build the active plugins, and return the profile. Raises the same errors as `build_profiles`.
@@ -324,7 +326,8 @@ class _ProfileBuilder:
         if EVERY in self.profile.plugins.disabled:
             return
         for name, constraint in self._dropped_constraints(built).items():
-            if claims := self.registry.discovered(name):
+            claims = self.registry.discovered(name)
+            if claims:
                 state = f"of {claims[0].distribution} is off by default"
                 remedy = "enable or uninstall it"
             else:
@@ -338,10 +341,10 @@ class _ProfileBuilder:
 
     def log_dropped_constraints(self, built: Profile) -> None:
         """Log a warning for each plugin of `_CONSTRAINTS` that only `"*"` disables."""
-        place = dotted(self.profile.path)
+        section = dotted(self.profile.path)
         for name, constraint in self._dropped_constraints(built).items():
             problem = f'"*" disables it, so profile {built.name} places Runs without regard to {constraint}'
-            advice = f"add {name} to {place}.enabled, or to {place}.disabled if you intend that"
+            advice = f"add {name} to {section}.enabled, or to {section}.disabled if you intend that"
             logging.getLogger(name).warning("%s: %s", problem, advice)
 
     def _dropped_constraints(self, built: Profile) -> dict[str, str]:
@@ -450,10 +453,10 @@ class _ProfileBuilder:
         )
 
     def _how_to_disable(self, plugin: ConfiguredPlugin) -> str:
-        place = dotted(self.profile.path)
+        section = dotted(self.profile.path)
         if plugin.path is not None:
-            return f"to start without it, take it out of {place}.enabled"
-        return f"to start without it, configure {place}: {{disabled: [{plugin.name}]}}"
+            return f"to start without it, take it out of {section}.enabled"
+        return f"to start without it, configure {section}: {{disabled: [{plugin.name}]}}"
 
     def _build_what_was_not_tried(self, plugins: Iterable[ConfiguredPlugin]) -> None:
         for plugin in plugins:
@@ -492,8 +495,8 @@ class _ProfileBuilder:
         return _state(claim, self.profile, ActivationState.ACTIVE, hooks, weight)
 
     def _why_not_named(self) -> str:
-        place = dotted(self.profile.path)
-        return f'{place}.disabled has "*", and {place}.enabled does not name it'
+        section = dotted(self.profile.path)
+        return f'{section}.disabled has "*", and {section}.enabled does not name it'
 
 
 def _build_again(
@@ -515,8 +518,10 @@ def _build_again(
 def _check_single_hooks(profiles: Profiles, origin: Origin) -> None:
     """Raise `ConfigurationError` if two different plugins, in any profiles, have one of `SINGLE_HOOKS`."""
     for hooks, job in SINGLE_HOOKS.items():
-        plugins = [one for profile in profiles.all for one in profile.plugins if one.hooks.keys() & hooks]
-        origins = {one.name: f"{one.name} ({one.origin})" for one in plugins}
+        plugins = [
+            plugin for profile in profiles.all for plugin in profile.plugins if plugin.hooks.keys() & hooks
+        ]
+        origins = {plugin.name: f"{plugin.name} ({plugin.origin})" for plugin in plugins}
         if len(origins) > 1:
             owners = " and ".join(origins.values())
             raise origin.complaint(("plugins",), f"{owners} each {job}, but only one may: keep one enabled")

@@ -30,7 +30,7 @@ _SECRETS = (Secret, SecretBytes, SecretStr)
 _SEQUENCES = (list, tuple, set, frozenset, Sequence)
 
 Path = tuple[str | int, ...]
-_EMPTY = (dict, list, set, frozenset, tuple)
+_EMPTY_FACTORIES = (dict, list, set, frozenset, tuple)
 _COMPUTED = "(computed)"
 _SHORTEST_TOKEN = 8
 """A shorter text, such as `true` or `default`, often equals an environment variable by chance."""
@@ -43,10 +43,12 @@ def unusual_value(value: object, path: Path = ()) -> tuple[Path, str] | None:
     is no such part.
     """
     if isinstance(value, dict | list):
-        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+        items = value.items() if isinstance(value, dict) else enumerate(value)
+        for key, item in items:
             if isinstance(value, dict) and not isinstance(key, str):
                 return path, f"has the key {key!r}, which is not text: put it in quotes"
-            if found := unusual_value(item, (*path, key)):
+            found = unusual_value(item, (*path, key))
+            if found:
                 return found
         return None
     if isinstance(value, float) and not math.isfinite(value):
@@ -69,12 +71,13 @@ def unknown_argument(model: Any, value: object) -> Path | None:
     model = _unwrapped(model)
     if _is_model(model) and isinstance(value, Mapping) and refuses_unknown(model):
         fields = model.model_fields.items()
-        names = {name for field_name, field in fields for name in _names(model, field_name, field)}
+        names = {name for field_name, field in fields for name in _accepted_keys(model, field_name, field)}
         unknown = next((key for key in value if key not in names), None)
         if unknown is not None:
             return (unknown,)
     for step, annotation, part in _parts(model, value) or ():
-        if (below := unknown_argument(annotation, part)) is not None:
+        below = unknown_argument(annotation, part)
+        if below is not None:
             return (step, *below)
     return None
 
@@ -87,10 +90,10 @@ def refuses_unknown(model: type[BaseModel]) -> bool:
 def known_arguments(model: Any, path: Path, value: object) -> list[str]:
     """Return the valid keys beside the key at `path`, or an empty list if that is not inside a model."""
     for step in path[:-1]:
-        model, value = _below(model, value, step) or (None, None)
+        model, value = _part_at(model, value, step) or (None, None)
     model = _unwrapped(model)
     fields = model.model_fields if _is_model(model) else {}
-    return [_names(model, name, field)[0] for name, field in fields.items()]
+    return [_accepted_keys(model, name, field)[0] for name, field in fields.items()]
 
 
 def describe_arguments(model: type[BaseModel], above: tuple[type, ...] = ()) -> list[dict[str, Any]]:
@@ -101,11 +104,16 @@ def describe_arguments(model: type[BaseModel], above: tuple[type, ...] = ()) -> 
     """
     described = []
     for name, field in model.model_fields.items():
-        key = _names(model, name, field)[0]
+        key = _accepted_keys(model, name, field)[0]
         kind = _unwrapped(field.annotation)
         # A factory is plugin code that may read a secret, so only those for empty collections are called.
         factory: Any = field.default_factory
-        default = field.default if factory is None else factory() if factory in _EMPTY else _COMPUTED
+        if factory is None:
+            default = field.default
+        elif factory in _EMPTY_FACTORIES:
+            default = factory()
+        else:
+            default = _COMPUTED
         plain = _COMPUTED if from_environment(default) else _as_json(default)
         described.append(
             {
@@ -117,17 +125,18 @@ def describe_arguments(model: type[BaseModel], above: tuple[type, ...] = ()) -> 
             }
         )
         for inner in _visible_models(kind):
-            if inner not in (*above, model) and not _hides(model):
+            if inner not in (*above, model) and not _hides_input(model):
                 prefix = f"{key}." if inner is kind else f"{key}[]."
                 described += [
-                    one | {"name": prefix + one["name"]} for one in describe_arguments(inner, (*above, model))
+                    argument | {"name": prefix + argument["name"]}
+                    for argument in describe_arguments(inner, (*above, model))
                 ]
     return described
 
 
 def public_defaults(model: type[BaseModel], above: tuple[type, ...] = ()) -> Iterator[object]:
     """Yield the defaults of a model and its nested models whose types show that they are not secret."""
-    if model in above or _hides(model):
+    if model in above or _hides_input(model):
         return
     for field in model.model_fields.values():
         if not may_be_secret(field.annotation):
@@ -140,7 +149,7 @@ def _visible_models(annotation: Any) -> list[type[BaseModel]]:
     """Return the models among a type and its type arguments, but not the one in a `Secret[Model]`."""
     if typing.get_origin(annotation) is Secret:
         return []
-    return [one for one in (annotation, *typing.get_args(annotation)) if _is_model(one)]
+    return [candidate for candidate in (annotation, *typing.get_args(annotation)) if _is_model(candidate)]
 
 
 def from_environment(value: object) -> bool:
@@ -159,22 +168,23 @@ def with_defaults(model: type[BaseModel], given: Mapping[str, Any]) -> dict[str,
 
     A default is left out if it is secret or computed, or if writing it down would change the result.
     """
-    meaning = _meaning(model, given)
-    again = _meaning(model, given)
-    steady = {key: value for key, value in meaning.items() if again.get(key) == value}
+    # A field that differs between two validations, such as a random default, cannot be compared.
+    first = _validated_fields(model, given)
+    second = _validated_fields(model, given)
+    stable = {key: value for key, value in first.items() if second.get(key) == value}
     written = dict(given)
     for path, default in _defaults(model, given):
         if from_environment(default):
             continue
-        trial = _with(written, path, default)
+        trial = _with_part(written, path, default)
         # Whatever a validator of the plugin raises, it does not accept this default.
         with suppress(Exception):
-            if unusual_value(default) is None and steady.items() <= _meaning(model, trial).items():
+            if unusual_value(default) is None and stable.items() <= _validated_fields(model, trial).items():
                 written = trial
     return written
 
 
-def _meaning(model: type[BaseModel], arguments: Mapping[str, Any]) -> dict[str, Any]:
+def _validated_fields(model: type[BaseModel], arguments: Mapping[str, Any]) -> dict[str, Any]:
     """Validate a copy of the arguments, and return the value of each field as JSON."""
     return {name: _as_json(value) for name, value in model.model_validate(deepcopy(dict(arguments)))}
 
@@ -182,28 +192,28 @@ def _meaning(model: type[BaseModel], arguments: Mapping[str, Any]) -> dict[str, 
 def _defaults(annotation: Any, value: object, path: Path = ()) -> Iterator[tuple[Path, Any]]:
     """Yield the path and the default of each field that `value` omits, unless it is secret or computed."""
     model = _unwrapped(annotation)
-    if _is_model(model) and isinstance(value, Mapping) and not _hides(model):
+    if _is_model(model) and isinstance(value, Mapping) and not _hides_input(model):
         for name, field in model.model_fields.items():
-            names = _names(model, name, field)
+            names = _accepted_keys(model, name, field)
             factory: Any = field.default_factory
             if field.is_required() or not value.keys().isdisjoint(names):
                 continue
             if _is_model(factory):
                 yield (*path, names[0]), {}
                 yield from _defaults(factory, {}, (*path, names[0]))
-            elif not may_be_secret(field.annotation) and (factory is None or factory in _EMPTY):
+            elif not may_be_secret(field.annotation) and (factory is None or factory in _EMPTY_FACTORIES):
                 yield (*path, names[0]), _as_json(field.default if factory is None else factory())
     for step, below, part in _parts(model, value) or ():
         yield from _defaults(below, part, (*path, step))
 
 
-def _with(value: Any, path: Path, part: Any) -> Any:
+def _with_part(value: Any, path: Path, part: Any) -> Any:
     """Return a copy of `value` that has `part` at `path`."""
     if not path:
         return part
     changed = copy(value)
     below = value.get(path[0], {}) if isinstance(value, Mapping) else value[path[0]]
-    changed[path[0]] = _with(below, path[1:], part)
+    changed[path[0]] = _with_part(below, path[1:], part)
     return changed
 
 
@@ -245,23 +255,25 @@ def masked(model: Any, value: Any) -> Any:
     known = {step: masked(annotation, part) for step, annotation, part in parts}
     if isinstance(value, Mapping):
         return {key: known[key] if key in known else _all_masked(part) for key, part in value.items()}
-    return [known[place] for place in range(len(value))]
+    return [known[index] for index in range(len(value))]
 
 
 def hides(model: Any, path: Path, value: object) -> bool:
     """Return whether the value at `path`, the location of a pydantic error, may be or contain a secret."""
     for step in path:
-        below = _below(model, value, step)
+        below = _part_at(model, value, step)
         if below is None:
             break
         model, value = below
     return may_be_secret(model)
 
 
-def _below(model: Any, value: object, step: str | int) -> tuple[Any, Any] | None:
+def _part_at(model: Any, value: object, step: str | int) -> tuple[Any, Any] | None:
     """Return the type and the value of the part at `step`, or None if the type does not describe it."""
     parts = _parts(model, value) or ()
-    return next(((annotation, part) for at, annotation, part in parts if at == step), None)
+    return next(
+        ((annotation, part) for key_or_index, annotation, part in parts if key_or_index == step), None
+    )
 
 
 def may_be_secret(annotation: Any, seen: frozenset[int] = frozenset()) -> bool:
@@ -271,12 +283,12 @@ def may_be_secret(annotation: Any, seen: frozenset[int] = frozenset()) -> bool:
     seen |= {id(annotation)}
     if isinstance(annotation, type) and issubclass(_origin(annotation), _SECRETS):
         return True
-    if _hides(annotation):
+    if _hides_input(annotation):
         return True
-    return any(may_be_secret(part, seen) for part in _inside(annotation))
+    return any(may_be_secret(part, seen) for part in _inner_types(annotation))
 
 
-def _inside(annotation: Any) -> Iterator[Any]:
+def _inner_types(annotation: Any) -> Iterator[Any]:
     """Yield the types inside a type: those of its fields, its type arguments, or the target of an alias."""
     if _is_model(annotation):
         yield from (field.annotation for field in annotation.model_fields.values())
@@ -286,7 +298,8 @@ def _inside(annotation: Any) -> Iterator[Any]:
         yield from field_types(annotation).values()
     yield from typing.get_args(annotation)
     for name in ("__origin__", "__supertype__", "__value__"):
-        if (other := getattr(annotation, name, None)) is not None:
+        other = getattr(annotation, name, None)
+        if other is not None:
             yield other
 
 
@@ -296,13 +309,13 @@ def _parts(annotation: Any, value: object) -> list[tuple[str | int, Any, Any]] |
     Returns None if the type cannot be followed, or is a model that hides its input.
     """
     annotation = _unwrapped(annotation)
-    if _hides(annotation):
+    if _hides_input(annotation):
         return None
     if _is_model(annotation) and isinstance(value, Mapping) and not _takes_other_shapes(annotation):
         fields = {
             name: field.annotation
             for field_name, field in annotation.model_fields.items()
-            for name in _names(annotation, field_name, field)
+            for name in _accepted_keys(annotation, field_name, field)
         }
         return [(key, fields[key], part) for key, part in value.items() if key in fields]
     origin = typing.get_origin(annotation)
@@ -310,7 +323,7 @@ def _parts(annotation: Any, value: object) -> list[tuple[str | int, Any, Any]] |
     if origin in (dict, Mapping) and isinstance(value, Mapping):
         return [(key, arguments[1], part) for key, part in value.items()]
     if origin in _SEQUENCES and isinstance(value, list) and len({*arguments} - {...}) == 1:
-        return [(place, arguments[0], part) for place, part in enumerate(value)]
+        return [(index, arguments[0], part) for index, part in enumerate(value)]
     return None
 
 
@@ -320,15 +333,20 @@ def _unwrapped(annotation: Any) -> Any:
     arguments = typing.get_args(annotation)
     if origin is typing.Annotated:
         return _unwrapped(arguments[0])
-    present = [one for one in arguments if one is not type(None)]
+    present = [argument for argument in arguments if argument is not type(None)]
     return _unwrapped(present[0]) if type(None) in arguments and len(present) == 1 else annotation
 
 
-def _names(model: type[BaseModel], name: str, field: FieldInfo) -> list[str]:
+def _accepted_keys(model: type[BaseModel], name: str, field: FieldInfo) -> list[str]:
     """Return the keys under which a field may be given, with the documented one first."""
     alias = field.validation_alias
-    choices = alias.choices if isinstance(alias, AliasChoices) else [] if alias is None else [alias]
-    names = [str(one.path[0]) if isinstance(one, AliasPath) else str(one) for one in choices]
+    if isinstance(alias, AliasChoices):
+        choices = alias.choices
+    elif alias is None:
+        choices = []
+    else:
+        choices = [alias]
+    names = [str(choice.path[0]) if isinstance(choice, AliasPath) else str(choice) for choice in choices]
     by_name = model.model_config.get("validate_by_name") or model.model_config.get("populate_by_name")
     return names if names and not by_name else [*names, name]
 
@@ -336,10 +354,10 @@ def _names(model: type[BaseModel], name: str, field: FieldInfo) -> list[str]:
 def _takes_other_shapes(model: type[BaseModel]) -> bool:
     """Return whether the model may read keys that are not fields, as a root model or in a validator."""
     validators = model.__pydantic_decorators__.model_validators.values()
-    return issubclass(model, RootModel) or any(one.info.mode != "after" for one in validators)
+    return issubclass(model, RootModel) or any(validator.info.mode != "after" for validator in validators)
 
 
-def _hides(annotation: Any) -> bool:
+def _hides_input(annotation: Any) -> bool:
     """Return whether the type is a model that sets pydantic's `hide_input_in_errors`."""
     return _is_model(annotation) and bool(annotation.model_config.get("hide_input_in_errors"))
 

@@ -97,15 +97,15 @@ def effective_document(
     machines, where the name of a plugin that is not installed would be refused.
     """
     entries = list(active_entries(configuration, registry, defaults=defaults))
-    whole = _plain(configuration.model_dump(mode="json", by_alias=True))
-    sections = {section["name"]: section for section in whole["profiles"]}
+    document = _plain(configuration.model_dump(mode="json", by_alias=True))
+    sections = {section["name"]: section for section in document["profiles"]}
     portable = {*SUPPLIED, *(entry.name for entry in entries)}
     for profile in configured_profiles(configuration):
-        enabled = [_written(entry) for entry in entries if entry.profile == profile.name]
+        enabled = [_enabled_entry(entry) for entry in entries if entry.profile == profile.name]
         kept = [name for name in profile.plugins.disabled if defaults or name in portable]
         disabled = list(dict.fromkeys([EVERY, *kept]))
-        sections.get(profile.name, whole)["plugins"] = {"disabled": disabled, "enabled": enabled}
-    return dict(whole)
+        sections.get(profile.name, document)["plugins"] = {"disabled": disabled, "enabled": enabled}
+    return dict(document)
 
 
 def _settings(section: Section, path: Path, origin: Origin) -> Iterator[Setting]:
@@ -132,10 +132,11 @@ def _entry(
     """Describe one active plugin, with the secrets in its arguments masked."""
     loaded = registry.load(plugin.name)
     given = plugin.arguments or None
-    if defaults and (model := loaded.declaration.arguments) is not None:
+    model = loaded.declaration.arguments
+    if defaults and model is not None:
         with registry.current.load(plugin.name, f"{loaded.distribution} {loaded.version}", "constructor"):
             given = with_defaults(model, given or {}) or None
-    arguments = masked(loaded.declaration.arguments, given)
+    arguments = masked(model, given)
     return ActiveEntry(
         profile=profile.name,
         runtimes=None if profile.runtimes is None else tuple(sorted(profile.runtimes)),
@@ -149,10 +150,10 @@ def _entry(
     )
 
 
-def _written(entry: ActiveEntry) -> dict[str, Any]:
+def _enabled_entry(entry: ActiveEntry) -> dict[str, Any]:
     """Return an entry of `enabled` that spells out every setting of the plugin."""
-    said = {"name": entry.name, "weight": entry.weight, "arguments": entry.arguments}
-    return {key: value for key, value in said.items() if value is not None}
+    settings = {"name": entry.name, "weight": entry.weight, "arguments": entry.arguments}
+    return {key: value for key, value in settings.items() if value is not None}
 
 
 def _plain(value: Any) -> Any:

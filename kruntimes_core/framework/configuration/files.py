@@ -28,17 +28,17 @@ from kruntimes_core.model.yaml_files import SETTINGS_BYTES, load_documents, read
 
 # The openings of pydantic's messages, and what replaces each after the field path in our errors.
 _OPENINGS = (("Input should ", "must "), ("String should ", "must "), ("Tuple should ", "must "))
-_PLAINER = {"too_short": "must have at least one entry", "dict_type": "must be a mapping"}
-_OF_VALIDATOR = "Value error, "
+_PLAINER_MESSAGES = {"too_short": "must have at least one entry", "dict_type": "must be a mapping"}
+_VALIDATOR_PREFIX = "Value error, "
 _ADVICE = "name a readable configuration file"
 _ARGUMENTS = "arguments"
-_OF_THE_CHART = frozenset({("config",), ("image",), ("replicas",), ("rbac",), ("plugins", "files")})
+_CHART_KEYS = frozenset({("config",), ("image",), ("replicas",), ("rbac",), ("plugins", "files")})
 """Keys by which the chart's values are recognised, if they are given in place of a configuration."""
-_ONLY_CONFIG = (
+_CHART_ADVICE = (
     "these look like the chart's values, so take their key config out into a file of its own, as"
     " docs/operate/ship-plugins.md#ship-a-plugin-file shows"
 )
-_COMPLETE = frozenset({"list", "mapping"})
+_OWN_ERROR_KINDS = frozenset({"list", "mapping"})
 
 S = TypeVar("S", bound=Section)
 
@@ -83,8 +83,9 @@ def load_section(model: type[S], origin: Origin, api_version: str) -> S:
         where = f"{origin.source}:{documents[1][0]}"
         raise ConfigurationError(f"{where}: a second document: only one is allowed, so remove it")
     value = documents[0][1] if documents else None
-    if later := other_format(members(value).get("apiVersion"), api_version):
-        raise origin.error(("apiVersion",), later)
+    version_problem = other_format(members(value).get("apiVersion"), api_version)
+    if version_problem:
+        raise origin.error(("apiVersion",), version_problem)
     try:
         return model.model_validate({} if value is None else value, by_alias=True, by_name=False)
     except ValidationError as error:
@@ -107,14 +108,16 @@ def _first_mistake(error: ValidationError, origin: Origin, model: type[Section])
     details, *others = error.errors(include_url=False)
     if details["type"] == "missing":
         # A misspelt key is the likely cause.
-        unknown = (one for one in others if one["type"] == "extra_forbidden")
-        details = next((one for one in unknown if one["loc"][:-1] == details["loc"][:-1]), details)
+        unknown = (mistake for mistake in others if mistake["type"] == "extra_forbidden")
+        details = next(
+            (mistake for mistake in unknown if mistake["loc"][:-1] == details["loc"][:-1]), details
+        )
     path = details["loc"]
     if details["type"] == "missing":
         return origin.error(path, "is required: add it")
     if details["type"] == "extra_forbidden":
-        if model is Configuration and any(one["loc"] in _OF_THE_CHART for one in (details, *others)):
-            return origin.error(path, f"unknown key: {_ONLY_CONFIG}")
+        if model is Configuration and any(mistake["loc"] in _CHART_KEYS for mistake in (details, *others)):
+            return origin.error(path, f"unknown key: {_CHART_ADVICE}")
         return origin.error(path, f"unknown key{did_you_mean(str(path[-1]), _known_keys(model, path[:-1]))}")
     hidden = _ARGUMENTS in path
     return origin.error(path, worded(details["msg"], details["input"], details["type"], hidden=hidden))
@@ -128,18 +131,20 @@ def worded(message: str, value: object, kind: str = "", *, hidden: bool = False)
     """
     if hidden and isinstance(value, str | bytes | int | float) and _quotes(message, value):
         message = "is not valid"
-    if message.startswith(_OF_VALIDATOR):
+    if message.startswith(_VALIDATOR_PREFIX):
         # The message is from a validator. One for a mapping says itself which entry is wrong.
-        message = message.removeprefix(_OF_VALIDATOR)
+        message = message.removeprefix(_VALIDATOR_PREFIX)
         complete = hidden or isinstance(value, list | dict) or message.startswith(what(value))
         return message if complete else f"{message}, not {what(value)}"
-    for opening, ours in _OPENINGS:
-        message = message.replace(opening, ours)
+    for opening, replacement in _OPENINGS:
+        message = message.replace(opening, replacement)
     message = message[:1].lower() + message[1:]
     if hidden and not isinstance(value, list | dict):
         # pydantic reports a secret text that is too short as if it were a list.
-        return "is too short" if kind == "too_short" else _PLAINER.get(kind, message)
-    return message if kind in _COMPLETE else f"{_PLAINER.get(kind, message)}, not {what(value)}"
+        return "is too short" if kind == "too_short" else _PLAINER_MESSAGES.get(kind, message)
+    return (
+        message if kind in _OWN_ERROR_KINDS else f"{_PLAINER_MESSAGES.get(kind, message)}, not {what(value)}"
+    )
 
 
 def _quotes(message: str, value: str | bytes | float) -> bool:
@@ -183,7 +188,8 @@ def _check_plugins(configuration: Configuration, profile: ConfiguredProfile) -> 
         if problem is not None:
             raise configuration.origin.error(path, problem)
         first[entry.name] = path
-        if (unusual := unusual_value(entry.arguments)) is not None:
+        unusual = unusual_value(entry.arguments)
+        if unusual is not None:
             below, problem = unusual
             raise configuration.origin.error((*path, _ARGUMENTS, *below), problem)
 
@@ -197,8 +203,8 @@ def _check_profiles(configuration: Configuration) -> None:
             problem = f"{section.name} is already the name of {names[section.name]}: choose another"
             raise configuration.origin.error(("profiles", index, "name"), problem)
         names[section.name] = f"profiles[{index}]"
-        for place, runtime in enumerate(section.runtimes):
+        for runtime_index, runtime in enumerate(section.runtimes):
             if runtime in owners:
                 problem = f"runtime {runtime} already belongs to profile {owners[runtime]}: name it once"
-                raise configuration.origin.error(("profiles", index, "runtimes", place), problem)
+                raise configuration.origin.error(("profiles", index, "runtimes", runtime_index), problem)
             owners[runtime] = section.name

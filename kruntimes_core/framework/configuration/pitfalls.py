@@ -57,7 +57,7 @@ def _flows_pass_holds(profile: CheckedProfile) -> Iterator[Pitfall]:
     if ordering is None or not ordering.flow_labels or any(map(built.implementing, GROUP_HOOKS)):
         return
     grouping = [
-        name for name, plugin in profile.loaded.items() if any(h in plugin.hooks for h in GROUP_HOOKS)
+        name for name, plugin in profile.loaded.items() if any(hook in plugin.hooks for hook in GROUP_HOOKS)
     ]
     remedy = " or ".join(grouping) or "a plugin with the hook group_cost"
     for holding in built.implementing("postfilter"):
@@ -108,18 +108,18 @@ def _scorers_cancel(profile: CheckedProfile) -> Iterator[Pitfall]:
     """
     scorers = {plugin.name for plugin in profile.built.implementing("score")}
     plugins = profile.configured.plugins
-    place = dotted(profile.configured.path)
+    section = dotted(profile.configured.path)
     for name, opposite in profile.opposites.items():
         if {name, opposite} <= scorers:
             steps = []
             if any(entry.name == opposite for entry in plugins.enabled):
-                steps.append(f"take {opposite} out of {place}.enabled")
+                steps.append(f"take {opposite} out of {section}.enabled")
             if EVERY not in plugins.disabled:
-                steps.append(f"add {opposite} to {place}.disabled")
+                steps.append(f"add {opposite} to {section}.disabled")
             yield Pitfall(
                 name,
                 f"in profile {profile.built.name}, {opposite} is active too, and prefers the opposite Pods",
-                " and ".join(steps) or f"add {opposite} to {place}.disabled",
+                " and ".join(steps) or f"add {opposite} to {section}.disabled",
             )
 
 

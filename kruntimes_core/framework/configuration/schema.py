@@ -84,7 +84,8 @@ def _accept_nulls(section: Schema) -> None:
         if key in section.get("required", ()):
             continue
         if "anyOf" in field:
-            field["anyOf"] += [] if {"type": "null"} in field["anyOf"] else [{"type": "null"}]
+            if {"type": "null"} not in field["anyOf"]:
+                field["anyOf"].append({"type": "null"})
             continue
         if "const" in field:
             field["enum"] = [field.pop("const"), None]
@@ -136,7 +137,7 @@ def _without_secrets(model: type[BaseModel]) -> type[GenerateJsonSchema]:
     class WithoutSecrets(GenerateJsonSchema):
         def get_default_value(self, schema: WithDefaultSchema) -> Any:
             default = super().get_default_value(schema)
-            if has_secrets and not any(default is one for one in public):
+            if has_secrets and not any(default is public_default for public_default in public):
                 return NoDefault
             return NoDefault if from_environment(default) else default
 
@@ -159,7 +160,9 @@ def _name_plugins(definitions: Schema, rules: list[Schema], installed: tuple[str
     if rules:
         entry["allOf"] = rules
     # A plugin that needs arguments cannot be given as a bare name.
-    needy = [rule["if"]["properties"]["name"]["const"] for rule in rules if "required" in rule["then"]]
-    bare = {"enum": [name for name in installed if name not in needy]}
+    need_arguments = [
+        rule["if"]["properties"]["name"]["const"] for rule in rules if "required" in rule["then"]
+    ]
+    bare = {"enum": [name for name in installed if name not in need_arguments]}
     plugins["enabled"]["items"]["anyOf"][0] |= bare
     plugins["disabled"]["items"] |= {"enum": [*installed, EVERY]}

@@ -39,19 +39,19 @@ def with_bundled(installed: Sequence[DiscoveredPlugin]) -> tuple[DiscoveredPlugi
     An installed plugin or distribution of the same name shadows a bundled one. If the two have the same
     version and code, the bundled one is left out.
     """
-    counting = [claim for claim in installed if claim.shadowed_by is None]
+    unshadowed = [claim for claim in installed if claim.shadowed_by is None]
     found = list(installed)
     for claim in _bundled():
-        winners = _replacements(claim, counting)
+        winners = _replacements(claim, unshadowed)
         if not winners:
             found.append(claim)
             continue
         winner = winners[0]
-        by = f"{winner.distribution} {winner.version}"
+        shadowed_by = f"{winner.distribution} {winner.version}"
         if (winner.name, winner.origin) != (claim.name, claim.origin):
-            found.append(replace(claim, shadowed_by=by, newer=_is_newer(claim, winner)))
+            found.append(replace(claim, shadowed_by=shadowed_by, newer=_is_newer(claim, winner)))
         elif not _is_installed_code(claim):
-            found.append(replace(claim, shadowed_by=by + OTHER_FILES))
+            found.append(replace(claim, shadowed_by=shadowed_by + OTHER_FILES))
         else:
             found[found.index(winner)] = replace(winner, supplied=True)
     return tuple(found)
@@ -105,7 +105,8 @@ def _bundled() -> Iterator[DiscoveredPlugin]:
         try:
             claims = discover([SourceTree(file.parent)])
         except InputError:
-            name, problem = file.parent.name, f"{file} cannot be read: reinstall kruntimes-core"
+            name = file.parent.name
+            problem = f"{file} cannot be read: reinstall kruntimes-core"
             claims = (DiscoveredPlugin(name, name, "of unknown version", problem=problem),)
         yield from (replace(claim, bundled=True, supplied=True) for claim in claims)
 
@@ -126,15 +127,16 @@ def _is_installed_code(claim: DiscoveredPlugin) -> bool:
     if claim.entry_point is None or not isinstance(claim.entry_point.dist, SourceTree):
         return False
     package = _package(claim)
-    ours = claim.entry_point.dist.modules / package
+    bundled_folder = claim.entry_point.dist.modules / package
     try:
         # Looking up a top-level module imports nothing.
         spec = find_spec(package)
         if spec is None or spec.origin is None:
             return False
-        theirs = Path(spec.origin).parent
+        installed_folder = Path(spec.origin).parent
         return all(
-            file.read_bytes() == (theirs / file.relative_to(ours)).read_bytes() for file in ours.rglob("*.py")
+            file.read_bytes() == (installed_folder / file.relative_to(bundled_folder)).read_bytes()
+            for file in bundled_folder.rglob("*.py")
         )
     except (ImportError, OSError, ValueError):
         return False

@@ -35,7 +35,9 @@ def replacing_collectors(source: str) -> Iterator[None]:
     Those that it does not define again stay, because they may belong to a module that is imported only once.
     """
     before = registered_collectors()
-    earlier = {one: names for one, names in _added_by.get(source, {}).items() if one in before}
+    earlier = {
+        collector: names for collector, names in _added_by.get(source, {}).items() if collector in before
+    }
     for collector in earlier:
         _default_registry().unregister(collector)
         del before[collector]
@@ -47,7 +49,9 @@ def replacing_collectors(source: str) -> Iterator[None]:
             if taken.isdisjoint(names):
                 _default_registry().register(collector)
         _added_by[source] = {
-            one: names for one, names in registered_collectors().items() if one not in before
+            collector: names
+            for collector, names in registered_collectors().items()
+            if collector not in before
         }
 
 

@@ -86,23 +86,25 @@ def relevant(installed: Iterable[Distribution]) -> list[Metadata]:
 
     The metadata of the others is not parsed, which would take most of the time of discovery.
     """
-    return list(in_order(filter(_mentions_us, installed)))
+    return list(in_order(filter(_mentions_kruntimes, installed)))
 
 
 def claims_of(installed: Iterable[Metadata]) -> tuple[DiscoveredPlugin, ...]:
     """Return the result of `discover` for the result of `relevant`."""
     found: list[DiscoveredPlugin] = []
-    counting: dict[str, tuple[Metadata, list[DiscoveredPlugin]]] = {}
+    winners: dict[str, tuple[Metadata, list[DiscoveredPlugin]]] = {}
     for metadata in installed:
         claims = list(_claims(metadata))
         if not claims:
             continue
-        first, known = counting.setdefault(_identity(metadata), (metadata, claims))
-        if known is claims:
+        winner, winner_claims = winners.setdefault(_identity(metadata), (metadata, claims))
+        if winner_claims is claims:
             found.extend(claims)
-        elif first.version != metadata.version or _named(known) != _named(claims):
-            by = f"{first.name} {first.version} in {first.folder}"
-            found.extend(replace(claim, shadowed_by=by) for claim in claims)
+            continue
+        same_version = winner.version == metadata.version
+        if not same_version or _names_and_targets(winner_claims) != _names_and_targets(claims):
+            shadowed_by = f"{winner.name} {winner.version} in {winner.folder}"
+            found.extend(replace(claim, shadowed_by=shadowed_by) for claim in claims)
     return tuple(sorted(found, key=lambda claim: (claim.name, claim.distribution, claim.origin)))
 
 
@@ -134,7 +136,7 @@ def other_owner(entry_point: EntryPoint, installed: Iterable[Distribution] | Non
         return None
     path, prefix = imported
     file = path.resolve()
-    listed = _located(owner, prefix)
+    listed = _listed_files(owner, prefix)
     if not listed:
         return None
     if file in listed:
@@ -145,7 +147,7 @@ def other_owner(entry_point: EntryPoint, installed: Iterable[Distribution] | Non
         # This is the `__init__.py` of a package to which the owner only adds files.
         return None
     for other in distributions() if installed is None else installed:
-        record = _located(other, prefix).get(file)
+        record = _listed_files(other, prefix).get(file)
         if record is not None and (file not in listed or _is_unchanged(file, record)):
             known = _metadata(other)
             if _is_same_installation(known, _metadata(owner)):
@@ -154,12 +156,12 @@ def other_owner(entry_point: EntryPoint, installed: Iterable[Distribution] | Non
     return None
 
 
-def _is_same_installation(one: Metadata, other: Metadata) -> bool:
+def _is_same_installation(first: Metadata, second: Metadata) -> bool:
     """Return whether both are versions of one distribution in one folder.
 
     `pip install --target --upgrade` leaves the metadata of the version that it replaces.
     """
-    return _identity(one) == _identity(other) and _parent(one) == _parent(other)
+    return _identity(first) == _identity(second) and _parent(first) == _parent(second)
 
 
 # Owners
@@ -182,7 +184,9 @@ def _owners(claims: Iterable[DiscoveredPlugin]) -> dict[str, _Owner]:
     for claim in claims:
         if claim.shadowed_by is None:
             by_owner.setdefault(owner_key(claim), []).append(claim)
-    return {owner: (found[0].version, frozenset(_named(found))) for owner, found in by_owner.items()}
+    return {
+        owner: (found[0].version, frozenset(_names_and_targets(found))) for owner, found in by_owner.items()
+    }
 
 
 def _change(then: _Owner | None, now: _Owner | None) -> str:
@@ -199,11 +203,14 @@ def in_order(installed: Iterable[Distribution]) -> Iterator[Metadata]:
 
     Folders that an interrupted pip left behind are skipped.
     """
-    known = [_metadata(one) for one in installed]
-    places = {parent: number for number, parent in reversed(list(enumerate(map(_parent, known))))}
+    known = [_metadata(distribution) for distribution in installed]
+    folder_order: dict[str, int] = {}
+    for index, metadata in enumerate(known):
+        folder_order.setdefault(_parent(metadata), index)
+    # Sorting is stable, so the second sort keeps the order of versions within each folder.
     known.sort(key=_version, reverse=True)
-    known.sort(key=lambda one: places[_parent(one)])
-    return (one for one in known if not Path(one.folder).name.startswith(_LEFTOVER))
+    known.sort(key=lambda metadata: folder_order[_parent(metadata)])
+    return (metadata for metadata in known if not Path(metadata.folder).name.startswith(_LEFTOVER))
 
 
 def _metadata(distribution: Distribution) -> Metadata:
@@ -217,7 +224,7 @@ def _metadata(distribution: Distribution) -> Metadata:
         # Avoid `distribution.name`, which fails in its own way in each version of Python.
         headers = distribution.metadata
         if headers is not None:
-            name, version = (headers[key] or "" if key in headers else "" for key in ("Name", "Version"))
+            name, version = [(headers[key] or "") if key in headers else "" for key in ("Name", "Version")]
     except UnicodeDecodeError:
         problem = "its METADATA is not UTF-8"
     except FileNotFoundError:
@@ -252,7 +259,7 @@ def _version(metadata: Metadata) -> Version:
 # Entry points
 
 
-def _mentions_us(distribution: Distribution) -> bool:
+def _mentions_kruntimes(distribution: Distribution) -> bool:
     """Return whether a distribution's entry points mention kruntimes, or cannot be read."""
     try:
         return "kruntimes" in _entry_points_text(distribution).lower()
@@ -267,7 +274,9 @@ def _claims(metadata: Metadata) -> Iterator[DiscoveredPlugin]:
         if ENTRY_POINT_GROUP not in text:
             return
         entry_points = metadata.distribution.entry_points.select(group=ENTRY_POINT_GROUP)
-        found = [(one, one.name) for one in entry_points if one.module is not None]
+        found = [
+            (entry_point, entry_point.name) for entry_point in entry_points if entry_point.module is not None
+        ]
     except Exception as error:  # noqa: BLE001 - as above; the errors vary by Python version
         problem = (
             f"its {_ENTRY_POINTS} (in {metadata.folder}) cannot be read ({_why_unreadable(error)}): reinstall"
@@ -275,11 +284,12 @@ def _claims(metadata: Metadata) -> Iterator[DiscoveredPlugin]:
         )
         yield DiscoveredPlugin(metadata.name, metadata.name, metadata.version, problem=problem)
         return
-    unfit = "a plugin's name is UpperCamelCase, as in RunAffinity: rename its entry point"
+    invalid_name = "a plugin's name is UpperCamelCase, as in RunAffinity: rename its entry point"
     for entry_point, name in found:
-        fits = _PLUGIN_NAME.fullmatch(name) is not None
-        wrong = metadata.problem or (None if fits else unfit)
-        yield DiscoveredPlugin(name, metadata.name, metadata.version, entry_point, wrong)
+        claim_problem = metadata.problem
+        if not claim_problem and _PLUGIN_NAME.fullmatch(name) is None:
+            claim_problem = invalid_name
+        yield DiscoveredPlugin(name, metadata.name, metadata.version, entry_point, claim_problem)
 
 
 def _entry_points_text(distribution: Distribution) -> str:
@@ -309,7 +319,7 @@ def _check_absent(distribution: Distribution) -> None:
             return
 
 
-def _named(claims: Iterable[DiscoveredPlugin]) -> set[tuple[str, str | None]]:
+def _names_and_targets(claims: Iterable[DiscoveredPlugin]) -> set[tuple[str, str | None]]:
     """Return the plugin name and the entry point's target of each claim."""
     return {
         (claim.name, claim.entry_point.value if claim.entry_point is not None else None) for claim in claims
@@ -364,7 +374,7 @@ def _file_of(module: str) -> str | None:
     return None
 
 
-def _located(distribution: Distribution, prefix: tuple[str, ...]) -> dict[Path, PackagePath]:
+def _listed_files(distribution: Distribution, prefix: tuple[str, ...]) -> dict[Path, PackagePath]:
     """Return what a distribution lists for the module or package `prefix`, by each file's resolved path."""
     try:
         return {

@@ -48,9 +48,10 @@ class FileModules:
         """Run the file unless an import has done so, and return its plugin. Raises `InvalidPlugin`."""
         self.take_over_imports()
         # The plugins in one file of a package share its module, because the package can have only one.
-        first = next((one for one in self._packages if one.path == file.path), file)
+        first = next((other for other in self._packages if other.path == file.path), file)
         try:
-            module = sys.modules[file.module_name] = self._module_of(first)
+            module = self._module_of(first)
+            sys.modules[file.module_name] = module
             self._run_after_package(first)
         except KeyboardInterrupt:
             raise
@@ -68,7 +69,8 @@ class FileModules:
             return
         finders = [finder for finder in sys.meta_path if not isinstance(finder, FileModules)]
         # Built-in and frozen modules keep their precedence.
-        finders.insert(finders.index(PathFinder) if PathFinder in finders else len(finders), self)
+        index = finders.index(PathFinder) if PathFinder in finders else len(finders)
+        finders.insert(index, self)
         sys.meta_path[:] = finders
         for file in self._files:
             for name in self._import_names(file):
@@ -118,7 +120,8 @@ class FileModules:
     def _module_of(self, file: PluginFile) -> ModuleType:
         """Return the file's module, and create an empty one if it has none yet."""
         if file not in self._modules:
-            module = self._modules[file] = file.new_module(self._spec_of(file))
+            module = file.new_module(self._spec_of(file))
+            self._modules[file] = module
             # After a reload of an `__init__.py`, Python does not bind the submodules that it has already.
             for name, submodule in list(sys.modules.items()):
                 parent, _, child = name.rpartition(".")

@@ -38,7 +38,11 @@ def packages_of(files: Sequence[PluginFile], reserved: Container[str]) -> dict[P
 
     reserved: the packages of the supplied plugins. Python finds a bundled one only after it was loaded.
     """
-    folders = {file: folder for file in files if (folder := _top_folder(file.path))}
+    folders: dict[PluginFile, Path] = {}
+    for file in files:
+        top_folder = _top_folder(file.path)
+        if top_folder is not None:
+            folders[file] = top_folder
     imported = {folder for file, folder in folders.items() if imports_package(file, folder)}
     by_folder: dict[Path, Package] = {}
     packages = {}

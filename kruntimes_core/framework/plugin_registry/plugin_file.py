@@ -128,13 +128,13 @@ class PluginFile:
         The line is that of the hook that was refused, or else the one that raised.
         """
         raised = invalid.__cause__.__traceback__ if invalid.__cause__ is not None else None
-        places = [(frame.f_code, line) for frame, line in traceback.walk_tb(raised)]
+        locations = [(frame.f_code, line) for frame, line in traceback.walk_tb(raised)]
         if invalid.code is not None:
-            places.append((invalid.code, invalid.code.co_firstlineno))
-        lines = [line for code, line in places if code.co_filename == str(self.path)]
+            locations.append((invalid.code, invalid.code.co_firstlineno))
+        lines = [line for code, line in locations if code.co_filename == str(self.path)]
         return f"{self.file}:{lines[-1]}" if lines else self.file
 
-    def instead(self, module: ModuleType) -> list[str]:
+    def suggested_arguments(self, module: ModuleType) -> list[str]:
         """Return `FILE.py:NAME` for each class with hooks that the file's module has, also by an import.
 
         If a class is defined in or below this file's folder, name that file, because `dev` then watches it.
@@ -157,7 +157,8 @@ class PluginFile:
         if spec.submodule_search_locations is None and str(self.path.parent) not in sys.path:
             sys.path.append(str(self.path.parent))
         # dataclasses and pydantic look the module up while it runs.
-        module = sys.modules[name] = module_from_spec(spec)
+        module = module_from_spec(spec)
+        sys.modules[name] = module
         # A package keeps the name of its spec, from which Python derives the names of its submodules.
         if spec.submodule_search_locations is None:
             module.__name__ = name
@@ -201,7 +202,9 @@ def _plugin_classes(tree: ast.Module) -> list[str]:
         partial(_is_named, older),
         partial(_is_named, newer),
     ]
-    for is_hook in tests if _has_name(tree, frozenset(hook_names())) else [*tests, _has_prefix]:
+    if not _has_name(tree, frozenset(hook_names())):
+        tests.append(_has_prefix)
+    for is_hook in tests:
         bases: dict[str, set[str]] = {}
         for node in classes:
             named = set(map(ast.unparse, node.bases))
@@ -246,11 +249,14 @@ def _has_prefix(node: ast.stmt) -> bool:
 def _has_name(tree: ast.Module, names: frozenset[str]) -> bool:
     """Return whether the module, outside of its classes, may define or import one of these names."""
     bound: set[str] = set()
-    for node in (one for top in tree.body if not isinstance(top, ast.ClassDef) for one in ast.walk(top)):
-        if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
-            bound.add(node.id)
-        elif isinstance(node, ast.FunctionDef | ast.alias):
-            bound.add(getattr(node, "asname", None) or node.name)
+    for statement in tree.body:
+        if isinstance(statement, ast.ClassDef):
+            continue
+        for node in ast.walk(statement):
+            if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store):
+                bound.add(node.id)
+            elif isinstance(node, ast.FunctionDef | ast.alias):
+                bound.add(getattr(node, "asname", None) or node.name)
     return not bound.isdisjoint({"*", *names})
 
 

@@ -57,14 +57,19 @@ class Requirements:
         """
         if entry_point.dist is None or not _lines(entry_point.dist):
             return
-        own = {
-            _name(line) for one in self._find(_CORE) for line in _lines(one.distribution) if ";" not in line
+        core_dependencies = {
+            _name(line) for core in self._find(_CORE) for line in _lines(core.distribution) if ";" not in line
         }
-        needs = list(self._walk(entry_point.dist, owner, entry_point.extras, complete={_CORE, *own}))
+        needs = list(
+            self._walk(entry_point.dist, owner, entry_point.extras, complete={_CORE, *core_dependencies})
+        )
         with_url = {need.name: need.through[-1] for need in needs if need.requirement.url}
         reported = set()
         for need in needs:
-            if need.name not in reported and (omission := self._judge(need, with_url.get(need.name))):
+            if need.name in reported:
+                continue
+            omission = self._check_need(need, with_url.get(need.name))
+            if omission:
                 reported.add(need.name)
                 yield omission
 
@@ -77,7 +82,8 @@ class Requirements:
             for requirement in _required(core.distribution, _NO_EXTRA):
                 found = next(iter(self._find(requirement.name)), None)
                 need = _Need(requirement, (f"{_CORE} {core.version}",), found)
-                if omission := self._judge(need, of_core=True):
+                omission = self._check_need(need, of_core=True)
+                if omission:
                     yield omission
 
     def _find(self, name: str) -> list[Metadata]:
@@ -104,7 +110,9 @@ class Requirements:
                             (found.distribution, (*through, f"{found.name} {found.version}"), wanted)
                         )
 
-    def _judge(self, need: _Need, url_in: str | None = None, *, of_core: bool = False) -> Omission | None:
+    def _check_need(
+        self, need: _Need, url_in: str | None = None, *, of_core: bool = False
+    ) -> Omission | None:
         """Return what is wrong and what to do, or None if the requirement is met.
 
         `url_in` is the distribution that requires this package by a URL, if any does. `of_core` is true if

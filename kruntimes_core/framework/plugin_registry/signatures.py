@@ -41,9 +41,11 @@ def field_types(kind: type) -> dict[str, Any]:
     """Return the annotations of a class and its bases as types, without those that cannot be evaluated."""
     found: dict[str, Any] = {}
     for base in reversed(kind.__mro__):
-        type_parameters = {one.__name__: one for one in getattr(base, "__type_params__", ())}
-        of_module = getattr(sys.modules.get(base.__module__), "__dict__", {})
-        found |= _evaluated(base, {**vars(base), **of_module, **type_parameters})
+        type_parameters = {
+            parameter.__name__: parameter for parameter in getattr(base, "__type_params__", ())
+        }
+        module_globals = getattr(sys.modules.get(base.__module__), "__dict__", {})
+        found |= _evaluated(base, {**vars(base), **module_globals, **type_parameters})
     return found
 
 

@@ -30,7 +30,8 @@ class SourceTree(Distribution):
         groups = _groups(project)
         for group, entries in groups.items():
             for name, target in entries.items():
-                if problem := _mistake(group, name, target):
+                problem = _mistake(group, name, target)
+                if problem:
                     raise InputError(f"{file}: {problem}")
         self._files = {"METADATA": _metadata(project, folder), "entry_points.txt": _entry_points(groups)}
         if not groups.get(ENTRY_POINT_GROUP):
@@ -91,7 +92,7 @@ def _metadata(project: dict[str, Any], folder: Path) -> str:
     required = project.get("dependencies")
     lines = [f"Name: {project.get('name', folder)}", f"Version: {project.get('version', '')}"]
     if isinstance(required, list):
-        lines += [f"Requires-Dist: {' '.join(str(one).split())}" for one in required]
+        lines += [f"Requires-Dist: {' '.join(str(requirement).split())}" for requirement in required]
     return "\n".join([*lines, ""])
 
 

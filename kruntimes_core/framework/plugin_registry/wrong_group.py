@@ -70,7 +70,8 @@ def ignored_plugins(installed: Iterable[Metadata]) -> Iterator[IgnoredPlugin]:
     """Yield the entry points in a wrong group, unless their distribution has them in the right one too."""
     seen = set()
     for metadata in installed:
-        if (owner := canonicalize_name(metadata.name)) not in seen:
+        owner = canonicalize_name(metadata.name)
+        if owner not in seen:
             seen.add(owner)
             yield from _ignored(metadata)
 
@@ -79,11 +80,13 @@ def _ignored(metadata: Metadata) -> list[IgnoredPlugin]:
     """Return the entry points of one distribution that are only in a wrong group."""
     try:
         entry_points = list(metadata.distribution.entry_points)
-        right = [one for one in entry_points if one.group == ENTRY_POINT_GROUP]
+        in_right_group = [
+            entry_point for entry_point in entry_points if entry_point.group == ENTRY_POINT_GROUP
+        ]
         return [
-            IgnoredPlugin(plugin_name(one.name), f"{metadata.name} {metadata.version}", one)
-            for one in entry_points
-            if _SIMILAR_GROUP.fullmatch(one.group) and not _is_among(one, right)
+            IgnoredPlugin(plugin_name(entry_point.name), f"{metadata.name} {metadata.version}", entry_point)
+            for entry_point in entry_points
+            if _SIMILAR_GROUP.fullmatch(entry_point.group) and not _is_among(entry_point, in_right_group)
         ]
     except Exception:  # noqa: BLE001 - discovery reports unreadable entry points if they may be a plugin's
         return []

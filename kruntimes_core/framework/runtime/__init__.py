@@ -23,8 +23,8 @@ These modules decide when a cached result of `filter` or `score` is used:
 - `state_equality.py` decides whether two Runs have the same state, so that they may share results.
 - `watch_reads.py` records which watched values a hook has read.
 
-Throughout this package, a `position` is the number of a Pod in a `PodSet`, and a `place` is an index in a
-list, usually of plugins. It has nothing to do with placing a Run.
+Throughout this package, a `position` is the number of a Pod in a `PodSet`, and an `index` is that of an item
+in a list, usually of plugins.
 
 A reader of the scheduling cycle can skip two modules. `explainer.py` adds what only explanations need.
 `recheck.py` repeats cached calls outside of any plan, to notice a plugin that reads outside data.

@@ -43,13 +43,13 @@ MAX_SCORE = 100
 _GREATEST_COST = 1e100
 _LONGEST_PROBLEM = 500
 # Python's error text for `signal.signal`, `signal.set_wakeup_fd` and the signal handlers of a loop.
-_OF_SIGNALS = "only works in main thread"
+_SIGNAL_ERROR_TEXT = "only works in main thread"
 # Types whose values can always be ordered.
 _ORDERED = frozenset({int, str, Ratio})
 # The form of a reason: CamelCase as in Kubernetes, and no longer than a metav1.Condition allows.
 CAMEL_CASE = re.compile(r"[A-Z][A-Za-z0-9]{0,1023}")
 # What a hook reads instead of each part of a Kubernetes object.
-_INSTEAD_OF_PART = {
+_ALTERNATIVE_ATTRIBUTES = {
     (RuntimePod, "metadata"): "pod.labels, pod.annotations or pod.name",
     (RuntimePod, "spec"): "pod.node or pod.capacity",
     (RuntimePod, "status"): "pod.available or pod.usage",
@@ -83,8 +83,8 @@ QUEUE_KEY = (
 
 def positional(hook: Hook, canonical: Sequence[str]) -> Callable[..., Any]:
     """Return a function that takes all `canonical` arguments, and calls `hook` with those that it takes."""
-    places = [canonical.index(name) for name in hook.names]
-    return lambda *arguments: hook.function(*[arguments[place] for place in places])
+    indexes = [canonical.index(name) for name in hook.names]
+    return lambda *arguments: hook.function(*[arguments[index] for index in indexes])
 
 
 def plugin_error(plugin: ActivePlugin, hook: str, error: BaseException, pod: str = "") -> PluginError:
@@ -100,9 +100,9 @@ def plugin_error(plugin: ActivePlugin, hook: str, error: BaseException, pod: str
         return error
     if isinstance(error, KeyboardInterrupt):
         raise error
-    place = ""
+    location = ""
     if hook in plugin.hooks:
-        place = place_in_code(error, plugin.hooks[hook].function)
+        location = place_in_code(error, plugin.hooks[hook].function)
     overtime = isinstance(error, InterruptedCallError)
     current_call = CURRENT_CALL.get()
     problem = None
@@ -110,7 +110,7 @@ def plugin_error(plugin: ActivePlugin, hook: str, error: BaseException, pod: str
         problem = current_call.added_up()
     if not problem:
         problem = describe(error)
-    attributed = plugin.error(hook, problem, overtime, place)
+    attributed = plugin.error(hook, problem, overtime, location)
     if not overtime:  # the calls for other Pods may have used up the time
         attributed.pod = pod
     if os.environ.get("KRUNTIMES_DEBUG"):
@@ -127,13 +127,13 @@ def place_in_code(error: BaseException, function: Callable[..., Any]) -> str:
     package = function_module.partition(".")[0]
     if not package:
         return ""
-    place = ""
+    location = ""
     # The walk goes from the outermost frame to the innermost, so the last match wins.
     for frame, line in traceback.walk_tb(error.__traceback__):
         module = str(frame.f_globals.get("__name__", ""))
         if module.partition(".")[0] == package:
-            place = f"{_short_path(frame.f_code.co_filename, module)}:{line}"
-    return place
+            location = f"{_short_path(frame.f_code.co_filename, module)}:{line}"
+    return location
 
 
 def _short_path(filename: str, module: str) -> str:
@@ -272,7 +272,7 @@ def check_scores(plugin: ActivePlugin, results: list[Any]) -> list[Any]:
     may be any values that can be ordered, except bools.
     """
     if "normalize" not in plugin.hooks:
-        return _scores(plugin, "score", results, "returned", "return an int from 0 to 100")
+        return _plain_scores(plugin, "score", results, "returned", "return an int from 0 to 100")
     # There may be thousands of Pods, so check the set of types first, and each value only if necessary.
     kinds = set(map(type, results))
     if all(issubclass(kind, tuple) for kind in kinds):
@@ -301,10 +301,10 @@ def check_normalized_scores(plugin: ActivePlugin, result: Any, expected: int) ->
     if len(values) != expected:
         problem = f"returned {counted(len(values), 'value')} for {counted(expected, 'score')}"
         raise plugin.error("normalize", problem)
-    return _scores(plugin, "normalize", values, "gave", "give ints from 0 to 100")
+    return _plain_scores(plugin, "normalize", values, "gave", "give ints from 0 to 100")
 
 
-def _scores(plugin: ActivePlugin, hook: str, values: list[Any], verb: str, advice: str) -> list[int]:
+def _plain_scores(plugin: ActivePlugin, hook: str, values: list[Any], verb: str, advice: str) -> list[int]:
     """Return the values as plain ints. Other integer types, such as `IntEnum` or numpy's, are converted.
 
     Raises `PluginError` with `verb` and `advice` for a value that is not an integer from 0 to 100.
@@ -360,14 +360,14 @@ def describe(error: BaseException) -> str:
     """
     if isinstance(error, ValidationError):
         first = error.errors(include_url=False, include_context=False, include_input=False)[0]
-        place = ".".join(map(str, first["loc"]))
-        parts = (_name(error), place, first["msg"])
+        location = ".".join(map(str, first["loc"]))
+        parts = (_type_name(error), location, first["msg"])
         return one_line(": ".join(part for part in parts if part))
-    text = _text(str, error, "its message cannot be read")
-    if _OF_SIGNALS in text:
+    text = _safe_text(str, error, "its message cannot be read")
+    if _SIGNAL_ERROR_TEXT in text:
         # Plugins run on threads of their own, so that a hook that hangs can be abandoned.
         return "it handles signals, which belong to the scheduler: remove that"
-    name = _name(error)
+    name = _type_name(error)
     return one_line(f"{name}: {text}{_attribute_hint(error)}" if text else name)
 
 
@@ -375,23 +375,23 @@ def _attribute_hint(error: BaseException) -> str:
     """Return what to read instead if a plugin took a Pod or a Run for a Kubernetes object, or else ""."""
     # Only exact types are accepted, so that no code of the plugin runs here.
     if type(error) is AttributeError and type(error.name) is str:
-        for (kind, part), instead in _INSTEAD_OF_PART.items():
+        for (kind, part), alternatives in _ALTERNATIVE_ATTRIBUTES.items():
             if type(error.obj) is kind and error.name == part:
-                return f"; use an attribute such as {instead}"
+                return f"; use an attribute such as {alternatives}"
     return ""
 
 
 def safe_repr(value: object) -> str:
     """Return `repr(value)` as one short line, or a line about its type if its `__repr__` fails."""
-    return one_line(_text(repr, value, f"a {_name(value)} that cannot be shown"))
+    return one_line(_safe_text(repr, value, f"a {_type_name(value)} that cannot be shown"))
 
 
 def safe_str(value: object) -> str:
     """Return `str(value)` as one short line, or a line about its type if its `__str__` fails."""
-    return one_line(_text(str, value, f"a {_name(value)} that cannot be shown"))
+    return one_line(_safe_text(str, value, f"a {_type_name(value)} that cannot be shown"))
 
 
-def _text(show: Callable[[object], str], value: object, otherwise: str) -> str:
+def _safe_text(show: Callable[[object], str], value: object, otherwise: str) -> str:
     """Return `show(value)`, or `otherwise` if the plugin's `__str__` or `__repr__` raises."""
     try:
         return str.__str__(show(value))
@@ -401,7 +401,7 @@ def _text(show: Callable[[object], str], value: object, otherwise: str) -> str:
         return otherwise
 
 
-def _name(value: object) -> str:
+def _type_name(value: object) -> str:
     """Return the name of a value's type without running its metaclass, which may be a plugin's code."""
     name_descriptor = type.__dict__["__name__"]
     return str(name_descriptor.__get__(type(value)))

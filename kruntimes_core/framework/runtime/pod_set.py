@@ -207,14 +207,14 @@ class PodSet:
         else:
             position = len(self.pods)
             self.pods.append(None)
-        place = self._place_by_name(name)
+        index = self._index_by_name(name)
         if not self._by_name:
             self._ascending = True
         elif self._ascending:
-            has_last_name = place == len(self._by_name)
+            has_last_name = index == len(self._by_name)
             has_last_position = position > self._by_name[-1]
             self._ascending = has_last_name and has_last_position
-        self._by_name.insert(place, position)
+        self._by_name.insert(index, position)
         self._positions[name] = position
         self.present |= 1 << position
         self._put(position, pod)
@@ -228,7 +228,7 @@ class PodSet:
         self._changed_at[position] = self.turn
 
     def _remove(self, name: str, position: int) -> None:
-        del self._by_name[self._place_by_name(name)]
+        del self._by_name[self._index_by_name(name)]
         del self._positions[name]
         self.present ^= 1 << position
         self.pods[position] = None
@@ -236,6 +236,6 @@ class PodSet:
         self._changed_at.pop(position)
         self._free.append(position)
 
-    def _place_by_name(self, name: str) -> int:
+    def _index_by_name(self, name: str) -> int:
         """Return the index in `_by_name` that the Pod with this name has, or would get."""
         return bisect_left(self._by_name, name, key=lambda position: self.pod(position).name)

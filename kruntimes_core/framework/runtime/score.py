@@ -57,7 +57,7 @@ class CachedScores(PodResults):
     the winners are in the highest level that has a feasible Pod. The other levels need not be visited.
     """
 
-    __slots__ = ("_at", "_levels", "_live", "_ordered", "raw")
+    __slots__ = ("_level_at", "_levels", "_ordered", "_used_levels", "raw")
 
     most = KEPT_RESULTS
 
@@ -67,9 +67,9 @@ class CachedScores(PodResults):
         """The raw score at each position. It is out of date if the Pod is due."""
         self._levels: dict[Any, _Level] | None = {}
         """The level for each raw score. It is None once a score could not be hashed."""
-        self._at: list[_Level | None] = []
+        self._level_at: list[_Level | None] = []
         """The level of the Pod at each position."""
-        self._live = 0
+        self._used_levels = 0
         """How many levels have Pods."""
         self._ordered: list[_Level] | None = None
         """The levels from the worst to the best, or None until they are needed."""
@@ -91,7 +91,7 @@ class CachedScores(PodResults):
     def grow(self, size: int) -> None:
         """Allocate space for the scores and the levels of `size` positions in all."""
         self.raw.extend([_UNKNOWN] * (size - self.size))
-        self._at.extend([None] * (size - self.size))
+        self._level_at.extend([None] * (size - self.size))
         self.size = size
 
     def learn(self, positions: Sequence[int], taken: int, results: list[Any]) -> None:
@@ -119,11 +119,11 @@ class CachedScores(PodResults):
 
     def tells_apart(self, among: int) -> bool:
         """Return whether the Pods in the set `among`, which is not empty, differ in their raw scores."""
-        if self._live == 1:
+        if self._used_levels == 1:
             return False
         # The scores are all equal if the level of any one of these Pods has all of the others too.
         last_position = among.bit_length() - 1
-        level = self._at[last_position]
+        level = self._level_at[last_position]
         return level is None or (level.pods & among) != among
 
     def best(self, among: int) -> int:
@@ -154,20 +154,20 @@ class CachedScores(PodResults):
                 if level is None:
                     level = self._new_level(levels, raw)
                 by_identity[id(raw)] = level
-            before = self._at[position]
+            before = self._level_at[position]
             if level is before:
                 continue
             bit = 1 << position
             if before is not None:
                 before.pods ^= bit  # removes the Pod from its former level
                 if not before.pods:
-                    self._live -= 1
+                    self._used_levels -= 1
             if not level.pods:
-                self._live += 1
+                self._used_levels += 1
             level.pods |= bit
-            self._at[position] = level
-        empty_levels = len(levels) - self._live
-        if empty_levels > self._live + _SPARE_LEVELS:
+            self._level_at[position] = level
+        empty_levels = len(levels) - self._used_levels
+        if empty_levels > self._used_levels + _SPARE_LEVELS:
             self._levels = {raw: level for raw, level in levels.items() if level.pods}
             self._ordered = None
 
@@ -257,7 +257,7 @@ class Scorers:
         self._update(inputs, scores, feasible)
         if self._raw_scores_suffice and all(results.comparable for results in scores):
             # A scorer that gives all feasible Pods the same score adds the same to each total.
-            deciding = [place for place, results in enumerate(scores) if results.tells_apart(feasible)]
+            deciding = [index for index, results in enumerate(scores) if results.tells_apart(feasible)]
             if not deciding:
                 return inputs.pods.first_by_name(feasible)
             if len(deciding) == 1:
@@ -282,15 +282,15 @@ class Scorers:
         for cache, results in zip(self.caches, scores, strict=True):
             cache.update(results, inputs, feasible)
 
-    def _best_raw(self, place: int, scores: Sequence[CachedScores], among: int) -> int:
-        """Return the Pods in `among` with the best raw score of the scorer at index `place`.
+    def _best_raw(self, index: int, scores: Sequence[CachedScores], among: int) -> int:
+        """Return the Pods in `among` with the best raw score of the scorer at this index.
 
         Raises `PluginError` for that scorer if its scores cannot be compared.
         """
         try:
-            return scores[place].best(among)
+            return scores[index].best(among)
         except BaseException as error:  # noqa: BLE001 - comparing scores runs the plugin's code
-            raise plugin_calls.plugin_error(self.caches[place].plugin, "score", error) from None
+            raise plugin_calls.plugin_error(self.caches[index].plugin, "score", error) from None
 
     def _normalize(
         self, inputs: PlanInputs, scores: Sequence[CachedScores], order: Sequence[int]
@@ -315,7 +315,7 @@ def _normalized(
     hook = plugin.hooks.get("normalize")
     if hook is None:
         return raw
-    state = inputs.state.states[scorer.place]
+    state = inputs.state.states[scorer.plugin_index]
     try:
         normalize = plugin_calls.positional(hook, plugin_calls.NORMALIZE)
         result = normalize(tuple(raw), state, inputs.run, inputs.snapshot)

@@ -27,7 +27,7 @@ _PLAIN = (str, bytes, int, bool, type(None))
 # Built-in types whose equal values can differ (zeros, ranges, time zones). They are compared by repr.
 _COMPARED_BY_REPR = (float, complex, range, date, datetime, time, timedelta, timezone)
 # Values of this project that are compared by value, and whose parts have one type each.
-_OURS = (LabelSelector, AffinityTerm, WeightedTerm)
+_MODEL_VALUES = (LabelSelector, AffinityTerm, WeightedTerm)
 _METHODS = (MethodType, BuiltinMethodType, MethodWrapperType)
 # The estimated size of an object, and of each further member of a tuple or set.
 _OBJECT_BYTES = 64
@@ -116,7 +116,7 @@ class _Declared:
 def share_key(state: Any) -> Hashable:
     """Return a key that is equal for two states only if Runs with these states may share results."""
     kind = type(state)
-    if kind in _PLAIN or kind in _OURS:
+    if kind in _PLAIN or kind in _MODEL_VALUES:
         return (kind, state)
     if isinstance(state, tuple):
         return (kind, *_members(state, tuple))
@@ -139,15 +139,15 @@ def share_key(state: Any) -> Hashable:
     return _declared(state)
 
 
-def _members(state: Any, made: Callable[[Iterable[Hashable]], Hashable]) -> tuple[Hashable, ...]:
-    """Return the part of a key for the members of a tuple or frozenset. `made` is that collection's type.
+def _members(state: Any, kind: Callable[[Iterable[Hashable]], Hashable]) -> tuple[Hashable, ...]:
+    """Return the part of a key for the members of a tuple or frozenset. `kind` is that collection's type.
 
     Members that all have the same plain type are used directly, which saves memory.
     """
     plain = _plain_type(state)
     if plain is not None:
-        return (plain, made(state))
-    return (made([share_key(part) for part in state]),)
+        return (plain, kind(state))
+    return (kind([share_key(part) for part in state]),)
 
 
 def _plain_type(values: Iterable[object]) -> type | None:
@@ -156,7 +156,7 @@ def _plain_type(values: Iterable[object]) -> type | None:
     if len(kinds) != 1:
         return None
     kind = kinds.pop()
-    if kind in _PLAIN or kind in _OURS:
+    if kind in _PLAIN or kind in _MODEL_VALUES:
         return kind
     return None
 

@@ -58,13 +58,13 @@ def choose_waiting_message(
     if not rejections:
         return WaitingMessage(NO_RUNTIME_PODS, waiting_text(f"{BASE_COMPLETION}: there are none", runtime))
     relevant = [
-        (place, reason) for place, (reason, pinned_elsewhere, _) in rejections if not pinned_elsewhere
+        (index, reason) for index, (reason, pinned_elsewhere, _) in rejections if not pinned_elsewhere
     ]
     if not relevant:
-        relevant = [(place, reason) for place, (reason, _, _) in rejections]
-    furthest = max(place for place, _ in relevant)
+        relevant = [(index, reason) for index, (reason, _, _) in rejections]
+    furthest = max(index for index, _ in relevant)
     plugin = filters[furthest]
-    reasons = {reason for place, reason in relevant if place == furthest}
+    reasons = {reason for index, reason in relevant if index == furthest}
     first_declared = next(reason for reason in plugin.reasons if reason in reasons)
     text = waiting_text(plugin.reasons[first_declared], runtime)
     return WaitingMessage(first_declared, text, plugin.name, furthest)
