@@ -84,5 +84,5 @@ def kept_value(watch: Watch, obj: Object) -> Any:
     except (KeyboardInterrupt, InterruptedCallError):
         raise
     except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
-        location = plugin_calls.place_in_code(error, watch.keep)
+        location = plugin_calls.location_in_code(error, watch.keep)
         return KeepFailure(plugin_calls.describe(error), location, type(error).__name__)

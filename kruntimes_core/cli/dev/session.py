@@ -181,7 +181,7 @@ async def _serve(
             write_output(summary_line(cluster.counts))
         if cluster.stalled:
             print_note(stall_line(cluster, settings))
-    succeeded = cluster.finished and cluster.counts.well
+    succeeded = cluster.finished and cluster.counts.all_succeeded
     return Exit.NEGATIVE_RESULT if options.exit_when_done and not succeeded else Exit.DONE
 
 

@@ -119,7 +119,7 @@ def _settings(section: Section, path: Path, origin: Origin) -> Iterator[Setting]
             yield from _settings(value, below, origin)
             continue
         given = name in section.model_fields_set
-        yield Setting(dotted(below), _plain(value), origin.place(below) if given else DEFAULT)
+        yield Setting(dotted(below), _plain(value), origin.location(below) if given else DEFAULT)
 
 
 def _entry(
@@ -146,7 +146,7 @@ def _entry(
         weight=plugin.weight if "score" in loaded.hooks else None,
         arguments=arguments,
         masked=arguments != given,
-        origin=origin.place(plugin.path) if plugin.path is not None else DEFAULT,
+        origin=origin.location(plugin.path) if plugin.path is not None else DEFAULT,
     )
 
 

@@ -53,12 +53,12 @@ class Origin:
 
     def error(self, path: Path, problem: str) -> ConfigurationError:
         """Return, without raising it, the error `FILE:LINE: path: problem` for the field at `path`."""
-        error = ConfigurationError(": ".join(filter(None, (self.place(path), dotted(path), problem))))
+        error = ConfigurationError(": ".join(filter(None, (self.location(path), dotted(path), problem))))
         error.path = path
         error.problem = problem
         return error
 
-    def place(self, path: Path) -> str:
+    def location(self, path: Path) -> str:
         """Return `FILE:LINE` for the field at `path`, only `FILE` if no line is found, or "" if no file."""
         line = locate(self.text, path) if self.source else None
         return f"{self.source}:{line}" if line is not None else self.source

@@ -122,7 +122,7 @@ class PluginFile:
             raise InvalidPlugin(f"the file defines no {self.attribute}{hint}")
         return vars(module)[self.attribute]
 
-    def place(self, invalid: InvalidPlugin) -> str:
+    def location(self, invalid: InvalidPlugin) -> str:
         """Return where `invalid` arose, as `rule.py:12`, or only the file if no line of it is involved.
 
         The line is that of the hook that was refused, or else the one that raised.

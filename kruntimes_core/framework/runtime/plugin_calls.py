@@ -102,7 +102,7 @@ def plugin_error(plugin: ActivePlugin, hook: str, error: BaseException, pod: str
         raise error
     location = ""
     if hook in plugin.hooks:
-        location = place_in_code(error, plugin.hooks[hook].function)
+        location = location_in_code(error, plugin.hooks[hook].function)
     overtime = isinstance(error, InterruptedCallError)
     current_call = CURRENT_CALL.get()
     problem = None
@@ -118,7 +118,7 @@ def plugin_error(plugin: ActivePlugin, hook: str, error: BaseException, pod: str
     return attributed
 
 
-def place_in_code(error: BaseException, function: Callable[..., Any]) -> str:
+def location_in_code(error: BaseException, function: Callable[..., Any]) -> str:
     """Return the innermost line of the traceback that is in the plugin's package, as `acme/rules.py:12`.
 
     `function` is any function of that package. The result is empty if the traceback has no such line.

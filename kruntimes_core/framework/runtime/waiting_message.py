@@ -34,7 +34,7 @@ class WaitingMessage:
     reason: str
     text: str
     plugin: str | None = None
-    place: int = -1
+    filter_index: int = -1
     """The index of the filter that gave the reason: -1 if none was called, past the last for `RoomHeld`."""
     permanent: bool = False
     """See `Reject.permanent`."""

@@ -150,7 +150,7 @@ def metadata_of_changed(metadata: Mapping[str, Any], old: Mapping[str, Any]) -> 
     return {**kept, **{key: old[key] for key in _KEPT_FROM_OLD if key in old}}
 
 
-def check_place(obj: Mapping[str, Any], namespace: str, name: str | None) -> None:
+def check_matches_path(obj: Mapping[str, Any], namespace: str, name: str | None) -> None:
     """Check that an object has the name and namespace of the request's path. Raises `ApiError` (400).
 
     name: None if the path has no name, as in a create.

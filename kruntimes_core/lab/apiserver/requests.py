@@ -188,7 +188,7 @@ class RequestInfo:
     """Whether it asks for a later page of a list."""
 
     @property
-    def place(self) -> str | None:
+    def namespace_or_none(self) -> str | None:
         """The namespace, or None for all namespaces and for a cluster-scoped resource."""
         return self.namespace or None
 

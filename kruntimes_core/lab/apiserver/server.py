@@ -35,7 +35,12 @@ from kruntimes_core.lab.apiserver.kinds.builtin import (
 )
 from kruntimes_core.lab.apiserver.kinds.custom_resources import DEFINITIONS_TABLE, resources_of
 from kruntimes_core.lab.apiserver.kinds.strategy import Decoded, Resource, Resources
-from kruntimes_core.lab.apiserver.metadata import check_place, generated, metadata_of_changed, metadata_of_new
+from kruntimes_core.lab.apiserver.metadata import (
+    check_matches_path,
+    generated,
+    metadata_of_changed,
+    metadata_of_new,
+)
 from kruntimes_core.lab.apiserver.namespace_controller import waiting
 from kruntimes_core.lab.apiserver.objects import (
     key_of,
@@ -208,7 +213,7 @@ class ApiServer:
         if "create" not in resource.verbs:
             raise method_not_allowed()
         decoded = read(resource, body, None, options)
-        check_place(decoded.object, namespace, None)
+        check_matches_path(decoded.object, namespace, None)
         given_metadata = metadata_of(decoded.object)
         self.check_namespace(
             resource, namespace, given_metadata.get("name") or given_metadata.get("generateName", "")
@@ -249,7 +254,7 @@ class ApiServer:
             raise method_not_allowed()
         existing = self.table(resource).get((namespace, name))
         decoded = read(resource, body, existing.object if existing else None, options)
-        check_place(decoded.object, namespace, name)
+        check_matches_path(decoded.object, namespace, name)
         if existing is None:
             if not resource.strategy.creates_on_update or subresource:
                 raise not_found(resource.group, resource.plural, name)
@@ -279,7 +284,7 @@ class ApiServer:
         current = resource.strategy.from_storage(old)
         after = patched(patch, current)
         decoded = read_patched(resource, after, current, options)
-        check_place(decoded.object, namespace, name)
+        check_matches_path(decoded.object, namespace, name)
         return self._replace(resource, subresource, old, decoded, options)
 
     def _replace(

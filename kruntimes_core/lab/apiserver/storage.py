@@ -26,14 +26,14 @@ class Stored:
 class StorageEvent:
     """A change of one object. `before` is None for a creation, and `after` is None for a deletion.
 
-    told: the object that watches receive. For a deletion it is the last state, with the deletion's version.
+    reported: the object that watches receive. For a deletion it is the last state, with a new version.
     """
 
     version: int
     key: Key
     before: Stored | None
     after: Stored | None
-    told: Stored
+    reported: Stored
 
 
 class History:

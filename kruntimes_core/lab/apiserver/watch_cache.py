@@ -217,7 +217,7 @@ class CacheWatcher:
         if not was_selected or change.before is None:
             return None
         if change.after is None:
-            return Event("DELETED", change.told, change.version)
+            return Event("DELETED", change.reported, change.version)
         return Event("DELETED", _last_selected_state(change.before, change.version), change.version)
 
 

@@ -53,7 +53,7 @@ class PhaseCounts:
         return self.alive.total()
 
     @property
-    def well(self) -> bool:
+    def all_succeeded(self) -> bool:
         """Whether every Run that was created has succeeded."""
         return self.ended[Phase.SUCCEEDED] == self.created
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime
 from typing import Any
 
-from kruntimes_core.lab.offline_plan.field_lines import Place, name_location
+from kruntimes_core.lab.offline_plan.field_lines import Location, name_location
 from kruntimes_core.lab.offline_plan.manifests import GROUP, POD, RUN, WORKSPACE, Manifest, identify
 from kruntimes_core.model.fields import Object, members, text
 from kruntimes_core.model.line_search import Step
@@ -65,7 +65,7 @@ _WANTED = {
 _TypeMismatch = tuple[tuple[Step, ...], object, type]
 
 
-def store(manifest: Manifest) -> tuple[Place, str] | None:
+def store(manifest: Manifest) -> tuple[Location, str] | None:
     """Change the nulls in a manifest as an API server does, and check the types of its fields.
 
     Return the location of the first field that a server would refuse and the reason, or None.
@@ -139,7 +139,9 @@ def _nulls_as_text(fields: dict[str, Any], *names: str) -> None:
             fields[name] = {key: "" if value is None else value for key, value in fields[name].items()}
 
 
-def _first_refused_field(manifest: Manifest, shapes: dict[str, Any], name: str) -> tuple[Place, str] | None:
+def _first_refused_field(
+    manifest: Manifest, shapes: dict[str, Any], name: str
+) -> tuple[Location, str] | None:
     """Return the location of the first field of a wrong type and a message, or None if there is none."""
     content = manifest.content
     for key, shape in shapes.items():

@@ -17,7 +17,7 @@ from kruntimes_core.model.yaml_files import decode
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class Location:
     """The location of a field: the number of its document, the line where that starts, and a path."""
 
     source: InputSource
@@ -25,14 +25,14 @@ class Place:
     line: int
     path: tuple[Step, ...] = ()
 
-    def at(self, *steps: Step) -> Place:
+    def at(self, *steps: Step) -> Location:
         """Return the location of a field below this one."""
-        return Place(self.source, self.document, self.line, (*self.path, *steps))
+        return Location(self.source, self.document, self.line, (*self.path, *steps))
 
 
-def name_locations(locations: Iterable[Place]) -> dict[Place, str]:
+def name_locations(locations: Iterable[Location]) -> dict[Location, str]:
     """Return `FILE:LINE` for each location. A missing field gets the line of the nearest enclosing one."""
-    by_source: dict[InputSource, list[Place]] = defaultdict(list)
+    by_source: dict[InputSource, list[Location]] = defaultdict(list)
     for location in locations:
         by_source[location.source].append(location)
     names = {}
@@ -46,7 +46,7 @@ def name_location(location: Place) -> str:
     return name_locations([location])[location]
 
 
-def _lines(source: InputSource, locations: list[Place]) -> Iterable[tuple[Place, int]]:
+def _lines(source: InputSource, locations: list[Location]) -> Iterable[tuple[Location, int]]:
     documents: dict[int, Wanted] = defaultdict(Wanted)
     trails = {location: documents[location.document].trail(location.path) for location in locations}
     if any(location.path for location in locations):

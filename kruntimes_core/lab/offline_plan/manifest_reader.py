@@ -23,7 +23,7 @@ from kruntimes_core.engine.dump_format import (
 from kruntimes_core.lab.offline_plan.as_stored import store
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, ObjectTimes
 from kruntimes_core.lab.offline_plan.dumped_history import DumpedHistory
-from kruntimes_core.lab.offline_plan.field_lines import Place, name_location, name_locations, steps
+from kruntimes_core.lab.offline_plan.field_lines import Location, name_location, name_locations, steps
 from kruntimes_core.lab.offline_plan.manifests import (
     POD,
     RUN,
@@ -55,7 +55,7 @@ class Known:
 
     identity: Identity
     observation: Observation
-    location: Place
+    location: Location
 
     def is_same_as(self, other: Known) -> bool:
         """Return whether both are the same version of an object, or look the same to the scheduler."""
@@ -147,8 +147,8 @@ class Reader:
         self._decoder = decoder
         self._namespace = namespace
         self._known = KnownObjects()
-        self._unreadable: list[tuple[RunObservation, Place]] = []
-        self._refused: list[tuple[Place, str]] = []
+        self._unreadable: list[tuple[RunObservation, Location]] = []
+        self._refused: list[tuple[Location, str]] = []
         self._unknown = UnknownFields()
         self._times = ObjectTimes()
         self._skipped: Counter[str] = Counter()
@@ -171,7 +171,7 @@ class Reader:
             if content is None:
                 continue
             self._documents += 1
-            location = Place(source, number, line)
+            location = Location(source, number, line)
             dump = as_dump(content)
             if dump is not None:
                 self._note_dump(dump, location)

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any, cast
 
 from kruntimes_core.engine.dump_format import DUMP_API_VERSION, DumpDocument
-from kruntimes_core.lab.offline_plan.field_lines import Place, name_location
+from kruntimes_core.lab.offline_plan.field_lines import Location, name_location
 from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND
 from kruntimes_core.model.fields import members
 from kruntimes_core.model.messages import InputError, other_format
@@ -37,7 +37,7 @@ class Manifest:
 
     kind: str
     content: dict[str, Any] = field(repr=False)
-    location: Place
+    location: Location
     other: str | None = None
 
 
@@ -64,8 +64,8 @@ def manifests_in(content: object, location: Place) -> Iterator[Manifest]:
 
 
 def _objects(
-    content: object, location: Place, version: str = "", kind: str = ""
-) -> Iterator[tuple[str, dict[str, Any], Place]]:
+    content: object, location: Location, version: str = "", kind: str = ""
+) -> Iterator[tuple[str, dict[str, Any], Location]]:
     """Yield an object, or each item of a list, with its kind and location.
 
     version, kind: the defaults that the enclosing list gives to its items.

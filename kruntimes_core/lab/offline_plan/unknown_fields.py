@@ -12,7 +12,7 @@ from functools import cache
 from typing import Any
 
 from kruntimes_core.crds import crds
-from kruntimes_core.lab.offline_plan.field_lines import Place
+from kruntimes_core.lab.offline_plan.field_lines import Location
 from kruntimes_core.lab.offline_plan.manifests import RUN, Identity, Manifest
 from kruntimes_core.model.fields import members
 from kruntimes_core.model.line_search import Step
@@ -25,7 +25,7 @@ class UnknownFields:
     """Collects the unknown fields of Runs, so that there is one warning for all Runs with the same field."""
 
     def __init__(self) -> None:
-        self._first: dict[_Path, tuple[Place, Identity, Collection[str]]] = {}
+        self._first: dict[_Path, tuple[Location, Identity, Collection[str]]] = {}
         """For each path without list indexes: its first location, its Run, and the known fields there."""
         self._runs: Counter[_Path] = Counter()
 
@@ -44,7 +44,7 @@ class UnknownFields:
         if found:
             self._runs.update(found)
 
-    def problems(self) -> Iterator[tuple[Place, str]]:
+    def problems(self) -> Iterator[tuple[Location, str]]:
         """Yield the first location of each unknown field, and the warning about it."""
         for field, (location, run, known) in self._first.items():
             *parents, name = map(str, field)

@@ -17,7 +17,7 @@ from kruntimes_core.engine.dump_format import DumpDocument
 from kruntimes_core.engine.watches import FORBIDDEN, NOT_LISTED
 from kruntimes_core.framework.profile import Profiles
 from kruntimes_core.lab.offline_plan.as_stored import DEFINITION, has_namespaces, store_watched
-from kruntimes_core.lab.offline_plan.field_lines import Place, name_location, name_locations
+from kruntimes_core.lab.offline_plan.field_lines import Location, name_location, name_locations
 from kruntimes_core.lab.offline_plan.manifests import Manifest, as_dump, manifests_in
 from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.fields import Object, members, text
@@ -254,7 +254,7 @@ class WatchedInput:
         dumped: list[_DumpedWatch] = []
         for source in self.sources:
             for number, (line, content) in enumerate(load_documents(source.content, source.name)):
-                location = Place(source, number, line)
+                location = Location(source, number, line)
                 dump = as_dump(content)
                 if dump:
                     dumped += _dumped_watches(dump, location.at("watches"))

@@ -154,7 +154,7 @@ class ObjectTracker:
 
     def told(self, change: StorageEvent) -> ObjectDict:
         """Return the object of a change's watch event: its new state, or its last state if deleted."""
-        return self._with_test_version(change.told.object)
+        return self._with_test_version(change.reported.object)
 
     # Helpers
 

@@ -23,13 +23,13 @@ def test_a_run_is_counted_from_its_creation_to_its_end() -> None:
         assert (counts.created, dict(+counts.alive), counts.unfinished) == (1, {"Pending": 1}, 1)
         site.bind("r", "py-0")
         await passes(1)
-        assert (dict(+counts.alive), dict(counts.placed_on), counts.well) == (
+        assert (dict(+counts.alive), dict(counts.placed_on), counts.all_succeeded) == (
             {"Running": 1},
             {"py-0": 1},
             False,
         )
         await passes(TASK_SECONDS)
-        assert (dict(+counts.alive), dict(counts.ended), counts.well) == ({}, {"Succeeded": 1}, True)
+        assert (dict(+counts.alive), dict(counts.ended), counts.all_succeeded) == ({}, {"Succeeded": 1}, True)
         site.delete("runs", "r")
         assert (counts.created, dict(counts.ended)) == (1, {"Succeeded": 1})
         assert counts.runtimes == {("default", "py")}
@@ -47,7 +47,7 @@ def test_a_retry_on_the_same_pod_counts_but_is_no_placement() -> None:
         site.bind("r", "py-0")
         await passes(2 * TASK_SECONDS + 2)
         assert (counts.created, counts.placements, counts.retries) == (1, 1, 1)
-        assert (dict(counts.ended), counts.well) == ({"Failed": 1}, False)
+        assert (dict(counts.ended), counts.all_succeeded) == ({"Failed": 1}, False)
 
     play(scene, Behaviour(run=(TASK_SECONDS, TASK_SECONDS), failure_rate=1.0))
 
@@ -58,7 +58,7 @@ def test_a_run_deleted_before_its_end_counts_as_unsuccessful() -> None:
         site.api.observers.append(counts.note)
         site.run("r")
         site.delete("runs", "r")
-        assert (counts.created, counts.unfinished, counts.well) == (1, 0, False)
+        assert (counts.created, counts.unfinished, counts.all_succeeded) == (1, 0, False)
 
     play(scene)
 

@@ -107,7 +107,7 @@ def seen() -> tuple[Witness, PhaseCounts]:
 def test_every_demo_run_ends_successfully_despite_retries(seen: tuple[Witness, PhaseCounts]) -> None:
     _, counts = seen
     assert (counts.created, counts.unfinished) == (150, 0)
-    assert counts.well
+    assert counts.all_succeeded
     assert counts.retries > 0
     assert counts.placements == counts.created
 

@@ -2,7 +2,7 @@ import json
 
 import pytest
 
-from kruntimes_core.lab.offline_plan.field_lines import Place, name_location, name_locations
+from kruntimes_core.lab.offline_plan.field_lines import Location, name_location, name_locations
 from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.line_search import Step
 
@@ -34,7 +34,7 @@ spec:
 
 def line(text: str | bytes, path: tuple[Step, ...], document: int = 0) -> int:
     content = text if isinstance(text, bytes) else text.encode()
-    location = Place(InputSource("f.yaml", content), document, 99, path)
+    location = Location(InputSource("f.yaml", content), document, 99, path)
     name, _, number = name_location(location).rpartition(":")
     assert name == "f.yaml"
     return int(number)
@@ -105,7 +105,7 @@ def test_byte_order_marks_do_not_hide_a_field() -> None:
 
 def test_places_of_several_sources_are_named_at_once() -> None:
     locations = [
-        Place(InputSource(f"{name}.yaml", b"x: 1\ny: 2\n"), 0, 1, (key,)) for name in "ab" for key in "xy"
+        Location(InputSource(f"{name}.yaml", b"x: 1\ny: 2\n"), 0, 1, (key,)) for name in "ab" for key in "xy"
     ]
     assert [name_locations(locations)[location] for location in locations] == [
         "a.yaml:1",

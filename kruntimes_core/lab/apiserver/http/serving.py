@@ -85,13 +85,15 @@ def serve(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> Sent:
 def _dispatch(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> Sent:
     renderer = renderer_of(api, request, info)
     if info.verb == "get":
-        return Sent(200, renderer.one(api.stored(info.resource, info.place, info.name)))
+        return Sent(200, renderer.one(api.stored(info.resource, info.namespace_or_none, info.name)))
     if info.verb == "list":
-        return Sent(200, renderer.page(api.page(info.resource, info.place, list_options(request.query))))
+        return Sent(
+            200, renderer.page(api.page(info.resource, info.namespace_or_none, list_options(request.query)))
+        )
     if info.verb == "deletecollection":
         options = delete_options(request.query, request.content_type, request.body)
         selected = list_options(request.query)
-        deleted = api.delete_collection(info.resource, info.place, selected, options)
+        deleted = api.delete_collection(info.resource, info.namespace_or_none, selected, options)
         return Sent(200, renderer.page(deleted))
     return _render_write(renderer, _write(api, request, info))
 
@@ -123,7 +125,7 @@ def _render_write(renderer: Renderer, response: ApiResponse) -> Sent:
 def _write(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> ApiResponse:
     """Carry out a delete, a patch, a create or an update."""
     resource = info.resource
-    namespace = info.place
+    namespace = info.namespace_or_none
     name = info.name
     body = request.body
     if info.verb == "delete":

@@ -39,7 +39,7 @@ class WatchHandler:
         self._watch: CacheWatcher | None = None
         self._expired_error: ApiError | None = None
         try:
-            self._watch = api.watch(info.resource, info.place, options, self._wakeup.set)
+            self._watch = api.watch(info.resource, info.namespace_or_none, options, self._wakeup.set)
         except ApiError as error:
             if error.code != 410:
                 raise

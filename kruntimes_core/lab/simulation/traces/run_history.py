@@ -16,7 +16,7 @@ from itertools import chain
 from math import ceil, floor, inf
 from typing import NamedTuple, TextIO
 
-from kruntimes_core.lab.offline_plan.field_lines import Place
+from kruntimes_core.lab.offline_plan.field_lines import Location
 from kruntimes_core.lab.offline_plan.manifests import RUN, identify, manifests_in
 from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.lab.simulation.traces.header import EMPTY_LABEL, ESTIMATED, FOREVER, NO_VALUE
@@ -127,7 +127,7 @@ def recorded_in(
         for source in sources
         for number, (line, content) in enumerate(load_documents(source.content, source.name))
         if content is not None
-        for manifest in manifests_in(content, Place(source, number, line))
+        for manifest in manifests_in(content, Location(source, number, line))
     )
     others: Counter[str] = Counter()
     for manifest in manifests:
