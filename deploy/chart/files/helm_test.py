@@ -17,7 +17,7 @@ PAUSE = 1.0
 
 
 def addresses(service: str, port: int) -> list[str]:
-    """The address of each replica. Raises `OSError` if the name has none."""
+    """Return the address of each replica. Raises `OSError` if the name has none."""
     found = socket.getaddrinfo(service, port, type=socket.SOCK_STREAM)
     return sorted({str(address[0]) for *_, address in found})
 
@@ -37,7 +37,7 @@ def deciding(address: str, port: int) -> bool:
 
 
 def problem(service: str, port: int, replicas: int) -> str:
-    """What is wrong now; empty if nothing is."""
+    """Check the replicas, and return what is wrong now. The result is empty if nothing is."""
     try:
         found = addresses(service, port)
         if len(found) < replicas:

@@ -41,7 +41,7 @@ def name_locations(locations: Iterable[Location]) -> dict[Location, str]:
     return names
 
 
-def name_location(location: Place) -> str:
+def name_location(location: Location) -> str:
     """Return `FILE:LINE` for one location."""
     return name_locations([location])[location]
 

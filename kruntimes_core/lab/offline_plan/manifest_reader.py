@@ -221,7 +221,7 @@ class Reader:
             pods_created=self._pods_created,
         )
 
-    def _note_dump(self, dump: DumpDocument, location: Place) -> None:
+    def _note_dump(self, dump: DumpDocument, location: Location) -> None:
         """Record what a dump has besides its objects. Raise `InputError` if it is partial or invalid."""
         if "synced" in dump and dump["synced"] is False:
             problem = "the scheduler had not listed all objects yet: take another dump when it is ready"

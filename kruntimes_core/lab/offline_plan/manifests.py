@@ -49,7 +49,7 @@ def as_dump(content: object) -> DumpDocument | None:
     return cast("DumpDocument", content) if members(content).get("apiVersion") == DUMP_API_VERSION else None
 
 
-def manifests_in(content: object, location: Place) -> Iterator[Manifest]:
+def manifests_in(content: object, location: Location) -> Iterator[Manifest]:
     """Yield the objects of one document in their order.
 
     Raises: `InputError` with file and line for anything but a Kubernetes object, and for another version of
@@ -94,7 +94,7 @@ def _objects(
         yield from _objects(item, location.at("items", position), version if kind else "", kind)
 
 
-def _check_response(content: dict[str, Any], location: Place) -> None:
+def _check_response(content: dict[str, Any], location: Location) -> None:
     """Raise `InputError` for a response of an API server that is neither an object nor a list.
 
     Otherwise, an error that was saved instead of a list would count as an input without Runs.
@@ -113,7 +113,7 @@ def _check_response(content: dict[str, Any], location: Place) -> None:
         raise InputError(f"{name_location(location)}: {problem}")
 
 
-def _check_complete(content: dict[str, Any], kind: str, location: Place) -> None:
+def _check_complete(content: dict[str, Any], kind: str, location: Location) -> None:
     """Raise `InputError` if a list is only one page, because without the others the plan would be wrong."""
     metadata = content.get("metadata")
     if isinstance(metadata, dict) and metadata.get("continue"):
@@ -122,7 +122,7 @@ def _check_complete(content: dict[str, Any], kind: str, location: Place) -> None
         raise InputError(f"{where}: {problem}")
 
 
-def _header_text(content: dict[str, Any], key: str, implied: str, location: Place) -> str:
+def _header_text(content: dict[str, Any], key: str, implied: str, location: Location) -> str:
     value = content.get(key) or implied
     if not isinstance(value, str) or not value:
         raise InputError(
@@ -131,7 +131,7 @@ def _header_text(content: dict[str, Any], key: str, implied: str, location: Plac
     return value
 
 
-def _skipped_as(kind: str, api_version: str, location: Place) -> str | None:
+def _skipped_as(kind: str, api_version: str, location: Location) -> str | None:
     """Return the name under which a skipped object is counted, or None if the plan uses the object.
 
     Raise `InputError` for a known kind in the wrong case, and for another version of our API.

@@ -297,7 +297,7 @@ def _check_repeats(manifests: list[Manifest]) -> None:
             raise InputError(f"{names[new.location]}: {problem} (the other: {names[known.location]})")
 
 
-def _dumped_watches(dump: DumpDocument, location: Place) -> Iterator[_DumpedWatch]:
+def _dumped_watches(dump: DumpDocument, location: Location) -> Iterator[_DumpedWatch]:
     configuration = members(dump["configuration"]) if "configuration" in dump else {}
     try:
         for entry in dump.get("watches") or ():
