@@ -219,6 +219,7 @@ def refused_holder_holds_for_ever(patch: pytest.MonkeyPatch) -> None:
     def keeps_hold(self, entry, former):
         if entry.stage is Stage.BACKOFF and (hold := self.holds.suspended(entry)) and self._present(hold.pod):
             self.holds.resume(entry, self._present(hold.pod))
+            self._refused_holders.add(entry)  # as in the real code, so that the backoff grows
         return entry.stage is Stage.BACKOFF
 
     patch.setattr(SchedulingQueue, "_keeps_hold", keeps_hold)

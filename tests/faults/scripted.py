@@ -21,6 +21,8 @@ _PICKS_THE_HOLDER = 1
 """With this `pick`, the victim of the fault is the Run `holder`."""
 _PICKS_THE_PODS = 22
 """With this `pick`, only the Pods of the first namespace are refused, and their watch ends at once."""
+_PICKS_AN_HOUR = 6
+"""With this `pick`, the clock of the first Node is an hour ahead."""
 
 
 def holder_is_deleted() -> Scenario:
@@ -74,6 +76,27 @@ def pause_during_a_bind() -> Scenario:
         runs_lag_seconds=2.0,
         runs=(_run("bound", at=6.0, cpu=4), replace(_run("urgent", at=6.2, cpu=4), labels={"app": "a"})),
         faults=(Fault(at=6.0, kind="namespace refused", seconds=0.5, pick=_PICKS_THE_PODS, moment="bind"),),
+    )
+
+
+def holder_is_always_refused() -> Scenario:
+    """The small Run ends, and each bind of the holder is refused. Its backoff soon outlasts its hold."""
+    small = replace(_run("small", at=1.0, cpu=1), stays=False, timeout=4, slow=True)
+    return replace(
+        holder_is_deleted(),
+        runs=(small, _run("holder", at=2.0, cpu=4)),
+        faults=(Fault(at=3.0, kind="holder refused", seconds=8.0, pick=0),),
+    )
+
+
+def held_pod_has_a_fast_clock() -> Scenario:
+    """The small Run reports a start in an hour. A longer Run must still stay off the held Pod."""
+    small = replace(_run("small", at=1.0, cpu=1), stays=False, timeout=8, slow=True)
+    longer = replace(small, name="longer", at=6.0, timeout=15)
+    return replace(
+        holder_is_deleted(),
+        runs=(small, _run("holder", at=2.0, cpu=4), longer),
+        faults=(Fault(at=0.5, kind="node clock ahead", seconds=8.0, pick=_PICKS_AN_HOUR),),
     )
 
 

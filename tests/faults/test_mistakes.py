@@ -11,7 +11,12 @@ import pytest
 from tests.faults.mistakes import MISTAKES
 from tests.faults.record import Result
 from tests.faults.scenario import RUNTIMES, Choices, Scenario, draw, draw_rules
-from tests.faults.scripted import holder_is_deleted, pause_during_a_bind
+from tests.faults.scripted import (
+    held_pod_has_a_fast_clock,
+    holder_is_always_refused,
+    holder_is_deleted,
+    pause_during_a_bind,
+)
 from tests.faults.simulation import report, run, run_scenario
 
 pytestmark = pytest.mark.slow
@@ -90,13 +95,6 @@ def holds_with(*kinds: str) -> Callable[[Scenario], bool]:
     return lambda scenario: scenario.rules.backfill is not None and has(*kinds)(scenario)
 
 
-def refuses_holders_for_long(scenario: Scenario) -> bool:
-    """Only the backoff after several refusals is long enough to show a hold that should have ended."""
-    backfill = scenario.rules.backfill
-    for_long = any(fault.kind == "holder refused" and fault.seconds >= 8 for fault in scenario.faults)
-    return backfill is not None and backfill.after_seconds <= 1 and for_long
-
-
 def gives_up_soon(scenario: Scenario) -> bool:
     return scenario.rules.backfill is not None and scenario.rules.backfill.give_up_seconds < 5
 
@@ -121,16 +119,14 @@ SEARCHES = {
     "version_read_before_the_lease": ("outdated", catches_up_with_a_lag, 2001162),
     "broken_watch_trusted": ("outdated", catches_up_after_a_rewind, 2000544),
     "targets_wake_nobody": ("asleep", nothing_else_wakes, 422),
-    "any_timeout_passes_a_hold": ("delayed", streams, 61),
+    "any_timeout_passes_a_hold": ("delayed", streams, 71),
     "usage_unchecked_at_commit": ("limit", limits_two_slow_profiles, 85),
     "retry_at_sets_no_timer": ("hold", holds_come_late, 327),
     "staying_runs_set_no_timer": ("hold", gives_up_soon, 67023),
-    "future_start_believed": ("delayed", holds_with("node clock ahead"), 22146),
     "refusal_ends_the_hold": ("hold", holds_with("holder refused"), 68132),
-    "refused_holder_holds_for_ever": ("hold", refuses_holders_for_long, 17510),
     "search_stops_at_the_first_run": ("hold", holds_come_late, 37452),
     "nobody_waits_for_a_pod": ("turn", streams, 42174),
-    "largest_charge_goes_first": ("starved", streams_large_rivals, 1000547),
+    "largest_charge_goes_first": ("starved", streams_large_rivals, 1001050),
     "usage_counted_again_at_a_reload": ("cache", reloads_fair_share, 1),
     "absent_keys_go_unnoted": ("asleep", lambda scenario: scenario.watching, 18),
     "engine_ignores_a_pause": ("paused", has("namespace refused"), 1000022),
@@ -140,6 +136,8 @@ SEARCHES = {
 }
 # The rule and a scenario for each mistake that too few seeds find.
 SCRIPTED = {
+    "future_start_believed": ("delayed", held_pod_has_a_fast_clock),
+    "refused_holder_holds_for_ever": ("hold", holder_is_always_refused),
     "end_of_a_hold_wakes_nobody": ("hold", holder_is_deleted),
     "reservations_forgotten_at_a_pause": ("overcommitted", pause_during_a_bind),
 }
