@@ -51,7 +51,7 @@ def problem(service: str, port: int, replicas: int) -> str:
 
 
 def main(service: str, port: str, replicas: str, seconds: str) -> int:
-    """Look until nothing is wrong, or the time is over; say what is wrong."""
+    """Repeat the check until it passes. If the time runs out first, print the problem and return 1."""
     end = time.monotonic() + float(seconds)
     while wrong := problem(service, int(port), int(replicas)):
         if time.monotonic() >= end:

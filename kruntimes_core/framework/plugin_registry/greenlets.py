@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-# These references stay valid when ddtrace removes the modules from `sys.modules`.
+# This reference stays valid when ddtrace removes the module from `sys.modules`.
 import _thread
 import inspect
-import threading
 
 
 def threads_are_greenlets() -> bool:
@@ -13,4 +12,4 @@ def threads_are_greenlets() -> bool:
 
     Debuggers also wrap the function that starts a thread, but only greenlets need another `get_ident`.
     """
-    return not (inspect.isbuiltin(_thread.get_ident) and inspect.isbuiltin(threading.get_ident))
+    return not inspect.isbuiltin(_thread.get_ident)

@@ -2,7 +2,6 @@
 
 import _thread
 import sys
-import threading
 from functools import partial
 
 import pytest
@@ -15,10 +14,7 @@ def test_a_tracer_may_unload_the_module(monkeypatch):
     assert not threads_are_greenlets()
 
 
-@pytest.mark.parametrize(
-    ("module", "name", "expected"),
-    [(_thread, "start_new_thread", False), (_thread, "get_ident", True), (threading, "get_ident", True)],
-)
-def test_only_another_identity_of_threads_counts(monkeypatch, module, name, expected):
-    monkeypatch.setattr(module, name, partial(getattr(module, name)))
+@pytest.mark.parametrize(("name", "expected"), [("start_new_thread", False), ("get_ident", True)])
+def test_only_another_identity_of_threads_counts(monkeypatch, name, expected):
+    monkeypatch.setattr(_thread, name, partial(getattr(_thread, name)))
     assert threads_are_greenlets() is expected
