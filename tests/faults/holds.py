@@ -181,7 +181,8 @@ class HoldWatch:
         if entry is None:
             return "after its deletion"
         if entry.stage in (Stage.BACKOFF, Stage.AWAITING_READ):
-            overdue = now() - self._resumed_at[entry] > backoff_seconds + _LATE.total_seconds()
+            # A timer ends such a hold after the shortest backoff, and no plugin can delay that.
+            overdue = now() - self._resumed_at[entry] > 2 * backoff_seconds
             return "long after a refusal" * overdue
         spec, pod = self._specs[hold.run.uid], next((p for p in view.pods if p.uid == hold.pod.uid), None)
         if not (pod and view.lacks_only_capacity(spec, entry.run.labels, pod, rules)):
