@@ -52,7 +52,10 @@ if TYPE_CHECKING:
 _NEGATIVE_OUTCOMES = frozenset({"Waiting", "Failed"})
 _SHOWN_NAMESPACES = 10
 _RunFinders = Sequence[Callable[[Callable[[str | None, str], Any]], Any]]
-"""For each named Run, `find_run` without its last argument."""
+"""One function for each Run on the command line: `find_run` with the Run's text and namespace filled in.
+
+Each takes a function that looks up a namespace and a name, and returns what that function finds.
+"""
 
 
 @click.command(

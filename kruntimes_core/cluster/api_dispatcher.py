@@ -109,7 +109,7 @@ class ApiDispatcher:
 
     @property
     def in_flight(self) -> int:
-        """Return the number of requests that have no response yet."""
+        """The number of requests that have no response yet."""
         return len(self._calls)
 
     def wake_at(self, now: int) -> int | None:
@@ -297,7 +297,10 @@ class UnknownOutcomes:
         """The number of writes that were left when resolved ones were last dropped."""
 
     def written(self, write: Write, result: WriteResponse, now: int) -> None:
-        """Record the result of a write. Call this before the engine receives it. now: in ticks."""
+        """Record the result of a write. Call this before the engine receives it.
+
+        now: in ticks.
+        """
         if isinstance(result, OutcomeUnknown):
             # Nothing reports that a write is resolved, and `since` may never be called. A search each time
             # the table has doubled bounds its size, at a constant cost for each write.

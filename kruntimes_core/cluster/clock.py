@@ -53,12 +53,15 @@ class TimeSlices:
         self._began = clock.now().ticks
 
     def restart(self, now: int | None = None) -> None:
-        """Begin a slice now. now: this moment in ticks, if it is known."""
+        """Begin a slice now.
+
+        now: this moment in ticks, if it is known.
+        """
         self._began = self._clock.now().ticks if now is None else now
 
     @property
     def over(self) -> bool:
-        """Return whether the slice is used up, so that other tasks should have a turn."""
+        """Whether the slice is used up, so that other tasks should have a turn."""
         return self._clock.now().ticks - self._began >= SLICE_TICKS
 
     async def give_way(self) -> None:
@@ -101,7 +104,7 @@ class RetryBackoff:
 
     @property
     def failures(self) -> int:
-        """Return how many pauses there were since the last success."""
+        """How many pauses there were since the last success."""
         return self._failures
 
     def next(self, retry_after: float | None = None) -> float:

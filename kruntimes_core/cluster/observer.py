@@ -19,7 +19,7 @@ class Observer:
 
     @property
     def write_taker(self) -> Callable[[Write], None] | None:
-        """Return the function that gets each write instead of the API server, or None to send writes."""
+        """The function that gets each write instead of the API server, or None to send writes."""
         return None
 
     def register_metrics(self, metrics: Metrics) -> None:

@@ -38,7 +38,7 @@ class Permission(NamedTuple):
 
     @property
     def title(self) -> str:
-        """Return the resource with its group, for messages, as in `runs/status.kruntimes.io`."""
+        """The resource with its group, for messages, as in `runs/status.kruntimes.io`."""
         return f"{self.resource}.{self.group}" if self.group else self.resource
 
 

@@ -30,7 +30,10 @@ class RequestShares:
     """
 
     def __init__(self, in_flight: int) -> None:
-        """Set the shares. in_flight: how many requests are sent at a time, of all priorities."""
+        """Set the shares.
+
+        in_flight: how many requests are sent at a time, of all priorities.
+        """
         self._most_others = max(1, in_flight // 8)
         self._most_slow = max(1, in_flight * 3 // 4)
         self._most_slow_others = max(1, self._most_others * 3 // 4)
@@ -40,7 +43,10 @@ class RequestShares:
         """The number of calls for placements since the last other call."""
 
     def next_other_at(self, now: int, *, busy: bool) -> int:
-        """Return the tick of the other calls' next turn. busy: whether any request is in flight."""
+        """Return the tick of the other calls' next turn.
+
+        busy: whether any request is in flight.
+        """
         return self._other_due_at + (_MOST_LAG if busy and self._placing(now) else 0)
 
     def turns(self, in_flight: Sequence[CallPriority], now: int) -> Sequence[CallPriority]:
@@ -104,7 +110,10 @@ class SlowNamespaces:
         return frozenset(self._until)
 
     def request_ended(self, namespace: str, began: float) -> None:
-        """Note that a request has ended, with or without a response. began: by the event loop's clock."""
+        """Note that a request has ended, with or without a response.
+
+        began: by the event loop's clock.
+        """
         now = loop_time()
         if now - began >= self._timeout_seconds / 2:
             # This is usually long enough for its next request to get a turn and reach the time limit too.

@@ -43,7 +43,7 @@ class WriteKind(Enum):
 
     @property
     def priority(self) -> CallPriority:
-        """Return `PLACEMENT` for a bind, a withdrawal or a take-back, and `OTHER` for any other write.
+        """`PLACEMENT` for a bind, a withdrawal or a take-back, and `OTHER` for any other write.
 
         A placement may wait for a withdrawal, because that frees the capacity reserved for the Run.
         """
@@ -129,7 +129,7 @@ class Write:
 
     @property
     def priority(self) -> CallPriority:
-        """Return the priority of this kind of write."""
+        """The priority of this kind of write."""
         return self.kind.priority
 
 
@@ -175,12 +175,12 @@ class Refused:
 
     @property
     def conflict(self) -> bool:
-        """Return whether the status is 409, which usually means that the Run's version has changed."""
+        """Whether the status is 409, which usually means that the Run's version has changed."""
         return self.status == 409
 
     @property
     def may_be_race(self) -> bool:
-        """Return whether the status is 404 or 409, so that the Run may have been deleted or changed.
+        """Whether the status is 404 or 409, so that the Run may have been deleted or changed.
 
         Only a read can confirm this, because a webhook may respond with any status, and a missing subresource
         gives the same 404 as a missing Run.
@@ -189,7 +189,7 @@ class Refused:
 
     @property
     def headline(self) -> str:
-        """Return a short description of the failure, without the server's error message."""
+        """A short description of the failure, without the server's error message."""
         return f"the API server responds with {self.status}" if self.status else "the request cannot be sent"
 
 
@@ -257,7 +257,7 @@ class _RunCalls:
 
     @property
     def idle(self) -> bool:
-        """Return whether the Run has no write and no read, so that this record can be deleted."""
+        """Whether the Run has no write and no read, so that this record can be deleted."""
         return self.pending is None and self.in_flight is None and not self.reading
 
 

@@ -21,7 +21,7 @@ class CallLine(Generic[_Call]):
 
     @property
     def all_skipped(self) -> bool:
-        """Return whether each namespace in the line has been skipped since it joined."""
+        """Whether each namespace in the line has been skipped since it joined."""
         return len(self._skipped) == len(self._calls)
 
     def append(self, namespace: str, call: _Call) -> None:

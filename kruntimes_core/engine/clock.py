@@ -86,7 +86,7 @@ class Timers:
 
     @property
     def next(self) -> int | None:
-        """Return the tick of the earliest valid timer, or None. Invalid timers before it are removed."""
+        """The tick of the earliest valid timer, or None. Invalid timers before it are removed."""
         while self._heap and not self._heap[0].still_due():
             heapq.heappop(self._heap)
         return self._heap[0].at if self._heap else None

@@ -109,6 +109,7 @@ class PendingGroup:
 
 
 _Urgency = tuple[bool, int, int, datetime, int]
+"""The sort key of a row, which `_urgency` builds."""
 
 
 class ListedRun(NamedTuple):

@@ -146,7 +146,7 @@ class AssumedRuns:
 
     @property
     def profiles_due(self) -> list[Profile]:
-        """Return the profile of each queued call of `unreserve`. The list may contain duplicates."""
+        """The profile of each queued call of `unreserve`. The list may contain duplicates."""
         return [work.assumption.profile for work in self._unreserves]
 
 

@@ -174,18 +174,18 @@ class RunEntry:
 
     @property
     def key(self) -> RunKey:
-        """Return the Run's (namespace, UID)."""
+        """The Run's (namespace, UID)."""
         run = self.observation.run
         return (run.namespace, run.uid)
 
     @property
     def run(self) -> Run:
-        """Return the Run value that plugins see."""
+        """The Run value that plugins see."""
         return self.observation.run
 
     @property
     def backed_off_by_plugins(self) -> bool:
-        """Return whether the Run is in a backoff that a plugin's error or a refused reservation caused.
+        """Whether the Run is in a backoff that a plugin's error or a refused reservation caused.
 
         A reload ends such a backoff, whereas one that the API server caused continues.
         """
@@ -398,7 +398,7 @@ class Runs:
 
     @property
     def pending_runtimes(self) -> Iterable[str]:
-        """Return the names of the Runtimes that have Pending Runs that are not being deleted."""
+        """The names of the Runtimes that have Pending Runs that are not being deleted."""
         return self._pending.keys()
 
     def get(self, key: RunKey) -> RunEntry | None:

@@ -44,6 +44,7 @@ from kruntimes_core.model.times import END_OF_TIME
 _PodKey = tuple[str, str]
 """(namespace, name)."""
 _Placement = tuple[str | None, str | None, str]
+"""The name and UID of a Run's Pod, and the Run's version if there is no such UID."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -245,7 +246,7 @@ class StrandedRuns:
 
     @property
     def lookup_waits(self) -> bool:
-        """Return whether a lookup may be waiting for its turn."""
+        """Whether a lookup may be waiting for its turn."""
         return bool(self._due)
 
     def next_lookup(self, skip: frozenset[str]) -> PodLookup | None:

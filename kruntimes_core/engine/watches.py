@@ -88,14 +88,14 @@ class WatchStore:
 
     @property
     def first_failure(self) -> tuple[str, KeepFailure] | None:
-        """Return an object's key and its failure if `keep` has only ever failed, or else None."""
+        """An object's key and its failure if `keep` has only ever failed, or else None."""
         if self.keep_has_worked:
             return None
         return next(iter(self.values.by_key.each_item()), None)
 
     @property
     def missing_objects(self) -> MissingObjects | None:
-        """Return why this watch's objects are missing, for the Runs' message, or None if they are not."""
+        """Why this watch's objects are missing, for the Runs' message, or None if they are not."""
         if self.missing is None:
             return None
         source = source_of(self.watch)
@@ -139,12 +139,12 @@ class Watches:
 
     @property
     def sources(self) -> list[Source]:
-        """Return the sources that the driver must list and watch, without duplicates."""
+        """The sources that the driver must list and watch, without duplicates."""
         return list(dict.fromkeys(source_of(store.watch) for store in self.stores))
 
     @property
     def unlisted(self) -> list[Source]:
-        """Return the sources that need a list: never listed, unavailable, or with a new watch since
+        """The sources that need a list: never listed, unavailable, or with a new watch since
         a reload.
         """
         return list(dict.fromkeys(source_of(store.watch) for store in self.stores if not store.listed))

@@ -31,7 +31,7 @@ class ActiveRun:
 
     @property
     def latest_end(self) -> datetime:
-        """Return the time at which its timeout ends it, or `datetime.max` if it has no `longest_stay`."""
+        """The time at which its timeout ends it, or `datetime.max` if it has no `longest_stay`."""
         return END_OF_TIME if self.longest_stay is None else after(self.started, self.longest_stay)
 
 

@@ -128,7 +128,7 @@ class KeptValues:
 
     @property
     def for_hooks(self) -> SortedMap[Any]:
-        """Return the map in which hooks look up their keys."""
+        """The map in which hooks look up their keys."""
         return self.by_key if self.index is None else self.rows
 
     def read(self, key: str | WholeWatch) -> Any:
@@ -226,7 +226,7 @@ class Watched:
 
     @property
     def all_missing(self) -> tuple[MissingObjects, ...]:
-        """Return one entry for each watch whose values are not known."""
+        """One entry for each watch whose values are not known."""
         return () if self.missing is None else (self.missing, *self.also_missing)
 
     def without(self, plugins: Container[str]) -> Watched:

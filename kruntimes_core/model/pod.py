@@ -125,12 +125,12 @@ class RuntimePod:
 
     @property
     def available(self) -> bool:
-        """Return whether the Pod is running and ready, has a fresh heartbeat, and is not being deleted."""
+        """Whether the Pod is running and ready, has a fresh heartbeat, and is not being deleted."""
         return self.unavailable is None
 
     @property
     def drained(self) -> bool:
-        """Return whether an operator or the guard has closed the Pod to new Runs. It can be `available`."""
+        """Whether an operator or the guard has closed the Pod to new Runs. It can be `available`."""
         return is_drained(self.annotations)
 
     def free(self, resource: str) -> int | Fraction:

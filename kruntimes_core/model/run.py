@@ -119,7 +119,7 @@ class Run:
 
     @property
     def longest_stay(self) -> timedelta | None:
-        """Return the longest time for which the Run uses a Pod, which is its timeout.
+        """The longest time for which the Run uses a Pod, which is its timeout.
 
         It is None if the Run has no timeout, or if it may be retried on the Pod.
         """
@@ -252,7 +252,7 @@ class RunObservation:
 
     @property
     def active(self) -> bool:
-        """Return whether the Run uses capacity: it has a Pod, and its phase is active or unknown."""
+        """Whether the Run uses capacity: it has a Pod, and its phase is active or unknown."""
         if self.assigned_pod is None:
             return False
         return self.phase in ACTIVE_PHASES or self.phase is Phase.UNKNOWN

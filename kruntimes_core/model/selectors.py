@@ -205,7 +205,7 @@ class LabelSelector(bytes):
 
     @property
     def requirements(self) -> frozenset[Requirement]:
-        """Return the requirements, all of which the labels must meet."""
+        """The requirements, all of which the labels must meet."""
         return frozenset(
             Requirement(
                 _decoded(key),

@@ -47,22 +47,22 @@ class Source(NamedTuple):
 
     @property
     def plural(self) -> str:
-        """Return the resource without its group."""
+        """The resource without its group."""
         return self.resource.partition(".")[0]
 
     @property
     def group(self) -> str:
-        """Return the API group, which is empty for the core group."""
+        """The API group, which is empty for the core group."""
         return self.resource.partition(".")[2]
 
     @property
     def verbs(self) -> tuple[str, ...]:
-        """Return the verbs for which it needs a permission, as far as that is known without a cluster."""
+        """The verbs for which it needs a permission, as far as that is known without a cluster."""
         return ("list",) if self.group == METRICS_GROUP else ("list", "watch")
 
     @property
     def title(self) -> str:
-        """Return its name for messages, such as `configmaps in ops`."""
+        """Its name for messages, such as `configmaps in ops`."""
         return f"{self.resource} in {self.namespace}" if self.namespace is not None else self.resource
 
 

@@ -29,7 +29,7 @@ def shortened(text: str, columns: int) -> str:
     """Cut `text` to the first words that fit in `columns`, and add an ellipsis if something is left out."""
     if width(text) <= columns:
         return text
-    used = 1
+    used = 1  # The ellipsis takes one column.
     end = 0
     while end < len(text) and used + _columns(text[end]) <= columns:
         used += _columns(text[end])

@@ -74,6 +74,7 @@ _OTHER_DESCRIPTORS = 48
 """The descriptors for the standard streams, the loop, listening sockets, and files that plugins open."""
 _PORTS = 3
 _Addresses = tuple[ListenAddress | None, ListenAddress | None, ListenAddress | None]
+"""The addresses for probes, metrics and debug pages. One that is switched off is None."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -112,6 +112,7 @@ class PlatformSteps:
     def _take_steps(self, run: ObjectDict, *steps: Step) -> ObjectDict:
         """Replace the Run's status with the status after these steps, and return the stored Run."""
         status = after_steps(run, self._scheduler.now.wall, *steps)["status"]
+        # A merge patch keeps the fields that it omits, so those that the steps removed are set to None.
         return self._server.change(RUNS, *_key(run), {"status": dict.fromkeys(run["status"]) | status})
 
 

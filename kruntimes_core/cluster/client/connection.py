@@ -104,7 +104,11 @@ def in_cluster(environment: Mapping[str, str]) -> bool:
 def connect_in_cluster(
     environment: Mapping[str, str], clock: Clock, folder: Path = SERVICE_ACCOUNT, program: str | None = None
 ) -> Connection:
-    """Return the connection of the Pod's ServiceAccount. program: see `connect`. Raises `InputError`."""
+    """Return the connection of the Pod's ServiceAccount.
+
+    program: see `connect`.
+    Raises `InputError`.
+    """
     host = environment[HOST]
     if _is_ipv6(host):
         host = f"[{host}]"
@@ -138,8 +142,8 @@ async def connect_by_kubeconfig(
 ) -> Connection:
     """Return the connection of a kubeconfig's context. Raises `InputError`.
 
-    path: the value of `--kubeconfig`; None for $KUBECONFIG, or else ~/.kube/config. context: None for the
-    current one.
+    path: the value of `--kubeconfig`; None for $KUBECONFIG, or else ~/.kube/config.
+    context: None for the current one.
     """
     credentials = KubeconfigCredentials(existing_files(path, environment), context, environment, clock)
     await credentials.load()
@@ -252,7 +256,10 @@ def bypasses(server: str, no_proxy: str) -> bool:
 
 
 def _covers(entry: str, host: str, port: int, address: IPv4Address | IPv6Address | None) -> bool:
-    """Return whether an entry of NO_PROXY matches a server. address: the host, if that is an IP address."""
+    """Return whether an entry of NO_PROXY matches a server.
+
+    address: the host, if that is an IP address.
+    """
     if entry in ("", "*"):
         return entry == "*"
     if "/" in entry:

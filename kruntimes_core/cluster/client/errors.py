@@ -53,7 +53,10 @@ class Status:
 
 
 def status_of(response: Response, wall: datetime) -> Status:
-    """Return the refusal in a response. wall: the current time, for a Retry-After that is a date."""
+    """Return the refusal in a response.
+
+    wall: the current time, for a Retry-After that is a date.
+    """
     seconds = retry_after(response.headers.get("retry-after"), wall)
     try:
         body = read_json(response.body)
@@ -173,7 +176,10 @@ class ApiFailure(Exception):  # noqa: N818 - often a legitimate refusal, not an 
     def __init__(
         self, kind: FailureKind, verb: str, resource: str, why: str, retry_after: float | None = None
     ) -> None:
-        """Build the message. resource: the resource's name in a Role, or a result of `in_namespace`."""
+        """Build the message.
+
+        resource: the resource's name in a Role, or a result of `in_namespace`.
+        """
         super().__init__(f"cannot {verb} {resource}: {why}")
         self.kind = kind
         self.request = f"{verb} {resource}"
@@ -203,14 +209,17 @@ class ApiFailure(Exception):  # noqa: N818 - often a legitimate refusal, not an 
 
     @property
     def without_names(self) -> str:
-        """Return what failed, without the namespace, for readers who are not allowed to see names."""
+        """What failed, without the namespace, for readers who are not allowed to see names."""
         if isinstance(self.__cause__, TransportError):
             return f"cannot {self._what}: the API server cannot be reached"
         return f"cannot {self._what}: {self.explanation}"
 
 
 def refused(status: Status, verb: str, resource: str) -> ApiFailure:
-    """Return the failure for a refusal. resource: the resource's name in a Role."""
+    """Return the failure for a refusal.
+
+    resource: the resource's name in a Role.
+    """
     kind = _KINDS.get(status.code, FailureKind.UNAVAILABLE)
     detail = f" ({status.message})" if status.message else ""
     if kind is FailureKind.FORBIDDEN and status.by_rbac:
@@ -238,7 +247,10 @@ def not_served(verb: str, resource: str, version: str = "", detail: str = "") ->
 
 
 def forbidden(verb: str, resource: str, detail: str = "") -> ApiFailure:
-    """Return the failure of a request that RBAC refuses. detail: the server's own message, to append."""
+    """Return the failure of a request that RBAC refuses.
+
+    detail: the server's own message, to append.
+    """
     failure = ApiFailure(FailureKind.FORBIDDEN, verb, resource, _GRANT + detail)
     failure.by_rbac = True
     failure.explanation = _GRANT

@@ -89,8 +89,9 @@ class HttpTransport:
     ) -> None:
         """Create the session.
 
-        connections: the most that are open at a time, watches included. gate: called before each body is
-        sent. silence_seconds: see `ConnectionPool`.
+        connections: the most that are open at a time, watches included.
+        gate: called before each body is sent.
+        silence_seconds: see `ConnectionPool`.
         """
         self._connection = connection
         self._gate = gate

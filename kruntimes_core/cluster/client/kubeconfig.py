@@ -39,22 +39,22 @@ class Context:
 
     @property
     def server(self) -> str:
-        """Return the base URL, without a trailing slash."""
+        """The base URL, without a trailing slash."""
         return str(self.cluster["server"]).rstrip("/")
 
     @property
     def user_name(self) -> str:
-        """Return the name of the entry in `users`."""
+        """The name of the entry in `users`."""
         return str(self.fields.get("user", ""))
 
     @property
     def origin(self) -> str:
-        """Return the context's name and files, for error messages."""
+        """The context's name and files, for error messages."""
         return f"context {self.name} of {':'.join(self.paths)}"
 
     @property
     def impersonation(self) -> tuple[tuple[str, str], ...]:
-        """Return the headers for `as`, `as-uid`, `as-groups` and `as-user-extra`."""
+        """The headers for `as`, `as-uid`, `as-groups` and `as-user-extra`."""
         user = self.user
         headers: list[tuple[str, str]] = []
         if "as" in user:
@@ -104,7 +104,10 @@ def existing_files(path: str | None, environment: Mapping[str, str]) -> list[str
 
 
 def check_file(path: str, named: str) -> None:
-    """Raise `InputError` if the path cannot be a kubeconfig. named: what the error calls it."""
+    """Raise `InputError` if the path cannot be a kubeconfig.
+
+    named: what the error calls it.
+    """
     if problem := _file_problem(path):
         raise InputError(f"{named}: {problem}")
 

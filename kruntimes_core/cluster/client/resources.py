@@ -35,7 +35,7 @@ class ApiResource:
 
     @property
     def title(self) -> str:
-        """Return the name that a Role uses: the plural and the group."""
+        """The name that a Role uses: the plural and the group."""
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
 

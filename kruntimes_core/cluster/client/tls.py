@@ -38,7 +38,10 @@ class RotatingTls:
     """Makes a new context when the content of the settings changes. Raises `InputError`."""
 
     def __init__(self, settings: TlsSettings, origin: str, clock: Clock) -> None:
-        """Create the first context. origin: where the settings come from, for error messages."""
+        """Create the first context.
+
+        origin: where the settings come from, for error messages.
+        """
         self._origin = origin
         self._clock = clock
         self._contents: object = None

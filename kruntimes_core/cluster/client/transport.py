@@ -43,7 +43,10 @@ class TransportError(Exception):
     """No response arrived. `str()` says why, in one line."""
 
     def __init__(self, problem: str, lasting: bool = False) -> None:
-        """Describe the problem. lasting: a retry will not help, as with a certificate that is not trusted."""
+        """Describe the problem.
+
+        lasting: a retry will not help, as with a certificate that is not trusted.
+        """
         super().__init__(" ".join(problem.split()))
         self.lasting = lasting
 

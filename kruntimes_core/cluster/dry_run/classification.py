@@ -220,7 +220,8 @@ def _placed_invalid(placed: DivergentPlacement, seen: Evaluation) -> Difference 
 def _placed_elsewhere(placed: DivergentPlacement, decided: Evaluation, seen: Evaluation) -> Difference:
     """Return the difference for a Run that the two schedulers placed on different Pods.
 
-    decided: the evaluation at the time of the decision. seen: the one at the time of the observation.
+    decided: the evaluation at the time of the decision.
+    seen: the one at the time of the observation.
     """
     if seen.best == placed.pod:
         placed = replace(placed, hints=(*placed.hints, Hint.TIMING))

@@ -80,18 +80,18 @@ class ComparedRun:
 
     @property
     def hints(self) -> tuple[Hint, ...]:
-        """Return the hints, as far as they are known here, that a difference may come from timing."""
+        """The hints, as far as they are known here, that a difference may come from timing."""
         return (Hint.FOLLOWS,) if self.follows_divergence else ()
 
     @property
     def counted(self) -> bool:
-        """Return whether the engine accepted the observation."""
+        """Whether the engine accepted the observation."""
         known = self.entry.observation
         return known is not self.former and known.version == self.seen.version
 
     @property
     def same_request(self) -> bool:
-        """Return whether the Run is unchanged since the decision."""
+        """Whether the Run is unchanged since the decision."""
         return all(
             getattr(self.former, name) == getattr(self.seen, name)
             for name in ("run", "cancel_requested", "deleting", "invalid")
@@ -143,7 +143,7 @@ class DryRunComparer(Observer):
 
     @property
     def unsent(self) -> int:
-        """Return the number of unsent decisions that are not compared yet."""
+        """The number of unsent decisions that are not compared yet."""
         return len(self._unsent) + len(self._take_backs)
 
     def process_next(self) -> bool:
@@ -163,7 +163,7 @@ class DryRunComparer(Observer):
 
     @property
     def write_taker(self) -> Callable[[Write], None]:
-        """Return the function that keeps each write, so that none reaches the API server."""
+        """The function that keeps each write, so that none reaches the API server."""
         return self._take_write
 
     def _take_write(self, write: Write) -> None:

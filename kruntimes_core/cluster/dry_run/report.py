@@ -94,7 +94,7 @@ class ScorePair:
 
     @property
     def lead(self) -> int:
-        """Return the weighted margin by which the scorer favours the Pod that the dry run chose."""
+        """The weighted margin by which the scorer favours the Pod that the dry run chose."""
         return (self.ours.normalized - self.theirs.normalized) * self.weight
 
 
@@ -119,7 +119,7 @@ class Difference:
 
     @property
     def clear(self) -> bool:
-        """Return whether the difference has no hint that it may come from timing."""
+        """Whether the difference has no hint that it may come from timing."""
         return not self.hints
 
 
@@ -173,7 +173,7 @@ class DryRunReport:
 
     @property
     def differed(self) -> int:
-        """Return the number of differences so far."""
+        """The number of differences so far."""
         return self.differences.total()
 
     def agree(self) -> None:

@@ -55,7 +55,7 @@ class UnsentDecision:
 
     @property
     def key(self) -> RunKey:
-        """Return the key of the decision's Run."""
+        """The key of the decision's Run."""
         return self.write.namespace, self.write.uid
 
 

@@ -55,17 +55,17 @@ class EventReason(StrEnum):
 
     @property
     def type(self) -> str:
-        """Return the Event's `type`, which is `Normal` or `Warning`."""
+        """The Event's `type`, which is `Normal` or `Warning`."""
         return "Normal" if self is EventReason.SCHEDULED else "Warning"
 
     @property
     def urgent(self) -> bool:
-        """Return whether a person must act, because waiting alone does not help."""
+        """Whether a person must act, because waiting alone does not help."""
         return self not in (EventReason.FAILED_SCHEDULING, EventReason.SCHEDULED)
 
     @property
     def action(self) -> str:
-        """Return the Event's `action`, which says what was done or tried."""
+        """The Event's `action`, which says what was done or tried."""
         return _ACTIONS.get(self, "Scheduling")
 
 
@@ -112,7 +112,7 @@ class ObjectReference:
 
     @property
     def body(self) -> dict[str, str]:
-        """Return the reference as a core/v1 ObjectReference."""
+        """The reference as a core/v1 ObjectReference."""
         return {
             "apiVersion": self.api_version,
             "kind": self.kind,

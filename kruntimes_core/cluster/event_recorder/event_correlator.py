@@ -43,7 +43,8 @@ class EventCorrelator:
     def of(self, content: EventContent, now: int, wall_number: int) -> CorrelatedEvent:
         """Return the Event with this content, with a new name if there is none yet.
 
-        now: in ticks. wall_number: grows with time, even across replicas and restarts.
+        now: in ticks.
+        wall_number: grows with time, even across replicas and restarts.
         """
         event = self._events.get(content)
         if event is None or now - event.at >= _EVENT_TTL:

@@ -91,7 +91,7 @@ class WaitingRows:
 
     @property
     def oldest(self) -> PendingGroup:
-        """Return the row with the oldest Run. There must be a row."""
+        """The row with the oldest Run. There must be a row."""
         return self._heap[0][-1]
 
     def add(self, group: PendingGroup) -> None:
@@ -124,7 +124,7 @@ class SharedCause:
 
     @property
     def count(self) -> int:
-        """Return the number of Runs that this cause blocks."""
+        """The number of Runs that this cause blocks."""
         return len(self.conditions) + self.rows.count
 
     def due_at(self, after: int) -> int:
@@ -170,9 +170,10 @@ class PendingConditions:
     def __init__(self, after: int, repeat: int, pending: PendingRuns, most: int = _MOST_CONDITIONS) -> None:
         """Begin with no conditions.
 
-        after: the ticks for which a Run must be blocked before its cause is recorded. repeat: the ticks after
-        which a cause is recorded again. pending: has the Runs that wait for a Pod. most: the largest
-        number of conditions that are kept at a time.
+        after: the ticks for which a Run must be blocked before its cause is recorded.
+        repeat: the ticks after which a cause is recorded again.
+        pending: has the Runs that wait for a Pod.
+        most: the largest number of conditions that are kept at a time.
         """
         self._after = after
         self._repeat = repeat

@@ -91,7 +91,7 @@ class EventQueue:
 
     @property
     def lengths(self) -> dict[Lane, int]:
-        """Return the number of entries in each lane."""
+        """The number of entries in each lane."""
         queued = {lane: len(queue) for lane, queue in self._queues.items()}
         return {Lane.LASTING: len(self._conditions), **queued}
 
@@ -342,8 +342,8 @@ class EventRecorder:
     ) -> None:
         """Create the recorder's parts.
 
-        may_record: returns whether this scheduler decides at this moment. timeout_seconds: the limit of each
-        request.
+        may_record: returns whether this scheduler decides at this moment.
+        timeout_seconds: the limit of each request.
         """
         settings = sink.settings
         self._clock = clock
@@ -382,7 +382,7 @@ class EventRecorder:
 
     @property
     def lengths(self) -> dict[Lane, int]:
-        """Return the number of entries in each lane."""
+        """The number of entries in each lane."""
         return self._queue.lengths
 
     def checks(self) -> list[HealthCheck]:

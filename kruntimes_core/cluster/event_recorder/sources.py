@@ -64,7 +64,8 @@ class EventSources:
     ) -> None:
         """Store the callbacks.
 
-        add: queues an Event. dropped: called when too many Runs are blocked to record another one.
+        add: queues an Event.
+        dropped: called when too many Runs are blocked to record another one.
         placements: whether each bind makes an Event.
         """
         self._conditions = conditions

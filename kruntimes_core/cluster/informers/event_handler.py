@@ -36,12 +36,12 @@ class ResourceCollection:
 
     @property
     def may_be_aggregated(self) -> bool:
-        """Return whether an aggregated server may serve the resource. Its versions need have no order."""
+        """Whether an aggregated server may serve the resource. Its versions need have no order."""
         return self.for_plugins and bool(self.resource.group)
 
     @property
     def title(self) -> str:
-        """Return the resource and its namespace for messages, as in `pods in team-a`."""
+        """The resource and its namespace for messages, as in `pods in team-a`."""
         return in_namespace(self.resource.title, self.namespace)
 
 
@@ -91,7 +91,10 @@ class ResourceEventHandler(ResourceCollection):
         self.handle(self.listed(observations=(), namespace=self.namespace, forbidden=True))
 
     def on_not_served(self, detail: str) -> None:
-        """Report that the API server does not have an optional resource. detail: see `ApiFailure`."""
+        """Report that the API server does not have an optional resource.
+
+        detail: see `ApiFailure`.
+        """
         if self.for_plugins:
             self.handle(self.listed(observations=(), not_served=detail))
         else:
@@ -112,9 +115,9 @@ def resource_event_handlers(
 ) -> list[ResourceEventHandler]:
     """Return the handlers of Pods, workspaces and Runs for each of `namespaces`, or for all if it is None.
 
-    known_run: returns a Run's last observation, whose unchanged parts are not decoded again. reached: called
-    for each bookmark, with the resource and the namespace of the watch. behind: returns whether that watch
-    ended too far behind, so that a list is needed.
+    known_run: returns a Run's last observation, whose unchanged parts are not decoded again.
+    reached: called for each bookmark, with the resource and the namespace of the watch.
+    behind: returns whether that watch ended too far behind, so that a list is needed.
     """
     scopes = (None,) if namespaces is None else namespaces
     return [

@@ -28,17 +28,17 @@ class Informers:
 
     @property
     def paused(self) -> frozenset[str]:
-        """Return the namespaces that cannot be followed, as of the last call of `update_pauses`."""
+        """The namespaces that cannot be followed, as of the last call of `update_pauses`."""
         return self._paused.names
 
     @property
     def pauses(self) -> Mapping[str, Pause]:
-        """Return the pauses that an outage of the whole API server does not explain, in order of names."""
+        """The pauses that an outage of the whole API server does not explain, in order of names."""
         return self._paused.pauses
 
     @property
     def needed(self) -> Sequence[Reflector]:
-        """Return the reflectors without which nothing is decided.
+        """The reflectors without which nothing is decided.
 
         Those of the namespaces in `pauses` are left out, unless no other namespace is left.
         """
@@ -49,12 +49,12 @@ class Informers:
 
     @property
     def synced(self) -> bool:
-        """Return whether every needed resource is followed, and is current since the last `refresh`."""
+        """Whether every needed resource is followed, and is current since the last `refresh`."""
         return all(reflector.status.synced for reflector in self.needed)
 
     @property
     def problem(self) -> str:
-        """Return why a needed resource is not followed, in one line, or an empty string if all are."""
+        """Why a needed resource is not followed, in one line, or an empty string if all are."""
         for reflector in self.needed:
             if reflector.status.problem is not None:
                 return reflector.status.problem
@@ -62,7 +62,7 @@ class Informers:
 
     @property
     def too_large_to_list(self) -> set[Reflector]:
-        """Return the reflectors of Runs that `refresh` avoids listing: all but the smallest."""
+        """The reflectors of Runs that `refresh` avoids listing: all but the smallest."""
         of_runs = (reflector for reflector in self.reflectors if reflector.handler.resource is RUNS)
         by_size = sorted(of_runs, key=lambda reflector: reflector.size)
         totals = accumulate(reflector.size for reflector in by_size)
@@ -73,7 +73,10 @@ class Informers:
         self._paused.update()
 
     def start(self, spawn: Spawn) -> None:
-        """Begin to list and watch. spawn: starts a task, and ends the scheduler if the task has a defect."""
+        """Begin to list and watch.
+
+        spawn: starts a task, and ends the scheduler if the task has a defect.
+        """
         self._spawn = spawn
         self._tasks = [spawn(reflector.run()) for reflector in self.reflectors]
 

@@ -76,7 +76,7 @@ class WatchEvent:
 
     @property
     def version(self) -> str:
-        """Return the resourceVersion of the event's object, or an empty string if it has none."""
+        """The resourceVersion of the event's object, or an empty string if it has none."""
         metadata = self.object.get("metadata")
         version = metadata.get("resourceVersion") if isinstance(metadata, dict) else None
         return version if isinstance(version, str) else ""
@@ -104,7 +104,10 @@ class ListerWatcher:
         clock: Clock,
         page_read: Callable[[], None] = lambda: None,
     ) -> None:
-        """Prepare the requests for `collection`. page_read: called for each page of a list."""
+        """Prepare the requests for `collection`.
+
+        page_read: called for each page of a list.
+        """
         self._transport = transport
         self._resource = collection.resource
         self._namespace = collection.namespace
@@ -120,7 +123,7 @@ class ListerWatcher:
 
     @property
     def resource(self) -> ApiResource:
-        """Return the resource, with what was learned about its version and verbs."""
+        """The resource, with what was learned about its version and verbs."""
         return self._resource
 
     # List

@@ -41,23 +41,23 @@ class Pause:
 
     @property
     def forbidden(self) -> bool:
-        """Return whether its Runs or Pods get a 403."""
+        """Whether its Runs or Pods get a 403."""
         return self.state in (PauseState.JUST_FORBIDDEN, PauseState.FORBIDDEN)
 
     @property
     def has_own_cause(self) -> bool:
-        """Return whether an outage of the whole API server would not explain this pause."""
+        """Whether an outage of the whole API server would not explain this pause."""
         return self.state is not PauseState.JUST_FAILING
 
     @property
     def cause(self) -> str:
-        """Return the clause that says what is wrong."""
+        """The clause that says what is wrong."""
         why = "reading its Runs or Pods is forbidden" if self.forbidden else "a list or watch of it fails"
         return f"the namespace {self.namespace} is paused, because {why}"
 
     @property
     def advice(self) -> str:
-        """Return the clause that says what to do."""
+        """The clause that says what to do."""
         if not self.forbidden:
             return READ_THE_LOG
         return RESTORE_THE_ROLE if self.state is PauseState.FORBIDDEN else LOOK_AGAIN

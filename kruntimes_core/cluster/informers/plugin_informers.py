@@ -26,7 +26,10 @@ class PluginInformers:
         self.reflectors: dict[Source, Reflector] = {}
 
     def start(self, spawn: Spawn) -> None:
-        """Begin to list and watch. spawn: starts a task, and ends the scheduler if the task has a defect."""
+        """Begin to list and watch.
+
+        spawn: starts a task, and ends the scheduler if the task has a defect.
+        """
         self._spawn = spawn
         self.reload()
 

@@ -109,8 +109,9 @@ class Reflector:
     async def run(self, *, catch_up: bool = False) -> None:
         """List and watch until cancelled. After that, `run` may be called again.
 
-        Before it watches, the handler gets all that the server had stored when this call began. catch_up: try
-        to get that by a short watch, and list only if that fails.
+        Before it watches, the handler gets all that the server had stored when this call began.
+
+        catch_up: try to get that by a short watch, and list only if that fails.
         """
         self.status.liveness.worked()
         self._lister_watcher.start_over()
@@ -251,7 +252,8 @@ class Reflector:
     ) -> ReflectorState:
         """Do without an optional resource that is forbidden, or else back off. Return the next state.
 
-        opened: the server had accepted the watch. advanced: the watch had reached a newer version.
+        opened: the server had accepted the watch.
+        advanced: the watch had reached a newer version.
         """
         if self._is_optional_and_forbidden(failure):
             return self._enter_forbidden(failure)

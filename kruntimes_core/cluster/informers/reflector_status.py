@@ -43,7 +43,10 @@ class Liveness:
         self._tried_at = self._worked_at = loop_time()
 
     def failed(self, *, outdated: bool) -> None:
-        """Record a failed list or watch. outdated: the server returned an older version than before."""
+        """Record a failed list or watch.
+
+        outdated: the server returned an older version than before.
+        """
         self._tried_at = loop_time()
         if outdated and self._outdated_at is None:
             self._outdated_at = self._tried_at
@@ -55,17 +58,17 @@ class Liveness:
 
     @property
     def tried_seconds(self) -> float:
-        """Return the time since a list or watch last worked or failed. Their time limits keep it short."""
+        """The time since a list or watch last worked or failed. Their time limits keep it short."""
         return _seconds_since(self._tried_at)
 
     @property
     def worked_seconds(self) -> float:
-        """Return the time since the server last responded as it should."""
+        """The time since the server last responded as it should."""
         return _seconds_since(self._worked_at)
 
     @property
     def outdated_seconds(self) -> float:
-        """Return how long the server has been returning outdated versions, or 0 if it does not."""
+        """How long the server has been returning outdated versions, or 0 if it does not."""
         return _seconds_since(self._outdated_at)
 
 
@@ -84,7 +87,10 @@ class ReflectorStatus:
     def __init__(
         self, handler: ResourceEventHandler, clock: Clock, log: Log, changed: Callable[[], None]
     ) -> None:
-        """Begin with a resource that is not listed yet. changed: see `Reflector`."""
+        """Begin with a resource that is not listed yet.
+
+        changed: see `Reflector`.
+        """
         self.problem: str | None = f"{handler.title}: not listed yet"
         """Why the resource is not followed, in one line; None while it is."""
         self.problem_without_names = "not listed yet"
@@ -114,37 +120,37 @@ class ReflectorStatus:
 
     @property
     def following(self) -> bool:
-        """Return whether the resource is listed and its changes arrive, or the scheduler does without it."""
+        """Whether the resource is listed and its changes arrive, or the scheduler does without it."""
         return self.problem is None
 
     @property
     def synced(self) -> bool:
-        """Return whether the resource is followed, and was brought up to date after `expect_refresh`."""
+        """Whether the resource is followed, and was brought up to date after `expect_refresh`."""
         return self.following and self.refreshed
 
     @property
     def refusal(self) -> ApiFailure | None:
-        """Return the 403 or 404 because of which the scheduler does without the resource, or None."""
+        """The 403 or 404 because of which the scheduler does without the resource, or None."""
         return self.forbidden or self.not_served
 
     @property
     def in_outage(self) -> bool:
-        """Return whether the last request failed, for a cause that is not a missing permission."""
+        """Whether the last request failed, for a cause that is not a missing permission."""
         return self.failure is not None and not self.lacks_permission
 
     @property
     def is_forbidden(self) -> bool:
-        """Return whether the failure behind `problem` is a 403."""
+        """Whether the failure behind `problem` is a 403."""
         return self.failure is not None and self.failure.kind is FailureKind.FORBIDDEN
 
     @property
     def lacks_permission(self) -> bool:
-        """Return whether the resource has been forbidden for longer than a restart of the server explains."""
+        """Whether the resource has been forbidden for longer than a restart of the server explains."""
         return self._refusals.lasts
 
     @property
     def receives_changes(self) -> bool:
-        """Return whether the resource is followed and not refused, so that its changes really arrive."""
+        """Whether the resource is followed and not refused, so that its changes really arrive."""
         return self.following and self.refusal is None
 
     def expect_refresh(self) -> None:

@@ -84,22 +84,22 @@ class LeaseDurations:
 
     @property
     def write_seconds(self) -> float:
-        """Return the time limit of a write. One that begins at the deadline ends before the Lease expires."""
+        """The time limit of a write. One that begins at the deadline ends before the Lease expires."""
         return min(self.lease - self.deadline - _MARGIN_SECONDS, _LONGEST_WRITE_SECONDS)
 
     @property
     def request_seconds(self) -> float:
-        """Return the time limit of a request for the Lease. As in Go, two fit into the renew deadline."""
+        """The time limit of a request for the Lease. As in Go, two fit into the renew deadline."""
         return min(self.deadline / 2, self.write_seconds)
 
     @property
     def absent_ticks(self) -> int:
-        """Return how long a Lease must be missing before it is created. A leader would renew in that time."""
+        """How long a Lease must be missing before it is created. A leader would renew in that time."""
         return ticks(self.retry * JITTER + _MARGIN_SECONDS)
 
     @property
     def written_seconds(self) -> int:
-        """Return the duration that is written into the Lease: `lease`, rounded up to whole seconds."""
+        """The duration that is written into the Lease: `lease`, rounded up to whole seconds."""
         return ceil(self.lease)
 
 
@@ -120,7 +120,7 @@ class LeaseTerm:
 
     @property
     def left_seconds(self) -> float:
-        """Return how long the term lasts from now, or 0 if it has ended."""
+        """How long the term lasts from now, or 0 if it has ended."""
         return max(self._until - self._clock.now().ticks, 0) / SECOND
 
     def renewed(self, sent: int) -> None:
@@ -155,8 +155,8 @@ class LeaderElector:
     ) -> None:
         """Create an elector that stands by.
 
-        transport: used for the Lease alone, so that a renewal waits behind no other request. term: the gate
-        of every other write.
+        transport: used for the Lease alone, so that a renewal waits behind no other request.
+        term: the gate of every other write.
         """
         durations = term.durations
         self._durations = durations
@@ -185,7 +185,7 @@ class LeaderElector:
 
     @property
     def leading(self) -> bool:
-        """Return whether this process leads at this very moment, by the local clock."""
+        """Whether this process leads at this very moment, by the local clock."""
         return self._held and self.term.lasts()
 
     def checks(self) -> list[HealthCheck]:
@@ -351,8 +351,9 @@ class LeaderElector:
     async def _write_own_record(self, before: Lease | None, gate: Gate | None) -> Lease:
         """Acquire or renew the Lease, extend the term, and return the Lease as it was stored.
 
-        before: the Lease as it was read, or None to create it. gate: see `LeaseLock.replace`. Raises
-        `LeaseConflictError` if another scheduler wrote first, and `ApiFailure`.
+        before: the Lease as it was read, or None to create it.
+        gate: see `LeaseLock.replace`.
+        Raises `LeaseConflictError` if another scheduler wrote first, and `ApiFailure`.
         """
         sent = self._clock.now()
         spec = held(before, self.identity, self._durations.written_seconds, sent.wall)

@@ -33,7 +33,10 @@ class NamespaceNotServedError(SchedulerUnreachableError):
     """Leaders were found, but none of them has the namespace in its `--namespaces`."""
 
     def __init__(self, namespace: str, *, saw_all: bool) -> None:
-        """Build the message. saw_all: whether the Leases of all namespaces were searched."""
+        """Build the message.
+
+        saw_all: whether the Leases of all namespaces were searched.
+        """
         super().__init__(
             f"found no leader that has {namespace} in its --namespaces:"
             " check that a scheduler runs for it, or give --lease-namespace"

@@ -39,42 +39,45 @@ class Lease:
 
     @property
     def key(self) -> tuple[str, Json]:
-        """Return a value that changes with every write of the record, but not with the labels."""
+        """A value that changes with every write of the record, but not with the labels."""
         return (str(self.object["metadata"].get("uid")), self.spec)
 
     @property
     def spec(self) -> Json:
-        """Return the record, which is the Lease's `spec`."""
+        """The record, which is the Lease's `spec`."""
         spec = self.object.get("spec")
         return spec if isinstance(spec, Mapping) else {}
 
     @property
     def holder(self) -> str:
-        """Return the identity of the holder, which is empty after a release."""
+        """The identity of the holder, which is empty after a release."""
         holder = self.spec.get("holderIdentity")
         return holder if isinstance(holder, str) else ""
 
     @property
     def acquired(self) -> str | None:
-        """Return when the holder acquired the Lease, by the holder's clock, or None if it does not say."""
+        """When the holder acquired the Lease, by the holder's clock, or None if it does not say."""
         acquired = self.spec.get("acquireTime")
         return acquired if isinstance(acquired, str) else None
 
     @property
     def seconds(self) -> int | None:
-        """Return how long the Lease is valid after a renewal, or None if it does not say."""
+        """How long the Lease is valid after a renewal, or None if it does not say."""
         seconds = self.spec.get("leaseDurationSeconds")
         return seconds if type(seconds) is int and seconds > 0 else None
 
     @property
     def transitions(self) -> int:
-        """Return how often the holder has changed."""
+        """How often the holder has changed."""
         count = self.spec.get("leaseTransitions")
         return count if type(count) is int and count >= 0 else 0
 
 
 def held(before: Lease | None, identity: str, seconds: int, now: datetime) -> dict[str, Any]:
-    """Return the record by which `identity` acquires or renews a Lease. before: None for a new Lease."""
+    """Return the record by which `identity` acquires or renews a Lease.
+
+    before: None for a new Lease.
+    """
     spec = dict(before.spec) if before is not None else {}
     holder_changes = before is None or before.holder != identity
     transitions = 0 if before is None else before.transitions + holder_changes
@@ -118,7 +121,10 @@ class LeaseLock:
     """
 
     def __init__(self, *, transport: Transport, clock: Clock, namespace: str, timeout_seconds: float) -> None:
-        """Set the Lease's namespace. timeout_seconds: the limit of each request, here and at the server."""
+        """Set the Lease's namespace.
+
+        timeout_seconds: the limit of each request, here and at the server.
+        """
         self._transport = transport
         self._clock = clock
         self._timeout_seconds = timeout_seconds
@@ -144,7 +150,9 @@ class LeaseLock:
         return await self._write("create", "POST", LEASES.path(self.namespace), body, None)
 
     async def replace(self, lease: Lease, spec: Mapping[str, Any], gate: Gate | None) -> Lease:
-        """Write another record over the version that was read. gate: called when the bytes are handed over.
+        """Write another record over the version that was read.
+
+        gate: called when the bytes are handed over.
 
         Raises `LeaseConflictError` for any other version, and for a Lease that is gone.
         """
@@ -238,9 +246,9 @@ class ObservedLease:
     def __init__(self, default_ticks: int, absent_ticks: int) -> None:
         """Begin without a record.
 
-        default_ticks: the duration of a record that states none. absent_ticks: how long a Lease that was
-        never seen must be missing before it is free, so that a leader whose Lease was deleted notices that
-        when it renews.
+        default_ticks: the duration of a record that states none.
+        absent_ticks: how long a Lease that was never seen must be missing before it is free, so that a leader
+            whose Lease was deleted notices that when it renews.
         """
         self._default_ticks = default_ticks
         self._absent_ticks = absent_ticks
@@ -249,7 +257,9 @@ class ObservedLease:
         self._since = 0
 
     def see(self, lease: Lease | None, now: int) -> None:
-        """Record a Lease as it was read or written. now: in ticks, after the response.
+        """Record a Lease as it was read or written.
+
+        now: in ticks, after the response.
 
         A Lease that is gone changes nothing: its holder may still lead until it reads it again.
         """
@@ -279,12 +289,12 @@ class ObservedLease:
 
     @property
     def holder(self) -> str:
-        """Return the identity of the last observed holder, or an empty string if there is none."""
+        """The identity of the last observed holder, or an empty string if there is none."""
         return self._last.holder if self._last is not None else ""
 
     @property
     def acquired(self) -> str | None:
-        """Return when that holder acquired the Lease, by its own clock, or None."""
+        """When that holder acquired the Lease, by its own clock, or None."""
         return self._last.acquired if self._last is not None else None
 
 

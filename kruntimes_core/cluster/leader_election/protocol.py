@@ -43,15 +43,15 @@ class Leadership(Protocol):
 
     @property
     def leading(self) -> bool:
-        """Return whether this scheduler may decide now."""
+        """Whether this scheduler may decide now."""
 
     @property
     def since(self) -> int:
-        """Return the tick at which it began to lead, or 0 if it always has. Earlier lists may be outdated."""
+        """The tick at which it began to lead, or 0 if it always has. Earlier lists may be outdated."""
 
     @property
     def limits(self) -> WriteLimits:
-        """Return the limits of every write."""
+        """The limits of every write."""
 
     def checks(self) -> Sequence[HealthCheck]:
         """Return the readiness checks of the leadership."""

@@ -39,7 +39,7 @@ class HealthCheck:
 
     @property
     def passes(self) -> bool:
-        """Return whether the check passes."""
+        """Whether the check passes."""
         return not self.why
 
 
@@ -112,9 +112,10 @@ class Endpoints:
     ) -> None:
         """Prepare the pages. Nothing listens until `open` is called.
 
-        alive, ready, metrics: called for each request. problems: is told of requests that fail. debug:
-        further pages of the debug address, by path; it has `/checks` in any case. counts: further pages
-        beside `/metrics`, which must show no names.
+        alive, ready, metrics: called for each request.
+        problems: is told of requests that fail.
+        debug: further pages of the debug address, by path; it has `/checks` in any case.
+        counts: further pages beside `/metrics`, which must show no names.
         """
         self._probes: _Pages = {
             "/healthz": _probe(alive),
@@ -302,7 +303,7 @@ class ListenAddress:
 
     @property
     def on_loopback(self) -> bool:
-        """Return whether only this machine can reach the address."""
+        """Whether only this machine can reach the address."""
         return is_loopback(self.host or "")
 
     def __str__(self) -> str:

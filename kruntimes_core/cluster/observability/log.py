@@ -92,7 +92,7 @@ class Log:
 
     @property
     def lost(self) -> int:
-        """Return the number of lines that could not be written so far."""
+        """The number of lines that could not be written so far."""
         return self._out.lost
 
     def write(self, level: Level, message: str, **fields: object) -> None:

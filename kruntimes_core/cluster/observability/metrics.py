@@ -135,8 +135,8 @@ class Metrics(Collector):
     ) -> None:
         """Add gauges that are read together.
 
-        gauges: the name, text and labels of each. read: returns the samples of each, or nothing to leave all
-        of them out.
+        gauges: the name, text and labels of each.
+        read: returns the samples of each, or nothing to leave all of them out.
         """
         self._sources.append(
             lambda: [

@@ -109,7 +109,8 @@ class Rollouts:
     ) -> None:
         """Update `unfinished`, `under_way` and `late` from one round of lists.
 
-        at: the time of the lists. since: from when the controllers have had the chance to react.
+        at: the time of the lists.
+        since: from when the controllers have had the chance to react.
         """
         replicas: dict[Key, list[Pod]] = {}
         for pod in pods:

@@ -74,7 +74,8 @@ class CacheComparer:
     async def _differing(self, before: _Versions, listed: _Versions, cached: _Versions) -> list[ObjectKey]:
         """Return the objects on which the cache and the lists differ.
 
-        before: the cache before the lists. cached: the cache some time after them.
+        before: the cache before the lists.
+        cached: the cache some time after them.
         """
         keys = []
         slices = TimeSlices(self._clock)

@@ -33,7 +33,10 @@ class SchedulerLeadership:
         log: Log,
         wake: Callable[[], None],
     ) -> None:
-        """Begin as a scheduler that does not decide. wake: called when there may be something to do."""
+        """Begin as a scheduler that does not decide.
+
+        wake: called when there may be something to do.
+        """
         self.deciding = False
         self.stopping = False
         self.catch_up_seconds = 0.0

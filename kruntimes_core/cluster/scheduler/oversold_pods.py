@@ -1,7 +1,8 @@
 """Counts and logs overcommitted Pods, whose Runs use more capacity than the Pod advertises.
 
-No fence stops a write of a former leader that a network delayed for longer than the Lease
-(docs/design/leader-election.md), and a Pod's owner may lower what it advertises. The watches show the result.
+This can happen although the scheduler checks capacity. The network may delay a bind of a former leader until
+the new leader has filled the Pod (see docs/design/leader-election.md), or a Pod's owner may lower its
+capacity. The scheduler can prevent neither, so this module detects the result in the lists and watches.
 """
 
 from __future__ import annotations
@@ -232,6 +233,8 @@ class _WatchedNamespaces:
             return True
         if number <= reached:
             return False
+        # Events arrive in order, so the known state was true up to the version just before this one.
+        # Confirm the suspicions up to there first, because this event may remove their cause.
         self._reached[resource] = number - 1
         self._confirm_suspects()
         self._reached[resource] = number
@@ -265,7 +268,10 @@ class _WatchedNamespaces:
     # Judging
 
     def _update_suspects(self, pods: Iterable[PodKey], run: Run | None = None) -> None:
-        """Suspect each Pod that looks different from how it was last judged. run: whose change shows it."""
+        """Suspect each Pod that looks different from how it was last judged.
+
+        run: whose change shows it.
+        """
         for key in pods:
             over = self._exceeded_resources(key)
             suspect = self._suspects.get(key)

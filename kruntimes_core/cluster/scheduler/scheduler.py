@@ -309,17 +309,17 @@ class Scheduler:
 
     @property
     def deciding(self) -> bool:
-        """Return whether Runs are placed now."""
+        """Whether Runs are placed now."""
         return self.leadership.deciding
 
     @property
     def paused(self) -> frozenset[str]:
-        """Return the namespaces in which no Run is placed, because their objects cannot be read."""
+        """The namespaces in which no Run is placed, because their objects cannot be read."""
         return self._informers.paused
 
     @property
     def pauses(self) -> Mapping[str, Pause]:
-        """Return the pauses that an outage of the whole API server does not explain, in order of names."""
+        """The pauses that an outage of the whole API server does not explain, in order of names."""
         return self._informers.pauses
 
     def pending_groups(self, namespace: str | None = None) -> list[PendingGroup] | None:

@@ -79,7 +79,10 @@ def register_scheduler_metrics(
 def register_pending_runs(
     metrics: Metrics, read: Callable[[], Sequence[PendingGroup] | None], clock: Clock
 ) -> None:
-    """Add the gauges of Pending Runs. read: returns None on a standby, which then has none of them."""
+    """Add the gauges of Pending Runs.
+
+    read: returns None on a standby, which then has none of them.
+    """
 
     def samples() -> list[Samples]:
         groups = read()
@@ -169,7 +172,10 @@ def register_missing_pods(
     read: Callable[[], Sequence[PendingGroup] | None],
     counts: MissingPodCounts,
 ) -> None:
-    """Add the gauge of missing Pods. read: as for `register_pending_runs`."""
+    """Add the gauge of missing Pods.
+
+    read: as for `register_pending_runs`.
+    """
 
     def samples() -> list[Samples]:
         groups = read()

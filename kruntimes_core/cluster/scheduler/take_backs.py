@@ -12,7 +12,10 @@ from kruntimes_core.engine.stranded_runs import StrandedRuns
 def report_take_backs(
     stranded: StrandedRuns, log: Log, metrics: Metrics, recorder: EventRecorder | None
 ) -> None:
-    """Report each take-back from now on. recorder: None if no Events are written."""
+    """Report each take-back from now on.
+
+    recorder: None if no Events are written.
+    """
 
     def report(write: Write) -> None:
         pod = write.pending.pod_name if isinstance(write.pending, PendingTakeBack) else None

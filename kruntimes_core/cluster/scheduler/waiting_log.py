@@ -20,7 +20,10 @@ _INTERVAL_SECONDS = 60.0
 async def log_waiting_runs(
     groups: Callable[[], Awaitable[Sequence[PendingGroup] | None]], log: Log, clock: Clock
 ) -> None:
-    """Write the line each minute, until cancelled. groups: returns None on a standby."""
+    """Write the line each minute, until cancelled.
+
+    groups: returns None on a standby.
+    """
     before: Counter[str] = Counter()
     while True:
         await asyncio.sleep(_INTERVAL_SECONDS)
@@ -31,7 +34,10 @@ async def log_waiting_runs(
 def _write(
     log: Log, groups: Sequence[PendingGroup], before: Counter[str], now: datetime
 ) -> Pausing[Counter[str]]:
-    """Write the line if Runs wait, and return their counts by tier and reason. before: the last counts."""
+    """Write the line if Runs wait, and return their counts by tier and reason.
+
+    before: the last counts.
+    """
     counts: Counter[str] = Counter()
     outages: dict[tuple[str, str], PendingGroup] = {}
     oldest = None

@@ -87,11 +87,13 @@ class ApiServer:
     ) -> None:
         """Create a server with the namespaces `default` and `kube-system` and the given definitions.
 
-        now: returns the time, with a time zone. uid: returns a new UID. source: the randomness for names.
+        now: returns the time, with a time zone.
+        uid: returns a new UID.
+        source: the randomness for names.
         definitions_served: CustomResourceDefinitions, by default those of this package.
         controllers: whether to do at once what kube-controller-manager does: delete the objects of a
-        Terminating namespace, then the namespace itself unless finalizers keep some of them, and collect
-        garbage.
+            Terminating namespace, then the namespace itself unless finalizers keep some of them, and collect
+            garbage.
         """
         self.now = now
         self._uid = uid

@@ -63,6 +63,7 @@ _WANTED = {
     list: "a list: write a dash before each entry",
 }
 _TypeMismatch = tuple[tuple[Step, ...], object, type]
+"""The path, the value and the expected type of a field."""
 
 
 def store(manifest: Manifest) -> tuple[Location, str] | None:

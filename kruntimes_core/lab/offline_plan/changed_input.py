@@ -18,7 +18,8 @@ def changed_objects(
 ) -> PlanInput:
     """Return the input with the changes applied. A Pod is added in each namespace that has its model.
 
-    runs: the Runs to change; none for all Pending Runs. now: the time of the plan, for new Pods' heartbeats.
+    runs: the Runs to change; none for all Pending Runs.
+    now: the time of the plan, for new Pods' heartbeats.
     """
 
     def changed(seen: RunObservation) -> RunObservation:

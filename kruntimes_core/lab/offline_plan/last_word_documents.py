@@ -53,7 +53,10 @@ def with_idle_namespace(
 ) -> AnswerDocument:
     """Return the answer for a Pending Run in a namespace where no scheduler places Runs.
 
-    Whatever the plan advises would not help. cause: a clause. action: the sentence that says what helps.
+    Whatever the plan advises would not help.
+
+    cause: a clause.
+    action: the sentence that says what helps.
     """
     word = LastWord(message=cause, reason=reason, plugin=HOST, tier=Tier.ERROR)
     answer = _with_word(planned, word, options)

@@ -75,7 +75,9 @@ def last_words(
 ) -> dict[str, ReportedRun]:
     """Return the Pending Runs on which the scheduler has a last word, by UID, the oldest first.
 
-    events: the oldest first. profiles: those of the plan. installed: the plugins whose texts are recognised.
+    events: the oldest first.
+    profiles: those of the plan.
+    installed: the plugins whose texts are recognised.
     """
     open_runs = sorted(filter(_needs_pod, world.runs), key=lambda seen: _attempt_began(seen, now))
     pending = {seen.run.uid: seen for seen in open_runs}
@@ -85,6 +87,7 @@ def last_words(
     ]
     latest = {event.uid: event for event in current}
     current = [event for event in current if latest[event.uid] is event]
+    # An Event names only one Run, so errors are shared by Runtime, and tiers among similar Runs.
     errors = {_runtime(pending[event.uid].run): event for event in current if event.reason in ERRORS}
     never_fits = {
         _tier_key(pending[event.uid].run, event.note): event.reason is EventReason.NEVER_FITS
@@ -96,6 +99,7 @@ def last_words(
     for uid, seen in pending.items():
         own_event = latest.get(uid)
         error = _error_of(seen, own_event, errors.get(_runtime(seen.run)), now)
+        # The Run's own message comes first, because an Event stays after its cause has ended.
         event = None if is_waiting_text(seen.message) else error or own_event
         message = event.note if event else seen.message
         if event and event is error:
@@ -103,6 +107,7 @@ def last_words(
         elif is_waiting_text(message):
             word = known_words(seen.run.runtime).get(message) or _undeclared_word(message)
             tier = Tier.NEVER if never_fits.get(_tier_key(seen.run, message)) else word.tier
+            # An error can concern this Run only if its Event names the Run or counts other Runs.
             counted = error and (error is own_event or error.others)
             word = replace(word, tier=tier, event=event, possible_error=error if counted else None)
         else:
@@ -195,7 +200,8 @@ def _error_of(
 ) -> RunEvent | None:
     """Return the Event of an error that may block a Run. An Event names one Run, and only counts the others.
 
-    own: the Run's latest Event. shared: the latest Event of an error in its Runtime.
+    own: the Run's latest Event.
+    shared: the latest Event of an error in its Runtime.
     """
     if own and own.reason in ERRORS:
         return own
@@ -213,5 +219,6 @@ def _error_word(event: RunEvent) -> LastWord:
 
 def _failing_plugin(note: str) -> str | None:
     """Return the plugin's name from a message of `Cause.of_error`. An Event has no field for it."""
+    # A message with placeholders shows the text around the name, so its wording is not repeated here.
     before, after, *_ = Cause.of_error(PluginError("{}", "{}", "{}", "")).message.split("{}")
     return note.removeprefix(before).partition(after)[0] if note.startswith(before) else None

@@ -101,8 +101,8 @@ class PlanInput:
 class Planner:
     """Decides every Pending Run of a `PlanInput` at one moment. Deterministic, and it writes nothing.
 
-    now: the time of the plan; may be None if no Run is Pending. namespace: plan only this namespace; None for
-    all. (Namespaces do not influence each other.)
+    now: the time of the plan; may be None if no Run is Pending.
+    namespace: plan only this namespace; None for all. (Namespaces do not influence each other.)
     """
 
     def __init__(

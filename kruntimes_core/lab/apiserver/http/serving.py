@@ -61,7 +61,10 @@ def sent_text(text: str, code: int = 200) -> Sent:
 
 
 def sent_error(error: ApiError, retry_after: str | None = None) -> Sent:
-    """Return the response for an error. retry_after: replaces the error's own value of that header."""
+    """Return the response for an error.
+
+    retry_after: replaces the error's own value of that header.
+    """
     wait = retry_after if retry_after is not None else (error.details or {}).get("retryAfterSeconds")
     headers = {"Retry-After": str(wait)} if wait is not None else {}
     return Sent(error.code, encode(error.as_object()), headers=headers, warnings=error.warnings)

@@ -131,7 +131,8 @@ async def _cleaning_up(
 ) -> AsyncIterator[None]:
     """Delete all created objects, however the block ends.
 
-    seconds: see `remove_everything`. kubectl: how a command for this cluster begins.
+    seconds: see `remove_everything`.
+    kubectl: how a command for this cluster begins.
     """
     try:
         yield

@@ -142,9 +142,11 @@ class LoadedCluster:
     async def remove_everything(self, seconds: float) -> list[str]:
         """Delete all objects and namespaces. Return the emptied namespaces that still exist.
 
-        Deleting a namespace needs a controller manager, which a test's API server lacks. seconds: how long to
-        wait for one. Raises `InputError` if objects remain, for example because of a finalizer; everything
-        else is deleted by then.
+        Deleting a namespace needs a controller manager, which a test's API server lacks.
+
+        seconds: how long to wait for one.
+        Raises `InputError` if objects remain, for example because of a finalizer; everything else is deleted
+        by then.
         """
         listed = await self.api.list(NAMESPACES, None, (("labelSelector", f"{BENCH_LABEL}={self.bench}"),))
         remaining = [str(namespace["metadata"]["name"]) for namespace in listed["items"]]

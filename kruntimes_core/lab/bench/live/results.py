@@ -174,8 +174,9 @@ def round_of(
     """Compute the figures of a round that is over.
 
     waited: all Runs existed before the scheduler could begin, so their wait counts from then, and start-up is
-    not charged to placements. own_versions: versions that the scheduler did not write. ceiling: bare patches
-    a second, in samples before and after the round, `in_flight` at a time.
+        not charged to placements.
+    own_versions: versions that the scheduler did not write.
+    ceiling: bare patches a second, in samples before and after the round, `in_flight` at a time.
 
     The CPU time for a Run counts from the first placement if the Runs waited, and otherwise from the first
     Run, to the last placement. So the lower the rate is, the more of it goes to heartbeats and other events.
