@@ -120,20 +120,26 @@ def live_input(
     kept: the Runs that must not be left out, or None to keep all.
     """
     world = access.with_watched(world, profiles)
-    pending = [seen for seen in world.runs if seen.phase is Phase.PENDING]
+    pending = [observation for observation in world.runs if observation.phase is Phase.PENDING]
     events, events_error = (
-        _try_read_events(access, {seen.run.namespace for seen in pending}) if pending else ([], "")
+        _try_read_events(access, {observation.run.namespace for observation in pending})
+        if pending
+        else ([], "")
     )
     now = world.time.at(Settings.of(configuration).heartbeat_staleness)
     reported = (
         last_words(world, events, now, profiles, _imported_plugins(configuration, registry)) if now else {}
     )
-    silent = frozenset(seen.run.uid for seen in pending if not is_waiting_text(seen.message))
+    silent = frozenset(
+        observation.run.uid for observation in pending if not is_waiting_text(observation.message)
+    )
     kept_uids = reported.keys() if kept is None else {run.uid for run in kept}
     left_out = {
         uid: report for uid, report in reported.items() if report.word.overrules and uid not in kept_uids
     }
-    world = replace(world, runs=tuple(seen for seen in world.runs if seen.run.uid not in left_out))
+    world = replace(
+        world, runs=tuple(observation for observation in world.runs if observation.run.uid not in left_out)
+    )
     return world, LastWords(reported, events_error, silent, list(left_out.values()))
 
 

@@ -334,7 +334,12 @@ def _make_plan(
     runs = [find(reading.world.find) for find in run_finders]
     if what_if.changes:
         what_if.check(
-            profiles.all, {seen.pod.name for seen in world.pods if namespace in (None, seen.pod.namespace)}
+            profiles.all,
+            {
+                observation.pod.name
+                for observation in world.pods
+                if namespace in (None, observation.pod.namespace)
+            },
         )
         world = changed_objects(world, what_if, runs, plan_time)
         profiles = changed_profiles(profiles, what_if)
@@ -424,8 +429,8 @@ def _check_namespace(asked: str | None, found: frozenset[str]) -> None:
 def _count_pending(world: PlanInput, namespace: str | None) -> int:
     from kruntimes_core.model.run import Phase
 
-    runs = (seen for seen in world.runs if namespace in (None, seen.run.namespace))
-    return sum(seen.phase is Phase.PENDING for seen in runs)
+    runs = (observation for observation in world.runs if namespace in (None, observation.run.namespace))
+    return sum(observation.phase is Phase.PENDING for observation in runs)
 
 
 def _observed_time(world: PlanInput, pending: int, limit: int) -> datetime | None:

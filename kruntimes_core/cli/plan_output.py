@@ -153,8 +153,8 @@ def _heading(decision: DecisionDocument) -> str:
 
 def absent(world: PlanInput, namespace: str | None) -> Iterator[str]:
     """Yield a note if the input has no Runs or no Pods, which usually means that the dump is incomplete."""
-    has_runs = any(namespace in (None, seen.run.namespace) for seen in world.runs)
-    has_pods = any(namespace in (None, seen.pod.namespace) for seen in world.pods)
+    has_runs = any(namespace in (None, observation.run.namespace) for observation in world.runs)
+    has_pods = any(namespace in (None, observation.pod.namespace) for observation in world.pods)
     where = f"the namespace {namespace} of the input" if namespace else "the input"
     missing = [
         name for name, present in (("no Runs", has_runs), ("no Runtime Pods", has_pods)) if not present
@@ -217,10 +217,10 @@ def guessed_usage(unreadable: Iterable[Unreadable], namespace: str | None) -> It
     This is not an error, because the scheduler would make the same decisions as the plan.
     """
     for entry in unreadable:
-        seen = entry.observation
+        observation = entry.observation
         invalid = entry.observation.invalid
-        guessed = seen.active and invalid and invalid.reason == _INVALID_RESOURCES
-        if guessed and namespace in (None, seen.run.namespace):
+        guessed = observation.active and invalid and invalid.reason == _INVALID_RESOURCES
+        if guessed and namespace in (None, observation.run.namespace):
             yield f"warning: {entry}; of its requests, only what can be read counts as in use"
 
 

@@ -494,8 +494,8 @@ def _read_priority(entry: RunEntry) -> CallPriority:
     It is `PLACEMENT` if the Run has a reservation, or if it awaits a read and is neither cancelled nor
     invalid, as after a conflict of its bind. Otherwise it is `OTHER`.
     """
-    seen = entry.observation
-    ending = seen.cancel_requested or seen.invalid is not None
+    observation = entry.observation
+    ending = observation.cancel_requested or observation.invalid is not None
     if entry.assumption is not None or (entry.stage is Stage.AWAITING_READ and not ending):
         return CallPriority.PLACEMENT
     return CallPriority.OTHER

@@ -102,11 +102,11 @@ class BindingCycle:
         """
         if entry.assumption is not assumption:
             return False
-        seen = entry.observation
-        if seen.cancel_requested or seen.deleting:
+        observation = entry.observation
+        if observation.cancel_requested or observation.deleting:
             return False
         # An unchanged value is usually the same object, and `is` is faster than `==`.
-        run_unchanged = seen.run is assumption.run or seen.run == assumption.run
+        run_unchanged = observation.run is assumption.run or observation.run == assumption.run
         if not run_unchanged:
             return False
         pod = assumption.pod
@@ -132,36 +132,36 @@ class BindingCycle:
         if isinstance(pending, PendingBind) and not self.still_wanted(entry, pending.assumption):
             self._drop_or_withdraw(entry, pending.assumption)
             return None
-        seen = entry.observation
-        body = self._body(seen, pending)
+        observation = entry.observation
+        body = self._body(observation, pending)
         if body is None:
             self.calls.drop(entry)
             return None
         if isinstance(pending, PendingBind):
-            pending.assumption.sent(seen.version)
+            pending.assumption.sent(observation.version)
         write = Write(
             namespace=entry.run.namespace,
             name=entry.run.name,
             uid=entry.run.uid,
             kind=pending.kind,
-            guard=seen.version,
+            guard=observation.version,
             body=body,
             pending=pending,
         )
         self.calls.sent(entry, write)
         return write
 
-    def _body(self, seen: RunObservation, pending: Pending) -> dict[str, Any] | None:
+    def _body(self, observation: RunObservation, pending: Pending) -> dict[str, Any] | None:
         """Return the patch for this version of the Run, or None if there is nothing to write."""
         now = self.clock.now.wall
         if isinstance(pending, PendingBind):
             pod = pending.assumption.pod
-            return bind_patch(seen, pod.name, pod.uid, now)
+            return bind_patch(observation, pod.name, pod.uid, now)
         if isinstance(pending, PendingTerminal):
-            return terminal_patch(seen, pending.phase, pending.reason, pending.message, now)
+            return terminal_patch(observation, pending.phase, pending.reason, pending.message, now)
         if isinstance(pending, PendingTakeBack):
-            return take_back_patch(seen, pending.conditions, now)
-        return waiting_patch(seen, pending.message)
+            return take_back_patch(observation, pending.conditions, now)
+        return waiting_patch(observation, pending.message)
 
     def _drop_or_withdraw(self, entry: RunEntry, assumption: Assumption) -> None:
         """Get rid of a queued bind that is no longer wanted."""

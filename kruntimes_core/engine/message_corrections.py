@@ -2,7 +2,7 @@
 
 A retry of a class plans only its first Run, so the others keep the messages of earlier results. Once a
 message has differed from the class's own for a while, each Run that shows it gets a cycle of its own, at most
-`RUNS_A_SECOND` in a second. That cycle writes what is true then, unless the Run shows it already
+`RUNS_PER_SECOND` in a second. That cycle writes what is true then, unless the Run shows it already
 (docs/design/scheduling.md).
 
 A correction costs one plan and at most one write. None is made while other messages wait to be sent, except
@@ -18,7 +18,7 @@ from kruntimes_core.engine.clock import SECOND, EngineClock, Timers
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass, SchedulingQueue
 
-RUNS_A_SECOND = 20
+RUNS_PER_SECOND = 20
 
 _ClassMessage = tuple[EquivalenceClass, str]
 
@@ -112,8 +112,8 @@ class MessageCorrections:
                 self._due[waiting, message] = sorted(showing, key=lambda entry: -entry.arrival)
 
     def _correct(self) -> None:
-        """Queue up to `RUNS_A_SECOND` Runs for a cycle of their own, taking the messages in turn."""
-        remaining = RUNS_A_SECOND
+        """Queue up to `RUNS_PER_SECOND` Runs for a cycle of their own, taking the messages in turn."""
+        remaining = RUNS_PER_SECOND
         while remaining and self._due:
             (waiting, message), entries = self._due.popitem(last=False)
             entry = entries.pop()

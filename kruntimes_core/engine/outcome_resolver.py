@@ -64,7 +64,7 @@ class OutcomeResolver:
             if recent:
                 self._conclude(entry, response.observation)
 
-    def _conclude(self, entry: RunEntry, seen: RunObservation) -> None:
+    def _conclude(self, entry: RunEntry, observation: RunObservation) -> None:
         """Resume the step that was waiting for the read.
 
         That is to resolve a bind with an unknown outcome, to retry a Run in the stage AWAITING_READ, or to
@@ -74,13 +74,13 @@ class OutcomeResolver:
         in_flight = self.calls.in_flight(entry) is not None
         if assumption is not None:
             if assumption.outcome_unknown and not in_flight:
-                self._resolve(entry, assumption, seen)
+                self._resolve(entry, assumption, observation)
         elif entry.stage is Stage.AWAITING_READ:
-            self._retry_unchanged(entry, seen.version)
+            self._retry_unchanged(entry, observation.version)
         elif entry.stage in (Stage.UNSCHEDULABLE, Stage.BACKOFF, Stage.SCHEDULING):
             # A retry that is under way writes no message unless its result is new.
             message = entry.waiting_text
-            if message is not None and not in_flight and waiting_patch(seen, message) is not None:
+            if message is not None and not in_flight and waiting_patch(observation, message) is not None:
                 self.calls.put(entry, PendingMessage(message))
 
     def _retry_unchanged(self, entry: RunEntry, version: str) -> None:
@@ -94,13 +94,13 @@ class OutcomeResolver:
             entry.note_failed_version(version)
             self.queue.requeue(entry)
 
-    def _resolve(self, entry: RunEntry, assumption: Assumption, seen: RunObservation) -> None:
+    def _resolve(self, entry: RunEntry, assumption: Assumption, observation: RunObservation) -> None:
         """Resolve a bind with an unknown outcome, after a read showed the Run without a Pod.
 
         If the Run has a new version, the bind can no longer be applied, so release the reservation and queue
         the Run again. Otherwise repeat the bind after a backoff, or withdraw it if it is no longer wanted.
         """
-        if seen.version != assumption.guard:
+        if observation.version != assumption.guard:
             self.run_handlers.drop_bind(entry)
             return
         repeats = assumption.repeat()

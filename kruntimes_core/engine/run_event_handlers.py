@@ -155,13 +155,13 @@ class RunEventHandlers:
 
         before: the previous version, or None for a new Run.
         """
-        seen = entry.observation
+        observation = entry.observation
         was_active = before is not None and before.active
-        if seen.active:
+        if observation.active:
             self._handle_active(entry)
-        elif seen.phase is not Phase.PENDING:
+        elif observation.phase is not Phase.PENDING:
             if before is None or before.phase not in TERMINAL_PHASES:
-                self._note_duration(seen, before)
+                self._note_duration(observation, before)
             self._handle_ended(entry, _wakeup_source(was_active))
         else:
             self._handle_pending(entry, before, was_active)
@@ -270,13 +270,13 @@ class RunEventHandlers:
         version that is not newer is a late event from before the bind. While a bind that is not known to be
         applied is in flight, the result is False, because its response decides.
         """
-        seen = entry.observation.version
-        if seen == assumption.guard:
+        observed_version = entry.observation.version
+        if observed_version == assumption.guard:
             return False
         if assumption.bound_version:
-            return newer(seen, assumption.bound_version)
+            return newer(observed_version, assumption.bound_version)
         in_flight = self.calls.in_flight(entry) is not None
-        return assumption.outcome_unknown and not in_flight and newer(seen, assumption.guard)
+        return assumption.outcome_unknown and not in_flight and newer(observed_version, assumption.guard)
 
     # The results of writes
 
@@ -334,10 +334,10 @@ class RunEventHandlers:
         entry.forget()
 
 
-def _is_on_reserved_pod(assumption: Assumption, seen: RunObservation) -> bool:
-    if seen.assigned_pod_uid is None:
-        return seen.assigned_pod == assumption.pod.name
-    return seen.assigned_pod_uid == assumption.pod.uid
+def _is_on_reserved_pod(assumption: Assumption, observation: RunObservation) -> bool:
+    if observation.assigned_pod_uid is None:
+        return observation.assigned_pod == assumption.pod.name
+    return observation.assigned_pod_uid == assumption.pod.uid
 
 
 def _wakeup_source(was_active: bool) -> WakeupSource:

@@ -196,15 +196,15 @@ class RunEntry:
 
     def allocation(self) -> Allocation | None:
         """Return what the Run uses on its Pod according to its status, or None unless it is active on one."""
-        seen = self.observation
-        if not seen.active or seen.assigned_pod is None:
+        observation = self.observation
+        if not observation.active or observation.assigned_pod is None:
             return None
-        run = seen.run
+        run = observation.run
         return Allocation(
             run.namespace,
-            seen.assigned_pod,
-            seen.assigned_pod_uid,
-            seen.uses,
+            observation.assigned_pod,
+            observation.assigned_pod_uid,
+            observation.uses,
             run.labels,
             run.name,
             run.runtime,
@@ -353,11 +353,14 @@ class RunEntry:
         self.waiting_text = self.prefilter_state = self.write_failure = None
         if self.decision is not None and self.decision.snapshot is not None:
             self.decision = None
-        seen = self.observation
-        if seen.phase in TERMINAL_PHASES:
+        observation = self.observation
+        if observation.phase in TERMINAL_PHASES:
             self.history = ()
-        if seen.phase is not Phase.PENDING and affinity_size(seen.run.affinity) > _LARGE_AFFINITY:
-            self.observation = seen.without_affinity()
+        if (
+            observation.phase is not Phase.PENDING
+            and affinity_size(observation.run.affinity) > _LARGE_AFFINITY
+        ):
+            self.observation = observation.without_affinity()
 
     def forget(self) -> None:
         """Free the data of a deleted Run and keep only its identity.
@@ -436,18 +439,18 @@ class Runs:
         _remove_entry(self._by_name, run.namespace, run.name, entry)
         self._count(entry.observation, -1)
 
-    def _count(self, seen: RunObservation, number: int) -> None:
+    def _count(self, observation: RunObservation, number: int) -> None:
         """Add `number` to `deleted_but_active` or to the Runtime's Pending Runs, if `seen` is one of those.
 
         The counts are kept up to date so that nobody has to visit all Runs.
         """
-        if seen.deleting and seen.active:
+        if observation.deleting and observation.active:
             self.deleted_but_active += number
-        if seen.phase is not Phase.PENDING or seen.deleting:
+        if observation.phase is not Phase.PENDING or observation.deleting:
             return
-        self._pending[seen.run.runtime] += number
-        if not self._pending[seen.run.runtime]:
-            del self._pending[seen.run.runtime]
+        self._pending[observation.run.runtime] += number
+        if not self._pending[observation.run.runtime]:
+            del self._pending[observation.run.runtime]
 
     def __iter__(self) -> Iterator[RunEntry]:
         return iter([entry for row in self._by_uid.values() for entry in row.values()])

@@ -169,11 +169,11 @@ class StrandedRuns:
 
     def _note_since(self, entry: RunEntry) -> None:
         """Store since when a Run has been Scheduled, unless that is known for this attempt and Pod."""
-        seen = entry.observation
-        attempt_and_pod = seen.run.attempt, seen.assigned_pod_uid
+        observation = entry.observation
+        attempt_and_pod = observation.run.attempt, observation.assigned_pod_uid
         # The status of a retried Run keeps the time of its first bind.
-        if seen.run.attempt == 1 and seen.started_at is not None:
-            self._since[entry] = attempt_and_pod, ScheduledSince(seen.started_at, exact=True)
+        if observation.run.attempt == 1 and observation.started_at is not None:
+            self._since[entry] = attempt_and_pod, ScheduledSince(observation.started_at, exact=True)
         elif entry not in self._since or self._since[entry][0] != attempt_and_pod:
             bound = _time_of_own_bind(entry)
             since = ScheduledSince(bound or self._clock.now.wall, exact=bound is not None)
@@ -187,17 +187,17 @@ class StrandedRuns:
         Only Scheduled Runs are tracked. If the cache does not show the Run's Pod alive, queue a lookup of
         that Pod. If a take-back was already prepared for the former version, drop it and begin again.
         """
-        seen = entry.observation
+        observation = entry.observation
         pod = self._pod_of.get(entry)
-        scheduled = seen.phase is Phase.SCHEDULED and self._runs.get(entry.key) is entry
-        name = seen.assigned_pod if scheduled else None
+        scheduled = observation.phase is Phase.SCHEDULED and self._runs.get(entry.key) is entry
+        name = observation.assigned_pod if scheduled else None
         if pod is not None and pod.key[1] != name:
             self._stop_tracking(pod, entry)
             pod = None
         if name is None:
             return
         if pod is None:
-            key = (seen.run.namespace, name)
+            key = (observation.run.namespace, name)
             pod = self._pods.get(key)
             if pod is None:
                 pod = _AssignedPod(key)
@@ -296,14 +296,14 @@ class StrandedRuns:
         pod, entry, suspect = found
         if suspect.step is not _Step.READ:
             return
-        seen = entry.observation
+        observation = entry.observation
         if not isinstance(response, Found):
             # The engine repeats a read that failed, but by then the evidence is old.
             suspect.gone = None
         elif (
             response.conditions is not None
-            and response.observation.version == seen.version
-            and _placement(seen) == suspect.gone
+            and response.observation.version == observation.version
+            and _placement(observation) == suspect.gone
         ):
             suspect.step = _Step.WRITE
             self._calls.put(entry, PendingTakeBack(response.conditions, pod.key[1]))
@@ -443,14 +443,18 @@ def _awaiting_lookup(pod: _AssignedPod) -> list[RunEntry]:
     ]
 
 
-def _placement(seen: RunObservation) -> _Placement:
+def _placement(observation: RunObservation) -> _Placement:
     """Return the Run's Pod name and Pod UID, and also the Run's version if it has no Pod UID.
 
     A lookup is evidence only while this value stays the same. A UID is never reused. A name may be, and the
     Run may have been bound to it again, so without a UID the evidence is valid for only one version of the
     Run.
     """
-    return seen.assigned_pod, seen.assigned_pod_uid, "" if seen.assigned_pod_uid else seen.version
+    return (
+        observation.assigned_pod,
+        observation.assigned_pod_uid,
+        "" if observation.assigned_pod_uid else observation.version,
+    )
 
 
 def _shows_gone(response: LookupResponse, uid: str | None) -> bool:

@@ -200,14 +200,14 @@ class Answer(Sliced[AnswerDocument]):
     @property
     def _asks_plugins(self) -> bool:
         """Whether to call the plugins, rather than make the answer from the engine's records alone."""
-        seen = self._question.seen
+        observation = self._question.seen
         decision = self._question.decision
-        if seen.invalid is not None or self._situation.run.affinity is DISCARDED_AFFINITY:
+        if observation.invalid is not None or self._situation.run.affinity is DISCARDED_AFFINITY:
             return False
         if self._changes or self._options.pod:
             return True
         if decision.outcome is Outcome.SCHEDULED:
-            return seen.active or decision.snapshot is not None
+            return observation.active or decision.snapshot is not None
         return decision.outcome not in (Outcome.CANCELLED, Outcome.IGNORED)
 
     @property
@@ -541,8 +541,8 @@ class Answer(Sliced[AnswerDocument]):
     def _history(self) -> Iterator[PastDecisionDocument]:
         """Yield the Run's past decisions, each with the time for which it was valid."""
         history = self._question.history
-        seen = self._question.seen
-        last_until = self._question.now if seen.active or seen.phase is Phase.PENDING else None
+        observation = self._question.seen
+        last_until = self._question.now if observation.active or observation.phase is Phase.PENDING else None
         for (at, outcome, reason, pod, woken_by), later in zip(history, [*history[1:], None], strict=False):
             until = later[0] if later else last_until
             yield {

@@ -20,7 +20,7 @@ from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.run import Run
 
-RUNS_A_STEP = 100
+RUNS_PER_STEP = 100
 """How many Runs a cheap loop handles before it pauses, because a driver reads the clock at each pause."""
 
 
@@ -73,14 +73,14 @@ def waiters_of(
     cause_of = cache(attrgetter("cause"))
     interned: dict[tuple[Hashable, ...], tuple[Hashable, ...]] = {}
     for number, member in enumerate(members):
-        if not number % RUNS_A_STEP:
+        if not number % RUNS_PER_STEP:
             yield
         entry = member.entry
         bucket = member.bucket
-        seen = member.entry.observation
+        observation = member.entry.observation
         if (bucket.key.namespace, bucket.key.runtime) != runtime or bucket.key.state is PendingState.BINDING:
             continue
-        if seen.cancel_requested or seen.invalid is not None:
+        if observation.cancel_requested or observation.invalid is not None:
             continue
         cause = cause_of(bucket)
         failing = cause.tier is Tier.ERROR
@@ -90,14 +90,16 @@ def waiters_of(
             # Two `prefilter` states that are equal now can differ after the affinity targets change,
             # unless they were made from the same arguments.
             made_from = id(state) if any(state.reads_by_plugin) else 0
-            hold_inputs = (seen.run.longest_stay, seen.run.function) if holds else None
+            hold_inputs = (observation.run.longest_stay, observation.run.function) if holds else None
             alike = id(bucket), made_from, hold_inputs
             alike = interned.setdefault(alike, alike)  # Fewer objects make garbage collection quicker.
         due = None if member.until is None or failing else clock.wall_at(member.until)
         # A Run that has no queue key yet sorts after all Runs that have one.
         order = (2, entry.arrival) if entry.stage is Stage.AWAITING_QUEUE_KEY else entry.order
         level = entry.level_at_arrival if member.until is None else None
-        waiters.append(Waiter(order, entry.arrival, seen.run, alike, cause.plugin, due, failing, level))
+        waiters.append(
+            Waiter(order, entry.arrival, observation.run, alike, cause.plugin, due, failing, level)
+        )
     return waiters
 
 

@@ -8,7 +8,7 @@ from itertools import dropwhile
 
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import PendingGroup
-from kruntimes_core.explanation.backlog import RUNS_A_STEP, Backlog, Standing, Waiter, backlog_of
+from kruntimes_core.explanation.backlog import RUNS_PER_STEP, Backlog, Standing, Waiter, backlog_of
 from kruntimes_core.explanation.changes import AddPod
 from kruntimes_core.explanation.pod_to_copy import pod_to_copy
 from kruntimes_core.explanation.queue_format import MissingPodsDocument
@@ -64,8 +64,8 @@ class MissingPods(Sliced[MissingPodsDocument]):
 def waiting_now(waiters: Sequence[Waiter], snapshot: Snapshot) -> Pausing[int]:
     """Return how many of the Runs are not in a retry delay at the time of the snapshot."""
     waiting = 0
-    for start in range(0, len(waiters), RUNS_A_STEP):
-        batch = waiters[start : start + RUNS_A_STEP]
+    for start in range(0, len(waiters), RUNS_PER_STEP):
+        batch = waiters[start : start + RUNS_PER_STEP]
         waiting += sum([waiter.due is None or waiter.due <= snapshot.now for waiter in batch])
         yield
     return waiting

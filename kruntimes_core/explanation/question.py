@@ -15,7 +15,7 @@ from kruntimes_core.engine.decisions import WRITE_FAILED, Decision, History, Out
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import Order, RunEntry, Stage, pending_since
 from kruntimes_core.engine.scheduling_queue import BucketMember, Pace, SharesRecord
-from kruntimes_core.explanation.backlog import RUNS_A_STEP, Standing, Waiter, waiters_of
+from kruntimes_core.explanation.backlog import RUNS_PER_STEP, Standing, Waiter, waiters_of
 from kruntimes_core.explanation.changes import Situation
 from kruntimes_core.explanation.competition import Competition, RunStandings
 from kruntimes_core.explanation.expected_start import expected_start
@@ -47,11 +47,11 @@ def age_order(run: Run, arrival: int) -> tuple[datetime, int]:
     return run.created or END_OF_TIME, arrival
 
 
-def seconds_since_deletion(seen: RunObservation, now: datetime) -> float | None:
+def seconds_since_deletion(observation: RunObservation, now: datetime) -> float | None:
     """Return how long ago a Run was deleted that still uses capacity, or None for any other Run."""
-    if seen.deleted_at is None or not seen.active:
+    if observation.deleted_at is None or not observation.active:
         return None
-    return max((now - seen.deleted_at).total_seconds(), 0)
+    return max((now - observation.deleted_at).total_seconds(), 0)
 
 
 class NoSuchRunError(InputError):
@@ -227,8 +227,8 @@ class Questions:
         unstarted = {}
         age_orders = {}
         rivals = on_pods(question.allocations, question.seen.run.namespace, pods)
-        for start in range(0, len(rivals), RUNS_A_STEP):
-            for rival in rivals[start : start + RUNS_A_STEP]:
+        for start in range(0, len(rivals), RUNS_PER_STEP):
+            for rival in rivals[start : start + RUNS_PER_STEP]:
                 entry = self._runs.named(rival.namespace, rival.run_name)
                 if not entry:
                     continue
@@ -252,8 +252,8 @@ class Questions:
             others = on_pods(others, run.namespace, question.situation.snapshot.pods)
         deleted = {}
         uids = {}
-        for start in range(0, len(others), RUNS_A_STEP):
-            for other in others[start : start + RUNS_A_STEP]:
+        for start in range(0, len(others), RUNS_PER_STEP):
+            for other in others[start : start + RUNS_PER_STEP]:
                 if other.namespace != run.namespace:
                     continue
                 entry = self._runs.named(other.namespace, other.run_name)
@@ -275,43 +275,43 @@ class Questions:
     def _without_other_runs(self, entry: RunEntry, now: Now, source: BasisSource) -> Question:
         """Return the part of the question that is copied at once. `about_in_steps` adds the rest."""
         namespace = entry.run.namespace
-        seen = entry.observation
+        observation = entry.observation
         failure = entry.write_failure
-        pending = seen.phase is Phase.PENDING
+        pending = observation.phase is Phase.PENDING
         if pending:
             history = entry.history or ()
             decision = self._decision_of_pending(entry, now)
         else:
-            last_decision, kept_history = self._journal.last_of(seen.run)
+            last_decision, kept_history = self._journal.last_of(observation.run)
             history = entry.history or kept_history
-            decision = _decision_of_non_pending(seen, entry.decision or last_decision)
+            decision = _decision_of_non_pending(observation, entry.decision or last_decision)
         decided_at = history[-1][0] if history and history[-1][1] is decision.outcome else None
         placed_at = decided_at or self._scheduled_since(entry, now.wall)
         waits = decision.outcome in WAITS
-        problem = self._pod_problem(seen)
+        problem = self._pod_problem(observation)
         return Question(
             source=source,
             now=now.wall,
-            seen=seen,
+            seen=observation,
             decision=decision,
-            profile=self._profiles.of(seen.run),
+            profile=self._profiles.of(observation.run),
             situation=self._situation(entry, decision, now),
             history=history if source is BasisSource.HOST else (),
             tried=entry.attempts > 0,
             since=pending_since(entry, now) if pending else placed_at,
             allocations=self._allocations(entry, decision),
-            standing=self._standing(namespace, seen.run.runtime, now) if waits else Standing(),
+            standing=self._standing(namespace, observation.run.runtime, now) if waits else Standing(),
             competition=self._competition.of_run(entry) if waits else RunStandings(),
             runtimes={key[1]: pods for key, pods in self._cache.runtimes().items() if key[0] == namespace},
             ended=frozenset(
                 pod
-                for pod in self._cache.pods_of(namespace, seen.run.runtime)
+                for pod in self._cache.pods_of(namespace, observation.run.runtime)
                 if self._cache.pods.living_uid(namespace, pod) is None
             ),
-            stale_heartbeats=self._stale_heartbeats(seen.run, now) if waits or problem else {},
+            stale_heartbeats=self._stale_heartbeats(observation.run, now) if waits or problem else {},
             pod_problem=problem,
             rejections=self._unschedulable.standing_rejections(entry, now.wall),
-            write_failure=failure.text if failure and failure.version == seen.version else "",
+            write_failure=failure.text if failure and failure.version == observation.version else "",
         )
 
     def _stale_heartbeats(self, run: Run, now: Now) -> dict[str, datetime]:
@@ -324,13 +324,13 @@ class Questions:
         dates = {name: find(run.namespace, name).observation.probed_at for name in stale}
         return {name: date for name, date in dates.items() if date}
 
-    def _pod_problem(self, seen: RunObservation) -> str | None:
+    def _pod_problem(self, observation: RunObservation) -> str | None:
         """Return why the Pod of a Scheduled Run is of no use, or None if it is available."""
-        if seen.phase is not Phase.SCHEDULED or seen.assigned_pod is None:
+        if observation.phase is not Phase.SCHEDULED or observation.assigned_pod is None:
             return None
-        key = seen.run.namespace, seen.assigned_pod
+        key = observation.run.namespace, observation.assigned_pod
         pod = self._cache.pods.get(*key)
-        if pod is None or self._cache.pods.living_uid(*key) != (seen.assigned_pod_uid or pod.uid):
+        if pod is None or self._cache.pods.living_uid(*key) != (observation.assigned_pod_uid or pod.uid):
             return POD_GONE
         return pod.unavailable.value if pod.unavailable else None
 
@@ -406,32 +406,38 @@ def _is_still_valid(decision: Decision, entry: RunEntry) -> bool:
     return True
 
 
-def _decision_of_non_pending(seen: RunObservation, last: Decision | None) -> Decision:
+def _decision_of_non_pending(observation: RunObservation, last: Decision | None) -> Decision:
     """Return the decision for a Run that is not Pending.
 
     This is `last` if the Run's status agrees with it, and otherwise a decision derived from the status.
     """
-    run = seen.run
-    if seen.assigned_pod is not None:
-        if last and last.pod and (last.pod.name, last.run.attempt) == (seen.assigned_pod, run.attempt):
-            return replace(last, message=seen.message)
-        uid = seen.assigned_pod_uid or ""
-        pod = RuntimePod(namespace=run.namespace, name=seen.assigned_pod, uid=uid, runtime=run.runtime)
-        return Decision(run=run, outcome=Outcome.SCHEDULED, reason="Assigned", message=seen.message, pod=pod)
+    run = observation.run
+    if observation.assigned_pod is not None:
+        if last and last.pod and (last.pod.name, last.run.attempt) == (observation.assigned_pod, run.attempt):
+            return replace(last, message=observation.message)
+        uid = observation.assigned_pod_uid or ""
+        pod = RuntimePod(namespace=run.namespace, name=observation.assigned_pod, uid=uid, runtime=run.runtime)
+        return Decision(
+            run=run, outcome=Outcome.SCHEDULED, reason="Assigned", message=observation.message, pod=pod
+        )
     outcome = {Phase.FAILED: Outcome.FAILED, Phase.CANCELLED: Outcome.CANCELLED}.get(
-        seen.phase, Outcome.IGNORED
+        observation.phase, Outcome.IGNORED
     )
     if last is not None and last.outcome is outcome:
         return last
-    reason = seen.invalid.reason if seen.invalid and outcome is Outcome.FAILED else seen.phase.name.title()
-    return Decision(run=run, outcome=outcome, reason=reason, message=seen.message)
+    reason = (
+        observation.invalid.reason
+        if observation.invalid and outcome is Outcome.FAILED
+        else observation.phase.name.title()
+    )
+    return Decision(run=run, outcome=outcome, reason=reason, message=observation.message)
 
 
 def _count_ahead(members: Sequence[BucketMember], pace: Pace, order: Order) -> Pausing[int]:
     """Count the Runs that share this `pace` and sort before `order`."""
     ahead = 0
-    for start in range(0, len(members), RUNS_A_STEP):
-        batch = members[start : start + RUNS_A_STEP]
+    for start in range(0, len(members), RUNS_PER_STEP):
+        batch = members[start : start + RUNS_PER_STEP]
         ahead += sum([member.entry.order < order for member in batch if member.bucket.pace is pace])
         yield
     return ahead

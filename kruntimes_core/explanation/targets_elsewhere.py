@@ -7,7 +7,7 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from kruntimes_core.engine.cache import Allocation
-from kruntimes_core.explanation.backlog import RUNS_A_STEP
+from kruntimes_core.explanation.backlog import RUNS_PER_STEP
 from kruntimes_core.explanation.changes import Situation
 from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.selectors import LabelSelector
@@ -39,8 +39,8 @@ def targets_elsewhere(
         if any(pod.targets.any(selector) for pod in snapshot.pods.values()):
             continue
         targets: list[Allocation] = []
-        for start in range(0, len(allocations), RUNS_A_STEP):
-            batch = allocations[start : start + RUNS_A_STEP]
+        for start in range(0, len(allocations), RUNS_PER_STEP):
+            batch = allocations[start : start + RUNS_PER_STEP]
             targets += [
                 allocation
                 for allocation in batch

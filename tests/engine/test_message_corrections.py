@@ -7,7 +7,7 @@ from engine_scenes import BASE_MESSAGE, NO_PODS_MESSAGE
 
 from harness import SteppedScheduler
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.engine.message_corrections import RUNS_A_SECOND
+from kruntimes_core.engine.message_corrections import RUNS_PER_SECOND
 
 STALE_MESSAGE = f"{BASE_MESSAGE}: no fresh heartbeat"
 
@@ -66,7 +66,7 @@ def test_thousands_of_messages_cost_a_plan_and_a_write_each_at_a_bounded_rate(sc
     scheduler.advance(29.5)
     plans, writes = scheduler.cycles, len(scheduler.requests)
     scheduler.advance(10)
-    assert len(scheduler.requests) - writes == 10 * RUNS_A_SECOND
+    assert len(scheduler.requests) - writes == 10 * RUNS_PER_SECOND
     assert [scheduler.status(name)["message"] for name in (names[1], names[-1])] == [
         BASE_MESSAGE,
         NO_PODS_MESSAGE,
@@ -78,7 +78,7 @@ def test_thousands_of_messages_cost_a_plan_and_a_write_each_at_a_bounded_rate(sc
 
 
 def test_corrections_stop_when_the_message_is_true_again(scheduler):
-    names = waiting(scheduler, 3 * RUNS_A_SECOND)
+    names = waiting(scheduler, 3 * RUNS_PER_SECOND)
     full_pod(scheduler)
     scheduler.advance(30.5)
     scheduler.delete("py-0", kind="Pod")

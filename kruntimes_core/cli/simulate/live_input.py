@@ -255,8 +255,8 @@ def _list_pods(access: ClusterAccess, namespace: str | None, where: str) -> list
     now = datetime.now(UTC)
     pods: list[Object] = []
     for obj in _objects_of(listed):
-        if seen := decoder.pod(obj):
-            pod = encode_pod(seen, now)
+        if observation := decoder.pod(obj):
+            pod = encode_pod(observation, now)
             pod["metadata"]["creationTimestamp"] = obj["metadata"].get("creationTimestamp")
             pods.append(pod)
     if pods:

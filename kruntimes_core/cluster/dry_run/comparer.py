@@ -209,16 +209,16 @@ class DryRunComparer(Observer):
 
     # Comparing one Run
 
-    def _capture_state(self, entry: RunEntry, seen: RunObservation) -> ComparedRun:
+    def _capture_state(self, entry: RunEntry, observation: RunObservation) -> ComparedRun:
         """Return the state of a Run before its event. Release its unsent decision if it is on another Pod."""
         unsent = self._unsent.of(entry.key)
         decision = current_decision(entry, unsent)
-        same_pod = is_same_pod(decision, unsent, seen)
-        other_pod = None if same_pod else seen.assigned_pod
+        same_pod = is_same_pod(decision, unsent, observation)
+        other_pod = None if same_pod else observation.assigned_pod
         contended = other_pod is not None and self._unsent.contended(entry.key, other_pod)
-        diverges = seen.phase is not Phase.PENDING and not same_pod
+        diverges = observation.phase is not Phase.PENDING and not same_pod
         follows = diverges and unsent is not None and self._unsent.follows_divergence(unsent)
-        if unsent is not None and seen.active and not same_pod:
+        if unsent is not None and observation.active and not same_pod:
             # What is reserved here must not count when the plugins are called again.
             self._unsent.release(unsent, NOT_SENT)
         run = entry.run
@@ -226,7 +226,7 @@ class DryRunComparer(Observer):
         return ComparedRun(
             entry=entry,
             former=entry.observation,
-            seen=seen,
+            seen=observation,
             decision=decision,
             unsent=unsent,
             same_pod=same_pod,
@@ -268,8 +268,10 @@ class DryRunComparer(Observer):
 
     def _why_not_compared(self, compared: ComparedRun) -> NotCompared | None:
         """Return why the Run cannot be compared, or None if it can."""
-        seen = compared.seen
-        if not self._engine.decides_in(seen.run.namespace) or not (seen.active or seen.phase in _ENDS):
+        observation = compared.seen
+        if not self._engine.decides_in(observation.run.namespace) or not (
+            observation.active or observation.phase in _ENDS
+        ):
             return NotCompared.GAP
         if compared.snapshot.watched.missing is not None:
             return NotCompared.GAP
@@ -319,12 +321,12 @@ class DryRunComparer(Observer):
 
 def pending_run(engine: Engine, event: events.RunObserved) -> RunEntry | None:
     """Return the entry of the event's Run if it is still Pending and the engine will accept the event."""
-    seen = event.observation
-    entry = engine.find(seen.run.namespace, seen.run.name)
-    if entry is None or entry.run.uid != seen.run.uid or not is_pending(entry):
+    observation = event.observation
+    entry = engine.find(observation.run.namespace, observation.run.name)
+    if entry is None or entry.run.uid != observation.run.uid or not is_pending(entry):
         return None
     # A version that cannot be ordered counts only after a read, which no watch shows.
-    return entry if older(entry.floor, seen.version) else None
+    return entry if older(entry.floor, observation.version) else None
 
 
 def current_decision(entry: RunEntry, unsent: UnsentDecision | None) -> Decision | None:
@@ -336,14 +338,16 @@ def current_decision(entry: RunEntry, unsent: UnsentDecision | None) -> Decision
     return None if decision.outcome is Outcome.SCHEDULED and unsent is None else decision
 
 
-def is_same_pod(decision: Decision | None, unsent: UnsentDecision | None, seen: RunObservation) -> bool:
+def is_same_pod(
+    decision: Decision | None, unsent: UnsentDecision | None, observation: RunObservation
+) -> bool:
     """Return whether the Run is observed on the Pod that was chosen here."""
     chosen = decision.pod if decision is not None else None
-    if unsent is None or chosen is None or not seen.active:
+    if unsent is None or chosen is None or not observation.active:
         return False
-    if seen.assigned_pod_uid is None:
-        return seen.assigned_pod == chosen.name
-    return seen.assigned_pod_uid == chosen.uid
+    if observation.assigned_pod_uid is None:
+        return observation.assigned_pod == chosen.name
+    return observation.assigned_pod_uid == chosen.uid
 
 
 def decided_by_plugins(decision: Decision, former: RunObservation) -> bool:

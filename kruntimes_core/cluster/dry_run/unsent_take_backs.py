@@ -46,8 +46,8 @@ class UnsentTakeBacks:
     def after(self, event: events.Event) -> None:
         """End the take-backs of Runs that have moved on, after the engine has handled an event."""
         match event:
-            case events.RunObserved(seen):
-                self._review((seen.run.namespace, seen.run.uid))
+            case events.RunObserved(observation):
+                self._review((observation.run.namespace, observation.run.uid))
             case events.RunGone():
                 self._review((event.namespace, event.uid))
             case events.RunsListed():
@@ -60,10 +60,10 @@ class UnsentTakeBacks:
         if key is None or self._clock.now().ticks < self._due[key]:
             return False
         del self._due[key]
-        _, seen = self._unsent[key]
+        _, observation = self._unsent[key]
         kind = DifferenceKind.LEFT_STRANDED
-        pod = seen.assigned_pod or ""
-        self._report.differ(Difference(run=seen.run, kind=kind, ours="pending", theirs=pod))
+        pod = observation.assigned_pod or ""
+        self._report.differ(Difference(run=observation.run, kind=kind, ours="pending", theirs=pod))
         return True
 
     def _review(self, key: RunKey) -> None:
@@ -88,5 +88,5 @@ class UnsentTakeBacks:
         return entry if entry is not None and entry.run.uid == write.uid else None
 
 
-def _position(seen: RunObservation) -> tuple[Phase, str | None, str | None]:
-    return seen.phase, seen.assigned_pod, seen.assigned_pod_uid
+def _position(observation: RunObservation) -> tuple[Phase, str | None, str | None]:
+    return observation.phase, observation.assigned_pod, observation.assigned_pod_uid

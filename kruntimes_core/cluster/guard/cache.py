@@ -99,13 +99,16 @@ def decode_run(decoder: Decoder, obj: Object) -> PlacedRun | None:
     # Most stored Runs have ended, and decoding them would take most of the time of a list.
     if members(obj.get("status")).get("phase") == Phase.SUCCEEDED.value:
         return None
-    seen = decoder.run(obj)
-    if not seen.active or seen.assigned_pod is None:
+    observation = decoder.run(obj)
+    if not observation.active or observation.assigned_pod is None:
         return None
-    run = seen.run
-    started = seen.phase is not Phase.SCHEDULED
+    run = observation.run
+    started = observation.phase is not Phase.SCHEDULED
     return PlacedRun(
-        (run.namespace, run.name), (run.namespace, seen.assigned_pod), seen.assigned_pod_uid, started
+        (run.namespace, run.name),
+        (run.namespace, observation.assigned_pod),
+        observation.assigned_pod_uid,
+        started,
     )
 
 

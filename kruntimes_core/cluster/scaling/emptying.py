@@ -46,10 +46,10 @@ class Emptying:
         """
         # Ended Runs count too: a short one can come and go between two lists.
         arrived = [
-            (pod, seen.run.uid)
+            (pod, observation.run.uid)
             for pod in pods
-            for seen in usage.placed_on(pod)
-            if seen.run.uid not in self._seen
+            for observation in usage.placed_on(pod)
+            if observation.run.uid not in self._seen
         ]
         self._seen.update(uid for _, uid in arrived)
         self._check_arrivals([pod for pod, _ in arrived])

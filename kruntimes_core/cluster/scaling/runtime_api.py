@@ -109,7 +109,9 @@ class RuntimeApi:
     async def usage(self) -> PodRuns:
         """List the Runs and the workspaces."""
         workspaces = await self._list_if_served(WORKSPACES, self._decoder.workspace)
-        return PodRuns(await self._list(RUNS, self._decoder.run), (seen.workspace for seen in workspaces))
+        return PodRuns(
+            await self._list(RUNS, self._decoder.run), (observation.workspace for observation in workspaces)
+        )
 
     async def annotate(self, pod: Pod, annotations: Annotations) -> bool:
         """Write annotations, and return whether the Pod certainly has them.

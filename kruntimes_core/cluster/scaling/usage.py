@@ -22,11 +22,11 @@ class PodRuns:
         """The Runs that have or had a Pod, by that Pod."""
         self._waiting: dict[Key, list[Run]] = {}
         """The Pending Runs that may be tied to a Pod, by their Runtime."""
-        for seen in runs:
-            run = seen.run
-            if seen.assigned_pod:
-                self.placed.setdefault((run.namespace, seen.assigned_pod), []).append(seen)
-            elif _waits(seen) and may_be_tied(run):
+        for observation in runs:
+            run = observation.run
+            if observation.assigned_pod:
+                self.placed.setdefault((run.namespace, observation.assigned_pod), []).append(observation)
+            elif _waits(observation) and may_be_tied(run):
                 self._waiting.setdefault((run.namespace, run.runtime), []).append(run)
         self._workspaces: dict[Key, list[str]] = {}
         """The names of the bound workspaces, by their Pod."""
@@ -41,11 +41,11 @@ class PodRuns:
         A Run that does not record its Pod's UID is matched by the Pod's name alone.
         """
         placed = self.placed.get((pod.namespace, pod.name), ())
-        return [seen for seen in placed if seen.assigned_pod_uid in (None, pod.uid)]
+        return [observation for observation in placed if observation.assigned_pod_uid in (None, pod.uid)]
 
     def active_on(self, pod: Pod) -> list[Run]:
         """Return the Runs that would end with the Pod."""
-        return [seen.run for seen in self.placed_on(pod) if seen.active]
+        return [observation.run for observation in self.placed_on(pod) if observation.active]
 
     def lasting_on(self, pod: Pod, *, despite_timeout: bool = False) -> str:
         """Describe a workspace or function on the Pod that never ends by itself, or return an empty string.
@@ -82,5 +82,5 @@ class PodRuns:
         return Targets(Counter(run.labels for run in self.active_on(pod)))
 
 
-def _waits(seen: RunObservation) -> bool:
-    return seen.phase is Phase.PENDING and not (seen.cancel_requested or seen.deleting)
+def _waits(observation: RunObservation) -> bool:
+    return observation.phase is Phase.PENDING and not (observation.cancel_requested or observation.deleting)

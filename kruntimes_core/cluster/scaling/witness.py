@@ -35,10 +35,10 @@ class Witness:
         self._deployments = deployments
         names = {(pod.namespace, pod.name) for pod in pods}
         self._already_ended = {
-            seen.run.uid
+            observation.run.uid
             for pod, placed in usage.placed.items()
-            for seen in placed
-            if not (seen.active and pod in names)
+            for observation in placed
+            if not (observation.active and pod in names)
         }
         """The UIDs of the Runs that had ended or lost their Pod before the command."""
         self._exposed = {pod.uid: pod for pod in pods if pod.is_replica}
@@ -81,11 +81,11 @@ class Witness:
         """
         uids = {(pod.namespace, pod.name): pod.uid for pod in pods}
         return [
-            (seen.run.name, pod)
+            (observation.run.name, pod)
             for pod, placed in usage.placed.items()
             if not self._handled_by_others.get(pod)
-            for seen in placed
-            if (pod not in uids or seen.assigned_pod_uid not in (None, uids[pod]))
-            and seen.run.uid not in self._already_ended
-            and seen.phase not in (Phase.SUCCEEDED, Phase.CANCELLED)
+            for observation in placed
+            if (pod not in uids or observation.assigned_pod_uid not in (None, uids[pod]))
+            and observation.run.uid not in self._already_ended
+            and observation.phase not in (Phase.SUCCEEDED, Phase.CANCELLED)
         ]

@@ -69,8 +69,8 @@ class OvercommittedPods(Observer):
     def after(self, event: events.Event) -> None:
         """Handle an event of a list or a watch. This checks only the Pods that the event changes."""
         match event:
-            case events.RunObserved(seen):
-                self._watched_for(seen.run.namespace).run_observed(seen)
+            case events.RunObserved(observation):
+                self._watched_for(observation.run.namespace).run_observed(observation)
             case events.RunGone():
                 self._watched_for(event.namespace).run_gone(event.namespace, event.name, event.version)
             case events.RunsListed():

@@ -47,14 +47,14 @@ class RunBackoff:
         the Run. It is never more than the full delay after that moment, even if a wrong clock wrote the stop
         time.
         """
-        seen = entry.observation
+        observation = entry.observation
         now = self._clock.now
-        if seen.run.attempt <= 1 or seen.stopped_at is None:
+        if observation.run.attempt <= 1 or observation.stopped_at is None:
             return 0
-        attempt_key = (seen.run.attempt, seen.stopped_at)
+        attempt_key = (observation.run.attempt, observation.stopped_at)
         if entry.retry_delay_of != attempt_key:
-            doublings = min(seen.run.attempt - 2, _MAX_DOUBLINGS)
-            delay = min(seen.backoff_seconds * 2**doublings, _MAX_RETRY_DELAY_SECONDS)
-            left = (seen.stopped_at - now.wall).total_seconds() + delay
+            doublings = min(observation.run.attempt - 2, _MAX_DOUBLINGS)
+            delay = min(observation.backoff_seconds * 2**doublings, _MAX_RETRY_DELAY_SECONDS)
+            left = (observation.stopped_at - now.wall).total_seconds() + delay
             entry.set_retry_delay(attempt_key, now.ticks + ticks(max(0.0, min(left, delay))))
         return entry.retry_delay_until

@@ -22,24 +22,26 @@ def changed_objects(
     now: the time of the plan, for new Pods' heartbeats.
     """
 
-    def changed(seen: RunObservation) -> RunObservation:
-        if seen.phase is Phase.PENDING and (not runs or seen.run in runs):
+    def changed(observation: RunObservation) -> RunObservation:
+        if observation.phase is Phase.PENDING and (not runs or observation.run in runs):
             for change in what_if.of_run:
-                seen = replace(seen, run=change.of(seen.run))
-        return seen
+                observation = replace(observation, run=change.of(observation.run))
+        return observation
 
     added: list[PodObservation] = []
     for change in what_if.pods:
-        for model in (seen.pod for seen in world.pods if seen.pod.name == change.like):
+        for model in (observation.pod for observation in world.pods if observation.pod.name == change.like):
             used_names = {
-                seen.pod.name for seen in (*world.pods, *added) if seen.pod.namespace == model.namespace
+                observation.pod.name
+                for observation in (*world.pods, *added)
+                if observation.pod.namespace == model.namespace
             }
             added.append(PodObservation(pod=change.copy_of(model, used_names), probed_at=now))
     return replace(
         world,
         runs=tuple(map(changed, world.runs)),
         pods=(*world.pods, *added),
-        invented_uids=world.invented_uids | {seen.pod.uid for seen in added},
+        invented_uids=world.invented_uids | {observation.pod.uid for observation in added},
     )
 
 

@@ -126,15 +126,17 @@ class PodStates:
 
 def pod_states(pods: Sequence[PodObservation], now: Now, limit: int) -> PodStates:
     """Count the Pods by state, judged as in the engine. A heartbeat is fresh for `limit` ticks."""
-    states = [(_state(seen, now, limit), seen.pod.drained) for seen in pods]
+    states = [(_state(observation, now, limit), observation.pod.drained) for observation in pods]
     counts = Counter(state for state, _ in states)
     drained = states.count((None, True))
-    runtimes = {((seen.pod.namespace, seen.pod.runtime), seen.ended) for seen in pods}
+    runtimes = {
+        ((observation.pod.namespace, observation.pod.runtime), observation.ended) for observation in pods
+    }
     ended = frozenset(runtime for runtime, _ in runtimes if (runtime, False) not in runtimes)
     return PodStates(counts=counts, drained=drained, ended=ended, at=now.wall, limit_seconds=limit / SECOND)
 
 
-def _state(seen: PodObservation, now: Now, limit: int) -> Unavailability | None:
-    if seen.pod.available and next_heartbeat(None, seen.probed_at, now, limit).stale(now):
+def _state(observation: PodObservation, now: Now, limit: int) -> Unavailability | None:
+    if observation.pod.available and next_heartbeat(None, observation.probed_at, now, limit).stale(now):
         return Unavailability.HEARTBEAT_STALE
-    return seen.pod.unavailable
+    return observation.pod.unavailable

@@ -79,8 +79,10 @@ def last_words(
     profiles: those of the plan.
     installed: the plugins whose texts are recognised.
     """
-    open_runs = sorted(filter(_needs_pod, world.runs), key=lambda seen: _attempt_began(seen, now))
-    pending = {seen.run.uid: seen for seen in open_runs}
+    open_runs = sorted(
+        filter(_needs_pod, world.runs), key=lambda observation: _attempt_began(observation, now)
+    )
+    pending = {observation.run.uid: observation for observation in open_runs}
     # A later Event replaces an earlier one, and an Event from an earlier wait of a Run is over.
     current = [
         event for event in events if event.uid in pending and event.at >= _wait_began(pending[event.uid], now)
@@ -96,43 +98,47 @@ def last_words(
     unlisted = {listing.source for listing in world.watched.listed if isinstance(listing, ObjectsUnavailable)}
     known_words = cache(lambda runtime: _known_words(runtime, profiles.of(runtime), installed, unlisted))
     reported = {}
-    for uid, seen in pending.items():
+    for uid, observation in pending.items():
         own_event = latest.get(uid)
-        error = _error_of(seen, own_event, errors.get(_runtime(seen.run)), now)
+        error = _error_of(observation, own_event, errors.get(_runtime(observation.run)), now)
         # The Run's own message comes first, because an Event stays after its cause has ended.
-        event = None if is_waiting_text(seen.message) else error or own_event
-        message = event.note if event else seen.message
+        event = None if is_waiting_text(observation.message) else error or own_event
+        message = event.note if event else observation.message
         if event and event is error:
             word = _error_word(event)
         elif is_waiting_text(message):
-            word = known_words(seen.run.runtime).get(message) or _undeclared_word(message)
-            tier = Tier.NEVER if never_fits.get(_tier_key(seen.run, message)) else word.tier
+            word = known_words(observation.run.runtime).get(message) or _undeclared_word(message)
+            tier = Tier.NEVER if never_fits.get(_tier_key(observation.run, message)) else word.tier
             # An error can concern this Run only if its Event names the Run or counts other Runs.
             counted = error and (error is own_event or error.others)
             word = replace(word, tier=tier, event=event, possible_error=error if counted else None)
         else:
             continue
-        reported[uid] = ReportedRun(seen.run, _attempt_began(seen, now), word)
+        reported[uid] = ReportedRun(observation.run, _attempt_began(observation, now), word)
     return reported
 
 
-def _needs_pod(seen: RunObservation) -> bool:
-    return seen.phase is Phase.PENDING and not (seen.deleting or seen.cancel_requested or seen.invalid)
+def _needs_pod(observation: RunObservation) -> bool:
+    return observation.phase is Phase.PENDING and not (
+        observation.deleting or observation.cancel_requested or observation.invalid
+    )
 
 
-def _attempt_began(seen: RunObservation, now: datetime) -> datetime:
+def _attempt_began(observation: RunObservation, now: datetime) -> datetime:
     """Return when the Run's current attempt began, but no later time than `now`."""
-    began = seen.run.created if seen.run.attempt == 1 else seen.stopped_at
+    began = observation.run.created if observation.run.attempt == 1 else observation.stopped_at
     return min(began or now, now)
 
 
-def _wait_began(seen: RunObservation, now: datetime) -> datetime:
+def _wait_began(observation: RunObservation, now: datetime) -> datetime:
     """Return when the Run last became Pending, which may have been when it was taken back from a Pod."""
     scheduled = (
-        condition for condition in map(members, seen.conditions) if condition.get("type") == "Scheduled"
+        condition
+        for condition in map(members, observation.conditions)
+        if condition.get("type") == "Scheduled"
     )
     times = (parse_time(condition.get("lastTransitionTime")) for condition in scheduled)
-    return max([_attempt_began(seen, now), *filter(None, times)])
+    return max([_attempt_began(observation, now), *filter(None, times)])
 
 
 def _runtime(run: Run) -> tuple[str, str]:
@@ -196,7 +202,7 @@ def _undeclared_word(message: str) -> LastWord:
 
 
 def _error_of(
-    seen: RunObservation, own: RunEvent | None, shared: RunEvent | None, now: datetime
+    observation: RunObservation, own: RunEvent | None, shared: RunEvent | None, now: datetime
 ) -> RunEvent | None:
     """Return the Event of an error that may block a Run. An Event names one Run, and only counts the others.
 
@@ -207,7 +213,7 @@ def _error_of(
         return own
     if shared is None or (own and own.at > shared.at):
         return None
-    return shared if _wait_began(seen, now) <= max(shared.at, now - _MESSAGE_DUE) else None
+    return shared if _wait_began(observation, now) <= max(shared.at, now - _MESSAGE_DUE) else None
 
 
 def _error_word(event: RunEvent) -> LastWord:

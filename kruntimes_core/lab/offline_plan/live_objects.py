@@ -47,7 +47,7 @@ async def read_live(transport: Transport, namespace: str | None, clock: Clock) -
             return ()
 
     runs: tuple[RunObservation, ...] = await listed(RUNS)
-    needed = any(seen.run.workspace and seen.phase is Phase.PENDING for seen in runs)
+    needed = any(observation.run.workspace and observation.phase is Phase.PENDING for observation in runs)
     tolerated = [FailureKind.MISSING]
     if not needed:
         tolerated.append(FailureKind.FORBIDDEN)
@@ -58,16 +58,23 @@ async def read_live(transport: Transport, namespace: str | None, clock: Clock) -
     return Reading(
         world=PlanInput(runs=runs, pods=pods, workspaces=workspaces, time=time),
         unreadable=tuple(
-            Unreadable(seen, "the cluster") for seen in runs if seen.invalid and seen.invalid.unreadable
+            Unreadable(observation, "the cluster")
+            for observation in runs
+            if observation.invalid and observation.invalid.unreadable
         ),
         skipped=Counter(),
-        namespaces=frozenset({seen.run.namespace for seen in runs} | {seen.pod.namespace for seen in pods}),
+        namespaces=frozenset(
+            {observation.run.namespace for observation in runs}
+            | {observation.pod.namespace for observation in pods}
+        ),
     )
 
 
 def needed_sources(world: PlanInput, profiles: Profiles) -> list[Source]:
     """Return the sources that plugins watch in the profiles that have Runs."""
-    needed = {profiles.of(runtime).name for runtime in {seen.run.runtime for seen in world.runs}}
+    needed = {
+        profiles.of(runtime).name for runtime in {observation.run.runtime for observation in world.runs}
+    }
     return list(
         dict.fromkeys(
             source_of(declared.watch) for declared in declared_watches(profiles) if declared.profile in needed

@@ -295,11 +295,11 @@ def _notes(run: Mapping[str, object]) -> RunNotes:
     return cast("RunNotes", members(run.get(NOTES_KEY)))
 
 
-def _as_dumped(seen: RunObservation, content: Mapping[str, object]) -> RunObservation:
+def _as_dumped(observation: RunObservation, content: Mapping[str, object]) -> RunObservation:
     """Restore why a Run is invalid from the dump's notes, because the dump lacks the bad field."""
     invalid: DumpedInvalidField | None = _notes(content).get("invalid")
     if not isinstance(invalid, dict) or invalid.get("reason") not in list(InvalidReason):
-        return seen
+        return observation
     path: str | None = invalid.get("path")
     message: str | None = invalid.get("message")
-    return replace(seen, invalid=InvalidInput(invalid["reason"], text(path), text(message)))
+    return replace(observation, invalid=InvalidInput(invalid["reason"], text(path), text(message)))

@@ -78,7 +78,9 @@ class PlanInput:
 
     def find(self, namespace: str | None, name: str) -> Run:
         """Find a Run by name in a namespace (None: in any). Raise `InputError` unless exactly one matches."""
-        in_scope = [seen.run for seen in self.runs if namespace in (None, seen.run.namespace)]
+        in_scope = [
+            observation.run for observation in self.runs if namespace in (None, observation.run.namespace)
+        ]
         found = [run for run in in_scope if run.name == name]
         if len(found) > 1:
             raise InputError(
@@ -268,17 +270,25 @@ class Planner:
             *world.watched.events(self._profiles),
             events.PodsListed(observations=self._pods()),
             events.WorkspacesListed(
-                observations=tuple(seen for seen in world.workspaces if in_scope(seen.workspace.namespace))
+                observations=tuple(
+                    observation
+                    for observation in world.workspaces
+                    if in_scope(observation.workspace.namespace)
+                )
             ),
             *(
                 events.WorkspacesListed(observations=(), namespace=namespace, forbidden=True)
                 for namespace in world.workspaces_forbidden_in
             ),
-            *world.history.run_events(seen for seen in world.runs if in_scope(seen.run.namespace)),
+            *world.history.run_events(
+                observation for observation in world.runs if in_scope(observation.run.namespace)
+            ),
         )
 
     def _pods(self) -> tuple[PodObservation, ...]:
-        return tuple(seen for seen in self._world.pods if self._in_scope(seen.pod.namespace))
+        return tuple(
+            observation for observation in self._world.pods if self._in_scope(observation.pod.namespace)
+        )
 
     def _in_scope(self, namespace: str) -> bool:
         return self._namespace in (None, namespace)

@@ -156,7 +156,7 @@ def read_dump(filenames: Sequence[str], note: Note) -> ClusterObjects:
     reading = reader.reading()
     world = reading.world
     file_list = ", ".join(filenames)
-    pods = [WorkloadPod(seen.pod) for seen in world.pods]
+    pods = [WorkloadPod(observation.pod) for observation in world.pods]
     if not pods:
         raise InputError(f"{file_list} has no Runtime Pods: give what {DUMP_COMMAND} prints")
     if len(pods) > MOST_PODS:
@@ -176,7 +176,7 @@ def read_dump(filenames: Sequence[str], note: Note) -> ClusterObjects:
             f"{workload_pod.pod.namespace}/{workload_pod.pod.name}": workload_pod.pod.uid
             for workload_pod in pods
         },
-        left_out_runs=[f"{seen.run.namespace}/{seen.run.name}" for seen in world.runs],
+        left_out_runs=[f"{observation.run.namespace}/{observation.run.name}" for observation in world.runs],
     )
-    workspaces = [seen.workspace for seen in world.workspaces]
+    workspaces = [observation.workspace for observation in world.workspaces]
     return ClusterObjects(pods, workspaces, files, watched, reading.dumped_plugins, reading.pods_created)

@@ -35,10 +35,10 @@ class OwnRuns:
         self._unfinished: dict[str, ObjectDict] = {}
         """The Runs that have not ended, by UID."""
 
-    def arrived(self, seen: RunObservation) -> None:
+    def arrived(self, observation: RunObservation) -> None:
         """Show a Pending Run."""
-        run = encode_run(seen, self._driver.now.wall)
-        self._unfinished[seen.run.uid] = run
+        run = encode_run(observation, self._driver.now.wall)
+        self._unfinished[observation.run.uid] = run
         # An API server writes whole seconds, so plugins may compare times as text.
         run["metadata"]["creationTimestamp"] = format_time(self._driver.now.wall)
         run["spec"].setdefault("mode", {"task": {}})
@@ -100,27 +100,27 @@ class OwnPods:
         self._joined: dict[str, datetime] = {}
         """When each Pod joined, by UID. That is its creation time."""
 
-    def observed(self, seen: PodObservation) -> None:
+    def observed(self, observation: PodObservation) -> None:
         """Show a Pod that is new or has changed."""
-        if not _comes_from_input(seen.pod, self._workload):
-            self._feed.changed(None, self._object(seen))
+        if not _comes_from_input(observation.pod, self._workload):
+            self._feed.changed(None, self._object(observation))
             return
         # A state dump has its Pods only for the watches that its scheduler had.
         for watch in self._watches_without_input:
-            pod = self._object(seen)
+            pod = self._object(observation)
             if selects(watch, pod):
                 self._driver.tell(ObjectChanged(source_of(watch), object_key(pod), pod))
 
-    def gone(self, seen: PodObservation) -> None:
+    def gone(self, observation: PodObservation) -> None:
         """Show that a Pod has left."""
-        self._feed.changed(encode_pod(seen, self._driver.now.wall), None)
+        self._feed.changed(encode_pod(observation, self._driver.now.wall), None)
 
-    def _object(self, seen: PodObservation) -> ObjectDict:
+    def _object(self, observation: PodObservation) -> ObjectDict:
         """Build the API object of a Pod. The time of the first call for a Pod is its creation time."""
         now = self._driver.now.wall
-        why = seen.pod.unavailable
-        plain = encode_pod(seen, now)
-        joined = self._joined.setdefault(seen.pod.uid, now)
+        why = observation.pod.unavailable
+        plain = encode_pod(observation, now)
+        joined = self._joined.setdefault(observation.pod.uid, now)
         pod = pod_life.started(plain, joined)
         if why is Unavailability.TERMINATING:
             return pod_life.delete(pod, now)
@@ -133,7 +133,7 @@ def supplies(workload: Workload, watch: Watch) -> bool:
     shown = (
         PodObservation(pod=as_hooks_get_it(workload_pod.pod, workload)) for workload_pod in workload.pods
     )
-    pods = (encode_pod(seen, workload.began) for seen in shown)
+    pods = (encode_pod(observation, workload.began) for observation in shown)
     return watch.resource == RUNS or (watch.resource == PODS and any(selects(watch, pod) for pod in pods))
 
 

@@ -45,7 +45,7 @@ retried, and by at most all of that time.
 """
 _PATIENCE = 365 * 86_400 * SECOND
 """The least number of ticks for which timers still fire after the last event or placement."""
-_MOMENTS_IN_A_STEP = 512
+_MOMENTS_PER_STEP = 512
 _NO_ANNOTATIONS: FrozenMap[str, str] = FrozenMap()
 
 
@@ -150,9 +150,9 @@ class Simulator(VirtualTimeDriver):
             self.unreserve_all()
             raise InputError("the simulation runs past the year 9999: shorten the durations") from error
         self._cut_off_endless_runs()
-        for seen in self.engine.dump(self.now).observations():
-            if isinstance(seen, RunObservation):
-                self._note_unplaced(seen.run)
+        for observation in self.engine.dump(self.now).observations():
+            if isinstance(observation, RunObservation):
+                self._note_unplaced(observation.run)
 
     def _begin(self) -> None:
         """Give the engine its initial objects, let it lead, and schedule the Pods and the first Run."""
@@ -202,7 +202,7 @@ class Simulator(VirtualTimeDriver):
                     return
                 new_calls = min(calls.number - calls_before, _EXACT_RETRIES)
                 earliest_timer = due + (due - last_event_at) * new_calls // _EXACT_RETRIES
-            if number % _MOMENTS_IN_A_STEP == 0:
+            if number % _MOMENTS_PER_STEP == 0:
                 yield self._settled
 
     def finish(self, work: Work) -> WorkResult:
@@ -256,10 +256,10 @@ class Simulator(VirtualTimeDriver):
             timeout=timedelta(seconds=arrival.timeout) if arrival.timeout else None,
             function=arrival.duration == inf,
         )
-        seen = RunObservation(run=run, version=self._next_version(), uses=run.request)
-        self.tell(events.RunObserved(seen))
+        observation = RunObservation(run=run, version=self._next_version(), uses=run.request)
+        self.tell(events.RunObserved(observation))
         if self._own_runs:
-            self._own_runs.arrived(seen)
+            self._own_runs.arrived(observation)
         if number + 1 < len(arrivals):
             self.at(ticks(arrivals[number + 1].at), self._arrive)
 
@@ -343,10 +343,10 @@ class Simulator(VirtualTimeDriver):
                 self.capacity_changes.append(CapacityChange(self.seconds, pod, -1))
 
     def _show_pod(self, pod: RuntimePod) -> None:
-        seen = PodObservation(pod=pod, version=self._next_version(), probed_at=self.now.wall)
-        self.tell(events.PodObserved(seen))
+        observation = PodObservation(pod=pod, version=self._next_version(), probed_at=self.now.wall)
+        self.tell(events.PodObserved(observation))
         if self._own_pods:
-            self._own_pods.observed(seen)
+            self._own_pods.observed(observation)
 
     def _next_version(self) -> str:
         return str(next(self._versions))

@@ -56,16 +56,16 @@ class RecordedRun(NamedTuple):
     @classmethod
     def of(cls, obj: Mapping[str, object], decoder: Decoder) -> RecordedRun:
         """Decode a Run object, and keep what a trace needs of it."""
-        seen = decoder.run(obj)
+        observation = decoder.run(obj)
         status = members(obj.get("status"))
-        ended = seen.phase in TERMINAL_PHASES
-        stay = seen.run.longest_stay
+        ended = observation.phase in TERMINAL_PHASES
+        stay = observation.run.longest_stay
         mode = members(members(obj.get("spec")).get("mode"))
         idle = members(mode.get("function")).get("idleTimeoutSeconds")
         return cls(
-            seen,
+            observation,
             # A Run that waits for a retry may still have the times of an earlier attempt.
-            parse_time(status.get("startTime")) if ended or seen.active else None,
+            parse_time(status.get("startTime")) if ended or observation.active else None,
             parse_time(status.get("completionTime")) if ended else None,
             # A timeout such as 999999h is longer than any simulation, and means that there is no limit.
             stay.total_seconds() if stay is not None and stay.total_seconds() <= LONGEST_SECONDS else None,
