@@ -256,15 +256,18 @@ def what_waits(decisions: Sequence[DecisionDocument], states: PodStates | None) 
     )
     if not waiting:
         return
-    rows = sorted(
-        waiting.items(),
-        key=lambda row: (row[0][2] != Unavailability.HEARTBEAT_STALE, not row[0][3], -row[1], row[0]),
-    )
+
+    def urgency(row: tuple[tuple[object, ...], int]) -> tuple[bool, bool, int, tuple[object, ...]]:
+        cause, runs = row
+        _, _, reason, never = cause
+        return reason != Unavailability.HEARTBEAT_STALE, not never, -runs, cause
+
+    rows = sorted(waiting.items(), key=urgency)
     # As in the table of Runs, omit the namespace if there is only one.
     first_column = 0 if len({decision["namespace"] for decision in decisions}) > 1 else 1
     shown = [
-        (*cause[first_column:3], FITS["never" if cause[3] else "now"], runs)
-        for cause, runs in rows[:_SHOWN_CAUSES]
+        (namespace, runtime, reason, FITS["never" if never else "now"], runs)[first_column:]
+        for (namespace, runtime, reason, never), runs in rows[:_SHOWN_CAUSES]
     ]
     yield from table(_CAUSE_HEADINGS[first_column:], shown, Screen(), _INDENT)
     if omitted := rows[_SHOWN_CAUSES:]:

@@ -170,8 +170,10 @@ def with_decision(history: History, decision: Decision, at: datetime, woken_by: 
     outcome = decision.outcome
     reason = decision.reason
     pod = decision.pod
-    if history and pod is None and history[-1][1] is outcome and history[-1][2] == reason:
-        return history
+    if history and pod is None:
+        _, last_outcome, last_reason, _, _ = history[-1]
+        if last_outcome is outcome and last_reason == reason:
+            return history
     return (*history[1 - HISTORY_LENGTH :], (at, outcome, reason, pod.name if pod else None, woken_by))
 
 
@@ -216,8 +218,11 @@ class Journal:
         repeats a write that was refused, update only the stored history.
         """
         if former is not None and former.same_result(decision):
-            if len(history) > 1 and history[-2][2] in _REFUSALS and history[-1][1] in _WRITTEN:
-                self.correct(decision.run, history)
+            if len(history) > 1:
+                _, _, previous_reason, _, _ = history[-2]
+                _, last_outcome, _, _, _ = history[-1]
+                if previous_reason in _REFUSALS and last_outcome in _WRITTEN:
+                    self.correct(decision.run, history)
             return
         self.latest.append(decision)
         self._histories.append(history)
@@ -272,11 +277,14 @@ class Journal:
 
 def _corrected_for_refusal(decision: Decision, history: History) -> Decision:
     """Return the decision as a Backoff if the history shows its write as refused, and otherwise as it is."""
-    if decision.outcome not in _WRITTEN or not history or history[-1][2] not in _REFUSALS:
+    if decision.outcome not in _WRITTEN or not history:
+        return decision
+    _, _, last_reason, _, _ = history[-1]
+    if last_reason not in _REFUSALS:
         return decision
     write = f"the bind to {decision.pod.name}" if decision.pod else f"the phase {decision.outcome}"
     message = f"the API server did not take {write}"
-    return replace(decision, outcome=Outcome.BACKOFF, reason=history[-1][2], message=message, pod=None)
+    return replace(decision, outcome=Outcome.BACKOFF, reason=last_reason, message=message, pod=None)
 
 
 class NeverFits:

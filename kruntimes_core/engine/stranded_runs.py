@@ -432,9 +432,10 @@ def _is_alive(pod: _AssignedPod, entry: RunEntry) -> bool:
 def _time_of_own_bind(entry: RunEntry) -> datetime | None:
     """Return when this engine placed a Run that it has just seen as Scheduled, or None if it did not."""
     # Without a reservation, the last decision is about an earlier attempt.
-    if entry.assumption is None or not entry.history or entry.history[-1][1] is not Outcome.SCHEDULED:
+    if entry.assumption is None or not entry.history:
         return None
-    return entry.history[-1][0]
+    decided_at, outcome, _, _, _ = entry.history[-1]
+    return decided_at if outcome is Outcome.SCHEDULED else None
 
 
 def _awaiting_lookup(pod: _AssignedPod) -> list[RunEntry]:

@@ -95,7 +95,8 @@ def _longest_lines(
     """Call `prefilter` for the first Run of each of the longest lines, and return those that pass."""
     heads = []
     for line in heapq.nlargest(_MOST_LINES, backlog.lines, key=len):
-        situation = Situation(line[0][1].run, snapshot, without)
+        _, first_waiter = line[0]
+        situation = Situation(first_waiter.run, snapshot, without)
         try:
             state = surveyor.prefilter(situation)
             if isinstance(state, PreFilterState):

@@ -132,9 +132,10 @@ class Question:
         stateful = {}
         for pod, verdict in (decision.verdicts or {}).items():
             if verdict:
-                plugin = filters[verdict[0]]
+                filter_index, reject = verdict
+                plugin = filters[filter_index]
                 if plugin.stateful:
-                    stateful[pod] = PodRejection(plugin.name, verdict[1])
+                    stateful[pod] = PodRejection(plugin.name, reject)
         # For a Run that waits, the present holds count, and not those of its last cycle.
         outdated_reason = None if decision.outcome is Outcome.SCHEDULED else ROOM_HELD
         others = {
@@ -285,7 +286,11 @@ class Questions:
             last_decision, kept_history = self._journal.last_of(observation.run)
             history = entry.history or kept_history
             decision = _decision_of_non_pending(observation, entry.decision or last_decision)
-        decided_at = history[-1][0] if history and history[-1][1] is decision.outcome else None
+        decided_at = None
+        if history:
+            last_time, last_outcome, _, _, _ = history[-1]
+            if last_outcome is decision.outcome:
+                decided_at = last_time
         placed_at = decided_at or self._scheduled_since(entry, now.wall)
         waits = decision.outcome in WAITS
         problem = self._pod_problem(observation)

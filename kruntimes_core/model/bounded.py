@@ -48,7 +48,9 @@ class BoundedCache(Generic[K, V]):
 
     def keep_only(self, wanted: Callable[[V], bool]) -> None:
         """Drop the values that are not wanted."""
-        self._entries = OrderedDict(item for item in self._entries.items() if wanted(item[1][0]))
+        self._entries = OrderedDict(
+            (key, (value, size)) for key, (value, size) in self._entries.items() if wanted(value)
+        )
         self.size = sum([size for _, size in self._entries.values()])
 
     def keep(self, key: K, value: V, size: int) -> None:

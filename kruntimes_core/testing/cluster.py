@@ -305,7 +305,7 @@ class Cluster:
             call = f"delete_{kind.lower()}({key.rpartition('/')[2]!r})"
             raise LookupError(f"`apply` has added no {kind} {key!r}: for other {kind}s, call {call}")
         if not found:
-            known = [identity[2] for identity in self._objects if identity[1] == kind]
+            known = [known_key for _, known_kind, known_key in self._objects if known_kind == kind]
             raise LookupError(f"the cluster has no {kind} {key!r}{did_you_mean(key, known)}")
         for identity in found:
             self._replace(identity, None)

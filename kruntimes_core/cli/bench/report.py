@@ -282,7 +282,8 @@ def _chart(
 
     def steps(points: Points) -> str:
         """Build the SVG path of a step line, in which each value lasts for its whole interval."""
-        path = [f"M{x(points[0][0])} {y(points[0][1])}"]
+        first_time, first_value = points[0]
+        path = [f"M{x(first_time)} {y(first_value)}"]
         path += [f"H{x(at)}V{y(value)}" for at, value in points[1:]]
         return f"{''.join(path)}H{x(seconds)}"
 

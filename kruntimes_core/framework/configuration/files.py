@@ -80,7 +80,8 @@ def load_section(model: type[S], origin: Origin, api_version: str) -> S:
     """
     documents = list(load_documents(origin.text, origin.source))
     if len(documents) > 1:
-        where = f"{origin.source}:{documents[1][0]}"
+        line_number, _ = documents[1]
+        where = f"{origin.source}:{line_number}"
         raise ConfigurationError(f"{where}: a second document: only one is allowed, so remove it")
     value = documents[0][1] if documents else None
     version_problem = other_format(members(value).get("apiVersion"), api_version)

@@ -214,7 +214,8 @@ def _ranked(scores: list[Any]) -> list[tuple[int, Any]]:
     for worse, better in pairwise(ordered):
         if not (worse < better or worse == better):
             raise ValueError(f"{brief(worse)} is neither less than {brief(better)} nor equal to it")
-        ranked.append((ranked[-1][0] + bool(worse < better), better))
+        last_rank, _ = ranked[-1]
+        ranked.append((last_rank + bool(worse < better), better))
     return ranked
 
 
