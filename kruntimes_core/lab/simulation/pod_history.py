@@ -41,8 +41,9 @@ def pods_over_time(
     """Return the Pods with the times at which they joined and left, including those that were deleted.
 
     rows: the Runs as the trace has them.
-    began: when the first of them really arrived. A Runtime keeps its Pods as they are, unless some have a
-        creation time and some Runs have a real Pod.
+    began: when the first of them really arrived.
+
+    A Runtime keeps its Pods as they are, unless some have a creation time and some Runs have a real Pod.
     """
     uses = _uses(rows)
     given: defaultdict[Pool, list[RuntimePod]] = defaultdict(list)
