@@ -70,7 +70,8 @@ class RunEventHandlers:
         """
         self._listed_at[namespace] = version
         listed = {
-            (seen.run.namespace, seen.run.uid): seen for seen in sorted(observations, key=_creation_order)
+            (observation.run.namespace, observation.run.uid): observation
+            for observation in sorted(observations, key=_creation_order)
         }
         entries = self.runs if namespace is None else self.runs.in_namespace(namespace)
         for entry in entries:

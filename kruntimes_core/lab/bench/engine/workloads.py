@@ -157,9 +157,9 @@ def one_by_one(arrive: Arrive) -> Callable[[EngineDriver, Stopwatch], int]:
 def burst(driver: EngineDriver, stopwatch: Stopwatch) -> int:
     """Let all Runs of a repeat arrive at once, place them and end them. Return their number."""
     runs = driver.known([plain(driver, index) for index in range(driver.cluster.shape.runs)])
-    observations = [run.seen() for run in runs]
+    run_events = [run.seen() for run in runs]
     stopwatch.start()
-    for event in observations:
+    for event in run_events:
         driver.tell(event)
     stopwatch.lap("arrive")
     driver.work_for({run.name for run in runs}, stopwatch)
@@ -178,9 +178,9 @@ def burst(driver: EngineDriver, stopwatch: Stopwatch) -> int:
 def _place(driver: EngineDriver, stopwatch: Stopwatch, run: BenchRun) -> BenchRun:
     """Time the arrival of a Run, its decision, its bind and the bind's watch event. Return the Run."""
     driver.known([run])
-    observation = run.seen()
+    run_event = run.seen()
     stopwatch.start()
-    driver.tell(observation)
+    driver.tell(run_event)
     stopwatch.lap("arrive")
     driver.work_for((run.name,), stopwatch)
     written = driver.send_all()
