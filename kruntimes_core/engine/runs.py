@@ -440,7 +440,7 @@ class Runs:
         self._count(entry.observation, -1)
 
     def _count(self, observation: RunObservation, number: int) -> None:
-        """Add `number` to `deleted_but_active` or to the Runtime's Pending Runs, if `observation` is one of those.
+        """Add `number` to `deleted_but_active` or to the Runtime's Pending Runs, if the Run is one of those.
 
         The counts are kept up to date so that nobody has to visit all Runs.
         """
