@@ -5,7 +5,7 @@ from virtual.scheduler_cluster import play
 
 from kruntimes_core import Reject
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
-from tests.cluster.scheduler.test_slow_profiles import SlowWorker
+from tests.cluster.scheduler.slow_worker import SlowWorker
 
 WARNING = "retries that find no pod are delaying other runs"
 

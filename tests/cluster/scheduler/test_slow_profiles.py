@@ -5,26 +5,24 @@ from __future__ import annotations
 import asyncio
 import io
 import threading
-from collections import Counter
 from collections.abc import Awaitable, Callable
 from typing import Any
 
 import pytest
 from virtual.scheduler_cluster import SchedulerCluster, play
-from virtual.time import InlinePlanner
 
 from kruntimes_core import Run
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.endpoints import probe_text
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.engine.plugin_work import BatchRetryWork, PluginWork, profile_of
+from kruntimes_core.engine.plugin_work import BatchRetryWork
 from kruntimes_core.explanation import AnswerOptions
 from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles
-from kruntimes_core.plugin_execution.worker_and_watchdog import Done, ThreadPluginWorker
+from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.plugins import fake_plugin
+from tests.cluster.scheduler.slow_worker import ALMOST_THE_LIMIT, SlowWorker
 
-ALMOST_THE_LIMIT = 4.9
 HOOKS = ["prefilter", "filter", "score", "normalize", "reserve", "unreserve"]
 
 
@@ -70,32 +68,6 @@ def add_bad_runs(site: SchedulerCluster, count: int = 8) -> list[str]:
 
 
 # In virtual time
-
-
-class SlowWorker(InlinePlanner):
-    """Work in which a plugin calls `dawdle` takes `seconds`; all other work takes `usual`."""
-
-    def __init__(self, seconds: float = ALMOST_THE_LIMIT, usual: float = 0.001) -> None:
-        super().__init__()
-        self.seconds, self.usual = seconds, usual
-        self.slow_works: Counter[type] = Counter()
-        self._dawdled = False
-
-    def dawdle(self) -> None:
-        self._dawdled = True
-
-    def submit(self, work: PluginWork, done: Done) -> None:
-        name, self._dawdled = profile_of(work).name, False
-        assert name not in self.busy
-        result = work.execute(self._runners)
-        self.busy |= {name}
-        self.slow_works[type(work)] += self._dawdled
-
-        def tell() -> None:
-            self.busy -= {name}
-            done(result)
-
-        asyncio.get_running_loop().call_later(self.seconds if self._dawdled else self.usual, tell)
 
 
 @pytest.mark.heavy

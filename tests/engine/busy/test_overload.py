@@ -8,6 +8,8 @@ from tests.engine.busy.driver import BusyScheduler, spend, with_supplied
 from tests.engine.busy.rules import backfill, pools
 from tests.engine.busy.scenes import add_changing_pool, add_stuck_runs, two_profiles
 
+pytestmark = pytest.mark.heavy
+
 QUIET = {"namespace": "quiet", "labels": {"pool": "n"}}
 
 

@@ -10,7 +10,7 @@ PARTS = {
     "binds": "engine/reserve.py engine/binding_cycle.py engine/outcome_resolver.py engine/schedule_one.py"
     " engine/api_calls.py engine/call_line.py",
     "wakeups": f"{_QUEUE}/unschedulable_runs.py {_QUEUE}/dependency_index.py {_QUEUE}/capacity_offer.py"
-    f" {_QUEUE}/need_index.py {_QUEUE}/waiting_classes.py {_QUEUE}/scheduling_queue.py",
+    f" {_QUEUE}/need_index.py {_QUEUE}/waiting_classes.py {_QUEUE}/scheduling_queue.py {_QUEUE}/overload.py",
     "holds": f"{_QUEUE}/holds.py {_QUEUE}/hold_search.py model/hold.py framework/runtime/postfilter.py"
     f" {_PLUGIN}-backfill/src",
     "shares": f"{_QUEUE}/shares.py {_QUEUE}/groups.py {_QUEUE}/group_order.py framework/runtime/admission.py"
