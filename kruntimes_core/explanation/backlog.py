@@ -75,11 +75,11 @@ def waiters_of(
     for number, member in enumerate(members):
         if not number % RUNS_PER_STEP:
             yield
-        entry = member.entry
         bucket = member.bucket
-        observation = member.entry.observation
         if (bucket.key.namespace, bucket.key.runtime) != runtime or bucket.key.state is PendingState.BINDING:
             continue
+        entry = member.entry
+        observation = entry.observation
         if observation.cancel_requested or observation.invalid is not None:
             continue
         cause = cause_of(bucket)

@@ -138,6 +138,11 @@ class ObstacleSearch:
         longest = max(situation.snapshot.durations, default=0)
         self._long_run_seconds = max(_LONG_RUN_SECONDS, 2 * longest)
         self._obstacles = Obstacles(holds_enabled=bool(surveyor.profile.implementing("postfilter")))
+        self._other_rules = {plugin.name for plugin in survey.filters if CAPACITY not in plugin.provides}
+        """The filters that neither check capacity nor belong to the plugin that does not admit the Run."""
+        if survey.admission.rejection:
+            limiting_plugin, _ = survey.admission.rejection
+            self._other_rules.discard(limiting_plugin.name)
         self._allocations: Sequence[Allocation] = ()
         self._runs_on: dict[str, list[Allocation]] = {}
         self._possible_pods: list[RuntimePod] = []
@@ -191,10 +196,7 @@ class ObstacleSearch:
         self._note_drain(pod)
         results = self._survey.results[pod.name]
         limit = self._survey.admission.rejection
-        rules = (plugin for plugin in self._survey.filters if CAPACITY not in plugin.provides)
-        rejected = any(
-            results.get(plugin.name) and not (limit and limit[0].name == plugin.name) for plugin in rules
-        )
+        rejected = any(map(results.get, self._other_rules))
         self._rejected_by_other_rule |= rejected
         if not self._is_open(pod) or not fits(pod.capacity, {}, self._run.request):
             return
@@ -477,11 +479,8 @@ class ObstacleSearch:
         """Return whether there is no estimate, and the Runs ahead will probably take several minutes."""
         if self._question.expected_start_seconds is not None:
             return False
-        equal = [
-            allocation.stay
-            for allocation in self._runs_on_pods()
-            if allocation.stay and allocation.request == self._run.request
-        ]
+        request = self._run.request
+        equal = [other.stay for other in self._runs_on_pods() if other.stay and other.request == request]
         ages = [(self._now - stay.started).total_seconds() for stay in equal]
         # Runs of this size may be longer than the others. On average, a running Run is half way through.
         duration = max(fmean(self._situation.snapshot.durations or [0]), 2 * fmean(ages or [0]))

@@ -29,14 +29,15 @@ class Sliced(ABC, Generic[Document_co]):
         """
         if self._computation is None or self._computation[0] is not instances:
             self._computation = instances, self._compute(instances)
+        _, steps = self._computation
         try:
-            while True:
-                next(self._computation[1])
-                if pause():
-                    return None
+            next(steps)
+            while not pause():
+                next(steps)
         except StopIteration as end:
             document: Document_co = end.value
             return document
+        return None
 
     @abstractmethod
     def _compute(self, instances: Profile) -> Pausing[Document_co]: ...

@@ -403,10 +403,10 @@ class HelpSearch:
         }
         by_size = sorted(shortfalls, key=lambda name: sizes[self._pods[name].capacity], reverse=True)
         for name in sorted(by_size, key=lambda name: sum(shortfalls[name].values())):
-            reasons = [
-                result.reason for result in self._survey.results[name].values() if isinstance(result, Reject)
-            ]
-            alike = (self._pods[name].capacity, self._pods[name].unavailable, *reasons, *shortfalls[name])
+            pod = self._pods[name]
+            results = self._survey.results[name].values()
+            reasons = [result.reason for result in results if isinstance(result, Reject)]
+            alike = (pod.capacity, pod.unavailable, *reasons, *shortfalls[name])
             seen[alike] += 1
             ranks[name] = (name != held, seen[alike], len(reasons))
             yield

@@ -279,11 +279,9 @@ class Surveyor:
                     yield plugin.name, recorded.reject
                 continue
             result: FilterResult
-            watched = (
-                WatchedArgument(plugin, situation.snapshot.watched, reads).value
-                if plugin.watches
-                else NO_WATCHES
-            )
+            watched = NO_WATCHES
+            if plugin.watches:
+                watched = WatchedArgument(plugin, situation.snapshot.watched, reads).value
             try:
                 returned = call(pod, state.states[index], situation.run, situation.snapshot, watched)
                 result = plugin_calls.check_rejection(plugin, returned)

@@ -67,7 +67,9 @@ class Allocation:
 
     def is_on(self, pod: RuntimePod) -> bool:
         """Return whether the allocation counts on this Pod."""
-        return self.location in ((pod.namespace, "uid", pod.uid), (pod.namespace, "name", pod.name))
+        if self.pod_uid is not None:
+            return self.pod_uid == pod.uid and self.namespace == pod.namespace
+        return self.pod_name == pod.name and self.namespace == pod.namespace
 
 
 @dataclass(slots=True)

@@ -81,6 +81,7 @@ class PodSet:
         "_changed_at",
         "_followed",
         "_free",
+        "_names",
         "_positions",
         "pods",
         "present",
@@ -103,6 +104,8 @@ class PodSet:
         """The positions of removed Pods, which new Pods get first."""
         self._by_name: list[int] = []
         """All positions, in order of the names of their Pods."""
+        self._names: list[str] = []
+        """Those names, in the same order."""
         self._ascending = True
         """Whether `_by_name` is in ascending order. It usually is until Pods are replaced."""
         self._followed: Pods | None = None
@@ -145,6 +148,7 @@ class PodSet:
         self.present = other.present
         self._positions = other._positions
         self._by_name = other._by_name
+        self._names = other._names
         self._ascending = other._ascending
         for position, pod in changed.items():
             self._put(position, pod)
@@ -207,7 +211,7 @@ class PodSet:
         else:
             position = len(self.pods)
             self.pods.append(None)
-        index = self._index_by_name(name)
+        index = bisect_left(self._names, name)
         if not self._by_name:
             self._ascending = True
         elif self._ascending:
@@ -215,6 +219,7 @@ class PodSet:
             has_last_position = position > self._by_name[-1]
             self._ascending = has_last_name and has_last_position
         self._by_name.insert(index, position)
+        self._names.insert(index, name)
         self._positions[name] = position
         self.present |= 1 << position
         self._put(position, pod)
@@ -228,14 +233,12 @@ class PodSet:
         self._changed_at[position] = self.turn
 
     def _remove(self, name: str, position: int) -> None:
-        del self._by_name[self._index_by_name(name)]
+        index = bisect_left(self._names, name)
+        del self._by_name[index]
+        del self._names[index]
         del self._positions[name]
         self.present ^= 1 << position
         self.pods[position] = None
         self.turn += 1
         self._changed_at.pop(position)
         self._free.append(position)
-
-    def _index_by_name(self, name: str) -> int:
-        """Return the index in `_by_name` that the Pod with this name has, or would get."""
-        return bisect_left(self._by_name, name, key=lambda position: self.pod(position).name)

@@ -69,17 +69,14 @@ def fit(pod: RuntimePod, request: Request) -> Reject | None:
     The rejection reports the first resource that an idle Pod would lack too, or else the first that the Pod
     lacks now.
     """
-    usage = pod.usage
-    capacity = pod.capacity
     shortage = None
     for resource, requested in request.items():
-        used = usage.get(resource, 0)
-        limit = capacity.get(resource)
-        if limit is not None and used + requested <= limit:
-            continue
-        if limit is None or requested > limit:
-            return _too_small(resource, requested, limit)
-        shortage = shortage or _full(resource, used, requested, limit)
+        used = pod.usage.get(resource, 0)
+        limit = pod.capacity.get(resource)
+        if limit is None or used + requested > limit:
+            if limit is None or requested > limit:
+                return _too_small(resource, requested, limit)
+            shortage = shortage or _full(resource, used, requested, limit)
     return shortage
 
 
@@ -146,8 +143,8 @@ class RuntimePodAvailability:
         # Size comes first: a Pod that is too small does not help the Run by becoming available.
         if shortage is not None and shortage.reason == POD_TOO_SMALL:
             return shortage
-        unavailable = pod.unavailable
-        drained = _drain_rejection(pod, state)
-        if drained is not None and unavailable in (None, Unavailability.HEARTBEAT_STALE):
-            return drained
-        return shortage if unavailable is None else _UNAVAILABLE[unavailable]
+        if pod.unavailable is None:
+            return _drain_rejection(pod, state) or shortage
+        if pod.unavailable == Unavailability.HEARTBEAT_STALE:
+            return _drain_rejection(pod, state) or _UNAVAILABLE[pod.unavailable]
+        return _UNAVAILABLE[pod.unavailable]
