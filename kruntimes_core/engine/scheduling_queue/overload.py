@@ -155,7 +155,7 @@ class _Load:
             return
         if turn.of_scan:
             price = in_vain + (duration - in_vain) * _PRICE_OF_USEFUL_WORK
-            # A turn can seem to last for hours, if the scheduler did not lead in between.
+            # Without the limit, one very long turn would stop the scan for as long again.
             self.scan.credit_ticks = max(self.scan.credit_ticks - price, -_LARGEST_DEBT)
         else:
             self.scan.credit_ticks += in_vain
@@ -180,7 +180,10 @@ class Overload:
         self.reset()
 
     def reset(self) -> None:
-        """Forget all measurements and scans. Call this when the profiles have changed."""
+        """Forget all measurements and scans. Call this when the profiles change, or the Lease is lost.
+
+        The time as a standby would otherwise count as part of the last turn.
+        """
         self.loads: dict[str, _Load] = {}
         """The profiles that are being measured. While there are none, `pop` need not be used."""
         self._rotation = deque(profile.name for profile in self._profiles.current.all)

@@ -1,5 +1,7 @@
 """When a scan begins, how it shares the time with the head of the queue, and when a cycle gives way."""
 
+from unittest.mock import patch
+
 import pytest
 
 from kruntimes_core import Reject
@@ -92,6 +94,60 @@ def test_the_head_keeps_half_of_the_time_during_a_scan():
     scheduler.advance(2)
 
     assert scheduler.plans["head"] == pytest.approx(scheduler.plans.total() / 2, abs=1)
+
+
+def test_a_time_as_a_standby_does_not_count_against_the_head():
+    scheduler = BusyScheduler(with_supplied(pools("snapshot")), plan_seconds=0.2)
+    scheduler.pool("a")
+    scheduler.submit("head", labels={"pool": "missing"})
+    add_stuck_runs(scheduler, 12)
+    scheduler.until_idle()
+    add_changing_pool(scheduler, seconds=10)
+    until_a_scan_begins(scheduler)
+    until_planned(scheduler, "head")
+    finish = scheduler.engine.finish
+
+    def finish_and_lose_the_lease(work, result, now):
+        finish(work, result, now)
+        scheduler.engine.stand_down(now)
+
+    with patch.object(scheduler.engine, "finish", finish_and_lose_the_lease):
+        scheduler.advance(5)
+    scheduler.engine.lead(scheduler.now)
+    scheduler.plans.clear()
+    scheduler.advance(2)
+
+    assert scheduler.plans["head"] >= scheduler.plans.total() // 2 > 0
+
+
+@pytest.mark.parametrize("queued", ["a new Run", "a woken class"])
+def test_a_paused_namespace_does_not_keep_a_scan_from_ending(queued):
+    scheduler = BusyScheduler(with_supplied(pools(), active_plugin("PrioritySort")))
+    scheduler.pool("b", runs=999)
+    scheduler.pool("c")
+    if queued == "a woken class":
+        scheduler.submit("paused", **QUIET)
+        scheduler.until_idle()
+    scheduler.submit("first", labels={"pool": "c", "priority": "9"})
+    add_stuck_runs(scheduler, priority="9")
+    scheduler.submit("old", labels={"pool": "c", "priority": "9"})
+    scheduler.stream("new", per_second=45, seconds=6, labels={"pool": "b"}, lasts=1)
+    scheduler.until(0.5)
+    scheduler.pool("n", namespace="quiet")
+    if queued == "a new Run":
+        scheduler.submit("paused", **QUIET)
+    until_a_scan_begins(scheduler)
+
+    scheduler.engine.pause("quiet", scheduler.now)
+    scheduler.until(3)
+    scheduler.end("first")
+    scheduler.until(6)
+    assert "old" in scheduler.bound_at
+    assert "paused" not in scheduler.bound_at
+
+    scheduler.engine.resume("quiet", scheduler.now)
+    scheduler.until_idle()
+    assert "paused" in scheduler.bound_at
 
 
 def test_one_very_long_turn_does_not_stop_the_scan_for_as_long():
