@@ -19,6 +19,7 @@ import time
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
+from datetime import UTC, datetime
 from pathlib import Path
 from random import Random
 
@@ -48,6 +49,7 @@ from timed import TIMED
 CROWD = 20_000 if TIMED else 60
 TARGET_TIMES_SLOWER = 1.5
 TARGET_SECONDS_A_MESSAGE = 600 / 20_000
+TARGET_PROBE_SECONDS = 1.0
 PATIENCE_SECONDS = 60.0
 GIVE_UP_SECONDS = PATIENCE_SECONDS + TARGET_SECONDS_A_MESSAGE * CROWD
 TURN = BenchLoad(mode=Mode.OPEN, rate=20, seconds=5 if TIMED else 1, slots=10_000, heartbeat_seconds=0)
@@ -72,7 +74,7 @@ def test_messages_of_many_runs_do_not_delay_binds(cluster: Cluster, tmp_path: Pa
         assert crowded.texts_during_load > 0.9 * CROWD
         assert crowded.latency.p50 <= TARGET_TIMES_SLOWER * alone.latency.p50
         assert crowded.latency.p99 <= TARGET_TIMES_SLOWER * alone.latency.p99
-        assert max(crowded.probe_seconds) < 1
+        assert max(crowded.probe_seconds) < TARGET_PROBE_SECONDS
         assert crowded.seconds <= TARGET_SECONDS_A_MESSAGE * CROWD
 
 
@@ -140,8 +142,16 @@ class Side:
     async def _place_probe(self) -> None:
         """Wait until the scheduler has caught up with its start, or with the time that it was suspended."""
         where, name = self._loaded.cells[0], f"probe-{self._turns}"
+        earlier_lines = len(self._scheduler.lines)
+        began = datetime.now(UTC)
         await self._loaded.add_run(where, name, PROBE)
+        created = datetime.now(UTC)
         assert await self._loaded.is_placed(where, name, PATIENCE_SECONDS)
+        placed = datetime.now(UTC)
+        if self._turns and (placed - began).total_seconds() >= TARGET_PROBE_SECONDS:
+            # This shows who was slow: the API server, the scheduler, or the watch of this test.
+            times = f"{name}: sent at {began}, created at {created}, seen on a Pod at {placed}"
+            print(times, *self._scheduler.lines[earlier_lines:], sep="\n")  # noqa: T201
 
     async def _place_load(self) -> None:
         async with asyncio.TaskGroup() as group:
