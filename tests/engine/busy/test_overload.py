@@ -55,6 +55,18 @@ def behind_a_slow_head(*plugins, seconds=3):
     return scheduler
 
 
+def in_a_scan_of_equal_runs(seconds):
+    """Return a scheduler that has just begun a scan of stuck Runs, whose plans all take the same time."""
+    scheduler = BusyScheduler(with_supplied(pools("snapshot")), plan_seconds=0.2)
+    scheduler.pool("a")
+    scheduler.submit("head", labels={"pool": "missing"})
+    add_stuck_runs(scheduler, 12)
+    scheduler.until_idle()
+    add_changing_pool(scheduler, seconds=seconds)
+    until_a_scan_begins(scheduler)
+    return scheduler
+
+
 def test_a_second_profile_gets_turns_although_the_first_never_shows_as_busy():
     scheduler = WaitingScheduler(two_profiles([pools("snapshot")], []), plan_seconds=0.009)
     add_changing_pool(scheduler, seconds=2)
@@ -82,13 +94,7 @@ def test_a_scan_gets_as_much_time_as_a_slow_head_and_not_as_many_turns(pool):
 
 
 def test_the_head_keeps_half_of_the_time_during_a_scan():
-    scheduler = BusyScheduler(with_supplied(pools("snapshot")), plan_seconds=0.2)
-    scheduler.pool("a")
-    scheduler.submit("head", labels={"pool": "missing"})
-    add_stuck_runs(scheduler, 12)
-    scheduler.until_idle()
-    add_changing_pool(scheduler, seconds=4)
-    until_a_scan_begins(scheduler)
+    scheduler = in_a_scan_of_equal_runs(seconds=4)
     scheduler.plans.clear()
 
     scheduler.advance(2)
@@ -97,13 +103,7 @@ def test_the_head_keeps_half_of_the_time_during_a_scan():
 
 
 def test_a_time_as_a_standby_does_not_count_against_the_head():
-    scheduler = BusyScheduler(with_supplied(pools("snapshot")), plan_seconds=0.2)
-    scheduler.pool("a")
-    scheduler.submit("head", labels={"pool": "missing"})
-    add_stuck_runs(scheduler, 12)
-    scheduler.until_idle()
-    add_changing_pool(scheduler, seconds=10)
-    until_a_scan_begins(scheduler)
+    scheduler = in_a_scan_of_equal_runs(seconds=10)
     until_planned(scheduler, "head")
     finish = scheduler.engine.finish
 
