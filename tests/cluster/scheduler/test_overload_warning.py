@@ -12,7 +12,10 @@ WARNING = "retries that find no pod are delaying other runs"
 
 @pytest.mark.parametrize(("changes", "warnings"), [(1, 0), (25, 1), (45, 2)])
 def test_a_lasting_overload_is_logged_once_a_minute(changes, warnings):
-    rule = fake_plugin("Pools", reasons=["OtherPool"], filter=lambda snapshot, run: Reject("OtherPool"))
+    def reject_by_name(snapshot, run):
+        return Reject("OtherPool") if run.name.startswith("waiting") else None
+
+    rule = fake_plugin("Pools", reasons=["OtherPool"], filter=reject_by_name)
 
     async def scene(site):
         for number in range(5):

@@ -12,22 +12,30 @@ PREFILTERS = {
 }
 
 
+def pool_by_name(run):
+    """Return a Run's pool, and read its name too. A filter that does so gives each Run its own class."""
+    return run.labels.get("pool") if run.name else None
+
+
 def signatures(hook, decide):
     """Return the ways to write a `filter`, `score` or `reserve` that returns `decide(pool, pod)`."""
     by_state = {"prefilter": PREFILTERS["prefilter(labels)"], hook: lambda state, pod: decide(state, pod)}
     ways = {name: {**by_state, "prefilter": prefilter} for name, prefilter in PREFILTERS.items()}
     ways["run"] = {hook: lambda run, pod: decide(run.labels.get("pool"), pod)}
+    if hook == "filter":
+        ways["run.name"] = {hook: lambda run, pod: decide(pool_by_name(run), pod)}
     ways["stateful"] = {**by_state, "stateful": True}
     if hook == "reserve":
         ways["now"] = {**by_state, hook: lambda state, pod, now: decide(state, pod)}
     else:
         ways["snapshot"] = {**by_state, hook: lambda snapshot, state, pod: decide(state, pod)}
-        ways["run,snapshot"] = {hook: lambda snapshot, run, pod: decide(run.labels.get("pool"), pod)}
+        ways["run,snapshot"] = {hook: lambda snapshot, run, pod: decide(pool_by_name(run), pod)}
     return ways
 
 
 SIGNATURES = {hook: list(signatures(hook, None)) for hook in ("filter", "score", "reserve")}
 BY_STATE = "prefilter(labels)"
+BY_NAME = "run.name"
 
 
 def pools(signature=BY_STATE, seconds=0.0, slow_pool_seconds=0.0):

@@ -4,7 +4,7 @@ import pytest
 
 from kruntimes_core.testing.plugins import profiles_of, supplied_plugins
 from tests.engine.busy.driver import BusyScheduler
-from tests.engine.busy.rules import SIGNATURES, backfill, pools, reserver, scorer
+from tests.engine.busy.rules import BY_NAME, SIGNATURES, backfill, pools, reserver, scorer
 
 PLUGINS = {"filter": pools, "score": scorer, "reserve": reserver}
 PLACES = {
@@ -20,7 +20,7 @@ def cases():
     for hook in PLUGINS:
         for signature in SIGNATURES[hook]:
             for place in PLACES:
-                is_fast = place == "last" and signature in ("run", "snapshot", "stateful")
+                is_fast = place == "last" and signature in ("run", BY_NAME, "snapshot", "stateful")
                 yield pytest.param(hook, signature, place, marks=() if is_fast else pytest.mark.heavy)
 
 

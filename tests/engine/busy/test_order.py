@@ -4,7 +4,7 @@ import pytest
 
 from kruntimes_core.testing.plugins import active_plugin
 from tests.engine.busy.driver import BusyScheduler, with_supplied
-from tests.engine.busy.rules import BY_STATE, backfill, pools
+from tests.engine.busy.rules import BY_NAME, BY_STATE, backfill, pools
 from tests.engine.busy.scenes import (
     SECONDS,
     add_changing_pool,
@@ -22,8 +22,8 @@ LATE = {"pool": "b", "priority": "5", "tenant": "late"}
     ("orders", "signature", "early"),
     [
         (["PrioritySort"], BY_STATE, 0),
-        (["PrioritySort"], "run", 0),
-        (["FairShare"], "run", 5),
+        (["PrioritySort"], BY_NAME, 0),
+        (["FairShare"], BY_NAME, 5),
         ([], BY_STATE, 10),
     ],
 )
@@ -82,7 +82,7 @@ def test_urgent_runs_behind_stuck_ones_go_before_newcomers():
 @pytest.mark.heavy
 @pytest.mark.parametrize(("order", "early"), [("PrioritySort", 0), ("FairShare", 12)])
 def test_a_backlog_at_the_start_goes_by_the_order_of_the_queue(order, early):
-    plugins = with_supplied(pools("run"), active_plugin(order))
+    plugins = with_supplied(pools(BY_NAME), active_plugin(order))
     scheduler = BusyScheduler(plugins, plan_seconds=0.025, key_seconds=0.025)
     scheduler.pool("b", pods=2, runs=12)
     for labels in (EARLY, LATE):

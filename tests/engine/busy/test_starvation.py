@@ -5,7 +5,7 @@ import pytest
 from kruntimes_core.testing.objects import affinity_object, term_object
 from kruntimes_core.testing.plugins import active_plugin
 from tests.engine.busy.driver import BusyScheduler, with_supplied
-from tests.engine.busy.rules import BY_STATE, pools, scorer
+from tests.engine.busy.rules import BY_NAME, BY_STATE, pools, scorer
 from tests.engine.busy.scenes import (
     LONGEST_WAIT_SECONDS,
     SECONDS,
@@ -16,7 +16,7 @@ from tests.engine.busy.scenes import (
     two_profiles,
 )
 
-RULES = {name: [pools(name)] for name in (BY_STATE, "prefilter(run)", "run", "run,snapshot", "stateful")}
+RULES = {name: [pools(name)] for name in (BY_STATE, "prefilter(run)", BY_NAME, "run,snapshot", "stateful")}
 RULES["a scorer's prefilter(snapshot)"] = [pools(), scorer("prefilter(labels,snapshot)")]
 WAITING = 60
 
@@ -81,7 +81,7 @@ def test_a_queue_for_a_full_pool_does_not_starve_a_free_pool(rule):
 
 @pytest.mark.heavy
 def test_a_short_queue_for_a_second_pool_moves_beside_a_long_one():
-    scheduler = BusyScheduler(with_supplied(pools("run")))
+    scheduler = BusyScheduler(with_supplied(pools(BY_NAME)))
     add_queue_for_full_pods(scheduler)
     scheduler.pool("b", pods=2, runs=2)
     for number in range(12):

@@ -7,7 +7,7 @@ from kruntimes_core.engine.clock import ticks
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin
 from tests.engine.busy.driver import BusyScheduler, with_supplied
-from tests.engine.busy.rules import backfill, pools
+from tests.engine.busy.rules import BY_NAME, backfill, pools
 from tests.engine.busy.scenes import add_changing_pool, add_stuck_runs
 
 
@@ -37,7 +37,7 @@ def test_runs_that_are_deleted_during_an_overload_leave_the_queue_empty(holds):
 
 
 def overloaded_for_two_seconds(holds):
-    plugins = [pools("run"), backfill()] if holds else [pools("run")]
+    plugins = [pools(BY_NAME), backfill()] if holds else [pools(BY_NAME)]
     scheduler = BusyScheduler(with_supplied(*plugins))
     add_changing_pool(scheduler, seconds=2)
     add_stuck_runs(scheduler)
