@@ -1,5 +1,7 @@
 # The scheduler with the guard, for Flux. Read docs/operate/install-from-git.md first.
 # Use Flux 2.9.3 or later: 2.9.0 added `literal`, and 2.9.3 corrected the loss of empty lines from rendered manifests.
+# In a trial, helm-controller installed the chart, shipped files unchanged, rolled back a broken rule, kept the guard's
+# certificate, and stayed suspended under a parent.
 # Set your image below, and let a Flux Kustomization with `prune: true` sync the folder `scheduler`. The repository needs these files:
 #
 #   vendor/kruntimes/deploy/chart      this project's chart

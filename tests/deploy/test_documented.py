@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.deploy.reader import CHANGELOG, GUIDE, INSTALL, MONITOR, ROLE, SHIPPING, UPGRADE, follow
+from tests.deploy.reader import CHANGELOG, GUARD, GUIDE, INSTALL, MONITOR, ROLE, SHIPPING, UPGRADE, follow
 from tests.docs.pages import Block, Page, all_pages, blocks_of
 
 pytestmark = pytest.mark.xdist_group("documented")
@@ -18,8 +18,8 @@ PAGES = [
     # Runbooks share a cluster: test_runbooks.py. The other three are one story: test_switch_over.py.
     # The README's commands are those of other pages: test_rollouts.py.
     if page.name not in ("README.md", "docs/runbooks.md", GUIDE.name, MONITOR.name, UPGRADE.name)
-    # test_switch_over.py also has the changelog's commands, and `steps` has those that ship plugins.
-    and page.name not in (CHANGELOG.name, SHIPPING.name)
+    # test_switch_over.py also has the changelog's commands, and `steps` has those of the other two.
+    and page.name not in (CHANGELOG.name, GUARD.name, SHIPPING.name)
     and any(block.role == ROLE for block in page.blocks)
 ]
 LISTED_NAMESPACES = {INSTALL.name: ["team-a"], "docs/operate/sizing.md": ["team-b", "team-c"]}
@@ -27,11 +27,13 @@ LISTED_NAMESPACES = {INSTALL.name: ["team-a"], "docs/operate/sizing.md": ["team-
 
 
 def steps(page: Page) -> list[Block]:
-    """Return the blocks of a page. Plugins need a release, so they are shipped before it is uninstalled."""
+    """Return the blocks of a page. The guard and plugins need a release, so they come before its removal."""
     if page.name != INSTALL.name:
         return page.blocks
     installing, uninstalling = page.text.split("\n## Uninstall\n")
-    return [*blocks_of(installing), *SHIPPING.blocks, *blocks_of(uninstalling)]
+    turning_on, turning_off = GUARD.text.split("\n## Turn off the guard\n")
+    parts = (installing, turning_on, SHIPPING.text, turning_off, uninstalling)
+    return [block for part in parts for block in blocks_of(part)]
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)

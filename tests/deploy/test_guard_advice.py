@@ -33,7 +33,7 @@ def check_in(section: str) -> str:
     return check
 
 
-CHECK = check_in(page("docs/operate/install.md").section("Turn on the guard"))
+CHECK = check_in(RUNBOOKS.section("GuardDown"))
 
 
 @pytest.mark.parametrize(("namespaces", "covered"), [([TEAM, "team-b"], TEAM), ([], NAMESPACE)])
@@ -41,7 +41,6 @@ def test_the_notes_and_the_runbook_have_the_same_check(namespaces: list[str], co
     printed = notes({"guard": {"enabled": True}, "namespaces": namespaces})
     assert " ".join(CHECK.replace(TEAM, covered).split()) in " ".join(printed.split())
     assert WORKS in printed
-    assert check_in(RUNBOOKS.section("GuardDown")) == CHECK
 
 
 class Operator:

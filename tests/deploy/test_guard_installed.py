@@ -290,7 +290,7 @@ def test_a_retired_pod_that_an_uninstall_left_is_deleted_as_the_manual_says(
     untouched: Cluster, kubectl: str, environment: dict[str, str]
 ) -> None:
     command = "kruntimes drain --pod POD -- kubectl delete pod POD"
-    assert command in page("docs/operate/install.md").section("Uninstall")
+    assert command in page("docs/operate/guard.md").section("Turn off the guard")
     assert command in notes(VALUES)
     client = untouched.client()
     AdminKubectl(untouched, kubectl).have_namespace("default", restricted=False)

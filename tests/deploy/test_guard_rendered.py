@@ -169,7 +169,7 @@ def test_cert_manager_provides_the_certificate_and_the_bundle() -> None:
 
 
 def test_the_notes_have_the_commands_that_the_manual_gives_before_an_uninstall() -> None:
-    before, _ = blocks_of(page("docs/operate/install.md").section("Uninstall"))
+    (before,) = blocks_of(page("docs/operate/guard.md").section("Turn off the guard"))
     text = notes({"guard": ALL["guard"]})
     assert [line for line in before.text.splitlines() if line not in text] == []
     assert "guard" not in notes({})
@@ -178,7 +178,7 @@ def test_the_notes_have_the_commands_that_the_manual_gives_before_an_uninstall()
 def test_the_quota_of_the_manual_has_room_for_both_rolling_updates() -> None:
     specs = [one["spec"] for one in render({"guard": FIXED, "replicas": 3}).of("Deployment")]
     assert sum(one["replicas"] + one["strategy"]["rollingUpdate"]["maxSurge"] for one in specs) == 3 + 4
-    assert "four Pods more than `replicas`" in page("docs/operate/install.md").prose
+    assert "four Pods more than `replicas`" in page("docs/operate/guard.md").prose
 
 
 def test_the_command_understands_the_arguments_and_finds_its_files() -> None:

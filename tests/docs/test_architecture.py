@@ -75,3 +75,20 @@ def test_the_files_that_the_docstrings_of_packages_mention_exist() -> None:
     ]
     assert len(mentioned) > 20
     assert [path for path in mentioned if not path.exists()] == []
+
+
+def test_the_files_of_the_diagram_exist() -> None:
+    names = re.findall(r'class="file"[^>]*>([^<]+)<', (ROOT / "docs/images/engine.svg").read_text())
+    assert names
+    assert [name for name in names if not (ROOT / "kruntimes_core/engine" / name).exists()] == []
+
+
+def test_the_files_that_a_new_python_can_break_and_their_tests_exist() -> None:
+    table = list(rows(page("CONTRIBUTING.md").section("What a new Python, aiohttp or pluggy can break")))
+    assert table
+    for files, *_, test in table:
+        first, *beside = files.split(", ")
+        path = ROOT / "kruntimes_core" / first
+        assert all(one.is_file() for one in (path, *map(path.with_name, beside), ROOT / "tests" / test)), (
+            files
+        )

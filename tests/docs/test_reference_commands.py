@@ -1,14 +1,17 @@
 """The reference of the commands and of the plan document is what the code says."""
 
 import json
+import re
 import signal
 
+import click
 import pytest
 
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.main import main
 from kruntimes_core.engine.decisions import Outcome
 from kruntimes_core.framework.configuration import ActivationState
+from reference.commands import contexts
 from tests.docs.pages import ROOT, first_column, page, rows
 
 COMMAND = page("docs/reference/cli.md")
@@ -48,3 +51,18 @@ def test_the_documented_reasons_of_the_scheduler_appear_in_its_code() -> None:
     for reasons, outcome, _ in rows(DOCUMENT.section("Reasons of the host")):
         assert all(f'"{reason}"' in source for reason in reasons.split(", "))
         assert outcome in set(Outcome)
+
+
+def test_each_option_is_explained_in_its_commands_section_or_where_that_refers() -> None:
+    for context in contexts():
+        if context.info_name == "scheduler":
+            continue
+        section = COMMAND.section(context.command_path)
+        explained = first_column(section)
+        for anchor, names in re.findall(r"^\[.*\]\(#([\w-]+)\): (.*)", section, re.MULTILINE):
+            title = "Common options" if anchor == "common-options" else anchor.replace("-", " ")
+            there = first_column(COMMAND.section(title))
+            explained += [one for one in there if f"`{re.split('[ ,]', one)[0]}`" in names]
+        options = (one for one in context.command.params if isinstance(one, click.Option))
+        shown = [record[0] for one in options if (record := one.get_help_record(context))]
+        assert [option for option in shown if option not in explained] == [], context.command_path

@@ -143,6 +143,7 @@ class _Stage:
     """What one scene is made for: its number, its Runtime, and what its Runs may ask for."""
 
     number: int
+    """Counts the scenes played so far. It ends the name of each Run of the scene, as in `train-4-12`."""
     runtime: str
     pods: int
     capacity: Mapping[str, int]

@@ -17,6 +17,7 @@ PARTS: dict[str, Callable[..., str]] = {
     "change-table": changes.change_table,
     "command": commands.command,
     "command-table": commands.command_table,
+    "common-options": commands.common_options,
     "keys": keys.keys,
     "document": documents.document,
     "added-keys": documents.added_keys,

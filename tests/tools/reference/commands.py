@@ -2,18 +2,24 @@
 
 import inspect
 import re
+from collections import Counter
 from collections.abc import Iterator
+from functools import cache
 
 import click
 
 from kruntimes_core.cli.main import app
-from reference.markup import block, paragraphs, table
+from reference.markup import block, code, paragraphs, table
 
 # What a terminal shows plainly, but Markdown would take for markup or make hard to read: quoted examples,
 # options, and words with `*`, `<`, `$`, `{` or `[`.
 _CODE = re.compile(
     r"`[^`]*`|\"[^\"]+\"|(?<!\w)'[^' ]+'|(?<![\w-])--?[a-z][\w-]*|-[AR]\b|[^\s(]*[*<${\[]\S*[^\s.,;:)?]"
 )
+_COMMON_FROM_COMMANDS = 5
+"""An option is explained only once if this many commands have it with the same help text."""
+_SIMILAR_COMMANDS = {("compare",): "simulate", ("plan",): "why"}
+"""Commands that share many options with an earlier one, whose section explains them."""
 
 
 def contexts(parent: click.Context | None = None) -> Iterator[click.Context]:
@@ -35,18 +41,59 @@ def command_table() -> str:
 
 def command(*words: str) -> str:
     """The usage, description, options and examples of `kruntimes WORDS`."""
-    (context,) = (one for one in contexts() if one.command_path.split()[1:] == list(words))
+    context = _context(words)
     found = context.command
-    records = filter(
-        None, (one.get_help_record(context) for one in found.params if isinstance(one, click.Option))
-    )
+    own = _options(context)
+    references = []
+    for link, explained in _explained_elsewhere(words).items():
+        names = [option.split()[0].rstrip(",") for option, text in own if (option, text) in explained]
+        own = [one for one in own if one not in explained]
+        if names:
+            references.append(f"{link}: {code(names)}.")
     examples = inspect.cleandoc((found.epilog or "").partition("Examples:")[2])
     return paragraphs(
         block("text", " ".join([context.command_path, *found.collect_usage_pieces(context)])),
         _marked(inspect.cleandoc(found.help or "")),
-        table(("option", "meaning"), ((f"`{option}`", _marked(text)) for option, text in records)),
+        _option_table(own),
+        *references,
         examples and paragraphs("Examples:", block("text", examples)),
     )
+
+
+def common_options() -> str:
+    """The options that many commands have, which `command` lists only by name."""
+    return _option_table(_common_options())
+
+
+def _context(words: tuple[str, ...]) -> click.Context:
+    (context,) = (one for one in contexts() if tuple(one.command_path.split()[1:]) == words)
+    return context
+
+
+def _explained_elsewhere(words: tuple[str, ...]) -> dict[str, list[tuple[str, str]]]:
+    """The options that a command's section lists only by name, under the link to their explanation."""
+    if words == ("scheduler",):
+        return {}  # it has a page of its own
+    elsewhere = {"[Common options](#common-options)": _common_options()}
+    if other := _SIMILAR_COMMANDS.get(words):
+        elsewhere[f"[Options of `{other}`](#kruntimes-{other})"] = _options(_context((other,)))
+    return elsewhere
+
+
+@cache
+def _common_options() -> list[tuple[str, str]]:
+    commands_with = Counter(option for context in contexts() for option in _options(context))
+    return sorted(option for option, commands in commands_with.items() if commands >= _COMMON_FROM_COMMANDS)
+
+
+def _options(context: click.Context) -> list[tuple[str, str]]:
+    """Each option that `--help` shows, with its help text."""
+    options = (one for one in context.command.params if isinstance(one, click.Option))
+    return list(filter(None, (one.get_help_record(context) for one in options)))
+
+
+def _option_table(options: list[tuple[str, str]]) -> str:
+    return table(("option", "meaning"), ((f"`{option}`", _marked(text)) for option, text in options))
 
 
 def _row(context: click.Context) -> tuple[str, str]:
