@@ -22,6 +22,7 @@ from kruntimes_core.engine.runs import RunEntry, Runs, Stage
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import PluginFailure
+from kruntimes_core.framework.runtime.outside_data import OutsideDataLog
 from kruntimes_core.framework.runtime.pod_set import RuntimeKey
 from kruntimes_core.framework.runtime.recheck import Finding, PodAccepted, RoundInputs, StateChanged
 from kruntimes_core.framework.runtime.state_equality import StateKey
@@ -48,11 +49,11 @@ class Recheck:
     runs: Runs
     queue: SchedulingQueue
     failures: FailureHandler
+    outside_data: OutsideDataLog
     rounds: dict[Profile, dict[int, RoundProgress]] = field(default_factory=dict)
     """The rounds of each profile that has any, by the index of their plugin."""
     _pause_ends: dict[str, int] = field(default_factory=dict)
     """The tick from which each profile may have its next slice, by the profile's name."""
-    _reported: set[str] = field(default_factory=set)
 
     def begin(
         self, profile: Profile, snapshots: Mapping[RuntimeKey, Snapshot], waiting: Sequence[RunEntry]
@@ -71,7 +72,7 @@ class Recheck:
             snapshots=snapshots,
             waiting=[(run, states) for run, states in with_states if states is not None and states.keys],
             still_waits=self._still_waits,
-            reported=self._reported,
+            outside_data=self.outside_data,
         )
         rounds = self.rounds.setdefault(profile, {})
         for index in plugin_indexes:
@@ -135,6 +136,8 @@ class Recheck:
         if not changed_keys and not accepted:
             return
         unschedulable = self.queue.unschedulable
+        for finding in findings:
+            self._wake_accepted_run(finding)
         for waiting in unschedulable.classes():
             first = waiting.first()
             if waiting.key.profile != profile.name or first is None:
@@ -142,12 +145,21 @@ class Recheck:
             if first.prefilter_state is None or not first.prefilter_state.keys:
                 continue
             key = first.prefilter_state.keys[plugin_index]
-            if _concerns(accepted, waiting.key.runtime_key, key, first.run):
+            if _concerns(accepted, waiting.key.runtime_key, key):
                 unschedulable.wake(waiting, WakeupSource.TIMER)
             if key in changed_keys:
                 for entry in waiting.members():
                     if entry.prefilter_state is not None and entry.prefilter_state.outdated:
                         unschedulable.activate(entry, WakeupSource.TIMER)
+
+    def _wake_accepted_run(self, finding: Finding) -> None:
+        """Wake the class of the Run for which a filter that takes `run` now accepts a Pod, if any."""
+        if not isinstance(finding, PodAccepted) or finding.run_uid is None:
+            return
+        namespace, _ = finding.runtime
+        entry = self.runs.get((namespace, finding.run_uid))
+        if entry is not None:
+            self.queue.unschedulable.wake_class_of(entry, WakeupSource.TIMER)
 
     def _still_waits(self, run: Run) -> bool:
         """Return whether this version of a Run waits. The profile's thread calls this, so it only reads."""
@@ -155,10 +167,6 @@ class Recheck:
         return entry is not None and entry.stage in _WAITING_STAGES and entry.run == run
 
 
-def _concerns(accepted: Set[PodAccepted], runtime: RuntimeKey, key: StateKey | None, run: Run) -> bool:
-    """Return whether one of the acceptances applies to a Run, whose state has this key."""
-    return any(
-        PodAccepted(runtime, state_key, run_uid) in accepted
-        for state_key in (key, None)
-        for run_uid in (run.uid, None)
-    )
+def _concerns(accepted: Set[PodAccepted], runtime: RuntimeKey, key: StateKey | None) -> bool:
+    """Return whether one of the acceptances applies to all Runs whose state has this key."""
+    return any(PodAccepted(runtime, state_key, None) in accepted for state_key in (key, None))

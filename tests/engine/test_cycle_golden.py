@@ -35,6 +35,8 @@ A: filter py-1
 B: filter py-1
 A: normalize [5] -> [100]
 B: normalize [5] -> [100]
+A: filter py-2
+B: filter py-2
 A: reserve py-2
 B: reserve py-2
 API server: bind r to py-2
@@ -95,7 +97,10 @@ class Recorder:
 
 
 def one_cycle() -> list[str]:
-    """A Run, three Pods: the first is rejected by a filter, the second turned down by a reserve."""
+    """A Run, three Pods: the first is rejected by a filter, the second turned down by a reserve.
+
+    The second plan calls the filters for py-1, which has changed, and to confirm the Pod that it chooses.
+    """
     lines: list[str] = []
     scheduler = SteppedScheduler(
         profiles_of(Recorder("A", lines).plugin(orders=True), Recorder("B", lines).plugin(orders=False))

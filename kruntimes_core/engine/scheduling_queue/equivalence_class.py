@@ -60,6 +60,8 @@ class ClassKey(NamedTuple):
     profile: str
     states: Hashable
     """The key of the states that the prefilters returned."""
+    run_key: Hashable
+    """The parts of Runs that the filters had read when the class began (`framework/runtime/run_reads.py`)."""
     group: str | None
     request: Request
     flow: Flow
@@ -78,17 +80,19 @@ class ClassKey(NamedTuple):
         return self[:-2]
 
 
-def class_key(entry: RunEntry, profile: str, states: Hashable, dependencies: ProfileDependencies) -> ClassKey:
-    """Return the key of the class in which a Run belongs.
-
-    states: see `ClassKey.states`.
-    """
+def class_key(
+    entry: RunEntry, profile: str, outcome: Unschedulable, dependencies: ProfileDependencies
+) -> ClassKey:
+    """Return the key of the class in which a Run belongs, after a plan with this outcome."""
+    states = outcome.prefilter_state.class_key
     run = entry.run
     group = dependencies.group_of(run)
     holder = run.uid if entry.holder else None
     queue_key = key_of(entry.order) if dependencies.holds else None
     flow = queue_key.flow if queue_key is not None else ()
-    return ClassKey(run.namespace, run.runtime, profile, states, group, run.request, flow, holder)
+    return ClassKey(
+        run.namespace, run.runtime, profile, states, outcome.run_key, group, run.request, flow, holder
+    )
 
 
 class WakesAt(Enum):
@@ -229,6 +233,16 @@ class EquivalenceClass:
         if found is None:  # the Runs with the shortest timeouts may have left
             self._set_need(self._needs.least)
         return found
+
+    def shares(self, outcome: Unschedulable) -> bool:
+        """Return whether all Runs of the class would get the outcome that one of them has got.
+
+        Once the filters read more of a Run, the class must split. That costs a plan for each Run, so it waits
+        until an outcome depends on those filters, which it does not while all Pods are full.
+        """
+        if outcome.prefilter_state.class_key != self.key.states:
+            return False
+        return not outcome.depends_on_run or outcome.run_key == self.key.run_key
 
     def is_untried(self, changes: int) -> bool:
         """Return whether the class is asleep and has not been tried since the last change in its Runtime.

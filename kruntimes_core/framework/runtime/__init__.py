@@ -26,8 +26,9 @@ These modules decide when a cached result of `filter` or `score` is used:
 Throughout this package, a `position` is the number of a Pod in a `PodSet`, and an `index` is that of an item
 in a list, usually of plugins.
 
-A reader of the scheduling cycle can skip two modules. `explainer.py` adds what only explanations need.
-`recheck.py` repeats cached calls outside of any plan, to notice a plugin that reads outside data.
+A reader of the scheduling cycle can skip the other modules. `explainer.py` adds what only explanations need.
+`run_reads.py` records what filters read of Runs, so that fewer waiting Runs need a plan. `recheck.py` repeats
+cached calls outside of any plan, to notice a plugin that reads outside data, and `outside_data.py` logs that.
 """
 
 from kruntimes_core.framework.runtime.explainer import Explainer

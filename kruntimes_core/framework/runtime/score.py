@@ -277,6 +277,14 @@ class Scorers:
         names = [inputs.pods.pod(position).name for position in order]
         return ScoreTable(names, raw, normalized, totals)
 
+    def ranking(self, inputs: PlanInputs, scores: Sequence[CachedScores], feasible: int) -> list[int]:
+        """Return the positions of the Pods in the set `feasible`, the best first. Raises `PluginError`."""
+        self._update(inputs, scores, feasible)
+        order = inputs.pods.ordered_by_name(feasible)
+        _, totals = self._normalize(inputs, scores, order)
+        total_of = dict(zip(order, totals, strict=True))
+        return sorted(order, key=total_of.__getitem__, reverse=True)
+
     def _update(self, inputs: PlanInputs, scores: Sequence[CachedScores], feasible: int) -> None:
         """Call each scorer for the Pods in the set `feasible` that have no valid raw score."""
         for cache, results in zip(self.caches, scores, strict=True):

@@ -153,8 +153,14 @@ CLASSES_OF_THREE_RUNS = {
     "score(run,snapshot)": (scorer("run,snapshot"), 1),
     "a scorer's prefilter(snapshot)": (scorer(PREFILTER_SNAPSHOT), 1),
     "a stateful scorer": (scorer("stateful"), 1),
-    "filter(run)": (pools("run"), 3),
-    "reserve(run)": (reserver("run"), 3),
+    "filter(run)": (pools("run"), 1),
+    "reserve(run)": (reserver("run"), 1),
+    "a stateful reserve": (fake_plugin(reserve=lambda: None, stateful=True), 1),
+    "a reserve whose state is the Run": (
+        fake_plugin(prefilter=lambda run: run, reserve=lambda state: None),
+        1,
+    ),
+    "prefilter(snapshot) beside reserve alone": (reserver(PREFILTER_SNAPSHOT), 3),
     "a stateful filter": (pools("stateful"), 3),
     "a filter's prefilter(snapshot)": (pools(PREFILTER_SNAPSHOT), 3),
     "a validator(snapshot)": (fake_plugin(prefilter=lambda snapshot: None), 3),
@@ -174,12 +180,15 @@ def test_equal_runs_share_a_class_unless_a_plugin_may_treat_them_differently(cas
 
 @pytest.mark.parametrize("read", ["targets", "watched"])
 @pytest.mark.parametrize("scores", [False, True])
-def test_what_a_prefilter_has_read_wakes_a_run_unless_its_plugin_only_scores(read, scores):
+@pytest.mark.parametrize("reserves", [False, True])
+def test_what_a_prefilter_has_read_wakes_a_run_unless_its_plugin_scores(read, scores, reserves):
     prefilters = {
         "targets": lambda targets: targets.count(matching(app="db")),
         "watched": lambda watched: watched["nodes"].get("n1"),
     }
     hooks = {"score": lambda state, pod: 0} if scores else {}
+    if reserves:
+        hooks["reserve"] = lambda pod, state, dry_run: None
     scheduler = with_one_pod(watching(prefilter=prefilters[read], **hooks), full=True)
     listed(scheduler)
     scheduler.submit("waiting")
