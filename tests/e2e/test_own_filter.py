@@ -57,6 +57,12 @@ def filter(run, pod):
     if run.labels.get("pool") != pod.labels.get("pool"):
         return Reject("OtherPool")
 """,
+    "filter(run, pod) that reads run.name": """
+@hookimpl
+def filter(run, pod):
+    if run.labels.get("pool") != pod.labels.get("pool"):
+        return Reject("OtherPool", f"{run.name} needs another pool")
+""",
     "filter(snapshot, state, pod)": """
 @hookimpl
 def prefilter(run, snapshot):
@@ -194,11 +200,15 @@ def test_no_way_to_write_a_filter_delays_another_namespace(cluster, server, work
     for row in full:
         # One cycle is that of the Run that joins the queue.
         assert row.cycles_without_pod <= 4 * row.freed_slots
+    by_state, by_run, *with_own_classes = beside_free_pods
+    assert by_run.cycles_without_pod <= 2 * by_state.cycles_without_pod
     if TIMED:
         for row in full[1:]:
             assert median(row.waits) <= 2 * median(full[0].waits)
             assert row.cores <= 2 * full[0].cores
-        for row in beside_free_pods[1:]:
+        assert median(by_run.waits) <= 2 * median(by_state.waits)
+        assert by_run.cores <= 2 * by_state.cores
+        for row in with_own_classes:
             # A starved Run is placed too, but only once the streams have ended.
             pass_seconds = WAITING * SECONDS / row.cycles_without_pod
             assert max(row.waits) < min(MOST_PASSES * pass_seconds, SECONDS / 2)

@@ -1,7 +1,8 @@
 """Measures what a plugin costs on 1,000 Pods.
 
 The first decision starts with an empty result cache, and shows the speed of the hooks. Then one Pod changes,
-and the decision for an equal Run shows how many calls the cache cannot save.
+and the decision for an equal Run shows how many calls the cache cannot save. For a filter, that is a call for
+the changed Pod, and one for the Pod that is chosen.
 """
 
 from __future__ import annotations
@@ -72,7 +73,8 @@ def check_cost(trial: Trial, played: Sequence[CaseResults]) -> None:
     if not meter.decide(run, snapshot):
         return
     report.done(Check.SPEED, f"{meter.milliseconds} for the first Run on {counted(_PODS, 'Pod')}")
-    changed = replace(loads[1], node="node-0")
+    # A tie goes to the first Pod. It stays as it is, so that a filter's call to confirm it is counted.
+    changed = replace(pods_of_runtime[1], node="node-1")
     pods = snapshot.pods.replacing(changed.name, changed)
     targets = snapshot.targets.changed_by(run.labels, 1)
     if meter.decide(replace(run, name="next", uid="uid-next"), replace(snapshot, pods=pods, targets=targets)):

@@ -1,6 +1,8 @@
 """A Run that a change of another Pod ties to a held Pod is woken, and holds cost nothing elsewhere."""
 
+from kruntimes_core.engine.scheduling_queue import capacity_offer
 from kruntimes_core.testing.objects import affinity_object, term_object
+from kruntimes_core.testing.plugins import active_plugin
 from tests.engine.busy.driver import BusyScheduler, with_supplied
 from tests.engine.busy.rules import backfill
 
@@ -45,3 +47,28 @@ def test_a_slot_on_a_held_pod_costs_no_plan_for_a_run_whose_targets_are_elsewher
     scheduler = with_a_free_slot_on_a_held_pod({"only": "other"})
 
     assert not scheduler.plans["call"]
+
+
+def test_a_slot_that_is_freed_elsewhere_does_not_put_the_held_pods_on_offer(monkeypatch):
+    scheduler = BusyScheduler(with_supplied(active_plugin("Backfill", {"afterSeconds": 0, "maxHolds": 3})))
+    scheduler.pool("h", pods=3, runs=9, capacity={"cpu": "4"})
+    scheduler.pool("s")
+    scheduler.run("short", pod="s-0", labels=SERVER, **RUNNING)
+    for number in range(3):
+        scheduler.run(f"long-{number}", pod=f"h-{number}", requests={"cpu": "3"}, **RUNNING)
+        scheduler.submit(f"large-{number}", requests={"cpu": "4"})
+    scheduler.submit("small", requests={"memory": "1Ki"})
+    scheduler.submit("call", requests={"gpu": "1"}, affinity=affinity_object(required=[term_object(SERVER)]))
+    scheduler.until_idle()
+    assert len(scheduler.engine.holds) == 3
+    looked_at = []
+    may_use = capacity_offer._may_use
+    monkeypatch.setattr(
+        capacity_offer, "_may_use", lambda pod, *rest: looked_at.append(pod.name) or may_use(pod, *rest)
+    )
+
+    scheduler.end("short")
+    scheduler.until_idle()
+
+    assert scheduler.pod_of("small") == "s-0"
+    assert set(looked_at) == {"s-0"}
