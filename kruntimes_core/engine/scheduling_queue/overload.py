@@ -10,7 +10,9 @@ shares, but it skips each Run that has been retried in vain since the scan began
 until it has tried all that were there at its beginning.
 
 The head of the queue is still tried, so that freed capacity goes to the first Runs. The head and the scan
-may spend equal time in vain. So a scan lasts about twice as long as trying each woken class once.
+may spend equal time in vain. So a scan lasts about twice as long as trying each woken class once. After a
+change the head goes first, and the scan gets that time back later. The head then has a few tries, because
+its very first Runs may be unable to start.
 
 For example, 2,000 classes wait for a full pool of Pods, and each placement in another pool wakes them all.
 The head retries the first few again and again, and one of those gets the next free slot. Meanwhile the scan
@@ -41,6 +43,12 @@ _REPORT_INTERVAL = 5 * SECOND
 """A shorter overload is not reported, because one new Pod causes it if the queue is long enough."""
 _LARGEST_DEBT = SECOND // 4
 """The scan never owes the head more than this. If it is owed this much, it goes first even after a change."""
+_HEAD_TRIES = 4
+"""After a change, the head goes first until so many of its retries were in vain."""
+_DEBT_FOR_EACH_TRY = _LARGEST_DEBT // 8
+"""After its first try, the head may owe only this much for each try that it has left. Otherwise further tries
+would run up the largest debt, and the scan would go first even when the next slot is freed.
+"""
 _PRICE_OF_USEFUL_WORK = 1 / 8
 """What the scan pays for time that is not in vain. At the full price, new Runs could use only half of the
 time. If it were free, a long backlog would shut the head out.
@@ -75,19 +83,19 @@ class _Scan:
     excused: set[int] = field(default_factory=set)
     credit_ticks: float = 0
     """The time that the head has spent in vain, less what the scan has paid for its turns."""
-    head_is_due: bool = False
-    """Whether anything was queued since the head last found no Pod, so that it may find one now."""
+    head_tries: int = 0
+    """How many of its `_HEAD_TRIES` the head has left since anything was last queued."""
 
     @property
     def has_turn(self) -> bool:
         """Whether the next Run or class comes from the scan, and not from the head of the queue."""
-        if self.head_is_due:
+        if self.head_tries == _HEAD_TRIES:
             return self.credit_ticks >= _LARGEST_DEBT
-        return self.credit_ticks > 0
+        return self.credit_ticks > self.head_tries * _DEBT_FOR_EACH_TRY
 
     def follow(self, group: Group | None, order: Order, queued: Queued) -> None:
         """Add a Run or class that has entered the real queue, unless the scan skips it."""
-        self.head_is_due = True
+        self.head_tries = _HEAD_TRIES
         first = queued if isinstance(queued, RunEntry) else queued.first()
         if first is None or first.arrival in self.skipped or first.pending_since > self.closed_at:
             return
@@ -223,7 +231,7 @@ class Overload:
         self._report(load, load.scan)
         load.scan.skip(entry, lacks_capacity=plugin in self._profiles.dependencies(profile).capacity_plugins)
         if not load.turn.of_scan:
-            load.scan.head_is_due = False
+            load.scan.head_tries = max(load.scan.head_tries - 1, 0)
 
     def pop(self, without: Set[str]) -> Queued | None:
         """Remove and return the Run or class to try next, or return None. Skip the profiles in `without`."""

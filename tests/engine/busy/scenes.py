@@ -58,3 +58,13 @@ def play_until_bound(scheduler, name, seconds):
     deadline = scheduler.second + seconds
     while name not in scheduler.bound_at and scheduler.second < deadline:
         scheduler.advance(0.25)
+
+
+def scans(scheduler):
+    return scheduler.engine.queue.overload.scans("default")
+
+
+def until_a_scan_begins(scheduler):
+    while not scans(scheduler):
+        assert scheduler.second < 5
+        scheduler.advance(0.01)

@@ -8,7 +8,13 @@ from kruntimes_core import Reject
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin
 from tests.engine.busy.driver import BusyScheduler, spend, with_supplied
 from tests.engine.busy.rules import backfill, pools
-from tests.engine.busy.scenes import add_changing_pool, add_stuck_runs, two_profiles
+from tests.engine.busy.scenes import (
+    add_changing_pool,
+    add_stuck_runs,
+    scans,
+    two_profiles,
+    until_a_scan_begins,
+)
 
 pytestmark = pytest.mark.heavy
 
@@ -27,16 +33,6 @@ def costs():
     return fake_plugin(
         "Costs", prefilter=lambda labels: float(labels.get("cost", 0)), admit=lambda state: spend(state)
     )
-
-
-def scans(scheduler):
-    return scheduler.engine.queue.overload.scans("default")
-
-
-def until_a_scan_begins(scheduler):
-    while not scans(scheduler):
-        assert scheduler.second < 5
-        scheduler.advance(0.01)
 
 
 def until_planned(scheduler, name):

@@ -2,17 +2,23 @@
 
 from tests.engine.busy.driver import BusyScheduler, with_supplied
 from tests.engine.busy.rules import backfill, pools
-from tests.engine.busy.scenes import add_changing_pool, add_stuck_runs, play_with_neighbour
+from tests.engine.busy.scenes import add_changing_pool, add_stuck_runs, scans, until_a_scan_begins
 
 
 def test_a_run_that_arrives_during_a_scan_does_not_wait_for_the_next():
     scheduler = BusyScheduler(with_supplied(pools()), plan_seconds=0.02)
-    add_changing_pool(scheduler, seconds=8)
+    add_changing_pool(scheduler, seconds=5)
     add_stuck_runs(scheduler)
-    scheduler.until(3)
-    scan_seconds = 2 * 30 * 0.02
+    scheduler.pool("n", namespace="quiet")
+    until_a_scan_begins(scheduler)
+    scheduler.advance(0.5)
 
-    assert play_with_neighbour(scheduler, seconds=5) < 1.1 * scan_seconds
+    scheduler.submit("new", namespace="quiet", labels={"pool": "n"})
+    while scans(scheduler):
+        assert scheduler.second < 5
+        scheduler.advance(0.01)
+
+    assert "new" in scheduler.bound_at
 
 
 def test_a_freed_slot_is_offered_to_the_last_of_many_sleeping_classes():
