@@ -159,11 +159,20 @@ def log_stuck_run(log: Log, run: Run, stage: Stage) -> None:
 
 
 def log_overload(warn: RareWarning, cause: OverloadCause) -> None:
-    """Warn that retries keep a profile busy, with the Runtime and the plugin that cause most of them."""
+    """Warn that retries keep a profile busy, with the Runtime and the plugin that cause most of them.
+
+    If a filter keeps the Runs from sharing a class, its plugin is named, whichever one rejects them.
+    """
+    plugin = cause.plugin
+    reason = None
+    if cause.split_by is not None:
+        plugin = cause.split_by.plugin
+        reason = f"its filter reads run.{cause.split_by.field}, so each waiting run is tried by itself"
     warn(
         "retries that find no pod are delaying other runs",
         runtime=f"{cause.namespace}/{cause.runtime}",
-        plugin=cause.plugin,
+        plugin=plugin,
+        reason=reason,
     )
 
 

@@ -35,7 +35,7 @@ from kruntimes_core.engine.runs import Order, RunEntry
 from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue, Queued
 from kruntimes_core.engine.scheduling_queue.shares import Group
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
-from kruntimes_core.framework.runtime import WaitingMessage
+from kruntimes_core.framework.runtime import RunIdentityRead, Unschedulable
 
 _SHORTEST_MEASUREMENT = SECOND // 4
 _MOST_IN_VAIN = 1 / 3
@@ -61,6 +61,8 @@ class OverloadCause(NamedTuple):
     namespace: str
     runtime: str
     plugin: str | None
+    split_by: RunIdentityRead | None
+    """The read that gives each Run a class of its own, if a filter has made one."""
 
 
 @dataclass(slots=True)
@@ -207,10 +209,10 @@ class Overload:
             if load.scan is not None:
                 load.scan.queue.rerank(group)
 
-    def retried_in_vain(self, entry: RunEntry, message: WaitingMessage | None, plans: int = 1) -> None:
+    def retried_in_vain(self, entry: RunEntry, outcome: Unschedulable | None, plans: int = 1) -> None:
         """Record that a retry has not placed its Run. Call this before the Run or its class is queued again.
 
-        message: why the Run waits, or None if its results were outdated.
+        outcome: the result of its plan, or None if its results were outdated.
         plans: the number of plans that shared the turn in a batch.
         """
         run = entry.run
@@ -223,8 +225,11 @@ class Overload:
             return
         # The sweep may also add a retry to a turn that has had its own.
         load.turn.part_in_vain = min(load.turn.part_in_vain + 1 / plans, 1)
-        plugin = message.plugin if message is not None else None
-        cause = OverloadCause(run.namespace, run.runtime, plugin)
+        plugin = split_by = None
+        if outcome is not None:
+            plugin = outcome.waiting_message.plugin
+            split_by = outcome.split_by
+        cause = OverloadCause(run.namespace, run.runtime, plugin, split_by)
         load.measurement.causes[cause] = load.measurement.causes.get(cause, 0) + 1
         if load.scan is None:
             return

@@ -44,6 +44,7 @@ from kruntimes_core.framework.runtime.plan_results import (
     best_pod,
 )
 from kruntimes_core.framework.runtime.prefilter import InvalidRunResult, PreFilterState
+from kruntimes_core.framework.runtime.run_reads import RunIdentityRead
 from kruntimes_core.framework.runtime.runner import Runner
 from kruntimes_core.framework.runtime.waiting_message import (
     BASE_COMPLETION,
@@ -67,6 +68,7 @@ __all__ = [
     "PluginFailure",
     "PodScores",
     "PreFilterState",
+    "RunIdentityRead",
     "Runner",
     "ScheduleResult",
     "Unschedulable",
