@@ -843,6 +843,7 @@ def test_a_correct_plugin_gets_no_finding(checked: Checked, body: str) -> None:
     ("body", "calls", "why"),
     [
         ("hook score(self, pod): return len(pod.name)", "1 call,", "next Run"),
+        ("hook filter(self, pod): return None", "2 calls,", "next Run"),
         ("hook score(self, pod, run): return run.attempt", "1000 calls,", "(score names run)"),
         (
             "hook score(self, pod, snapshot): return snapshot.now.hour",
