@@ -125,8 +125,7 @@ class RuleHistory(WatchHistory):
 
     def keep(self, label):
         plugin = plugin_of(self.rule, label, self.outside)
-        self.scheduler.engine.reload(with_plugin(self._others, plugin), self.scheduler.now)
-        self.permission(self._allowed)
+        self.use(with_plugin(self._others, plugin))
 
     def close(self, app, names):
         self.outside[app] = names

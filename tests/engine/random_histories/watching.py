@@ -59,16 +59,13 @@ def reader(kind: str, label: str) -> ActivePlugin:
     return fake_plugin(reasons=["No"], watches={"nodes": Watch("nodes", keep=keep)}, **READERS[kind])
 
 
-class WatchHistory(History):
+class NodeHistory(History):
     """Also does what the informer of the Nodes would."""
 
-    def __init__(self, scheduler: SteppedScheduler, kind: str) -> None:
+    def __init__(self, scheduler: SteppedScheduler) -> None:
         super().__init__(scheduler)
         self.nodes: dict[str, dict] = {}
-        self._kind, self._allowed = kind, True
-        others = (backfill(), fair_share()) if kind == "holds and shares" else ()
-        self._others: Profiles = with_plugin(scheduler.engine.profiles, *others)
-        self.keep("pool")
+        self._allowed = True
 
     def node(self, name: str, labels: dict[str, str] | None) -> None:
         self.nodes.pop(name, None)
@@ -83,6 +80,20 @@ class WatchHistory(History):
             ObjectsListed(NODES, dict(self.nodes)) if allowed else ObjectsUnavailable(NODES, True)
         )
 
-    def keep(self, label: str) -> None:
-        self.scheduler.engine.reload(with_plugin(self._others, reader(self._kind, label)), self.scheduler.now)
+    def use(self, profiles: Profiles) -> None:
+        self.scheduler.engine.reload(profiles, self.scheduler.now)
         self.permission(self._allowed)
+
+
+class WatchHistory(NodeHistory):
+    """Has one of the `READERS`, which a reload can make keep another label."""
+
+    def __init__(self, scheduler: SteppedScheduler, kind: str) -> None:
+        super().__init__(scheduler)
+        self._kind = kind
+        others = (backfill(), fair_share()) if kind == "holds and shares" else ()
+        self._others: Profiles = with_plugin(scheduler.engine.profiles, *others)
+        self.keep("pool")
+
+    def keep(self, label: str) -> None:
+        self.use(with_plugin(self._others, reader(self._kind, label)))

@@ -1,0 +1,213 @@
+"""Seeded histories in which many similar Runs wait, because of branching filters, holds and limits."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from random import Random
+from typing import Any
+
+from harness import SteppedScheduler
+from kruntimes_core import Reject
+from kruntimes_core.engine.plugin_work import Work
+from kruntimes_core.engine.runners import Runners
+from kruntimes_core.testing import affinity_object, term_object
+from kruntimes_core.testing.builders import NAMESPACE
+from kruntimes_core.testing.harness import PODS
+from kruntimes_core.testing.plugins import active_plugin, fake_plugin
+from tests.engine.random_histories.branching_filters import ACCEPT, REJECT, Rule, branching_filter, draw_rule
+from tests.engine.random_histories.history import placements
+from tests.engine.random_histories.plugins import backfill, fair_share, with_plugin
+from tests.engine.random_histories.steps import Step
+from tests.engine.random_histories.watching import NodeHistory
+
+
+def _reserve(pod, state, run):
+    return Reject("No") if pod.name == "py-2" and run.labels.get("team") == "y" else None
+
+
+_PLUGINS = {
+    "Backfill": backfill,
+    "Backfill with two holds": lambda: backfill(maxHolds=2),
+    "FairShare": fair_share,
+    "PrioritySort": lambda: active_plugin("PrioritySort"),
+    "reserve": lambda: fake_plugin(
+        "Reserving", reasons=["No"], prefilter=lambda labels: labels["app"], reserve=_reserve
+    ),
+}
+
+
+class CrowdedHistory(NodeHistory):
+    """The engine works only in the steps `take`, `settle` and `advance`, so changes can come together."""
+
+    def __init__(self, scheduler: SteppedScheduler) -> None:
+        super().__init__(scheduler)
+        self._supplied = scheduler.engine.profiles
+        self._work: Work | None = None
+
+    def reload(self, rules: list[Rule], plugins: list[str]) -> None:
+        filters = [branching_filter(f"Rule{number}", rule) for number, rule in enumerate(rules)]
+        self.use(with_plugin(self._supplied, *filters, *(_PLUGINS[name]() for name in plugins)))
+
+    def replace_worker(self) -> None:
+        """The new worker has no cached results, and does not know what the filters have read."""
+        self.scheduler.runners = Runners()
+
+    def edit(self, name: str, metadata: dict[str, Any]) -> None:
+        if self.run_exists(name):
+            self.scheduler.change(name, metadata=metadata)
+
+    def label_pod(self, name: str, labels: dict[str, str | None]) -> None:
+        if self.scheduler.server.exists(PODS, NAMESPACE, name):
+            self.scheduler.server.change(PODS, NAMESPACE, name, {"metadata": {"labels": labels}})
+
+    def delete_pod(self, name: str) -> None:
+        if self.scheduler.server.exists(PODS, NAMESPACE, name):
+            self.scheduler.delete(name, kind=PODS)
+
+    def end_on(self, pod: str, position: int) -> None:
+        """End one of the Runs that are on a Pod."""
+        placed = placements(self.scheduler)
+        names = sorted(name for name in placed if placed[name] == ("Scheduled", pod))
+        if names:
+            self.end(names[position % len(names)])
+
+    def take(self) -> None:
+        """Finish the work in progress and begin the next, which the following changes then outdate."""
+        self._finish()
+        self._work = self.scheduler.engine.take(self.scheduler.now)
+
+    def settle(self) -> None:
+        self._finish()
+        self.scheduler.settle()
+
+    def advance(self, seconds: float) -> None:
+        self._finish()
+        self.scheduler.advance(seconds)
+
+    def _finish(self) -> None:
+        self.scheduler.observe()
+        if self._work is not None:
+            self.scheduler.finish(self._work)
+        self._work = None
+
+
+_PODS = ["py-0", "py-1", "py-2"]
+_BESIDE_B = affinity_object(required=[term_object({"app": "b"})])
+_AWAY_FROM_B = affinity_object(required_anti=[term_object({"app": "b"})])
+_LABELS = {
+    "app": ["a", "b", "c"],
+    "team": ["x", "y", None],
+    "pool": ["x", "y", None],
+    "priority": ["1", None],
+}
+_NEEDS = [
+    {"requests": {"runs": "2"}},
+    {"requests": {"runs": "3"}},
+    {"requests": {"runs": "3"}},
+    {"requests": {"gpu": "1"}},
+    {"affinity": _BESIDE_B},
+    {"affinity": _BESIDE_B},
+    {"affinity": _BESIDE_B},
+    {"affinity": _AWAY_FROM_B},
+    {"workspace": "ws"},
+]
+
+
+def _create(name: str, app: str, slots: int = 1, **fields: Any) -> Step:
+    needs = {"requests": {"runs": str(slots)}, "spec": {"timeout": "600s"}}
+    return ("create", name, {"labels": {"app": app}} | needs | fields)
+
+
+NEARLY_TIED = [
+    *(("pod", "py-0", 3), _create("r0", "b", slots=2), _create("r1", "c"), ("settle",)),
+    *(("pod", "py-1", 2), _create("r2", "b"), _create("r3", "c"), ("settle",)),
+    *(_create("r4", "c", slots=3), _create("r5", "c", slots=2), ("advance", 1)),
+    _create("r6", "c", affinity=_BESIDE_B, spec={"timeout": "1h"}),
+    *(("settle",), ("end", "r1"), ("settle",)),
+]
+"""With Backfill, `py-0` is then held and has a free slot. `r6` may not use it while `py-1` suits it too."""
+
+
+def draw_history(seed: int, changes: int = 30) -> list[Step]:
+    """Return the steps for a `CrowdedHistory`: some Pods and Runs, and then this many changes.
+
+    With an odd seed, Runs wait mostly for capacity and holds. With an even one, they wait mostly for filters.
+    """
+    draw = _Draw(Random(seed), contended=seed % 2 == 1)
+    history = [draw.reload(), ("workspace", "Bound", "py-0")]
+    if seed % 4 == 3:
+        history += NEARLY_TIED  # chance alone hardly ever gets there
+        draw.runs += [step[1] for step in NEARLY_TIED if step[0] == "create"]
+    else:
+        history += map(draw.pod, _PODS)
+        history += [draw.run() for _ in range(14)]
+    for _ in range(changes):
+        history += draw.random.choice([[("settle",)]] * 5 + [[("take",)], [("take",)] * 2, []])
+        history.append(draw.change())
+    return [*history, ("settle",)]
+
+
+class _Draw:
+    """Draws the steps of one history."""
+
+    def __init__(self, random: Random, contended: bool) -> None:
+        self.random = random
+        self._contended = contended
+        self.runs: list[str] = []
+
+    def reload(self) -> Step:
+        """The first rule reads nothing of a Run until a Pod gets a pool, and other parts for each pool."""
+        random = self.random
+        by_pool = ("pool x", draw_rule(random), draw_rule(random))
+        rules: list[Rule] = [("open Pod", by_pool, ACCEPT if self._contended else REJECT)]
+        plugins = [name for name in ("FairShare", "PrioritySort", "reserve") if random.random() < 0.3]
+        if self._contended or random.random() < 0.3:
+            plugins.append(random.choice(["Backfill", "Backfill with two holds"]))
+        while random.random() < 0.3:
+            rules.insert(random.randint(0, len(rules)), ("pool y", draw_rule(random), ACCEPT))
+        return ("reload", rules, plugins)
+
+    def pod(self, name: str) -> Step:
+        return ("pod", name, 3 if self._contended else self.random.randint(3, 8))
+
+    def run(self) -> Step:
+        choice = self.random.choice
+        name = f"r{len(self.runs)}"
+        self.runs.append(name)
+        labels = {key: choice(values) for key, values in _LABELS.items()}
+        fields = {
+            "labels": {key: value for key, value in labels.items() if value is not None},
+            "metadata": choice([None, {"annotations": {"team": "x"}}, {"annotations": {"team": "y"}}]),
+            "spec": choice([None, {"timeout": "5s"}, {"timeout": "600s"}]),
+        }
+        # Different needs mean different classes, whatever the filters read.
+        if self.random.random() < (0.6 if self._contended else 0.15):
+            fields |= choice(_NEEDS)
+        return ("create", name, fields)
+
+    def change(self) -> Step:
+        choice = self.random.choice
+        pod = choice(_PODS)
+        run = choice(self.runs)
+        pool = choice(["x", "y", None])
+        key = choice(list(_LABELS))
+        weights: list[tuple[int, Callable[[], Step]]] = [
+            (16, self.run),
+            (20 if self._contended else 4, lambda: ("end_on", pod, self.random.randrange(4))),
+            (2 if self._contended else 10, lambda: ("label_pod", pod, {"pool": pool})),
+            (1, lambda: ("label_pod", pod, {"needs": key})),
+            (3, lambda: ("edit", run, {"labels": {key: choice(_LABELS[key])}})),
+            (8 if self._contended else 0, lambda: ("edit", run, {"labels": {"app": choice(["b", "c"])}})),
+            (1, lambda: ("edit", run, {"annotations": {"team": pool}})),
+            (1, lambda: ("delete", run)),
+            (1, lambda: ("requeue", run)),
+            (2, lambda: self.pod(pod)),
+            (1, lambda: ("delete_pod", pod)),
+            (2, lambda: ("ready", pod, choice([True, True, False]))),
+            (1, lambda: ("workspace", choice(["Pending", "Bound", "Bound"]), pod)),
+            (2, lambda: ("node", choice(["n0", "n1"]), pool and {"pool": pool})),
+            (3, lambda: ("advance", choice([1, 6]))),
+            (2, lambda: ("replace_worker",)),
+            (2, self.reload),
+        ]
+        return choice([step for weight, step in weights for _ in range(weight)])()

@@ -1,0 +1,156 @@
+"""With the sweep off, whenever the engine is idle, a plan without caches finds no Pod for any waiting Run."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import pytest
+
+from harness import SteppedScheduler
+from kruntimes_core.engine.clock import ticks
+from kruntimes_core.engine.engine import Settings
+from kruntimes_core.engine.failure_handling import FailureHandler
+from kruntimes_core.engine.runs import Stage
+from kruntimes_core.framework.runtime import Runner, ScheduleResult
+from kruntimes_core.framework.runtime.run_reads import RunReads
+from kruntimes_core.testing.harness import ObjectTracker
+from tests.engine.random_histories.branching_filters import ACCEPT, REJECT
+from tests.engine.random_histories.crowded import NEARLY_TIED, CrowdedHistory, draw_history
+
+NEVER = ticks(1e6)
+SEEDS = range(32)
+
+
+class CheckedScheduler(SteppedScheduler):
+    """Checks the property each time it has settled. Only a wakeup makes it try a waiting Run again."""
+
+    def __init__(self, profiles):
+        settings = Settings(sweep_interval=NEVER, recheck_interval=NEVER, correction_delay=None)
+        super().__init__(profiles, settings=settings, server=ObjectTracker(pods_may_go=True))
+        self.reached = Counter()
+        """How often a check found a waiting Run, by the reason."""
+
+    def settle(self):
+        super().settle()
+        engine = self.engine
+        (profile,) = engine.profiles.all
+        runner = Runner(profile, reuse=False)
+        for entry in engine.runs:
+            # A Run in backoff waits for a time, even if it has a Pod.
+            if entry.stage in (Stage.IDLE, Stage.BACKOFF):
+                continue
+            run = entry.run
+            snapshot = engine.cache.snapshot(run.namespace, run.runtime, self.now.wall)
+            outcome = runner.plan(run, snapshot, holds=engine.queue.holds_view(entry))
+            assert not isinstance(outcome, ScheduleResult), f"{run.name} could start on {outcome.pod.name}"
+            assert entry.stage is Stage.UNSCHEDULABLE
+            self.reached[outcome.waiting_message.reason] += 1
+        assert not engine.counters.plugin_errors
+
+
+def play(profiles, history):
+    played = CrowdedHistory(CheckedScheduler(profiles))
+    for step in history:
+        played.play(step)
+    return played.scheduler
+
+
+def test_no_waiting_run_has_a_pod_in_a_short_history(profiles):
+    reached = play(profiles, draw_history(3, changes=10)).reached
+    assert reached["RoomHeld"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", SEEDS)
+def test_no_waiting_run_has_a_pod(profiles, seed):
+    assert play(profiles, draw_history(seed)).reached
+
+
+def test_no_waiting_run_has_a_pod_after_a_change_of_another_pod_has_tied_it_to_a_held_one(profiles):
+    history = [("reload", [], ["Backfill"]), *NEARLY_TIED]
+    assert play(profiles, history).pod_of("r6") is None
+    history += [("edit", "r2", {"labels": {"app": "c"}}), ("settle",)]
+    assert play(profiles, history).pod_of("r6") == "py-0"
+
+
+# The property fails with deliberate faults.
+
+
+def late_read(question):
+    """Return a history in which a filter first asks this when two Runs wait. It then accepts the second."""
+    second = {
+        "labels": {"app": "c", "team": "x"},
+        "metadata": {"annotations": {"team": "x"}},
+        "spec": {"timeout": "5s"},
+    }
+    return [
+        ("reload", [("open Pod", (question, ACCEPT, REJECT), REJECT)], []),
+        ("pod", "py-0", 2),
+        ("create", "r0", {"labels": {"app": "c"}}),
+        ("create", "r1", second),
+        ("settle",),
+        ("label_pod", "py-0", {"pool": "x"}),
+        ("settle",),
+    ]
+
+
+def forget_reads(monkeypatch, is_lost):
+    note = RunReads.note
+
+    def note_the_others(reads, field, key=None):
+        if not is_lost(field, key):
+            note(reads, field, key)
+
+    monkeypatch.setattr(RunReads, "note", note_the_others)
+
+
+def let_split_classes_sleep(monkeypatch):
+    """Make the result of a class's first Run count for the rest, although that Run has left the class."""
+    unschedulable = FailureHandler.unschedulable
+
+    def and_sleep(handler, cycle, outcome, current):
+        unschedulable(handler, cycle, outcome, current)
+        former = cycle.equivalence_class
+        if current and former is not None and former is not cycle.entry.equivalence_class:
+            former.sleep()
+
+    monkeypatch.setattr(FailureHandler, "unschedulable", and_sleep)
+
+
+@pytest.mark.parametrize(
+    ("question", "part"),
+    [
+        ("team x", ("labels", "team")),
+        ("cached by team", ("labels", "team")),
+        ("any label x", ("labels", None)),
+        ("annotation", ("annotations", "team")),
+        ("timeout", ("timeout", None)),
+    ],
+)
+def test_the_property_fails_if_a_read_is_not_recorded(profiles, monkeypatch, question, part):
+    assert play(profiles, late_read(question)).pod_of("r1") == "py-0"
+    forget_reads(monkeypatch, lambda *read: read == part)
+    with pytest.raises(AssertionError, match="r1 could start on py-0"):
+        play(profiles, late_read(question))
+
+
+def test_the_property_fails_if_the_rest_of_a_class_sleeps_when_it_splits(profiles, monkeypatch):
+    let_split_classes_sleep(monkeypatch)
+    with pytest.raises(AssertionError, match="r1 could start on py-0"):
+        play(profiles, late_read("team x"))
+
+
+FAULTS = {
+    "keys": lambda monkeypatch: forget_reads(monkeypatch, lambda field, key: key is not None),
+    "fields": lambda monkeypatch: forget_reads(monkeypatch, lambda field, key: key is None),
+    "splits": let_split_classes_sleep,
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", FAULTS)
+def test_the_seeds_find_a_deliberate_fault(profiles, monkeypatch, fault):
+    FAULTS[fault](monkeypatch)
+    with pytest.raises(AssertionError, match="could start on"):  # noqa: PT012 - any seed may find it
+        for seed in SEEDS[::2]:
+            play(profiles, draw_history(seed))
