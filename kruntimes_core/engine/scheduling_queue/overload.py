@@ -225,7 +225,8 @@ class Overload:
             return
         # The sweep may also add a retry to a turn that has had its own.
         load.turn.part_in_vain = min(load.turn.part_in_vain + 1 / plans, 1)
-        plugin = split_by = None
+        plugin = None
+        split_by = None
         if outcome is not None:
             plugin = outcome.waiting_message.plugin
             split_by = outcome.split_by

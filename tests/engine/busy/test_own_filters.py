@@ -6,6 +6,8 @@ from dataclasses import replace
 import pytest
 
 from kruntimes_core import InvalidRun, Reject
+from kruntimes_core.engine.clock import ticks
+from kruntimes_core.engine.engine import Settings
 from kruntimes_core.explanation import Answer, AnswerOptions, BasisSource, Questions
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import Runner
@@ -181,7 +183,9 @@ def test_a_run_behind_one_that_can_hold_no_pod_gets_its_hold():
 
 
 def with_a_queue_of_two_teams(decide):
-    scheduler = scheduler_with(fake_plugin(reasons=["No"], filter=decide))
+    """Return a scheduler that sweeps every 70 seconds, and so not when it rechecks."""
+    settings = Settings(heartbeat_staleness=ticks(10_000), sweep_interval=ticks(70))
+    scheduler = BusyScheduler(with_supplied(fake_plugin(reasons=["No"], filter=decide)), settings=settings)
     scheduler.pool("a", runs=9)
     for number in range(15):
         scheduler.submit(f"other-{number}", labels={"team": "y"})
@@ -199,7 +203,7 @@ def test_one_sweep_finds_a_run_when_the_filter_begins_to_read_more_of_it():
 
     scheduler = with_a_queue_of_two_teams(decide)
     open_teams.add("x")
-    scheduler.advance(31)
+    scheduler.advance(71)
 
     assert list(scheduler.bound_at) == ["mine"]
 
@@ -213,7 +217,7 @@ def test_the_recheck_wakes_a_run_that_it_finds_accepted_behind_others_of_its_cla
     scheduler = with_a_queue_of_two_teams(decide)
     scheduler.advance(299)
     open_teams.add("x")
-    scheduler.advance(5)
+    scheduler.advance(15)
 
     assert list(scheduler.bound_at) == ["mine"]
 
