@@ -1,6 +1,6 @@
 """The versions of the host API, and the version that added each hook, argument and feature."""
 
-HOST_APIS = ("1.0", "1.1", "1.2", "1.3", "1.4", "1.5")
+HOST_APIS = ("1.0", "1.1", "1.2", "1.3", "1.4", "1.5", "1.6")
 """The versions of the host API. Each only adds to the one before."""
 NEWER_HOOKS = {"group_key": "1.1", "admit": "1.1", "postfilter": "1.1", "group_cost": "1.2"}
 """The version that added each hook. An older plugin may use these names for functions of its own."""
@@ -14,5 +14,7 @@ NEWER_USES = dict.fromkeys(
 ) | {("admit", "now"): "1.3", ("reserve", "now"): "1.3"}
 """For a (hook, argument), the version that added it to that hook, if `NEWER_ARGUMENTS` does not tell."""
 WATCH_INDEX = "the index of a watch"
-NEWER_FEATURES = {WATCH_INDEX: "1.5"}
+DEFAULT_WEIGHT = "default_weight"
+POD_CREATED = "RuntimePod.created"
+NEWER_FEATURES = {WATCH_INDEX: "1.5", DEFAULT_WEIGHT: "1.6", POD_CREATED: "1.6"}
 """The version that added each feature that is neither a hook nor an argument, by its name in messages."""

@@ -156,7 +156,9 @@ class Cluster:
 
     # Plugins
 
-    def enable(self, plugin: object, *, arguments: Mapping[str, Any] | None = None, weight: int = 1) -> None:
+    def enable(
+        self, plugin: object, *, arguments: Mapping[str, Any] | None = None, weight: int | None = None
+    ) -> None:
         """Add a plugin after the others, or replace the one with the same name.
 
         `plugin` is the name of an installed plugin, or a class, module or object with hooks. `arguments` and

@@ -82,7 +82,8 @@ class ConfiguredPlugin:
     """A plugin that a profile does not disable. `path` is its entry in `enabled`, or None without one."""
 
     name: str
-    weight: int = 1
+    weight: int | None = None
+    """None if the configuration gives none."""
     arguments: Mapping[str, Any] | None = field(default=None, repr=False)
     path: Path | None = None
 
@@ -130,7 +131,7 @@ def configured_plugins(profile: ConfiguredProfile, registry: PluginRegistry) -> 
     """
     entries = {
         entry.name: ConfiguredPlugin(
-            entry.name, entry.weight, entry.arguments, (*profile.path, "enabled", index)
+            entry.name, entry.configured_weight, entry.arguments, (*profile.path, "enabled", index)
         )
         for index, entry in enumerate(profile.plugins.enabled)
         if registry.discovered(entry.name)
@@ -491,7 +492,7 @@ class _ProfileBuilder:
         if isinstance(error, InputError):
             why = error.cause if isinstance(error, LoadError) else str(error)
             return _state(claim, self.profile, ActivationState.BROKEN, hooks, why=why)
-        weight = plugin.weight if "score" in hooks else None
+        weight = loaded.weight(plugin.weight) if "score" in hooks else None
         return _state(claim, self.profile, ActivationState.ACTIVE, hooks, weight)
 
     def _why_not_named(self) -> str:

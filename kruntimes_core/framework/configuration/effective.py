@@ -143,7 +143,7 @@ def _entry(
         name=plugin.name,
         distribution=loaded.distribution,
         version=loaded.version,
-        weight=plugin.weight if "score" in loaded.hooks else None,
+        weight=loaded.weight(plugin.weight) if "score" in loaded.hooks else None,
         arguments=arguments,
         masked=arguments != given,
         origin=origin.location(plugin.path) if plugin.path is not None else DEFAULT,

@@ -21,6 +21,7 @@ from pydantic import (
 from pydantic.alias_generators import to_camel
 from pydantic_core import PydanticCustomError
 
+from kruntimes_core.framework.profile import MAX_PLUGIN_WEIGHT
 from kruntimes_core.model.line_search import locate
 from kruntimes_core.model.messages import InputError, quoted
 
@@ -154,10 +155,10 @@ class EnabledPlugin(Section):
     name: Name
     """The plugin's name, as `kruntimes plugins list` shows it."""
 
-    weight: int = Field(default=1, ge=1, le=1_000)
-    """The factor of the plugin's normalized score (0..100) in a Pod's total. It has no effect on plugins that
-    do not score. At 1,000, one point of this scorer outweighs the full score of nine others at 1, so a higher
-    weight would change nothing.
+    configured_weight: int | None = Field(default=None, alias="weight", ge=1, le=MAX_PLUGIN_WEIGHT)
+    """The factor of a scorer's normalized score (0..100) in a Pod's total. Without it, the plugin's
+    `default_weight` counts. At 1,000, one point of this scorer outweighs the full score of nine others at 1,
+    so a higher weight would change nothing.
     """
 
     arguments: dict[str, Any] | None = Field(default=None, repr=False)
@@ -165,6 +166,11 @@ class EnabledPlugin(Section):
     refused. Only JSON values are allowed: text, finite numbers, booleans, null, lists, and mappings with text
     as keys.
     """
+
+    @property
+    def weight(self) -> int:
+        """The weight of a plugin that declares no `default_weight`."""
+        return self.configured_weight or 1
 
 
 NameOrPlugin = Annotated[EnabledPlugin, BeforeValidator(named, json_schema_input_type=str | EnabledPlugin)]
@@ -180,8 +186,8 @@ class PluginSet(Section):
     """
 
     enabled: Annotated[tuple[NameOrPlugin, ...], Listed] = ()
-    """A list of plugins, by name or with weight and arguments. An entry for a plugin that is on by default
-    configures it without moving it. Other plugins follow the default ones in the order of this list.
+    """A list of plugins, by name or with weight and arguments. The five default plugins keep their places.
+    The others follow in the order of this list, and then those without an entry in the order of their names.
     """
 
 

@@ -1,0 +1,118 @@
+"""A scorer declares its weight, and a configuration overrides it. An older plugin may use the name itself."""
+
+import pytest
+import yaml
+
+from kruntimes_core.framework.configuration import (
+    build_profiles,
+    describe_plugins,
+    effective_document,
+    load_configuration,
+)
+from kruntimes_core.framework.plugin_registry import LoadError, build_plugin
+
+NEW = "host_api = '>=1.6,<2'"
+OLD = "host_api = '>=1,<2'"
+
+
+def scorer(*lines, hook="score"):
+    body = "".join(f"    {line}\n" for line in lines)
+    return f"class Warm:\n{body}    @hookimpl\n    def {hook}(self, pod): return 7\n"
+
+
+def weights(configuration, registry):
+    """Return Warm's weight in the scheduler, in `plugins list` and in `config show`."""
+    built = build_profiles(configuration, registry).all[0].plugins
+    listed = describe_plugins(configuration, registry)
+    shown = effective_document(configuration, registry)["plugins"]["enabled"]
+    return [
+        *(plugin.weight for plugin in (*built, *listed) if plugin.name == "Warm"),
+        *(entry["weight"] for entry in shown if entry["name"] == "Warm"),
+    ]
+
+
+def configured(entry):
+    return load_configuration(
+        f"{{allowNoCapacityFilter: true, plugins: {{disabled: [RunAffinity, WorkspacePlacement],"
+        f" enabled: [{entry}]}}}}",
+        "c.yaml",
+    )
+
+
+@pytest.mark.parametrize(
+    ("entry", "weight"),
+    [
+        ("", 3),
+        ("Warm", 3),
+        ("{name: Warm, weight: null}", 3),
+        ("{name: Warm, weight: 1}", 1),
+        ("{name: Warm, weight: 9}", 9),
+    ],
+)
+def test_the_declared_weight_counts_unless_the_configuration_has_one(environment, entry, weight):
+    environment.install("Warm", scorer(NEW, "default_weight = 3"))
+    registry = environment.registry()
+    given = configured(entry)
+    assert weights(given, registry) == [weight] * 3
+    for dumped in (given.model_dump(mode="json", by_alias=True), effective_document(given, registry)):
+        assert weights(load_configuration(yaml.safe_dump(dumped), "again.yaml"), registry) == [weight] * 3
+
+
+def test_a_weight_of_1_is_a_change_of_the_configuration():
+    assert configured("Warm") != configured("{name: Warm, weight: 1}")
+
+
+def test_a_constructor_cannot_make_the_commands_disagree(environment):
+    environment.install(
+        "Warm", scorer(NEW, "default_weight = 3", "def __init__(self): self.default_weight = 5")
+    )
+    assert weights(configured(""), environment.registry()) == [3, 3, 3]
+
+
+@pytest.mark.parametrize("value", ["0", "1001", "2.0", "True", "'2'", "None"])
+def test_an_invalid_weight_is_refused(environment, value):
+    environment.install("Warm", scorer(NEW, f"default_weight = {value}"))
+    with pytest.raises(LoadError, match=f"default_weight is {value}: make it a whole number from 1 to 1,000"):
+        environment.registry().load("Warm")
+
+
+@pytest.mark.parametrize(
+    ("lines", "weight"),
+    [
+        (["default_weight = 1000"], 1000),
+        ([OLD, "default_weight = 3"], 3),
+        ([NEW, "default_weight = 3", "def own(self): return self.default_weight"], 3),
+        ([OLD, "default_weight = 3", "def own(self): return self.default_weight"], 1),
+        (["default_weight = 3", "def own(self): return lambda: self.default_weight"], 1),
+        (["default_weight = 3", "@property", "def own(self): return self.default_weight"], 1),
+        (["default_weight = 3", "@classmethod", "def own(cls): return cls.default_weight"], 1),
+        (["default_weight = 3", "@functools.cache", "def own(self): return self.default_weight"], 1),
+        (["default_weight = 0.5", "def own(self): return self.default_weight"], 1),
+        (["@property", "def default_weight(self): raise KeyError", "def own(self): self.default_weight"], 1),
+        (["def __init__(self): self.default_weight = {}"], 1),
+    ],
+)
+def test_an_older_plugin_may_use_the_name_for_itself(environment, lines, weight):
+    environment.install("Warm", scorer(*lines))
+    registry = environment.registry()
+    assert build_plugin(registry.load("Warm")).weight == weight
+    assert registry.omissions("Warm") == []
+
+
+@pytest.mark.parametrize(("result", "weight"), [("7", 4), ("default_weight", 1)])
+def test_a_module_declares_its_weight_like_a_class(environment, result, weight):
+    environment.install("Warm", f"default_weight = 4\n@hookimpl\ndef score(pod): return {result}", value="")
+    assert build_plugin(environment.registry().load("Warm")).weight == weight
+
+
+def test_an_invalid_weight_of_a_plugin_that_may_be_older_is_ignored_with_a_warning(environment, caplog):
+    environment.install("Warm", scorer("default_weight = 2.5"))
+    assert weights(configured(""), environment.registry()) == [1, 1, 1]
+    assert "default_weight is 2.5, so the scheduler ignores it: make it a whole number" in caplog.text
+
+
+@pytest.mark.parametrize("value", ["3", "'heavy'"])
+def test_the_attribute_means_nothing_without_score(environment, caplog, value):
+    environment.install("Warm", scorer(NEW, f"default_weight = {value}", hook="filter"))
+    assert build_profiles(configured(""), environment.registry()).all[0].plugins[0].weight == 1
+    assert caplog.messages == []
