@@ -13,7 +13,7 @@ from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import Runner
 from kruntimes_core.testing.builders import make_pod, make_run, make_snapshot, matching
 from kruntimes_core.testing.plugins import fake_plugin
-from tests.engine.busy.driver import BusyScheduler, with_supplied
+from tests.engine.busy.driver import BusyScheduler, spend, with_supplied
 from tests.engine.busy.rules import BY_NAME, BY_STATE, backfill, pools
 
 
@@ -185,7 +185,9 @@ def test_a_run_behind_one_that_can_hold_no_pod_gets_its_hold():
 def with_a_queue_of_two_teams(decide):
     """Return a scheduler that sweeps every 70 seconds, and so not when it rechecks."""
     settings = Settings(heartbeat_staleness=ticks(10_000), sweep_interval=ticks(70))
-    scheduler = BusyScheduler(with_supplied(fake_plugin(reasons=["No"], filter=decide)), settings=settings)
+    scheduler = BusyScheduler(
+        with_supplied(fake_plugin(reasons=["No"], filter=decide)), plan_seconds=0, settings=settings
+    )
     scheduler.pool("a", runs=9)
     for number in range(15):
         scheduler.submit(f"other-{number}", labels={"team": "y"})
@@ -212,12 +214,14 @@ def test_the_recheck_wakes_a_run_that_it_finds_accepted_behind_others_of_its_cla
     open_teams = set()
 
     def decide(run):
+        spend(0.1)
         return None if open_teams and run.labels["team"] in open_teams else Reject("No")
 
     scheduler = with_a_queue_of_two_teams(decide)
-    scheduler.advance(299)
+    # By now, the round has passed the first Runs.
+    scheduler.until(305)
     open_teams.add("x")
-    scheduler.advance(15)
+    scheduler.until(340)
 
     assert list(scheduler.bound_at) == ["mine"]
 
