@@ -35,7 +35,7 @@ _LONGEST_INTERNED = 256
 
 
 class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
-    """An immutable, hashable mapping, equal to a dict or a `FrozenMap` of its class with the same items.
+    """An immutable, hashable mapping, equal to any mapping with the same items.
 
     items: any mapping, or None for an empty map; they are copied once. The hash is computed at the
     first use and kept, so that a map may be a part of many cache keys.
@@ -81,12 +81,12 @@ class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
     def __eq__(self, other: object) -> bool:
         if self is other:
             return True
+        # The first test is only a shortcut, because `isinstance` is slow for an abstract class.
         if type(other) is type(self):
             return self._items == other._items
-        # A dict has no hash, so it cannot be taken for this map in a cache key.
-        if isinstance(other, dict):
-            return self._items == other
-        return NotImplemented
+        if not isinstance(other, Mapping):
+            return NotImplemented
+        return len(self) == len(other) and self._items == dict(other.items())
 
     def __hash__(self) -> int:
         if self._hash is None:

@@ -33,10 +33,6 @@ class KeptDict(FrozenMap[str, Any]):
     """A JSON object that cannot be changed. It equals the dict that `keep` returned."""
 
     __slots__ = ()
-    __hash__ = FrozenMap.__hash__
-
-    def __eq__(self, other: object) -> bool:
-        return self._items == dict(other) if isinstance(other, Mapping) else NotImplemented
 
 
 class KeptList(tuple[Any, ...]):

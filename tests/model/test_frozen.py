@@ -2,13 +2,19 @@ import copy
 import pickle
 import subprocess
 import sys
+from collections import UserDict
+from types import MappingProxyType
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kruntimes_core.framework.runtime.state_equality import share_key
 from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.model.kept_values import KeptDict
 from kruntimes_core.model.pod import Capacity
 from kruntimes_core.model.run import Request
+from kruntimes_core.testing.builders import make_pod
 
 maps = st.dictionaries(st.text(max_size=3), st.integers(), max_size=4)
 
@@ -34,8 +40,25 @@ def test_a_frozen_map_is_not_affected_by_changes_to_its_source_dict() -> None:
     assert frozen.get("cpu", 7) == 7
 
 
-def test_maps_of_different_meaning_are_never_equal() -> None:
-    assert Request({"runs": 2}) != Capacity({"runs": 2})
+@pytest.mark.parametrize("kind", [dict, FrozenMap, Request, Capacity, KeptDict, MappingProxyType, UserDict])
+def test_mappings_are_equal_if_their_items_are(kind) -> None:
+    capacity = Capacity({"runs": 2})
+    assert capacity == kind({"runs": 2}) == capacity
+    assert capacity != kind({"runs": 1}) != capacity
+    assert capacity != kind({"runs": 2, "gpu": 1})
+
+
+def test_a_full_pod_has_a_usage_that_equals_its_capacity() -> None:
+    full = make_pod(capacity={"runs": 2}, usage={"runs": 2})
+    assert full.usage == full.capacity
+    assert full.usage in {full.capacity}
+    idle = make_pod()
+    assert idle.usage == idle.targets == idle.usage
+    assert idle.usage in {idle.targets}
+
+
+def test_equal_states_of_different_classes_share_no_results() -> None:
+    assert share_key(Request({"runs": 2})) != share_key(Capacity({"runs": 2}))
 
 
 def test_copies_are_equal() -> None:
