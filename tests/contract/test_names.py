@@ -89,7 +89,9 @@ def test_bad_finalizers_and_owners_are_refused(site: RecordingClient) -> None:
 
 @contract
 def test_metadata_of_wrong_types_is_refused(site: RecordingClient) -> None:
-    for wrong in ({"labels": {"a": 1}}, {"labels": ["a"]}, {"finalizers": "a"}, {"annotations": {"a": True}}):
+    in_maps = [{"labels": {"a": 1}}, {"labels": ["a"]}, {"annotations": {"a": True}}]
+    in_lists = [{"finalizers": "a"}, {"finalizers": [1]}, {"ownerReferences": [1]}]
+    for wrong in (*in_maps, *in_lists):
         assert site.create(RUNS, run_body(**wrong)).status == 400
         assert site.create(PODS, pod_body(**wrong)).status == 400
 

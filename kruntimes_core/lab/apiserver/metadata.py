@@ -33,6 +33,7 @@ _TYPES: Mapping[str, type] = {
 }
 """The fields that the metadata of any object may have."""
 _TYPE_NAMES = {str: "a string", int: "an integer", dict: "an object of strings", list: "a list"}
+_ITEM_TYPES = {"finalizers": (str, "strings"), "ownerReferences": (dict, "objects")}
 _NEVER_KEPT = ("managedFields", "selfLink")
 _KEPT_FROM_OLD = ("creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "generation")
 _MAX_ANNOTATIONS_BYTES = 256 * 1024
@@ -128,6 +129,10 @@ def _check_type(name: str, value: Any) -> None:
     texts = value.values() if isinstance(value, dict) else ()
     if not isinstance(value, wanted) or isinstance(value, bool) or not all(isinstance(t, str) for t in texts):
         raise Misshapen(f"metadata.{name} must be {_TYPE_NAMES[wanted]}, not {value!r}")
+    if name in _ITEM_TYPES:
+        item_type, described = _ITEM_TYPES[name]
+        if not all(isinstance(item, item_type) for item in value):
+            raise Misshapen(f"metadata.{name} must be a list of {described}, not {value!r}")
 
 
 def metadata_of_new(metadata: Mapping[str, Any], namespace: str, uid: str, now: str, name: str) -> ObjectDict:
@@ -214,5 +219,5 @@ def _common_problems(metadata: Mapping[str, Any]) -> Iterator[FieldError]:
         yield too_long("metadata.annotations", _MAX_ANNOTATIONS_BYTES)
     for position, owner in enumerate(metadata.get("ownerReferences", ())):
         for field in _OWNER_FIELDS:
-            if not isinstance(owner, dict) or not owner.get(field):
+            if not owner.get(field):
                 yield required(f"metadata.ownerReferences[{position}].{field}", "must not be empty")

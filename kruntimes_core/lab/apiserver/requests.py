@@ -120,6 +120,16 @@ def is_version(text: str) -> bool:
     return text.isascii() and text.isdigit()
 
 
+_DELETE_OPTION_TYPES = {
+    "gracePeriodSeconds": (int, "an integer"),
+    "propagationPolicy": (str, "a string"),
+    "orphanDependents": (bool, "true or false"),
+    "preconditions": (dict, "an object"),
+    "uid": (str, "a string"),
+    "resourceVersion": (str, "a string"),
+}
+
+
 @dataclass(frozen=True, slots=True)
 class DeleteOptions:
     """The options of a deletion, as in the DeleteOptions of the Kubernetes API."""
@@ -131,7 +141,8 @@ class DeleteOptions:
 
     @classmethod
     def from_object(cls, options: Mapping[str, Any]) -> DeleteOptions:
-        """Read the options from a DELETE's body. Raises `ApiError` for an unknown policy or a dry run."""
+        """Read the options from a DELETE's body. Raises `ApiError` for an invalid option or a dry run."""
+        _check_delete_options(options)
         if options.get("dryRun"):
             raise no_dry_run()
         conditions = options.get("preconditions") or {}
@@ -149,6 +160,21 @@ class DeleteOptions:
             conditions.get("uid"),
             conditions.get("resourceVersion"),
         )
+
+
+def _check_delete_options(options: Mapping[str, Any]) -> None:
+    """Raise `ApiError` (400) for an option of a wrong type, also within `preconditions`.
+
+    A kube-apiserver responds with 500, which would look like a fault of this server.
+    """
+    for name, value in options.items():
+        if value is None or name not in _DELETE_OPTION_TYPES:
+            continue
+        wanted, described = _DELETE_OPTION_TYPES[name]
+        if type(value) is not wanted:
+            raise bad_request(f"{name} must be {described}, not {value!r}")
+        if name == "preconditions":
+            _check_delete_options(value)
 
 
 def no_dry_run() -> ApiError:

@@ -38,6 +38,29 @@ def test_a_run_is_deleted_at_once_and_the_response_is_a_status(runs: ResourceCli
     assert refusal(lambda: runs.delete("r1")).code == 404
 
 
+@pytest.mark.parametrize(
+    ("options", "problem"),
+    [
+        ({"gracePeriodSeconds": "1"}, "gracePeriodSeconds must be an integer, not '1'"),
+        ({"gracePeriodSeconds": True}, "gracePeriodSeconds must be an integer"),
+        ({"propagationPolicy": []}, "propagationPolicy must be a string"),
+        ({"orphanDependents": "no"}, "orphanDependents must be true or false"),
+        ({"preconditions": "uid"}, "preconditions must be an object"),
+        ({"preconditions": {"uid": 1}}, "uid must be a string"),
+    ],
+)
+def test_an_option_of_a_wrong_type_is_refused_by_name(options, problem) -> None:
+    error = refusal(lambda: DeleteOptions.from_object(options))
+    assert error.code == 400
+    assert problem in str(error)
+
+
+def test_a_finalizer_that_is_no_string_is_refused_by_name(runs: ResourceClient) -> None:
+    error = refusal(lambda: runs.create(run_body(finalizers=[1])))
+    assert error.code == 400
+    assert "metadata.finalizers must be a list of strings" in str(error)
+
+
 def test_a_deleted_event_has_a_new_resource_version(runs: ResourceClient) -> None:
     created = runs.create(run_body())
     watch = runs.watch(resource_version=created["metadata"]["resourceVersion"])
