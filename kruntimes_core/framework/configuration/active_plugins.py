@@ -361,7 +361,8 @@ class _ProfileBuilder:
         for plugin in configured_plugins(self.profile, self.registry):
             with suppress(LoadError):  # a plugin that is off by default may be broken
                 loaded[plugin.name] = self.registry.load(plugin.name)
-        checked = CheckedProfile(self.profile, built, profiles, sections, loaded, _OPPOSITES)
+        dropped = self._dropped_constraints(built)
+        checked = CheckedProfile(self.profile, built, profiles, sections, loaded, _OPPOSITES, dropped)
         for plugin_name, problem, advice in pitfalls(checked):
             logging.getLogger(plugin_name).warning("%s: %s", problem, advice)
 

@@ -7,7 +7,7 @@ exception is `profile.opposites`, because no hook or attribute tells which Pods 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
@@ -15,6 +15,7 @@ from kruntimes_core.framework.competing_hookspecs import GROUP_HOOKS
 from kruntimes_core.framework.configuration.models import EVERY, ConfiguredProfile, dotted
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
 from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles, Subject
+from kruntimes_core.framework.runtime.prefilter import only_validates
 
 
 class Pitfall(NamedTuple):
@@ -39,6 +40,8 @@ class CheckedProfile:
     """The working plugins that the profile does not disable, including those that are off by default."""
     opposites: Mapping[str, str]
     """For a scorer, the scorer that prefers the opposite Pods."""
+    already_reported: Container[str]
+    """The plugins of which another warning says that the profile lacks them."""
 
 
 def pitfalls(profile: CheckedProfile) -> Iterator[Pitfall]:
@@ -99,6 +102,40 @@ def _limits(plugin: ActivePlugin) -> Mapping[str, Subject | str]:
     if not plugin.applies_to:
         return {f"the limits of {plugin.name}": plugin.name}
     return {name: subject for name, subject in plugin.applies_to.items() if subject.request is not None}
+
+
+def _rules_are_not_inherited(profile: CheckedProfile) -> Iterator[Pitfall]:
+    """Yield a pitfall for each rule of the top level that a profile lacks, or has without its arguments.
+
+    A profile starts from the built-in defaults. One that names the plugin is taken to mean what it says.
+    """
+    default = profile.profiles.all[0]
+    plugins = profile.configured.plugins
+    named = {*plugins.disabled, *(entry.name for entry in plugins.enabled)}
+    active = {plugin.name for plugin in profile.built.plugins}
+    section = dotted(profile.configured.path)
+    for plugin in filter(_keeps_runs_out, default.plugins):
+        if plugin.name in named or plugin.name in profile.already_reported:
+            continue
+        if plugin.name not in active:
+            lacking = plugin.name
+        elif _arguments(profile.sections[default.name], plugin.name):
+            lacking = f"the arguments of {plugin.name}"
+        else:
+            continue
+        yield Pitfall(
+            plugin.name,
+            f"profile {profile.built.name} lacks {lacking}, because a profile inherits nothing from the top"
+            " level, so its Runs can break that rule",
+            f"repeat {plugin.name} in {section}.enabled, or add it to {section}.disabled if you intend that",
+        )
+
+
+def _keeps_runs_out(plugin: ActivePlugin) -> bool:
+    """Return whether a plugin filters, admits or only validates. `_limits_are_lifted` covers quotas."""
+    admit = plugin.hooks.get("admit")
+    is_gate = admit is not None and "usage" not in admit.names
+    return "filter" in plugin.hooks or is_gate or only_validates(plugin)
 
 
 def _scorers_cancel(profile: CheckedProfile) -> Iterator[Pitfall]:
@@ -166,6 +203,7 @@ def _arguments(profile: ConfiguredProfile, plugin: str) -> Mapping[str, object] 
 _CHECKS: tuple[Callable[[CheckedProfile], Iterator[Pitfall]], ...] = (
     _flows_pass_holds,
     _limits_are_lifted,
+    _rules_are_not_inherited,
     _scorers_cancel,
     _weights_are_ignored,
     _queue_arguments_are_ignored,

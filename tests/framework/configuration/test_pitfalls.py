@@ -72,6 +72,12 @@ CASES = {
         "give FairShare the same limits in plugins.enabled",
         configured(LIMITED, batch=[LIMITED]),
     ),
+    "a filter only at the top level": (
+        configured("LabelFilter", batch=[]),
+        "repeat LabelFilter in profiles[0].plugins.enabled, or add it to profiles[0].plugins.disabled"
+        " if you intend that",
+        configured("LabelFilter", batch=["LabelFilter"]),
+    ),
     "packing beside spreading": (
         configured("MostLoaded"),
         "LeastLoaded is active too, and prefers the opposite Pods: add LeastLoaded to plugins.disabled",
@@ -167,6 +173,63 @@ def test_the_limit_of_any_plugin_is_recognised_by_its_hook(warnings, tmp_path, m
     document["profiles"][0]["plugins"]["disabled"] = ["Quota"]
     (warning,) = warnings(document, registry)
     assert "profile batch lacks the limits of Quota of profile default" in warning
+
+
+RULE = """
+from pydantic import BaseModel
+from kruntimes_core import hookimpl
+
+class Region:
+    class Arguments(BaseModel):
+        label: str = "region"
+
+    def __init__(self, arguments):
+        pass
+
+    @hookimpl
+    def {hook}(self):
+        return None
+"""
+
+
+@pytest.mark.parametrize(
+    ("hook", "disabled", "lacking"),
+    [
+        ("filter", ["*"], "Region"),
+        ("admit", ["*"], "Region"),
+        ("prefilter", ["*"], "Region"),
+        ("filter", [], "the arguments of Region"),
+        ("score", ["*"], None),
+    ],
+)
+def test_a_rule_of_the_top_level_that_a_profile_lacks_gets_a_warning_until_the_profile_names_it(
+    warnings, tmp_path, hook, disabled, lacking
+):
+    (tmp_path / "region.py").write_text(RULE.format(hook=hook))
+    registry = PluginRegistry(files=[PluginFile.read(str(tmp_path / "region.py"))])
+    entry = {"name": "Region", "arguments": {"label": "zone"}}
+    document = configured(entry, batch=[CAPACITY, *CONSTRAINTS])
+    batch = document["profiles"][0]["plugins"]
+    batch["disabled"] = disabled
+    warning = (
+        f"profile batch lacks {lacking}, because a profile inherits nothing from the top level, so its Runs"
+        " can break that rule: repeat Region in profiles[0].plugins.enabled,"
+        " or add it to profiles[0].plugins.disabled if you intend that"
+    )
+
+    assert warnings(document, registry) == ([warning] if lacking else [])
+
+    batch["disabled"] = [*disabled, "Region"]
+    assert warnings(document, registry) == []
+    batch["disabled"] = disabled
+    batch["enabled"].append(entry)
+    assert warnings(document, registry) == []
+
+
+def test_a_constraint_that_the_star_of_a_profile_disables_gets_only_one_warning(warnings):
+    document = configured(batch=[CAPACITY, "RunAffinity"])
+    document["profiles"][0]["plugins"]["disabled"] = ["*"]
+    assert len(warnings(document)) == 1
 
 
 def test_no_configuration_in_the_manual_causes_a_warning(warnings):
