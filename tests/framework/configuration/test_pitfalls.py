@@ -72,12 +72,6 @@ CASES = {
         "give FairShare the same limits in plugins.enabled",
         configured(LIMITED, batch=[LIMITED]),
     ),
-    "a filter only at the top level": (
-        configured("LabelFilter", batch=[]),
-        "repeat LabelFilter in profiles[0].plugins.enabled, or add it to profiles[0].plugins.disabled"
-        " if you intend that",
-        configured("LabelFilter", batch=["LabelFilter"]),
-    ),
     "packing beside spreading": (
         configured("MostLoaded"),
         "LeastLoaded is active too, and prefers the opposite Pods: add LeastLoaded to plugins.disabled",
@@ -192,38 +186,33 @@ class Region:
 """
 
 
-@pytest.mark.parametrize(
-    ("hook", "disabled", "lacking"),
-    [
-        ("filter", ["*"], "Region"),
-        ("admit", ["*"], "Region"),
-        ("prefilter", ["*"], "Region"),
-        ("filter", [], "the arguments of Region"),
-        ("score", ["*"], None),
-    ],
+NOT_INHERITED = (
+    "profile batch lacks {}, because a profile inherits nothing from the top level, so its Runs can break"
+    " that rule: repeat {name} in profiles[0].plugins.enabled, or add it to profiles[0].plugins.disabled"
+    " if you intend that"
 )
-def test_a_rule_of_the_top_level_that_a_profile_lacks_gets_a_warning_until_the_profile_names_it(
-    warnings, tmp_path, hook, disabled, lacking
+
+
+def test_a_filter_of_the_top_level_that_a_profile_lacks_gets_a_warning_until_the_profile_names_it(warnings):
+    document = configured("LabelFilter", batch=[])
+    assert warnings(document) == [NOT_INHERITED.format("LabelFilter", name="LabelFilter")]
+
+    assert warnings(configured("LabelFilter", batch=["LabelFilter"])) == []
+    document["profiles"][0]["plugins"]["disabled"] = ["LabelFilter"]
+    assert warnings(document) == []
+
+
+@pytest.mark.parametrize("hook", ["filter", "admit", "prefilter", "score"])
+def test_a_rule_that_is_on_by_default_gets_a_warning_if_a_profile_lacks_its_arguments(
+    warnings, tmp_path, hook
 ):
     (tmp_path / "region.py").write_text(RULE.format(hook=hook))
     registry = PluginRegistry(files=[PluginFile.read(str(tmp_path / "region.py"))])
     entry = {"name": "Region", "arguments": {"label": "zone"}}
-    document = configured(entry, batch=[CAPACITY, *CONSTRAINTS])
-    batch = document["profiles"][0]["plugins"]
-    batch["disabled"] = disabled
-    warning = (
-        f"profile batch lacks {lacking}, because a profile inherits nothing from the top level, so its Runs"
-        " can break that rule: repeat Region in profiles[0].plugins.enabled,"
-        " or add it to profiles[0].plugins.disabled if you intend that"
-    )
+    expected = [] if hook == "score" else [NOT_INHERITED.format("the arguments of Region", name="Region")]
 
-    assert warnings(document, registry) == ([warning] if lacking else [])
-
-    batch["disabled"] = [*disabled, "Region"]
-    assert warnings(document, registry) == []
-    batch["disabled"] = disabled
-    batch["enabled"].append(entry)
-    assert warnings(document, registry) == []
+    assert warnings(configured(entry, batch=[]), registry) == expected
+    assert warnings(configured(entry, batch=[entry]), registry) == []
 
 
 def test_a_constraint_that_the_star_of_a_profile_disables_gets_only_one_warning(warnings):
