@@ -69,9 +69,11 @@ def parse_condition(text: str) -> Condition:
     _check_name(figure)
     of_change = bool(found["sign"])
     percent = bool(found["percent"])
-    limit = _number(found["limit"].strip(), in_seconds=not percent and is_time(figure.path))
+    in_seconds = not percent and is_time(figure.path)
+    limit = _number(found["limit"].strip(), in_seconds=in_seconds)
     if limit is None:
-        raise InputError(f"{quoted(text)} does not end in a number: write one such as 2 or 0.5")
+        examples = "2 or 0.5, or a duration such as 500ms or 2m" if in_seconds else "2 or 0.5"
+        raise InputError(f"{quoted(text)} does not end in a number: write one such as {examples}")
     if percent and not of_change and figure.breakdown != UTILIZATION:
         raise InputError(f"{quoted(text)}: a percentage is a change, and needs a sign: write +{limit:g}%")
     sign = -1 if found["sign"] == "-" else 1

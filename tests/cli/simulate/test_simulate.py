@@ -229,6 +229,7 @@ def test_a_seed_gives_the_same_bytes_in_every_process(simulate):
         ("--trace t.csv --pods 100001", "not in the range 1<=x<=100000"),
         ("s.yaml --pods 2000000", "not in the range 1<=x<=100000"),
         ("s.yaml --start-latency -1s", "'-1s' is not a duration"),
+        ("s.yaml --pods-for waitSeconds.p99<=2mins", "or a duration such as 500ms or 2m"),
         ("s.yaml --start-latency 2", "'2' is not a duration"),
     ],
 )

@@ -175,6 +175,9 @@ def test_keys_of_labels_keep_their_case(read):
         ("memory_mib", "memory", "1Gi", 1 << 30),
         ("MemoryGiB", "memory", "0.5", 1 << 29),
         ("Mem [GB]", "memory", "1.1", 1_100_000_000),
+        ("mem", "memory", "1.50 GiB", 3 << 29),
+        ("CPU (cores)", "cpu", "2", 2),
+        ("cpu_milli", "cpu_cores", "2000", 2),
         ("mem_bytes", "memory", "7", 7),
         ("cpu_milli", "cpu", "3152", 4),
         ("ReqMem", "memory", "62.50G", 64_000 << 20),
@@ -185,6 +188,62 @@ def test_keys_of_labels_keep_their_case(read):
 def test_a_request_is_in_the_unit_of_its_header(read, title, resource, cell, amount):
     (run,) = read(f"arrival,{title}\n0,{cell}\n", **{f"request.{resource}": title}).arrivals(lambda: 1)
     assert run.template == template(**{resource: amount})
+
+
+@pytest.mark.parametrize(
+    ("cell", "seconds"),
+    [
+        ("850 ms", 0.85),
+        ("2.50 mins", 150),
+        ("2,50 Mins", 150),
+        ("1 min", 60),
+        ("250 \N{MICRO SIGN}s", 0.00025),
+        ("1.5\N{NO-BREAK SPACE}hours", 5400),
+        ("2 days", 172_800),
+        ("1 week", 604_800),
+        ("1 year", 31_536_000),
+        ("1 hour, 30 minutes", 5400),
+        ("01m:30s:500ms", 90.5),
+        ("1h30m", 5400),
+        ("1 min 30 s", 90),
+        ("2mins30s", 150),
+    ],
+)
+def test_a_unit_in_a_cell_is_a_whole_word(read, cell, seconds):
+    (run,) = read(f"arrival;duration (h)\n0;{cell}\n").arrivals(None)
+    assert run.duration == seconds
+
+
+@pytest.mark.parametrize(
+    ("title", "seconds", "warns"),
+    [
+        ("took_days", 172_800, False),
+        ("Took (day)", 172_800, False),
+        ("Took [m]", 120, False),
+        ("Took (\N{MICRO SIGN}s)", 2e-6, False),
+        ("Took (ms) (mean)", 0.002, False),
+        ("Elapsed (wall)", 2, True),
+        ("seconds_of_day", 2, True),
+    ],
+)
+def test_a_mapped_title_gives_its_unit_or_a_warning(read, title, seconds, warns):
+    trace = read(f"arrival,{title}\n0,2\n", duration=title)
+    assert trace.arrivals(None)[0].duration == seconds
+    advice = f"is ignored: give its unit, as in --column 'duration (s)={title}'"
+    assert any(note.endswith(advice) for note in trace.notes) == warns
+
+
+def test_no_unit_is_asked_for_if_it_is_given_or_not_needed(read):
+    content = "Created (UTC),Elapsed (wall)\n2026-01-31T10:00:00Z,2\n"
+    assert read(content, arrival="Created (UTC)", **{"duration (s)": "Elapsed (wall)"}).notes == []
+    with pytest.raises(InputError, match="has the unknown unit 'ticks'"):
+        read(content, arrival="Created (UTC)", **{"duration (ticks)": "Elapsed (wall)"})
+
+
+def test_a_rarer_or_unknown_unit_counts_only_if_no_other_column_has_the_time(read):
+    trace = read("arrival,arrival_hour,duration_s,duration_days,duration (p95),timeout (d)\n0,9,5,7,8,1\n")
+    assert trace.arrivals(None) == [Arrival(0, 5, "1", template(), 86_400)]
+    assert "t.csv: ignored the columns 'arrival_hour', 'duration_days', 'duration (p95)'" in trace.notes
 
 
 def test_a_mapping_can_give_the_unit_that_a_header_lacks(read):
@@ -278,6 +337,15 @@ REFUSED = {
     "arrival,duration\n1,1e999\n": ":2: column 'duration': '1e999' is beyond 100 years",
     "arrival,duration\n1,-1\n": ":2: column 'duration': '-1' is negative",
     "arrival,duration\n1,1:30\n": ":2: column 'duration': '1:30' is not a duration",
+    "arrival,duration\n1,2 mns\n": ":2: column 'duration': '2 mns' has the unknown unit 'mns'",
+    "arrival,duration\n1,2M\n": ":2: column 'duration': '2M' has the unknown unit 'M'",
+    "arrival,duration\n1,2 m s\n": ":2: column 'duration': '2 m s' is not a duration",
+    "arrival,duration\n1,-2 mins\n": ":2: column 'duration': '-2 mins' is negative",
+    "arrival\n2 ticks\n": ":2: column 'arrival': '2 ticks' has the unknown unit 'ticks'",
+    "arrival,request.memory\n1,2 Mb\n": ":2: column 'request.memory': '2 Mb' has the unknown unit 'Mb'",
+    "arrival (ticks)\n1\n": ":1: column 'arrival (ticks)' has the unknown unit 'ticks'",
+    "arrival,timeout [cs]\n1,2\n": ":1: column 'timeout [cs]' has the unknown unit 'cs'",
+    "arrival,request.memory (G)\n1,2\n": ":1: column 'request.memory (G)' has the unknown unit 'G'",
     "arrival,timeout\n1,0\n": ":2: column 'timeout': a timeout is more than 0",
     "arrival,request.cpu\n1,1\n1,500m\n": ":3: column 'request.cpu': '500m' is not a whole number",
     "arrival,request.memory (kB)\n1,-0.0001\n": ":2: column 'request.memory (kB)': '-0.0001' is negative",

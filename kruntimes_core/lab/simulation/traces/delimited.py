@@ -75,6 +75,10 @@ def read_delimited(file: TraceFile, columns: Mapping[str, str], pool: Pool) -> T
     return _Table(file, header).trace(pool)
 
 
+def _has_unit(column: str) -> bool:
+    return column in (*TIMES, *MOMENTS) or column.startswith(REQUEST)
+
+
 class _Table:
     """The cells of the columns that we use."""
 
@@ -93,9 +97,7 @@ class _Table:
         self._rows.refuse_none()
         file.check_rows(len(self._rows.lines))
         numbers = [
-            cells
-            for column, cells in self._cells.items()
-            if (column in (*TIMES, *MOMENTS) or column.startswith(REQUEST)) and not has_date(cells[0])
+            cells for column, cells in self._cells.items() if _has_unit(column) and not has_date(cells[0])
         ]
         self._mark = DecimalMark(numbers, header.delimiter)
         self._restored: Sequence[float] = ()
@@ -165,6 +167,10 @@ class _Table:
         header = self._header
         for column in (DURATION, TIMEOUT, REAL_WAIT):
             advice = header.note_on_missing_unit(column) if column in self._cells else None
+            if advice and any(map(_BARE_NUMBER.fullmatch, self._cells[column])):
+                self._file.note(advice)
+        for column in header.indexes:
+            advice = header.note_on_unknown_unit(column) if _has_unit(column) else None
             if advice and any(map(_BARE_NUMBER.fullmatch, self._cells[column])):
                 self._file.note(advice)
         if header.recorded or RUNTIME in header.spellings:

@@ -9,10 +9,12 @@ from __future__ import annotations
 import csv
 import re
 import shlex
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
+from typing import NamedTuple
 
+from kruntimes_core.lab.simulation.traces import units
 from kruntimes_core.lab.simulation.traces.trace_file import TraceFile
 from kruntimes_core.lab.simulation.workload import TENANT_LABEL
 from kruntimes_core.model.messages import InputError, did_you_mean, first_names, quoted
@@ -75,29 +77,6 @@ _USUAL_TITLES = {
     LABEL + TENANT_LABEL: (TENANT_LABEL,),
 }
 """What people, CI systems and Slurm call a column, in lower case and without gaps. The best comes first."""
-_SECONDS = {
-    **dict.fromkeys(("s", "sec", "secs", "seconds"), 1.0),
-    **dict.fromkeys(("ms", "millis", "milliseconds"), 1e-3),
-    **dict.fromkeys(("us", "microseconds"), 1e-6),
-    **dict.fromkeys(("ns", "nanoseconds"), 1e-9),
-    **dict.fromkeys(("min", "mins", "minutes"), 60.0),
-    **dict.fromkeys(("h", "hours"), 3600.0),
-}
-_AMOUNTS = {
-    **dict.fromkeys(("milli", "millicores", "millicpu"), Fraction(1, 1000)),
-    **dict.fromkeys(("b", "bytes"), Fraction(1)),
-    **{
-        prefix + rest: Fraction(base**power)
-        for power, prefix in enumerate("kmgt", 1)
-        for rest, base in (("b", 1000), ("i", 1024), ("ib", 1024))
-    },
-}
-_WITH_TIME_UNIT, _WITH_AMOUNT_UNIT = (
-    re.compile(
-        rf"(.{{1,200}}?)(?:[ _(\[]{{1,3}}|(?<=[a-z])(?=[A-Z]))(?i:({'|'.join(units)}))[)\]]?", re.ASCII
-    )
-    for units in (_SECONDS, _AMOUNTS)
-)
 _MOST_NAMED = 12
 
 
@@ -123,20 +102,19 @@ class Header:
         """Return a column's unit in seconds, such as 0.001 for `duration (ms)`."""
         if self.title(column).lower() == "timelimitraw":  # Slurm's sacct gives it in minutes
             return 60.0
-        return _SECONDS[self._unit_name(column, _WITH_TIME_UNIT) or "s"]
+        return float(units.SECONDS[self._unit_name(column, units.time_unit_in) or "s"])
 
     def amount_unit(self, column: str) -> Fraction:
         """Return the amount that the number 1 stands for in a column of requests.
 
         If the resource's own name has a unit, the resource is counted in that unit, so the result is 1.
         """
-        if _WITH_AMOUNT_UNIT.fullmatch(column):
+        if units.WITH_AMOUNT_UNIT.fullmatch(column):
             return Fraction(1)
-        return _AMOUNTS[self._unit_name(column, _WITH_AMOUNT_UNIT) or "b"]
+        return units.AMOUNTS[self._unit_name(column, units.amount_unit_in) or "b"]
 
-    def _unit_name(self, column: str, pattern: re.Pattern[str]) -> str | None:
-        match = pattern.fullmatch(self.spellings.get(column, "")) or pattern.fullmatch(self.title(column))
-        return match[2].lower() if match else None
+    def _unit_name(self, column: str, unit_in: Callable[[str], str | None]) -> str | None:
+        return unit_in(self.spellings.get(column, "")) or unit_in(self.title(column))
 
     @property
     def recorded(self) -> bool:
@@ -152,13 +130,30 @@ class Header:
         # A timeout is a setting, whose unit says nothing about the measured times.
         measured = (ARRIVAL, DURATION, REAL_WAIT, *MOMENTS)
         finer = [name for name in measured if name in self.indexes and self.unit(name) < 1]
-        if not finer or self.unit(column) != 1 or self._unit_name(column, _WITH_TIME_UNIT):
+        if not finer or self.unit(column) != 1 or self._unit_name(column, units.time_unit_in):
             return None
-        unit = self._unit_name(finer[0], _WITH_TIME_UNIT)
+        unit = self._unit_name(finer[0], units.time_unit_in)
         title = self.title(column)
         return (
             f"the column {quoted(title)} is read as seconds, although {quoted(self.title(finer[0]))} is in"
             f" {unit}: give its unit, as in {_options({f'{column} ({unit})': title})}"
+        )
+
+    def note_on_unknown_unit(self, column: str) -> str | None:
+        """Return a warning if the title that `--column` gives for a column may have a unit that we lack.
+
+        This is no error, because the word may be something else, as in `Elapsed (wall)`.
+        """
+        is_request = column.startswith(REQUEST)
+        unit_in = units.amount_unit_in if is_request else units.time_unit_in
+        title = self.title(column)
+        word = units.possible_unit_in(title)
+        if word is None or column not in self.spellings or self._unit_name(column, unit_in):
+            return None
+        assumed, example = ("without a unit", "MiB") if is_request else ("as seconds", "s")
+        return (
+            f"warning: the column {quoted(title)} is read {assumed}, and {quoted(word)} is ignored:"
+            f" give its unit, as in {_options({f'{column} ({example})': title})}"
         )
 
     def note_on_numbers_as_runtimes(self) -> str:
@@ -219,6 +214,7 @@ def find_header(file: TraceFile, columns: Mapping[str, str]) -> Header:
     from_start = ARRIVAL not in found and START in found and REAL_WAIT in found
     if from_start:
         found[ARRIVAL] = found[START]
+    _check_units(titles, found, mapped, location)
     if ARRIVAL not in found:
         raise _no_arrival(file, location, titles, found)
     if END in found:
@@ -261,6 +257,20 @@ def _no_arrival(file: TraceFile, location: str, titles: Sequence[str], found: Co
         f"{location}: no column {ARRIVAL} among {listed(titles)}:"
         f" add a header row, or name the column with --column {ARRIVAL}=HEADER{_hint(titles, found)}"
     )
+
+
+def _check_units(
+    titles: Sequence[str], found: Mapping[str, list[int]], mapped: Collection[str], location: str
+) -> None:
+    """Raise `InputError` for one of our titles with an unknown unit, unless another column replaces it."""
+    taken = {index for name in mapped for index in found[name]}
+    given = {*found, *MOMENTS}
+    if END in found:
+        given.add(DURATION)
+    for index, title in enumerate(titles):
+        unknown = _unknown_unit(title)
+        if unknown and index not in taken and unknown.column not in given:
+            raise InputError(f"{location}: column {unknown.problem}")
 
 
 def _check_end(found: Collection[str], mapped: Collection[str], location: str) -> None:
@@ -332,11 +342,16 @@ def _column_indexes(titles: Sequence[str], mapped: Mapping[str, str]) -> dict[st
             found[name] = indexes
     taken = {index for indexes in found.values() for index in indexes}
     recorded = _is_recorded(titles)
+    second_choices: dict[str, list[int]] = {}
     for index, title in enumerate(titles):
         meaning = _meaning(title, exact_keys=recorded)
+        if _unknown_unit(title):
+            continue
         if meaning is not None and meaning not in (*mapped, *MOMENTS) and index not in taken:
-            found.setdefault(meaning, []).append(index)
-    return found
+            unit = units.time_unit_in(title) if meaning in TIMES else None
+            choices = found if unit is None or unit in units.USUAL_TIME_UNITS else second_choices
+            choices.setdefault(meaning, []).append(index)
+    return found | {name: indexes for name, indexes in second_choices.items() if name not in found}
 
 
 def _meaning(title: str, *, exact_keys: bool = False) -> str | None:
@@ -345,9 +360,8 @@ def _meaning(title: str, *, exact_keys: bool = False) -> str | None:
     exact_keys: whether `label.Tenant` differs from `label.tenant`, as it does in a cluster.
     """
     # In `request.memory (MiB)` the unit is no part of the resource's name. In `request.memory_mib` it is.
-    match = _WITH_AMOUNT_UNIT.fullmatch(title) if title.lower().startswith(REQUEST) else None
-    if match and title[match.end(1)] in " ([":
-        title = match[1]
+    if title.lower().startswith(REQUEST):
+        title = units.without_amount_unit(title)
     lower = title.lower()
     column = _COLUMNS.get(lower)
     if column:
@@ -359,12 +373,37 @@ def _meaning(title: str, *, exact_keys: bool = False) -> str | None:
                 exact_keys or lower.removeprefix(prefix) not in _LOWER_CASE_KEYS
             )
             return title if exact else lower
-    match = _WITH_TIME_UNIT.fullmatch(title)
-    column = _COLUMNS.get(match[1].lower()) if match else None
+    column = _COLUMNS.get(units.without_time_unit(title).lower())
     return column if column in (*TIMES, *MOMENTS) else None
 
 
+class _UnknownUnit(NamedTuple):
+    column: str
+    """Our name for the column."""
+    problem: str
+
+
+def _unknown_unit(title: str) -> _UnknownUnit | None:
+    """Describe a title such as `duration (ticks)`, which is a time or a request with an unknown unit."""
+    parts = units.split_brackets(title)
+    if parts is None:
+        return None
+    name, unit = parts
+    column = _meaning(name)
+    if column in (*TIMES, *MOMENTS) and not units.time_unit_in(title):
+        examples = units.TIME_EXAMPLES
+    elif column and column.startswith(REQUEST) and not units.amount_unit_in(title):
+        examples = f"{units.AMOUNT_EXAMPLES}, cores or milli"
+    else:
+        return None
+    assert column is not None
+    return _UnknownUnit(column, f"{quoted(title)} has the unknown unit {quoted(unit)}: write {examples}")
+
+
 def _our_name(name: str) -> str:
+    unknown = _unknown_unit(name.strip())
+    if unknown:
+        raise InputError(f"the column {unknown.problem}")
     meaning = _meaning(name.strip())
     if meaning is None:
         hint = did_you_mean(name, (*TIMES, *MOMENTS, *_TEXTS, f"{REQUEST}RESOURCE", f"{LABEL}KEY"))

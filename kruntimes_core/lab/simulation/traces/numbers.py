@@ -8,9 +8,9 @@ from fractions import Fraction
 from functools import cached_property
 from math import ceil
 
+from kruntimes_core.lab.simulation.traces import units
 from kruntimes_core.model.messages import quoted
-from kruntimes_core.model.quantity import read_quantity, request_amount
-from kruntimes_core.model.times import parse_duration
+from kruntimes_core.model.quantity import QuantityError, read_quantity, request_amount
 
 _SPACERS = " '\N{NO-BREAK SPACE}\N{NARROW NO-BREAK SPACE}\N{THIN SPACE}\N{RIGHT SINGLE QUOTATION MARK}"
 _NUMBER_AND_UNIT = re.compile(rf"([-+]?[0-9.,][0-9.,{_SPACERS}]*+)(.*)", re.DOTALL)
@@ -23,6 +23,10 @@ _SPELLINGS = {
 _PLAIN = {mark: str.maketrans({mark: ".", **dict.fromkeys(other + _SPACERS)}) for mark, other in (".,", ",.")}
 _FLOAT = re.compile(r"[-+]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][-+]?[0-9]+)?")
 _NOT_IN_A_FLOAT = re.compile(r"[^-+0-9.eE]")
+_PART = re.compile(r"([0-9]{1,40}(?:\.[0-9]{0,40})?|\.[0-9]{1,40})\s*([^\W\d_]++)")
+"""A number and a whole word."""
+_PARTS = re.compile(rf"[-+]?\s*{_PART.pattern}(?:(?:,\s+|:|\s*){_PART.pattern}){{0,15}}")
+"""A duration such as `1h30m`, or one of Grafana's: `2.50 mins`, `1 hour, 30 minutes` and `01m:30s`."""
 CLOCK = re.compile(r"(?:([0-9]{1,5})-)?([0-9]{1,6}):([0-5][0-9]):([0-5][0-9](?:[.,][0-9]+)?)")
 """Hours, minutes and seconds; Slurm writes days before them."""
 SECONDS_EXAMPLES = "seconds (1.5), 300ms or 0:01:30"
@@ -73,7 +77,7 @@ class DecimalMark:
     def seconds(self, cell: str, unit: float) -> float:
         """Convert a cell to seconds, or raise `ValueError`.
 
-        The cell may have a number that counts `unit` seconds, a duration as Go writes it, or `1:30:00`.
+        The cell may have a number that counts `unit` seconds, numbers with their own units, or `1:30:00`.
         """
         clock = CLOCK.fullmatch(cell)
         if clock:
@@ -82,22 +86,29 @@ class DecimalMark:
         text = self.plain(cell)
         if _FLOAT.fullmatch(text):
             return float(text) * unit
-        seconds = parse_duration(text.replace(" ", "").replace("min", "m"))
-        if seconds is None:
+        if not _PARTS.fullmatch(text):
             raise NotSecondsError(f"{quoted(cell)} is not a duration: write {SECONDS_EXAMPLES}")
-        return seconds
+        seconds = sum(Fraction(number) * _seconds_in(word, cell) for number, word in _PART.findall(text))
+        return float(-seconds if text.startswith("-") else seconds)
 
     def amount(self, cell: str, unit: Fraction) -> int:
         """Convert a cell to a requested amount, or raise `ValueError`.
 
-        The cell may have a quantity, or a bare number that is multiplied by `unit` and rounded up.
+        The cell may have a quantity, a size such as `1.5 GiB`, or a bare number that is multiplied by `unit`.
+        The last two are rounded up.
         """
         text = self.plain(cell)
         if unit != 1 and _FLOAT.fullmatch(text):
             number = read_quantity(text)
             if number > 0:
                 return request_amount(ceil(number * unit))
-        return request_amount(text)
+        try:
+            return request_amount(text)
+        except QuantityError as error:
+            part = _PART.fullmatch(text)
+            if part is None or not error.unreadable:
+                raise
+        return request_amount(ceil(Fraction(part[1]) * _bytes_in(part[2], cell)))
 
     @property
     def _points_are_decimal(self) -> bool:
@@ -115,6 +126,23 @@ class DecimalMark:
                 readings = (_readings(_split(cell)[0]) for cell in column if sign in cell)
                 marks.update(next((by_mark for by_mark in readings if len(by_mark) == 1), ()))
         return marks
+
+
+def _seconds_in(unit: str, cell: str) -> Fraction:
+    # A capital M may stand for months.
+    if unit == "M" or unit.lower() not in units.SECONDS:
+        raise ValueError(f"{quoted(cell)} has the unknown unit {quoted(unit)}: write {units.TIME_EXAMPLES}")
+    return units.SECONDS[unit.lower()]
+
+
+def _bytes_in(unit: str, cell: str) -> Fraction:
+    # With a small b, Grafana means bits.
+    if not unit.endswith("B") or unit.lower() not in units.AMOUNTS:
+        raise ValueError(
+            f"{quoted(cell)} has the unknown unit {quoted(unit)}:"
+            f" write {units.AMOUNT_EXAMPLES}, or a Kubernetes quantity such as 2 or 500Mi"
+        )
+    return units.AMOUNTS[unit.lower()]
 
 
 def _split(cell: str) -> tuple[str, str]:
