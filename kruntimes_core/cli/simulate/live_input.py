@@ -40,6 +40,7 @@ from kruntimes_core.framework.configuration import (
 from kruntimes_core.framework.configuration.models import configured_profiles
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
 from kruntimes_core.lab.offline_plan.live_objects import needed_sources
+from kruntimes_core.lab.offline_plan.manifest_reader import SIMULATED_NAMESPACE
 from kruntimes_core.lab.offline_plan.planner import PlanInput
 from kruntimes_core.lab.offline_plan.watched_input import declared_watches
 from kruntimes_core.lab.simulation.traces.run_history import RecordedRun, write_history
@@ -128,7 +129,7 @@ def read_live(
     trace = io.StringIO()
     print_note(f"found {counted(len(runs), 'Run')} in {where}")
     print_notes(write_history(trace, runs, datetime.now(UTC)))
-    files = {_TRACE: trace.getvalue().encode(), _OBJECTS: _as_list([*pods, *watched])}
+    files = {_TRACE: trace.getvalue().encode(), _OBJECTS: _as_list([*pods, *watched], namespace)}
     for name, configuration in zip(_CONFIGURATIONS, configurations, strict=False):
         text = configuration.origin.text
         files[name] = text.encode() if isinstance(text, str) else text
@@ -305,10 +306,14 @@ def _objects_of(listed: ObjectsListed) -> list[Object]:
     return [obj.unpacked() if isinstance(obj, PackedObject) else obj for obj in listed.objects.values()]
 
 
-def _as_list(objects: Iterable[Object]) -> bytes:
-    """Encode objects as a JSON List with one on each line. Keep only the last version of a duplicate."""
+def _as_list(objects: Iterable[Object], namespace: str | None) -> bytes:
+    """Encode objects as a JSON List with one on each line. Keep only the last version of a duplicate.
+
+    namespace: the only one whose Pods are simulated, or None for all. A watch may have added others.
+    """
     unique: dict[Any, Object] = {
         (obj["apiVersion"].rpartition("/")[0], obj["kind"], object_key(obj)): obj for obj in objects
     }
     items = ",\n".join(json.dumps(obj) for obj in unique.values())
-    return f'{{"apiVersion": "v1", "kind": "List", "items": [\n{items}\n]}}\n'.encode()
+    scope = "" if namespace is None else f'"{SIMULATED_NAMESPACE}": {json.dumps(namespace)}, '
+    return f'{{"apiVersion": "v1", "kind": "List", {scope}"items": [\n{items}\n]}}\n'.encode()

@@ -48,6 +48,9 @@ from kruntimes_core.model.yaml_files import load_documents
 
 Observation = RunObservation | PodObservation | WorkspaceObservation
 
+SIMULATED_NAMESPACE = "simulatedNamespace"
+"""A key of the List that `simulate --live -n` saves. Its objects in other namespaces are only for watches."""
+
 
 @dataclass(frozen=True, slots=True)
 class Known:
@@ -142,8 +145,12 @@ class Reading:
 class Reader:
     """Reads sources one after the other. Nothing of the raw objects is kept."""
 
-    def __init__(self, decoder: Decoder, namespace: str = "default") -> None:
-        """Create a reader that gives `namespace` to the objects that specify none."""
+    def __init__(self, decoder: Decoder, namespace: str = "default", *, for_simulation: bool = False) -> None:
+        """Create a reader that gives `namespace` to the objects that specify none.
+
+        for_simulation: whether to skip the Pods and workspaces that a List has only for watches.
+        """
+        self._for_simulation = for_simulation
         self._decoder = decoder
         self._namespace = namespace
         self._known = KnownObjects()
@@ -175,12 +182,15 @@ class Reader:
             dump = as_dump(content)
             if dump is not None:
                 self._note_dump(dump, location)
+            simulated = text(members(content).get(SIMULATED_NAMESPACE)) if self._for_simulation else ""
             for manifest in manifests_in(content, location):
                 self._times.note(manifest.content)
-                if manifest.other is None:
-                    self._add(manifest)
-                else:
+                if manifest.other is not None:
                     self._skip(manifest, manifest.other)
+                elif simulated and self._is_only_watched(manifest, simulated):
+                    self._skip(manifest, manifest.kind)
+                else:
+                    self._add(manifest)
                 yield len(self._known)
 
     def reading(self) -> Reading:
@@ -220,6 +230,10 @@ class Reader:
             dumped_plugins=frozenset(filter(None, self._dumped_plugins)),
             pods_created=self._pods_created,
         )
+
+    def _is_only_watched(self, manifest: Manifest, simulated_namespace: str) -> bool:
+        # A simulation must know of every Run in its input, to take it out of the watches.
+        return manifest.kind != RUN and identify(manifest, self._namespace).namespace != simulated_namespace
 
     def _note_dump(self, dump: DumpDocument, location: Location) -> None:
         """Record what a dump has besides its objects. Raise `InputError` if it is partial or invalid."""

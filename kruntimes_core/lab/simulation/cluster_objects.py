@@ -147,7 +147,7 @@ def _lacking_line(resource: str, pool: Pool, offered: set[str]) -> str:
 
 def read_dump(filenames: Sequence[str], note: Note) -> ClusterObjects:
     """Read the Runtime Pods from manifests, without their Runs. Raise `InputError` if there are none."""
-    reader = Reader(Decoder())
+    reader = Reader(Decoder(), for_simulation=True)
     files = []
     for source in read_sources(filenames, sys.stdin.buffer):
         files.append(source.name)
