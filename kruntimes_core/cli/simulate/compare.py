@@ -1,9 +1,13 @@
-"""`kruntimes compare` compares two configurations on one workload, or two results of `simulate`."""
+"""`kruntimes compare` compares two configurations on one workload, or two results of `simulate`.
+
+The two sides are called A and B. Configurations are simulated first, once for each seed. From then on, both
+kinds of input are treated alike: the results of A and B are compared figure by figure.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import click
 
@@ -25,6 +29,20 @@ if TYPE_CHECKING:
 
 _DEFAULT_SEEDS = 10
 _MOST_SEEDS = 1_000
+
+
+class _Configurations(NamedTuple):
+    """Two configurations, which have yet to be simulated."""
+
+    a: Configuration
+    b: Configuration
+
+
+class _Results(NamedTuple):
+    """The results of the simulations of A and B, one for each seed."""
+
+    a: list[Simulation]
+    b: list[Simulation]
 
 
 @click.command(
@@ -79,123 +97,167 @@ def compare(
     cannot be read.
     """
     # Imported late: help needs neither YAML nor the engine.
-    from kruntimes_core.framework.configuration import configuration_from
-    from kruntimes_core.lab.simulation.compared_files import read_compared
     from kruntimes_core.lab.simulation.comparison import Side, comparison_document
     from kruntimes_core.lab.simulation.conditions import parse_condition
 
     conditions = [parse_condition(text) for text in fail_if]
     _check_arguments(arguments, config, live=live is not None)
+    scenario = arguments[2] if len(arguments) > 2 else None
     workloads = None
-    scenario = arguments[2] if arguments[2:] else None
-    a: Configuration | Simulation
-    b: Configuration | Simulation
     if live is None:
-        files = arguments[:2]
-        a, b = map(read_compared, files)
+        name_a, name_b = arguments[:2]
+        compared = _read_files(name_a, name_b)
     else:
         from kruntimes_core.cli.simulate.live_input import SCHEDULERS, read_live
+        from kruntimes_core.framework.configuration import configuration_from
 
         workload.check_for_live(None)
-        files = (config or SCHEDULERS, arguments[0])
-        b = read_compared(arguments[0])
-        if isinstance(b, dict):
-            raise InputError(f"{arguments[0]} is a result: with --live, give a configuration")
-        given = None if config is None else configuration_from(config)
-        live_input = read_live(live, workload, given, plugin_files, new=b)
+        name_a = config or SCHEDULERS
+        name_b = arguments[0]
+        new = _read_new_configuration(name_b)
+        current = None if config is None else configuration_from(config)
+        live_input = read_live(live, workload, current, plugin_files, new=new)
         live_input.say_how_to_repeat(
             workload, {"--seeds": [seeds] if seeds else [], "--fail-if": fail_if}, plugin_files
         )
-        a = live_input.configuration
+        compared = _Configurations(live_input.configuration, new)
         workloads = live_input.workloads
-    used_seeds: Sequence[int] = ()
-    if isinstance(a, dict) and isinstance(b, dict):
+
+    random_seeds: Sequence[int] = ()
+    other_pods = False
+    if isinstance(compared, _Results):
         if scenario or seeds or plugin_files or workload.any_given:
             raise click.UsageError("two results are not simulated again: leave out the workload and --plugin")
-        results = [[a], [b]]
-    elif isinstance(a, dict) or isinstance(b, dict):
-        result, configuration = files if isinstance(a, dict) else reversed(files)
-        raise InputError(f"{result} is a result and {configuration} a configuration: give two of one kind")
+        results = compared
     else:
-        workloads = workloads or workload.read(scenario)
+        if workloads is None:
+            workloads = workload.read(scenario)
         if scenario is None:
             workloads = workloads.with_pod_history(print_note)
-        if workloads.random:
-            used_seeds = range(workloads.seed, workloads.seed + (seeds or _DEFAULT_SEEDS))
-        elif seeds:
-            print_note("--seeds has no effect: the workload has no randomness")
-        results = _simulate_all((a, b), workloads, used_seeds or [workloads.seed], conditions, plugin_files)
-    other_pods = workloads is not None and workloads.other_pods
+        other_pods = workloads.other_pods
+        random_seeds = _random_seeds(workloads, seeds)
+        # A workload without randomness is simulated once.
+        results = _simulate(compared, workloads, random_seeds or [workloads.seed], conditions, plugin_files)
+
     document = comparison_document(
-        Side(files[0], results[0]), Side(files[1], results[1]), conditions, used_seeds, other_pods=other_pods
+        Side(name_a, results.a), Side(name_b, results.b), conditions, random_seeds, other_pods=other_pods
     )
-    _show(document, form, saved=isinstance(a, dict))
-    return Exit.NEGATIVE_RESULT if any(check["failed"] for check in document["failIf"]) else Exit.DONE
+    _show(document, form, from_result_files=isinstance(compared, _Results))
+    if any(check["failed"] for check in document["failIf"]):
+        return Exit.NEGATIVE_RESULT
+    return Exit.DONE
 
 
 def _check_arguments(arguments: Sequence[str], config: str | None, *, live: bool) -> None:
     if live and len(arguments) != 1:
-        advice = (
-            "and A with --config if it is not the scheduler's"
-            if arguments
-            else "as in compare --live new.yaml"
-        )
+        advice = "as in compare --live new.yaml"
+        if arguments:
+            advice = "and A with --config if it is not the scheduler's"
         raise click.UsageError(f"--live takes one file: give the configuration B, {advice}")
     if not live and config is not None:
         raise click.UsageError("--config is for --live: without that, give the two files A and B")
     if not live and len(arguments) < 2:
         raise click.UsageError("two files are needed: give A and B, or --live and B")
-    if arguments[3:]:
+    if len(arguments) > 3:
         raise click.UsageError(f"unexpected argument {arguments[3]!r}: give A, B and at most one scenario")
 
 
-def _simulate_all(
-    configurations: Sequence[Configuration],
+def _read_files(file_a: str, file_b: str) -> _Configurations | _Results:
+    """Read A and B. Raise `InputError` unless both are configurations or both are results."""
+    from kruntimes_core.framework.configuration import Configuration
+    from kruntimes_core.lab.simulation.compared_files import read_compared
+
+    a = read_compared(file_a)
+    b = read_compared(file_b)
+    if isinstance(a, Configuration):
+        if isinstance(b, Configuration):
+            return _Configurations(a, b)
+        raise _mixed_kinds(result_file=file_b, configuration_file=file_a)
+    if isinstance(b, Configuration):
+        raise _mixed_kinds(result_file=file_a, configuration_file=file_b)
+    return _Results([a], [b])
+
+
+def _mixed_kinds(*, result_file: str, configuration_file: str) -> InputError:
+    return InputError(
+        f"{result_file} is a result and {configuration_file} a configuration: give two of one kind"
+    )
+
+
+def _read_new_configuration(file: str) -> Configuration:
+    """Read B for `--live`. Raise `InputError` if it is a result."""
+    from kruntimes_core.framework.configuration import Configuration
+    from kruntimes_core.lab.simulation.compared_files import read_compared
+
+    content = read_compared(file)
+    if not isinstance(content, Configuration):
+        raise InputError(f"{file} is a result: with --live, give a configuration")
+    return content
+
+
+def _random_seeds(workloads: Workloads, how_many: int | None) -> Sequence[int]:
+    """Return the seeds with which to simulate a random workload, or none if it has no randomness.
+
+    how_many: the value of `--seeds`.
+    """
+    if workloads.random:
+        return range(workloads.seed, workloads.seed + (how_many or _DEFAULT_SEEDS))
+    if how_many:
+        print_note("--seeds has no effect: the workload has no randomness")
+    return ()
+
+
+def _simulate(
+    configurations: _Configurations,
     workloads: Workloads,
     seeds: Sequence[int],
     conditions: Sequence[Condition],
     plugin_files: Sequence[PluginFile],
-) -> list[list[Simulation]]:
-    """Simulate each configuration with each seed, and return a list of results for each configuration."""
+) -> _Results:
+    """Simulate both configurations with each seed, while showing the progress."""
     from kruntimes_core.cli.simulate.running import SimulationRunner
     from kruntimes_core.lab.simulation.cluster_objects import lacking_resources
     from kruntimes_core.lab.simulation.conditions import check_rows
     from kruntimes_core.lab.simulation.figures import figures_to_expect
     from kruntimes_core.lab.simulation.results import result_of, tenant_label_of
 
-    results: list[list[Simulation]] = [[], []]
     runners = [SimulationRunner(configuration, plugin_files) for configuration in configurations]
-
-    def runs_done() -> Iterator[int]:
-        """Run the simulations and store their results. Yield the number of Runs done, to show progress."""
-        done = 0
-        for seed in seeds:
-            workload = first_workload if seed == seeds[0] else workloads.of(seed)
-            for runner, documents in zip(runners, results, strict=True):
-                with runner.started(workload) as (simulator, steps):
-                    yield from (done + placed for placed in steps)
-                documents.append(result_of(simulator, label))
-                done += len(workload.arrivals)
-                yield done
-
     first_workload = workloads.of(seeds[0])
     # Both sides are broken down by the same label, or their rows could not be compared.
-    label = tenant_label_of(runner.next_profiles() for runner in runners)
+    tenant_label = tenant_label_of(runner.next_profiles() for runner in runners)
     print_notes(lacking_resources(first_workload))
-    # Find a mistyped row name before a long simulation. With more seeds, a later one may have it.
+    # Report a mistyped tenant or Runtime in a condition before a long simulation. With several seeds that is
+    # not possible, because the name may occur only in the Runs of a later seed.
     if len(seeds) == 1 and any(condition.figure.breakdown for condition in conditions):
-        check_rows(conditions, figures_to_expect(first_workload, label))
-    follow(runs_done(), "comparing", len(configurations) * len(seeds) * len(first_workload.arrivals))
+        check_rows(conditions, figures_to_expect(first_workload, tenant_label))
+
+    results = _Results(a=[], b=[])
+
+    def simulate_and_count_runs() -> Iterator[int]:
+        """Fill `results`. Meanwhile, yield how many Runs have been simulated in all."""
+        earlier_runs = 0
+        for seed in seeds:
+            workload = first_workload if seed == seeds[0] else workloads.of(seed)
+            for runner, results_of_side in zip(runners, results, strict=True):
+                with runner.started(workload) as (simulator, progress):
+                    for placed_runs in progress:
+                        yield earlier_runs + placed_runs
+                results_of_side.append(result_of(simulator, tenant_label))
+                earlier_runs += len(workload.arrivals)
+                yield earlier_runs
+
+    expected_runs = len(runners) * len(seeds) * len(first_workload.arrivals)
+    follow(simulate_and_count_runs(), "comparing", expected_runs)
     return results
 
 
-def _show(document: Comparison, form: str, *, saved: bool) -> None:
+def _show(document: Comparison, form: str, *, from_result_files: bool) -> None:
     from kruntimes_core.cli.simulate.comparison_output import comparison_lines
     from kruntimes_core.output.documents import write_json, write_yaml
 
     if form == "table":
         screen = standard_output()
-        print_lines(comparison_lines(document, screen, saved=saved), screen)
+        print_lines(comparison_lines(document, screen, saved=from_result_files), screen)
     else:
         write = write_json if form == "json" else write_yaml
         write(document)
