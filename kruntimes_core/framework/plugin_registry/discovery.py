@@ -7,14 +7,16 @@ with a `problem` that mentions its folder.
 
 from __future__ import annotations
 
+import csv
 import hashlib
+import os
 import re
 import sys
 from base64 import urlsafe_b64encode
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from importlib.metadata import Distribution, EntryPoint, PackagePath, distributions
+from importlib.metadata import Distribution, EntryPoint, FileHash, PackagePath, distributions
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -74,9 +76,9 @@ def discover(installed: Iterable[Distribution] | None = None) -> tuple[Discovere
     """Return every claim in the entry point group `kruntimes.plugins`, sorted by plugin and distribution.
 
     `installed` has the distributions to search, by default all in this environment. If several have the same
-    name, the first on the path wins, as for `import`, and within one folder the newest version wins. The
-    claims of a loser are marked as `shadowed_by` the winner, or left out if its version and entry points are
-    the same. Distributions without a name all count as different.
+    name, the first on the path wins, as for `import`, and `in_order` decides within one folder. The claims
+    of a loser are marked as `shadowed_by` the winner, or left out if its version and entry points are the
+    same. Distributions without a name all count as different.
     """
     return claims_of(relevant(distributions() if installed is None else installed))
 
@@ -141,14 +143,14 @@ def other_owner(entry_point: EntryPoint, installed: Iterable[Distribution] | Non
         return None
     if file in listed:
         # pip lets a distribution overwrite another's file. That is harmless for a package around the module.
-        if ".".join(prefix) != entry_point.module or _is_unchanged(file, listed[file]):
+        if ".".join(prefix) != entry_point.module or _is_unchanged(file, listed[file].hash):
             return None
     elif path.parent.resolve() == Path(str(owner.locate_file("/".join(prefix)))).resolve():
         # This is the `__init__.py` of a package to which the owner only adds files.
         return None
     for other in distributions() if installed is None else installed:
         record = _listed_files(other, prefix).get(file)
-        if record is not None and (file not in listed or _is_unchanged(file, record)):
+        if record is not None and (file not in listed or _is_unchanged(file, record.hash)):
             known = _metadata(other)
             if _is_same_installation(known, _metadata(owner)):
                 continue
@@ -157,11 +159,8 @@ def other_owner(entry_point: EntryPoint, installed: Iterable[Distribution] | Non
 
 
 def _is_same_installation(first: Metadata, second: Metadata) -> bool:
-    """Return whether both are versions of one distribution in one folder.
-
-    `pip install --target --upgrade` leaves the metadata of the version that it replaces.
-    """
-    return _identity(first) == _identity(second) and _parent(first) == _parent(second)
+    """Return whether both are versions of one distribution in one folder. See `_replaced`."""
+    return _installation(first) == _installation(second)
 
 
 # Owners
@@ -201,16 +200,43 @@ def _change(then: _Owner | None, now: _Owner | None) -> str:
 def in_order(installed: Iterable[Distribution]) -> Iterator[Metadata]:
     """Return the metadata in the order of the path, and within one folder with the newest version first.
 
-    Folders that an interrupted pip left behind are skipped.
+    A version whose files another one has replaced comes last in its folder. Folders that an interrupted pip
+    left behind are skipped.
     """
     known = [_metadata(distribution) for distribution in installed]
+    known = [metadata for metadata in known if not Path(metadata.folder).name.startswith(_LEFTOVER)]
     folder_order: dict[str, int] = {}
     for index, metadata in enumerate(known):
         folder_order.setdefault(_parent(metadata), index)
+    replaced = {metadata.folder for metadata in _replaced(known)}
     # Sorting is stable, so the second sort keeps the order of versions within each folder.
     known.sort(key=_version, reverse=True)
-    known.sort(key=lambda metadata: folder_order[_parent(metadata)])
-    return (metadata for metadata in known if not Path(metadata.folder).name.startswith(_LEFTOVER))
+    known.sort(key=lambda metadata: (folder_order[_parent(metadata)], metadata.folder in replaced))
+    return iter(known)
+
+
+def _replaced(known: Iterable[Metadata]) -> Iterator[Metadata]:
+    """Yield each version that shares its folder with another one, and whose RECORD does not match the files.
+
+    `pip install --target --upgrade` leaves the metadata of the version that it replaces, even if that is the
+    newer one. Only the files in which the versions differ are read, so a single version costs nothing.
+    """
+    installations: dict[tuple[str, str], list[Metadata]] = {}
+    for metadata in known:
+        installations.setdefault(_installation(metadata), []).append(metadata)
+    for versions in installations.values():
+        if len(versions) == 1:
+            continue
+        records = [_recorded_hashes(metadata.distribution) for metadata in versions]
+        common = set.intersection(*records)
+        for metadata, record in zip(versions, records, strict=True):
+            if not record or not _has_files(metadata.distribution, record - common):
+                yield metadata
+
+
+def _installation(metadata: Metadata) -> tuple[str, str]:
+    """Return what all versions of one distribution in one folder have in common."""
+    return _identity(metadata), _parent(metadata)
 
 
 def _metadata(distribution: Distribution) -> Metadata:
@@ -386,15 +412,37 @@ def _listed_files(distribution: Distribution, prefix: tuple[str, ...]) -> dict[P
         return {}
 
 
-def _is_unchanged(file: Path, record: PackagePath) -> bool:
+def _recorded_hashes(distribution: Distribution) -> set[tuple[str, str]]:
+    """Return the path and the hash of each file that a RECORD lists in the folder of the installation.
+
+    `Distribution.files` would not do, because it leaves out missing files since Python 3.12.
+    """
+    try:
+        rows = csv.reader((distribution.read_text("RECORD") or "").splitlines())
+        # pip's `--target` moves the scripts, so their paths in the RECORD lead nowhere.
+        return {(path, digest) for path, digest, _ in rows if "=" in digest and not path.startswith("..")}
+    except (OSError, ValueError, csv.Error):
+        return set()
+
+
+def _has_files(distribution: Distribution, hashes: Iterable[tuple[str, str]]) -> bool:
+    """Return whether each of these files of a distribution exists, and has its hash."""
+    for path, digest in hashes:
+        file = Path(str(distribution.locate_file(path)))
+        if not os.path.isfile(file) or not _is_unchanged(file, FileHash(digest)):
+            return False
+    return True
+
+
+def _is_unchanged(file: Path, listed: FileHash | None) -> bool:
     """Return whether a file has the hash that its distribution lists, or True if that cannot be told."""
-    if record.hash is None:
+    if listed is None:
         return True
     try:
-        digest = hashlib.new(record.hash.mode, file.read_bytes()).digest()
+        digest = hashlib.new(listed.mode, file.read_bytes()).digest()
     except (OSError, ValueError):
         return True
-    return urlsafe_b64encode(digest).decode().rstrip("=") == record.hash.value
+    return urlsafe_b64encode(digest).decode().rstrip("=") == listed.value
 
 
 def _belongs(parts: tuple[str, ...], prefix: tuple[str, ...]) -> bool:

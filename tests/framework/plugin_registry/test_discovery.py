@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import shutil
 import sys
 from base64 import urlsafe_b64encode
 from pathlib import Path
@@ -225,12 +226,63 @@ def test_a_plugin_whose_file_another_distribution_has_overwritten_is_refused(
     assert "is shipped by idle and by core 1" in environment.registry().error("Alpha").cause
 
 
-def test_a_plugin_loads_beside_the_metadata_of_a_newer_version_that_it_replaced(environment, site):
-    ship(site, "idle", ENTRY, {IDLE: PLUGIN + "# newer"})
-    newer = (site / "idle-1.dist-info").rename(site / "idle-2.dist-info")
-    (newer / "METADATA").write_text("Metadata-Version: 2.1\nName: idle\nVersion: 2\n")
-    ship(site, "idle", ENTRY, {IDLE: PLUGIN})
+OLDER = {IDLE: PLUGIN, "acme/common.py": ""}
+BETA = "acme/providers/beta.py"
+
+
+def replace_in_target(site: Path, *versions: tuple[int, str, dict[str, str]]) -> None:
+    """Install each version of `idle` as `pip install --target --upgrade` does, which keeps all metadata."""
+    for version, entries, files in versions:
+        shutil.rmtree(site / "acme", ignore_errors=True)
+        ship(site, "idle", entries, files)
+        info = (site / "idle-1.dist-info").rename(site / f"idle-{version}.0.dist-info")
+        (info / "METADATA").write_text(f"Metadata-Version: 2.1\nName: idle\nVersion: {version}\n")
+        with (info / "RECORD").open("a") as record:
+            record.write(f"../../bin/idle,{hashed(str(version))},1\n{info.name}/RECORD,,\n")
+
+
+@pytest.mark.parametrize("change", [{IDLE: PLUGIN + "# newer"}, {BETA: PLUGIN}], ids=["edited", "added"])
+@pytest.mark.parametrize(("last", "names"), [("1", ("Alpha",)), ("2", ("Alpha", "Beta"))])
+def test_of_two_versions_in_one_folder_the_one_whose_files_are_there_counts(
+    environment, site, change, last, names
+):
+    both = [(1, ENTRY, OLDER), (2, f"{ENTRY}\nBeta = acme.providers.beta:Alpha", OLDER | change)]
+    replace_in_target(site, *(both if last == "2" else reversed(both)))
+    registry = environment.registry()
+    assert registry.names == names
+    assert registry.load("Alpha").version == last
+
+
+@pytest.mark.parametrize("record", [b"", b"\xff", b"one column"])
+def test_a_version_without_a_readable_record_gives_way_to_one_that_matches(environment, site, record):
+    replace_in_target(site, (2, ENTRY, OLDER), (1, ENTRY, OLDER))
+    (site / "idle-2.0.dist-info/RECORD").write_bytes(record)
+    assert versions(discover(environment.distributions())) == (["1"], ["2"])
+
+
+def test_discovery_hashes_only_the_files_in_which_two_versions_differ(environment, site, monkeypatch):
+    contents = []
+    new = hashlib.new
+    monkeypatch.setattr(hashlib, "new", lambda mode, data: contents.append(data) or new(mode, data))
+    replace_in_target(site, (1, ENTRY, OLDER))
+    discover(environment.distributions())
+    assert contents == []
+    replace_in_target(site, (2, ENTRY, OLDER | {IDLE: "newer"}))
+    discover(environment.distributions())
+    assert contents == [b"newer", b"newer"]
+
+
+def test_a_plugin_loads_if_edits_hide_which_of_two_versions_was_installed_last(environment, site):
+    replace_in_target(site, (2, ENTRY, {IDLE: PLUGIN + "# newer"}), (1, ENTRY, OLDER))
+    (site / "acme/common.py").write_text("# edited")
     assert environment.registry().error("Alpha") is None
+
+
+def test_a_plugin_that_a_copy_of_its_distribution_in_another_folder_hides_is_refused(environment, site):
+    ship(site, "idle", "", {IDLE: PLUGIN})
+    ship(site / "later", "idle", ENTRY, {IDLE: PLUGIN})
+    registry = environment.registry(environment.distributions("", "later"))
+    assert f"is shipped by idle and by idle 1 ({site / IDLE})" in registry.error("Alpha").cause
 
 
 def test_a_file_that_was_edited_after_its_installation_loads(environment: Any, site: Path) -> None:
