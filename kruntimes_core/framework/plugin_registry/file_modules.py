@@ -83,7 +83,7 @@ class FileModules:
         """Return a spec if the import leads to one of the files or to a package around one, or else None."""
         found = None
         for package in self._packages.values():
-            if package.name == name:
+            if package.name == name and not package.is_namespace:
                 found = spec_from_file_location(name, package.folder / INIT)
         files = [file for file in self._files if name in self._import_names(file)]
         if not files or target is not None:

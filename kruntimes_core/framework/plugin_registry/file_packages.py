@@ -15,6 +15,7 @@ from pathlib import Path
 from kruntimes_core.framework.plugin_registry.plugin_file import PluginFile
 
 INIT = "__init__.py"
+_RELATIVE = "(relative)"
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,10 +23,12 @@ class Package:
     """A top-level package that has a plugin's file.
 
     name: that of its folder, or a substitute if that name belongs to another module.
+    is_namespace: whether the folder has no `__init__.py`. Python finds such a package by itself.
     """
 
     name: str
     folder: Path
+    is_namespace: bool = False
 
     def name_of(self, file: PluginFile) -> str:
         """Return the dotted name of a file in this package."""
@@ -40,14 +43,16 @@ def packages_of(files: Sequence[PluginFile], reserved: Container[str]) -> dict[P
     """
     folders: dict[PluginFile, Path] = {}
     for file in files:
-        top_folder = _top_folder(file.path)
+        top_folder = _top_folder(file)
         if top_folder is not None:
             folders[file] = top_folder
     imported = {folder for file, folder in folders.items() if imports_package(file, folder)}
     by_folder: dict[Path, Package] = {}
     packages = {}
     for file, folder in folders.items():
-        if folder not in by_folder:
+        if not os.path.isfile(folder / INIT):
+            by_folder[folder] = Package(folder.name, folder, is_namespace=True)
+        elif folder not in by_folder:
             taken = any(other.name == folder.name for other in by_folder.values())
             name = folder.name
             if taken or not _may_use_name(folder, files, reserved):
@@ -65,15 +70,18 @@ def packages_of(files: Sequence[PluginFile], reserved: Container[str]) -> dict[P
 
 def imports_package(file: PluginFile, folder: Path) -> bool:
     """Return whether a file has a relative import, or an absolute one of the package in the folder."""
+    return not _imported_packages(file).isdisjoint({_RELATIVE, folder.name})
+
+
+def _imported_packages(file: PluginFile) -> set[str]:
+    """Return the top-level names that a file imports, and `_RELATIVE` if it has a relative import."""
     modules = []
     for node in ast.walk(ast.parse(file.source, file.file)):
         if isinstance(node, ast.Import):
             modules += [alias.name for alias in node.names]
         elif isinstance(node, ast.ImportFrom):
-            if node.level:
-                return True
-            modules.append(node.module or "")
-    return any(module.partition(".")[0] == folder.name for module in modules)
+            modules.append(_RELATIVE if node.level else node.module or "")
+    return {module.partition(".")[0] for module in modules}
 
 
 def is_from_plugin_file(module: object) -> bool:
@@ -81,10 +89,39 @@ def is_from_plugin_file(module: object) -> bool:
     return "__plugin_file__" in getattr(module, "__dict__", ())
 
 
-def _top_folder(path: Path) -> Path | None:
-    """Return the folder of the outermost package around a file. Inner folders need no `__init__.py`."""
-    if "." in path.stem:
+def _top_folder(file: PluginFile) -> Path | None:
+    """Return the folder of the top-level package around a file, or None if it is in no package.
+
+    Any folder could be a namespace package, so one without `__init__.py` counts only if Python finds it.
+    """
+    if "." in file.path.stem:
         return None
+    regular = _outermost_regular_package(file.path)
+    importable = []
+    for folder in file.path.parents:
+        if not folder.name.isidentifier():
+            break
+        is_inner = regular is not None and regular in folder.parents
+        if not is_inner and _is_importable(folder):
+            importable.append(folder)
+        elif folder == regular and folder.name in _imported_packages(file):
+            return regular
+    # The folders of plugin files join `sys.path`. That must not change a package's name at a reload.
+    imported = [folder for folder in importable if folder.name in sys.modules]
+    return next(iter(imported or importable), regular)
+
+
+def _is_importable(folder: Path) -> bool:
+    """Return whether an import of the folder's name gives a package with the modules in this folder."""
+    if folder.name in sys.modules:
+        locations = getattr(sys.modules[folder.name], "__path__", None)
+    else:
+        locations = getattr(find_spec(folder.name), "submodule_search_locations", None)
+    return os.path.realpath(folder) in map(os.path.realpath, locations or ())
+
+
+def _outermost_regular_package(path: Path) -> Path | None:
+    """Return the outermost folder with an `__init__.py` around a file. Inner folders need none."""
     top = None
     for folder in path.parents:
         if os.path.isfile(folder / INIT):

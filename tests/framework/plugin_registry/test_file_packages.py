@@ -79,6 +79,30 @@ def test_an_import_may_go_up(inner):
     assert rule("split/rules/rule.py").limit == 3
 
 
+@pytest.mark.parametrize("line", ["from .limits import LIMIT", "from acme.rules.limits import LIMIT"])
+@pytest.mark.parametrize("inner", [{}, {"__init__": "from .rule import Rule"}])
+def test_a_file_in_a_namespace_package_runs_once_and_an_edit_is_loaded(line, inner, tmp_path, capsys):
+    sources = {"limits": "LIMIT = 3", "rule": line + RULE, **inner}
+    write("src/acme/rules", **sources)
+    write("other/acme", portion="")
+    sys.path += [str(tmp_path), str(tmp_path / "other"), str(tmp_path / "src")]
+    assert rule("src/acme/rules/rule.py") is import_module("acme.rules.rule").Rule
+    import_module("acme.portion")
+    assert sorted(capsys.readouterr().out.split()) == sorted([*sources, "portion"])
+    # A plugin's file in `acme` would have added this folder.
+    sys.path.append(str(tmp_path / "src/acme"))
+    write("src/acme/rules", rule=f"{line}; LIMIT += 1{RULE}")
+    assert rule("src/acme/rules/rule.py").limit == import_module("acme.rules.rule").Rule.limit == 4
+    assert capsys.readouterr().out == "rule\n"
+
+
+@pytest.mark.parametrize(("line", "path"), [(IMPORTS[0], [".", "src"]), (IMPORTS[2], ["."])])
+def test_a_package_keeps_its_name_below_a_folder_that_python_could_import(line, path, tmp_path):
+    write("src/split", __init__="", limits="LIMIT = 3", rule=line + RULE)
+    sys.path += [str(tmp_path / folder) for folder in path]
+    assert rule("src/split/rule.py") is import_module("split.rule").Rule
+
+
 def test_a_file_gets_the_edit_of_another_that_it_imports():
     for limit in (1, 2):
         write(__init__="", limits=f"LIMIT = {limit}", rule=IMPORTS[1] + RULE)
