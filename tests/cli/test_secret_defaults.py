@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from kruntimes_core.cli.main import main
+from kruntimes_core.framework.configuration.arguments import from_environment
 
 VALUE = "hunter2-hunter2"
 PLUGIN = """
@@ -92,6 +93,29 @@ def test_a_command_shows_ordinary_defaults_but_not_the_secret(output, command, f
     shown = output(command, field)
     assert VALUE not in shown
     assert "lenient" in shown
+
+
+@pytest.mark.parametrize("command", ["config schema", "config show -o yaml"])
+def test_a_literal_default_is_shown_although_an_ordinary_variable_has_its_text(output, monkeypatch, command):
+    monkeypatch.setenv("POD_NAMESPACE", "kruntimes-system")
+    assert "kruntimes-system" in output(command, "str = 'kruntimes-system'")
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "secret"),
+    [
+        ("BILLING_TOKEN", f"{VALUE}\n", True),
+        ("db_password", VALUE, True),
+        ("GITHUB_PAT", VALUE, True),
+        ("DATABASE_URL", f"postgres://me:{VALUE}@db/billing", True),
+        ("DATABASE_URL", "postgres://me@db:5432/billing", False),
+        ("PWD", "/var/lib/billing", False),
+        ("PYTHONPATH", "/var/lib/billing", False),
+    ],
+)
+def test_which_variables_count_as_secrets(monkeypatch, name, text, secret):
+    monkeypatch.setenv(name, text)
+    assert from_environment(text) is from_environment(text.strip()) is secret
 
 
 def test_the_schema_keeps_an_ordinary_default_beside_a_nested_secret(output):

@@ -9,6 +9,7 @@ from __future__ import annotations
 import dataclasses
 import math
 import os
+import re
 import types
 import typing
 from collections.abc import Iterator, Mapping, Sequence
@@ -34,6 +35,10 @@ _EMPTY_FACTORIES = (dict, list, set, frozenset, tuple)
 _COMPUTED = "(computed)"
 _SHORTEST_TOKEN = 8
 """A shorter text, such as `true` or `default`, often equals an environment variable by chance."""
+_SECRET_NAME = re.compile(
+    r"TOKEN|SECRET|PASS|_PWD|KEY|CRED|AUTH|BEARER|JWT|DSN|WEBHOOK|(^|_)PAT$", re.IGNORECASE
+)
+_URL_WITH_PASSWORD = re.compile(r"://[^/@:]*:[^/@]+@")
 
 
 def unusual_value(value: object, path: Path = ()) -> tuple[Path, str] | None:
@@ -153,14 +158,21 @@ def _visible_models(annotation: Any) -> list[type[BaseModel]]:
 
 
 def from_environment(value: object) -> bool:
-    """Return whether a text in `value` equals an environment variable, and so may be an undeclared secret."""
+    """Return whether a text in `value` equals an environment variable that seems to be a secret."""
     if isinstance(value, str):
-        return len(value) >= _SHORTEST_TOKEN and value in os.environ.values()
+        return len(value) >= _SHORTEST_TOKEN and value.strip() in _secret_variables()
     if isinstance(value, BaseModel):
         return from_environment(vars(value))
     if isinstance(value, Mapping):
         return any(map(from_environment, value.values()))
     return isinstance(value, list | tuple | set | frozenset) and any(map(from_environment, value))
+
+
+def _secret_variables() -> Iterator[str]:
+    """Yield the stripped value of each variable whose name suggests a secret, or whose URL has a password."""
+    for name, text in os.environ.items():
+        if _SECRET_NAME.search(name) or _URL_WITH_PASSWORD.search(text):
+            yield text.strip()
 
 
 def with_defaults(model: type[BaseModel], given: Mapping[str, Any]) -> dict[str, Any]:
