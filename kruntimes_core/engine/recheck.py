@@ -22,7 +22,7 @@ from kruntimes_core.engine.runs import RunEntry, Runs, Stage
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import PluginFailure
-from kruntimes_core.framework.runtime.outside_data import OutsideDataLog
+from kruntimes_core.framework.runtime.plugin_warnings import PluginWarnings
 from kruntimes_core.framework.runtime.pod_set import RuntimeKey
 from kruntimes_core.framework.runtime.recheck import Finding, PodAccepted, RoundInputs, StateChanged
 from kruntimes_core.framework.runtime.state_equality import StateKey
@@ -49,7 +49,7 @@ class Recheck:
     runs: Runs
     queue: SchedulingQueue
     failures: FailureHandler
-    outside_data: OutsideDataLog
+    plugin_warnings: PluginWarnings
     rounds: dict[Profile, dict[int, RoundProgress]] = field(default_factory=dict)
     """The rounds of each profile that has any, by the index of their plugin."""
     _pause_ends: dict[str, int] = field(default_factory=dict)
@@ -72,7 +72,7 @@ class Recheck:
             snapshots=snapshots,
             waiting=[(run, states) for run, states in with_states if states is not None and states.keys],
             still_waits=self._still_waits,
-            outside_data=self.outside_data,
+            plugin_warnings=self.plugin_warnings,
         )
         rounds = self.rounds.setdefault(profile, {})
         for index in plugin_indexes:

@@ -28,7 +28,8 @@ in a list, usually of plugins.
 
 A reader of the scheduling cycle can skip the other modules. `explainer.py` adds what only explanations need.
 `run_reads.py` records what filters read of Runs, so that fewer waiting Runs need a plan. `recheck.py` repeats
-cached calls outside of any plan, to notice a plugin that reads outside data, and `outside_data.py` logs that.
+cached calls outside of any plan, to notice a plugin that reads outside data. `plugin_warnings.py` logs such
+mistakes.
 """
 
 from kruntimes_core.framework.runtime.explainer import Explainer
