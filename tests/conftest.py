@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 from imported import forget_modules
 
+from kruntimes_core.model import declared_secrets
+
 
 @pytest.fixture(autouse=True)
 def _usual_import_path(tmp_path_factory):
@@ -20,6 +22,13 @@ def _usual_import_path(tmp_path_factory):
     for folder in [one for one in sys.path if one not in path and Path(one).is_relative_to(temporary)]:
         sys.path.remove(folder)
         forget_modules(set(sys.modules) - modules, Path(folder))
+
+
+@pytest.fixture(autouse=True)
+def _no_declared_secrets():
+    """A process never forgets a plugin's secrets, which would be masked in the errors of later tests."""
+    yield
+    declared_secrets._pieces.clear()
 
 
 @pytest.fixture(autouse=True)

@@ -18,6 +18,7 @@ from kruntimes_core.cli.commands import DEBUG, PROGRAM, USER_ENVIRONMENT, Exit, 
 from kruntimes_core.cli.completion import complete_for_kubectl, complete_for_shell
 from kruntimes_core.cli.options import examples, output_option
 from kruntimes_core.cli.short_options import KubectlStyleCommand
+from kruntimes_core.model.declared_secrets import without_secrets
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.output.screen import lost_its_reader, size_in_environment
 from kruntimes_core.output.text import printable
@@ -173,7 +174,7 @@ def _report_error(error: Exception, errors: TextIO) -> int:
     # If standard error has no reader, the exit code has to be enough.
     with contextlib.suppress(OSError):
         if os.environ.get(DEBUG):
-            traceback.print_exception(error, file=errors)
+            errors.write(without_secrets("".join(traceback.format_exception(error))))
         click.echo(f"error: {printable(_error_line(error))}", file=errors)
     return Exit.BAD_INPUT
 
@@ -199,7 +200,7 @@ def _error_line(error: Exception) -> str:
         case MemoryError():
             return "there is not enough memory: give less input, or allow more memory"
     return _with_unmet_requirements(
-        f"unexpected {type(error).__name__}: {error} (set {DEBUG}=1 to see where)"
+        f"unexpected {type(error).__name__}: {without_secrets(str(error))} (set {DEBUG}=1 to see where)"
     )
 
 

@@ -20,6 +20,7 @@ from typing import Any, TextIO
 
 import click
 
+from kruntimes_core.model.declared_secrets import without_secrets
 from kruntimes_core.output.text import printable
 from kruntimes_core.plugin_execution.code_owners import PluginOwners, function_of
 
@@ -110,13 +111,14 @@ class PluginOutput:
         return self._owners.plugin_function(stack)
 
     def _report(self, level: int, source: str | Callable[[], str | None] | None, text: str) -> None:
-        """Pass a line to the current `Tell`.
+        """Pass a line to the current `Tell`, with secrets masked.
 
         This work may itself print or warn, through an import or a finalizer. Such a line goes straight to
         standard error, because capturing it could cause the next one, without end.
 
         source: the origin of the line, or a function that finds it.
         """
+        text = without_secrets(text)
         # A full or closed standard error must not make a plugin's `print` fail.
         with suppress(OSError):
             if getattr(self._per_thread, "reporting", False):

@@ -6,29 +6,30 @@ or a validator that accepts another shape), the whole subtree counts as secret i
 
 from __future__ import annotations
 
-import dataclasses
 import math
 import os
 import re
 import types
 import typing
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from copy import copy, deepcopy
 from enum import EnumType
 from typing import Any
 
-from pydantic import AliasChoices, AliasPath, BaseModel, RootModel, Secret, SecretBytes, SecretStr
-from pydantic.fields import FieldInfo
+from pydantic import BaseModel, Secret
 from pydantic_core import PydanticSerializationError, to_jsonable_python
 
-from kruntimes_core.framework.plugin_registry.signatures import field_types
-
-MASK = "**********"
-"""The text that is shown in place of a secret. pydantic uses the same."""
-
-_SECRETS = (Secret, SecretBytes, SecretStr)
-_SEQUENCES = (list, tuple, set, frozenset, Sequence)
+from kruntimes_core.framework.plugin_registry.argument_types import (
+    accepted_keys,
+    hides_input,
+    is_model,
+    may_be_secret,
+    takes_other_shapes,
+    typed_parts,
+    unwrapped,
+)
+from kruntimes_core.model.declared_secrets import MASK
 
 Path = tuple[str | int, ...]
 _EMPTY_FACTORIES = (dict, list, set, frozenset, tuple)
@@ -73,14 +74,14 @@ def unknown_argument(model: Any, value: object) -> Path | None:
 
     The keys of a model are checked only if `refuses_unknown` is true for it.
     """
-    model = _unwrapped(model)
-    if _is_model(model) and isinstance(value, Mapping) and refuses_unknown(model):
+    model = unwrapped(model)
+    if is_model(model) and isinstance(value, Mapping) and refuses_unknown(model):
         fields = model.model_fields.items()
-        names = {name for field_name, field in fields for name in _accepted_keys(model, field_name, field)}
+        names = {name for field_name, field in fields for name in accepted_keys(model, field_name, field)}
         unknown = next((key for key in value if key not in names), None)
         if unknown is not None:
             return (unknown,)
-    for step, annotation, part in _parts(model, value) or ():
+    for step, annotation, part in typed_parts(model, value) or ():
         below = unknown_argument(annotation, part)
         if below is not None:
             return (step, *below)
@@ -89,16 +90,16 @@ def unknown_argument(model: Any, value: object) -> Path | None:
 
 def refuses_unknown(model: type[BaseModel]) -> bool:
     """Return whether unknown keys are an error: not if the model sets `extra` or accepts other shapes."""
-    return "extra" not in model.model_config and not _takes_other_shapes(model)
+    return "extra" not in model.model_config and not takes_other_shapes(model)
 
 
 def known_arguments(model: Any, path: Path, value: object) -> list[str]:
     """Return the valid keys beside the key at `path`, or an empty list if that is not inside a model."""
     for step in path[:-1]:
         model, value = _part_at(model, value, step) or (None, None)
-    model = _unwrapped(model)
-    fields = model.model_fields if _is_model(model) else {}
-    return [_accepted_keys(model, name, field)[0] for name, field in fields.items()]
+    model = unwrapped(model)
+    fields = model.model_fields if is_model(model) else {}
+    return [accepted_keys(model, name, field)[0] for name, field in fields.items()]
 
 
 def describe_arguments(model: type[BaseModel], above: tuple[type, ...] = ()) -> list[dict[str, Any]]:
@@ -109,8 +110,8 @@ def describe_arguments(model: type[BaseModel], above: tuple[type, ...] = ()) -> 
     """
     described = []
     for name, field in model.model_fields.items():
-        key = _accepted_keys(model, name, field)[0]
-        kind = _unwrapped(field.annotation)
+        key = accepted_keys(model, name, field)[0]
+        kind = unwrapped(field.annotation)
         # A factory is plugin code that may read a secret, so only those for empty collections are called.
         factory: Any = field.default_factory
         if factory is None:
@@ -130,7 +131,7 @@ def describe_arguments(model: type[BaseModel], above: tuple[type, ...] = ()) -> 
             }
         )
         for inner in _visible_models(kind):
-            if inner not in (*above, model) and not _hides_input(model):
+            if inner not in (*above, model) and not hides_input(model):
                 prefix = f"{key}." if inner is kind else f"{key}[]."
                 described += [
                     argument | {"name": prefix + argument["name"]}
@@ -141,12 +142,12 @@ def describe_arguments(model: type[BaseModel], above: tuple[type, ...] = ()) -> 
 
 def public_defaults(model: type[BaseModel], above: tuple[type, ...] = ()) -> Iterator[object]:
     """Yield the defaults of a model and its nested models whose types show that they are not secret."""
-    if model in above or _hides_input(model):
+    if model in above or hides_input(model):
         return
     for field in model.model_fields.values():
         if not may_be_secret(field.annotation):
             yield field.default
-        for inner in _visible_models(_unwrapped(field.annotation)):
+        for inner in _visible_models(unwrapped(field.annotation)):
             yield from public_defaults(inner, (*above, model))
 
 
@@ -154,7 +155,7 @@ def _visible_models(annotation: Any) -> list[type[BaseModel]]:
     """Return the models among a type and its type arguments, but not the one in a `Secret[Model]`."""
     if typing.get_origin(annotation) is Secret:
         return []
-    return [candidate for candidate in (annotation, *typing.get_args(annotation)) if _is_model(candidate)]
+    return [candidate for candidate in (annotation, *typing.get_args(annotation)) if is_model(candidate)]
 
 
 def from_environment(value: object) -> bool:
@@ -203,19 +204,19 @@ def _validated_fields(model: type[BaseModel], arguments: Mapping[str, Any]) -> d
 
 def _defaults(annotation: Any, value: object, path: Path = ()) -> Iterator[tuple[Path, Any]]:
     """Yield the path and the default of each field that `value` omits, unless it is secret or computed."""
-    model = _unwrapped(annotation)
-    if _is_model(model) and isinstance(value, Mapping) and not _hides_input(model):
+    model = unwrapped(annotation)
+    if is_model(model) and isinstance(value, Mapping) and not hides_input(model):
         for name, field in model.model_fields.items():
-            names = _accepted_keys(model, name, field)
+            names = accepted_keys(model, name, field)
             factory: Any = field.default_factory
             if field.is_required() or not value.keys().isdisjoint(names):
                 continue
-            if _is_model(factory):
+            if is_model(factory):
                 yield (*path, names[0]), {}
                 yield from _defaults(factory, {}, (*path, names[0]))
             elif not may_be_secret(field.annotation) and (factory is None or factory in _EMPTY_FACTORIES):
                 yield (*path, names[0]), _as_json(field.default if factory is None else factory())
-    for step, below, part in _parts(model, value) or ():
+    for step, below, part in typed_parts(model, value) or ():
         yield from _defaults(below, part, (*path, step))
 
 
@@ -261,7 +262,7 @@ def masked(model: Any, value: Any) -> Any:
     """Return the arguments with `MASK` in place of each secret and each value that a model hides."""
     if not may_be_secret(model):
         return value
-    parts = _parts(model, value)
+    parts = typed_parts(model, value)
     if parts is None:
         return _all_masked(value)
     known = {step: masked(annotation, part) for step, annotation, part in parts}
@@ -282,106 +283,10 @@ def hides(model: Any, path: Path, value: object) -> bool:
 
 def _part_at(model: Any, value: object, step: str | int) -> tuple[Any, Any] | None:
     """Return the type and the value of the part at `step`, or None if the type does not describe it."""
-    parts = _parts(model, value) or ()
+    parts = typed_parts(model, value) or ()
     return next(
         ((annotation, part) for key_or_index, annotation, part in parts if key_or_index == step), None
     )
-
-
-def may_be_secret(annotation: Any, seen: frozenset[int] = frozenset()) -> bool:
-    """Return whether a value of this type may be or contain a secret, or a model that hides its input."""
-    if id(annotation) in seen:
-        return False
-    seen |= {id(annotation)}
-    if isinstance(annotation, type) and issubclass(_origin(annotation), _SECRETS):
-        return True
-    if _hides_input(annotation):
-        return True
-    return any(may_be_secret(part, seen) for part in _inner_types(annotation))
-
-
-def _inner_types(annotation: Any) -> Iterator[Any]:
-    """Yield the types inside a type: those of its fields, its type arguments, or the target of an alias."""
-    if _is_model(annotation):
-        yield from (field.annotation for field in annotation.model_fields.values())
-    elif isinstance(annotation, type) and (
-        dataclasses.is_dataclass(annotation) or typing.is_typeddict(annotation)
-    ):
-        yield from field_types(annotation).values()
-    yield from typing.get_args(annotation)
-    for name in ("__origin__", "__supertype__", "__value__"):
-        other = getattr(annotation, name, None)
-        if other is not None:
-            yield other
-
-
-def _parts(annotation: Any, value: object) -> list[tuple[str | int, Any, Any]] | None:
-    """Return (key or index, type, value) for each part of `value` that the type describes.
-
-    Returns None if the type cannot be followed, or is a model that hides its input.
-    """
-    annotation = _unwrapped(annotation)
-    if _hides_input(annotation):
-        return None
-    if _is_model(annotation) and isinstance(value, Mapping) and not _takes_other_shapes(annotation):
-        fields = {
-            name: field.annotation
-            for field_name, field in annotation.model_fields.items()
-            for name in _accepted_keys(annotation, field_name, field)
-        }
-        return [(key, fields[key], part) for key, part in value.items() if key in fields]
-    origin = typing.get_origin(annotation)
-    arguments = typing.get_args(annotation)
-    if origin in (dict, Mapping) and isinstance(value, Mapping):
-        return [(key, arguments[1], part) for key, part in value.items()]
-    if origin in _SEQUENCES and isinstance(value, list) and len({*arguments} - {...}) == 1:
-        return [(index, arguments[0], part) for index, part in enumerate(value)]
-    return None
-
-
-def _unwrapped(annotation: Any) -> Any:
-    """Return the type without `Annotated` and `Optional` around it."""
-    origin = typing.get_origin(annotation)
-    arguments = typing.get_args(annotation)
-    if origin is typing.Annotated:
-        return _unwrapped(arguments[0])
-    present = [argument for argument in arguments if argument is not type(None)]
-    return _unwrapped(present[0]) if type(None) in arguments and len(present) == 1 else annotation
-
-
-def _accepted_keys(model: type[BaseModel], name: str, field: FieldInfo) -> list[str]:
-    """Return the keys under which a field may be given, with the documented one first."""
-    alias = field.validation_alias
-    if isinstance(alias, AliasChoices):
-        choices = alias.choices
-    elif alias is None:
-        choices = []
-    else:
-        choices = [alias]
-    names = [str(choice.path[0]) if isinstance(choice, AliasPath) else str(choice) for choice in choices]
-    by_name = model.model_config.get("validate_by_name") or model.model_config.get("populate_by_name")
-    return names if names and not by_name else [*names, name]
-
-
-def _takes_other_shapes(model: type[BaseModel]) -> bool:
-    """Return whether the model may read keys that are not fields, as a root model or in a validator."""
-    validators = model.__pydantic_decorators__.model_validators.values()
-    return issubclass(model, RootModel) or any(validator.info.mode != "after" for validator in validators)
-
-
-def _hides_input(annotation: Any) -> bool:
-    """Return whether the type is a model that sets pydantic's `hide_input_in_errors`."""
-    return _is_model(annotation) and bool(annotation.model_config.get("hide_input_in_errors"))
-
-
-def _is_model(annotation: Any) -> bool:
-    return isinstance(annotation, type) and issubclass(_origin(annotation), BaseModel)
-
-
-def _origin(annotation: type) -> type:
-    """Return the class behind a generic alias, such as `list` for `list[int]`."""
-    origin = typing.get_origin(annotation)
-    return origin if isinstance(origin, type) else annotation
 
 
 def _all_masked(value: Any) -> Any:

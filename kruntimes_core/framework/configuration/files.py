@@ -22,6 +22,7 @@ from kruntimes_core.framework.configuration.models import (
     dotted,
     what,
 )
+from kruntimes_core.model.declared_secrets import without_secrets
 from kruntimes_core.model.fields import members
 from kruntimes_core.model.messages import did_you_mean, other_format
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, load_documents, read_file
@@ -90,7 +91,8 @@ def load_section(model: type[S], origin: Origin, api_version: str) -> S:
     try:
         return model.model_validate({} if value is None else value, by_alias=True, by_name=False)
     except ValidationError as error:
-        raise _first_mistake(error, origin, model) from error
+        # Not "from error", whose traceback would show the values, secrets among them.
+        raise _first_mistake(error, origin, model) from None
 
 
 def check_consistency(configuration: Configuration) -> None:
@@ -132,6 +134,8 @@ def worded(message: str, value: object, kind: str = "", *, hidden: bool = False)
     """
     if hidden and isinstance(value, str | bytes | int | float) and _quotes(message, value):
         message = "is not valid"
+    # A plugin's validator may quote a secret from another field.
+    message = without_secrets(message)
     if message.startswith(_VALIDATOR_PREFIX):
         # The message is from a validator. One for a mapping says itself which entry is wrong.
         message = message.removeprefix(_VALIDATOR_PREFIX)

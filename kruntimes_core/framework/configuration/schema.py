@@ -16,7 +16,6 @@ from pydantic_core.core_schema import WithDefaultSchema
 
 from kruntimes_core.framework.configuration.arguments import (
     from_environment,
-    may_be_secret,
     public_defaults,
     refuses_unknown,
 )
@@ -28,6 +27,7 @@ from kruntimes_core.framework.plugin_registry import (
     PluginRegistry,
     plugin_code,
 )
+from kruntimes_core.framework.plugin_registry.argument_types import may_be_secret
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
 _DEFINITIONS = "#/$defs/"

@@ -33,6 +33,7 @@ from kruntimes_core.framework.profile import (
     InvalidResultError,
     PluginError,
 )
+from kruntimes_core.model.declared_secrets import without_secrets
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.quantity import Ratio
@@ -114,7 +115,7 @@ def plugin_error(plugin: ActivePlugin, hook: str, error: BaseException, pod: str
     if not overtime:  # the calls for other Pods may have used up the time
         attributed.pod = pod
     if os.environ.get("KRUNTIMES_DEBUG"):
-        attributed.traceback = "".join(traceback.format_exception(error))
+        attributed.traceback = without_secrets("".join(traceback.format_exception(error)))
     return attributed
 
 
@@ -147,7 +148,7 @@ def _short_path(filename: str, module: str) -> str:
 
 
 def check_invalid_run(plugin: ActivePlugin, invalid: InvalidRun) -> tuple[str, str]:
-    """Return the reason and the message of an `InvalidRun` as plain strings.
+    """Return the reason and the message of an `InvalidRun` as plain strings, with secrets masked.
 
     Raises `PluginError` if the reason is not a CamelCase name, or the message is not a string.
     """
@@ -164,7 +165,7 @@ def check_invalid_run(plugin: ActivePlugin, invalid: InvalidRun) -> tuple[str, s
         raise InvalidResultError(
             plugin, "prefilter", f"InvalidRun with message {safe_repr(message)}", "use a string"
         )
-    return str.__str__(reason), str.__str__(message)
+    return str.__str__(reason), without_secrets(str.__str__(message))
 
 
 def check_rejection(plugin: ActivePlugin, result: Any, hook: str = "filter") -> Reject | None:
@@ -408,8 +409,11 @@ def _type_name(value: object) -> str:
 
 
 def one_line(text: str) -> str:
-    """Return `text` with all whitespace reduced to single spaces, and cut to 500 characters."""
-    text = " ".join(text.split())
+    """Return `text` with secrets masked and all whitespace reduced to single spaces, cut to 500 characters.
+
+    Every description of a plugin's error or result passes through here.
+    """
+    text = " ".join(without_secrets(text).split())
     if len(text) <= _LONGEST_PROBLEM:
         return text
     return text[: _LONGEST_PROBLEM - 1] + "…"

@@ -18,6 +18,7 @@ from kruntimes_core.framework.configuration import (
 )
 from kruntimes_core.framework.configuration.arguments import MASK
 from kruntimes_core.framework.runtime.plugin_calls import describe
+from kruntimes_core.model.messages import InputError
 from kruntimes_core.output.documents import _yaml
 
 VAULT = """
@@ -81,7 +82,7 @@ def test_a_secret_is_in_no_error(vault: Any, arguments: Any) -> None:
     assert "c.yaml:" in str(error)
     while error is not None:
         shown = "" if error.__suppress_context__ else str(error.__context__ or "")
-        assert "hunter2" not in f"{error} {shown}" or isinstance(arguments, str)
+        assert "hunter2" not in f"{error} {shown}"
         error = error.__cause__
     if isinstance(arguments, dict):
         states = describe_plugins(load_configuration(configured(arguments), "c.yaml"), registry)
@@ -248,3 +249,47 @@ def test_a_key_that_no_field_takes_is_refused(environment: Any, arguments: Any, 
 
 def test_a_model_may_accept_extra_or_alternative_keys(environment: Any) -> None:
     build(environment, {"loose": {"x": 1}, "old": {"old": 2}, "second": 3})
+
+
+QUOTING = """
+from dataclasses import dataclass
+from pydantic import Field, Secret, SecretBytes, SecretStr, model_validator
+class Login(BaseModel):
+    user: str = "scheduler"
+    token: SecretStr = "made-up"
+class Hidden(BaseModel, hide_input_in_errors=True):
+    pin: int
+@dataclass
+class Record:
+    token: SecretStr
+class Quoting:
+    class Arguments(BaseModel):
+        token: %s
+        @model_validator(mode="after")
+        def check(self): return %s
+    def __init__(self, arguments): raise RuntimeError("scheduler made-up 47110815")
+    @hookimpl
+    def filter(self, pod): ...
+"""
+
+
+@pytest.mark.parametrize(
+    ("field", "given", "validator", "shown"),
+    [
+        ("SecretStr", "made-up", "self", f"scheduler {MASK} 47110815"),
+        ("SecretStr", "made-up", "int('made-up')", f"base 10: '{MASK}'"),
+        ("SecretStr = Field(default_factory=lambda: SecretStr('made-up'))", None, "self", f"{MASK} 47110815"),
+        ("Secret[list[bytes]] = Secret([b'made-up'])", None, "self", f"scheduler {MASK} 47110815"),
+        ("dict[str, list[Login]]", {"a": [{}]}, "self", f"scheduler {MASK} 47110815"),
+        ("Record = Record(SecretStr('made-up'))", None, "self", f"scheduler {MASK} 47110815"),
+        ("Hidden", {"pin": 47110815}, "self", f"scheduler made-up {MASK}"),
+        ("str", "made-up", "self", "scheduler made-up 47110815"),
+    ],
+)
+def test_an_error_of_the_plugin_masks_what_it_has_declared_secret(vault, field, given, validator, shown):
+    vault.install("Quoting", QUOTING % (field, validator))
+    entry = {"name": "Quoting", "arguments": {"token": given} if given else {}}
+    configuration = load_configuration(yaml.safe_dump({"plugins": {"enabled": [entry]}}), "c.yaml")
+    with pytest.raises(InputError) as caught:
+        build_profiles(configuration, vault.registry())
+    assert shown in str(caught.value)
