@@ -88,8 +88,10 @@ class DecimalMark:
             return float(text) * unit
         if not _PARTS.fullmatch(text):
             raise NotSecondsError(f"{quoted(cell)} is not a duration: write {SECONDS_EXAMPLES}")
-        seconds = sum(Fraction(number) * _seconds_in(word, cell) for number, word in _PART.findall(text))
-        return float(-seconds if text.startswith("-") else seconds)
+        parts = [Fraction(number) * _seconds_in(word, cell) for number, word in _PART.findall(text)]
+        # Cut to nanoseconds as Go does, because stored results have a digest of the exact durations.
+        nanoseconds = sum(int(seconds * 10**9) for seconds in parts)
+        return (-nanoseconds if text.startswith("-") else nanoseconds) / 10**9
 
     def amount(self, cell: str, unit: Fraction) -> int:
         """Convert a cell to a requested amount, or raise `ValueError`.

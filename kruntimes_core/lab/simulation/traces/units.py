@@ -52,7 +52,9 @@ Earlier releases knew only these, so a stored trace may have both `duration_s` a
 """
 _ONLY_IN_BRACKETS = frozenset({"m", "d", "w", "y", "minute", "hour", "day", "week", "month", "year", "cores"})
 """At the end of a title these may mean something else, as in `second_of_day` or the resource `gpu_cores`."""
-_IN_BRACKETS = re.compile(r"[(\[] ?(?:in )?([^()\[\]]{1,40}?) ?[)\]]")
+_OPENING = r"(\[\N{FULLWIDTH LEFT PARENTHESIS}"
+_CLOSING = r")\]\N{FULLWIDTH RIGHT PARENTHESIS}"
+_IN_BRACKETS = re.compile(rf"[{_OPENING}] ?(?:in )?([^{_OPENING}{_CLOSING}]{{1,40}}?) ?[{_CLOSING}]")
 
 
 def _ending_in(units: Iterable[str]) -> re.Pattern[str]:
