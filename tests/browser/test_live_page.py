@@ -117,6 +117,18 @@ def test_the_keyboard_alone_filters_and_reaches_an_explanation(page: Page) -> No
     expect(page.get_by_role("heading", level=1)).to_have_text("data/report-0")
 
 
+@pytest.mark.parametrize("path", ["/", "/ui/pods", "/ui/decisions"])
+def test_a_runtime_can_be_pasted_into_each_field(page: Page, path: str) -> None:
+    for label in ("Namespace", "Runtime", "Search"):
+        page.goto(path)
+        shown = page.get_by_role("link", name="data/sql").first.inner_text()
+        page.get_by_label(label, exact=True).fill(f" {shown} ")
+        with page.expect_navigation():
+            page.keyboard.press("Enter")
+        page.evaluate("new Promise(done => addEventListener('htmx:sseMessage', () => done()))")
+        assert set(page.locator("td a", has_text="/").all_inner_texts()) == {shown}
+
+
 def test_selected_text_stays_until_escape(page: Page) -> None:
     open_live(page, "/")
     page.evaluate("getSelection().selectAllChildren(document.querySelector('td code'))")

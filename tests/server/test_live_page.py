@@ -12,10 +12,13 @@ import pytest
 from virtual.live_page import text_of, view
 from virtual.scheduler_cluster import SchedulerCluster, play
 
+from kruntimes_core.explanation import advice
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.server.web import rendering
 from kruntimes_core.server.web.live_page import LivePage
+from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
 
 def events(live: LivePage, name: str, **query: str) -> AsyncGenerator[str, None]:
@@ -23,6 +26,11 @@ def events(live: LivePage, name: str, **query: str) -> AsyncGenerator[str, None]
     assert isinstance(content, tuple)
     assert not isinstance(content[0], str)
     return content[0]
+
+
+def names_in(page: str) -> list[str]:
+    """The names of Runs and Pods in the first table."""
+    return re.findall(r">([\w-]+)</a>", page.partition("<tbody>")[2].partition("</tbody>")[0])
 
 
 def in_cluster(scene: Callable[[SchedulerCluster], Awaitable[None]]) -> None:
@@ -66,8 +74,7 @@ def in_cluster(scene: Callable[[SchedulerCluster], Awaitable[None]]) -> None:
 )
 def test_query_parameters_filter_and_sort_the_rows(address: str, names: str) -> None:
     async def scene(site: SchedulerCluster) -> None:
-        rows = (await view(site, address)).partition("<tbody>")[2].partition("</tbody>")[0]
-        assert re.findall(r">([\w-]+)</a>", rows) == names.split()
+        assert names_in(await view(site, address)) == names.split()
 
     in_cluster(scene)
 
@@ -121,12 +128,107 @@ def test_a_drained_pod_shows_its_heartbeat_and_the_runs_that_are_left() -> None:
         shown = text_of(await view(site, "/ui/pods?state=drained"))
         assert "team-a/go drained heartbeat 7s ago 2 Runs left: a , b runs 2 / 4" in shown
         assert "py-2" not in shown
+        assert names_in(await view(site, "/ui/pods?search=team-a/b")) == ["go-0", "a", "b"]
         site.end("a")
         site.end("b")
         await site.passes(20)
         assert "HeartbeatStale drained heartbeat 27s ago 0 Runs left" in text_of(await view(site, "/ui/pods"))
 
     in_cluster(scene)
+
+
+def test_a_name_that_the_page_shows_can_be_pasted_into_its_fields() -> None:
+    found = {
+        "/?runtime=+other/sql+": "old",
+        "/?namespace=team-a&runtime=other/sql": "old",
+        "/?namespace=other/sql": "old",
+        "/?search=other/sql": "old",
+        "/?search=team-a/large": "large",
+        "/?search=cpu%3D9": "large",
+        "/ui/pods?runtime=team-a+/+py": "py-2 py-10",
+        "/ui/pods?search=other/sql": "sql-0",
+        "/ui/pods?search=team-a/py-2": "py-2",
+        "/ui/decisions?runtime=other/sql": "old",
+        "/ui/decisions?search=other/sql": "old",
+        "/ui/decisions?search=team-a/placed": "placed py-10",
+        "/ui/decisions?search=Scheduled": "placed py-10",
+    }
+
+    async def scene(site: SchedulerCluster) -> None:
+        assert {address: " ".join(names_in(await view(site, address))) for address in found} == found
+        assert "What each filter says of py-2" in await view(site, "/ui/run?run=placed&pod=team-a/py-2")
+
+    in_cluster(scene)
+
+
+def test_a_name_that_a_view_does_not_have_leads_to_the_view_that_has_it() -> None:
+    ways = [
+        ("/?search=Rack-7", "the Pods", "on Rack-7"),
+        ("/ui/run?run=py-2", "the Pods", "on Rack-7"),
+        ("/ui/run?run=other/sql", "the waiting Runs", "PodNotReady"),
+        ("/ui/run?namespace=other&run=large", "Look in all namespaces.", "team-a/large has been Pending"),
+        ("/ui/run?run=large&pod=sql-0", "Show the Run without this Pod.", "team-a/large has been Pending"),
+    ]
+
+    async def scene(site: SchedulerCluster) -> None:
+        for address, label, text in ways:
+            [target] = re.findall(f'href="([^"]*)">{label}<', await view(site, address))
+            assert text in await view(site, html.unescape(target))
+
+    in_cluster(scene)
+
+
+def test_a_search_keeps_the_missing_pods_of_what_it_finds() -> None:
+    async def scene(site: SchedulerCluster) -> None:
+        await site.scheduler.missing_pods.refresh(await site.scheduler.read_pending_groups())
+        for search, is_shown in {"large": True, "like+py-10": True, "other/sql": False}.items():
+            assert ("like py-10 would" in await view(site, f"/?search={search}")) == is_shown
+
+    in_cluster(scene)
+
+
+@pytest.mark.parametrize(
+    ("remark", "sentence"),
+    [
+        (advice._ABOUT_SCALE, "Do it"),
+        (advice._ABOUT_PATCH, "Do it"),
+        (advice._ABOUT_REPLACING, "First close it to new Runs with the command below"),
+        (advice._ABOUT_FINALIZERS, "This command lists the Run's finalizers"),
+    ],
+    ids=["scale", "patch", "replace", "finalizers"],
+)
+def test_a_command_stands_under_the_sentence_that_it_carries_out(remark: str, sentence: str) -> None:
+    steps = rendering._action_steps({"text": f"Do it. {remark}:", "command": "true"})
+    assert [step for step in steps if step[1]] == [(sentence, "true")]
+
+
+def test_advice_has_its_command_before_its_cautions_and_no_backticks() -> None:
+    async def scene(site: SchedulerCluster) -> None:
+        page = await view(site, "/ui/run?run=large")
+        assert "can get that much: kruntimes drain py" in text_of(page)
+        assert "undoes the patch." in page
+        assert "the command after <code>--</code>." in page
+        assert "`" not in page
+
+    in_cluster(scene)
+
+
+def test_a_message_with_code_stays_text_and_can_be_pasted_into_the_search() -> None:
+    def broken(pod: object) -> None:
+        raise ValueError("try `<b>x</b>` first, it`s o`k")
+
+    async def scene(site: SchedulerCluster) -> None:
+        site.pod("py-0")
+        site.run("r")
+        site.start()
+        await site.passes(1)
+        for address in ("/ui/decisions?search=try <b>x</b> first, it`s", "/ui/run?run=r&pod=py-0"):
+            page = await view(site, address)
+            assert "try <code>&lt;b&gt;x&lt;/b&gt;</code> first, it`s o`k" in page
+            assert "<b>" not in page
+            assert "try `" not in page
+
+    play(profiles_of(fake_plugin(filter=broken)), scene)
 
 
 def test_a_long_table_has_pages_that_keep_the_filters() -> None:

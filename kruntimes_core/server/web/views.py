@@ -22,16 +22,24 @@ from kruntimes_core.explanation.queue_document import (
     by_reason,
     group_document,
     last_expected_start,
+    needs_text,
     outage_text,
     row_document,
 )
-from kruntimes_core.explanation.queue_format import MissingPodsDocument
+from kruntimes_core.explanation.queue_format import (
+    HoldDocument,
+    LimitDocument,
+    MissingPodsDocument,
+    ShareDocument,
+)
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.snapshot import Pods
 
 T = TypeVar("T")
 Values = dict[str, object]
+_RunsByPod = dict[tuple[str, str], list[str]]
+"""Names of Runs, by the namespace and the name of their Pod."""
 ROWS = 50
 """The number of rows on one page of a table."""
 _REUSE_SECONDS = 5.0
@@ -66,12 +74,22 @@ class View(ABC):
         """Read the filters and the page number from a query. Raise `InputError` for an unknown choice."""
         self._scheduler = scheduler
         self.filters = {name: query.get(name, "").strip() for name in (*self.fields, *self.choices)}
+        self._split_qualified_names()
         for name, values in self.choices.items():
             given = self.filters[name]
             if given and given not in values:
                 raise InputError(f"{name}={given!r} is not valid: write one of {', '.join(values)}")
         page = query.get("page", "")[:9]
         self.page = max(int(page), 1) if page.isdecimal() else 1
+
+    def _split_qualified_names(self) -> None:
+        """Let each field for a name take `NAMESPACE/NAME`, which is how the page shows Runtimes and Runs."""
+        self.filters["namespace"] = self.filters["namespace"].partition("/")[0].strip()
+        for field in ("runtime", "pod", "run"):
+            namespace, slash, name = self.filters.get(field, "").partition("/")
+            if slash:
+                self.filters["namespace"] = namespace.strip()
+                self.filters[field] = name.strip()
 
     @abstractmethod
     async def read(self, now: Now) -> Callable[[], Values]:
@@ -85,9 +103,19 @@ class View(ABC):
         return self._matches_filter("namespace", namespace) and self._matches_filter("runtime", runtime)
 
     def _search(self, rows: Iterable[T], texts: Callable[[T], Iterable[str | None]]) -> list[T]:
-        """Return the rows that have the search term in one of their `texts`, ignoring case."""
-        search = self.filters["search"].lower()
-        return [row for row in rows if not search or search in "\n".join(filter(None, texts(row))).lower()]
+        """Return the rows that have the search term in one of their `texts`, ignoring case and backticks."""
+        search = _searchable(self.filters["search"])
+        return [row for row in rows if not search or search in _searchable(*texts(row))]
+
+
+def _searchable(*texts: str | None) -> str:
+    # The page leaves out the backticks around code, so text that is copied from it has none.
+    return "\n".join(filter(None, texts)).lower().replace("`", "")
+
+
+def _qualified(namespace: str, *names: str | None) -> list[str]:
+    """Write names as `NAMESPACE/NAME`, in which a search finds either part or the whole."""
+    return [f"{namespace}/{name}" for name in names if name]
 
 
 class WaitingView(View):
@@ -119,8 +147,7 @@ class WaitingView(View):
     ) -> Values:
         outage = outage_text(groups)
         groups = self._search(
-            (group for group in groups if self._matches_filter("runtime", group.runtime)),
-            lambda group: (group.reason, group.plugin, group.message, group.oldest.name),
+            (group for group in groups if self._matches_filter("runtime", group.runtime)), _texts_of_group
         )
         counts: Counter[str] = Counter()
         for group in groups:
@@ -138,19 +165,51 @@ class WaitingView(View):
             )
             for row in rows.shown
         ]
-        most_missing = sorted(missing, key=lambda shortage: -shortage["pods"])[:ROWS]
+        most_missing = sorted(self._found_shortages(missing, groups), key=lambda shortage: -shortage["pods"])[
+            :ROWS
+        ]
         competing = standings.document(now)
+        holds = self._search(competing["holds"], _texts_of_hold)
+        shares = self._search(competing["shares"], _texts_of_share)
+        limits = self._search(competing["limits"], _texts_of_limit)
         return {
             "counts": counts,
             "outage": outage,
             "missing": most_missing,
             "rows": rows,
             "groups": shown,
-            "holds": Rows(competing["holds"], 1),
-            "shares": Rows(competing["shares"], 1),
+            "holds": Rows(holds, 1),
+            "shares": Rows(shares, 1),
             "uses": standings.uses(),
-            "limits": Rows(competing["limits"], 1),
+            "limits": Rows(limits, 1),
         }
+
+    def _found_shortages(
+        self, missing: list[MissingPodsDocument], found_groups: list[PendingGroup]
+    ) -> list[MissingPodsDocument]:
+        """Return the counts of missing Pods that the search finds, or in whose Runtime it has found Runs."""
+        runtimes = {(group.namespace, group.runtime) for group in found_groups}
+        for shortage in self._search(missing, lambda shortage: [shortage["text"]]):
+            runtimes.add((shortage["namespace"], shortage["runtime"]))
+        return [shortage for shortage in missing if (shortage["namespace"], shortage["runtime"]) in runtimes]
+
+
+def _texts_of_group(group: PendingGroup) -> list[str | None]:
+    names = _qualified(group.namespace, group.runtime, group.oldest.name)
+    return [*names, group.reason, group.plugin, group.message, needs_text(group.oldest)]
+
+
+def _texts_of_hold(hold: HoldDocument) -> list[str]:
+    return _qualified(hold["namespace"], hold["runtime"], hold["run"], hold["pod"])
+
+
+def _texts_of_share(share: ShareDocument) -> list[str | None]:
+    return [*_qualified(share["namespace"], share["runtime"]), share["tenant"]]
+
+
+def _texts_of_limit(limit: LimitDocument) -> list[str | None]:
+    names = _qualified(limit["namespace"], limit["runtime"], limit["oldest"])
+    return [*names, limit["tenant"], limit["reason"], limit["plugin"], limit["detail"]]
 
 
 class PodsView(View):
@@ -172,8 +231,9 @@ class PodsView(View):
         cached: Callable[[str, str], CachedPod],
         allocations: Sequence[Allocation],
     ) -> Values:
-        pods = (pod for key in sorted(runtimes) if self._in_scope(*key) for pod in _by_name(runtimes[key]))
-        found = self._search(pods, lambda pod: (pod.name, pod.node, pod.unavailable))
+        pods = [pod for key in sorted(runtimes) if self._in_scope(*key) for pod in _by_name(runtimes[key])]
+        remaining = _remaining_runs(pods, allocations)
+        found = self._search(pods, partial(_texts_of_pod, remaining))
         # These lists have plain values, as an object for each of 5,000 Pods would set off the garbage
         # collector.
         loads = _loads(found)
@@ -182,20 +242,29 @@ class PodsView(View):
         urgency = loads if self.filters["sort"] else [_URGENCY.get(state, 0) for state in states]
         rows = Rows(sorted(wanted, key=urgency.__getitem__, reverse=True), self.page)
         page = [(found[index], states[index]) for index in rows.shown]
-        drained = {pod.name for pod, _ in page if pod.drained}
-        on_drained_pods = (
-            [allocation for allocation in allocations if allocation.pod_name in drained] if drained else []
-        )
-        shown = [
-            _pod_row(pod, state, cached(pod.namespace, pod.name), on_drained_pods) for pod, state in page
-        ]
+        shown = [_pod_row(pod, state, cached(pod.namespace, pod.name), remaining) for pod, state in page]
         return {"counts": Counter(states), "rows": rows, "pods": shown}
 
 
-def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, allocations: Iterable[Allocation]) -> Values:
-    remaining: list[str] = []
-    if pod.drained:
-        remaining = sorted(allocation.run_name for allocation in allocations if allocation.is_on(pod))
+def _remaining_runs(pods: Iterable[RuntimePod], allocations: Iterable[Allocation]) -> _RunsByPod:
+    """Return the names of the Runs that are left on each drained Pod."""
+    drained = {(pod.namespace, pod.name): pod for pod in pods if pod.drained}
+    remaining: _RunsByPod = {}
+    if not drained:
+        return remaining
+    for allocation in allocations:
+        key = (allocation.namespace, allocation.pod_name)
+        if key in drained and allocation.is_on(drained[key]):
+            remaining.setdefault(key, []).append(allocation.run_name)
+    return remaining
+
+
+def _texts_of_pod(remaining: _RunsByPod, pod: RuntimePod) -> list[str | None]:
+    runs = remaining.get((pod.namespace, pod.name), ())
+    return [*_qualified(pod.namespace, pod.runtime, pod.name, *runs), pod.node, pod.unavailable]
+
+
+def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, remaining: _RunsByPod) -> Values:
     return {
         "pod": pod,
         "state": state,
@@ -203,7 +272,7 @@ def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, allocations: Iterab
         "ended": cached.observation.ended,
         "heartbeat": max(cached.heartbeat_age, 0) / SECOND if cached.observation.probed_at else None,
         "runs": pod.targets.total(),
-        "remaining": remaining,
+        "remaining": sorted(remaining.get((pod.namespace, pod.name), ())),
         "resources": _resources(pod),
     }
 
@@ -268,18 +337,19 @@ class DecisionsView(View):
                 for decision, at in reversed(journal)
                 if self._in_scope(decision.run.namespace, decision.run.runtime)
             ),
-            lambda row: (
-                row[0].run.name,
-                row[0].reason,
-                row[0].message,
-                row[0].pod.name if row[0].pod else "",
-            ),
+            lambda row: _texts_of_decision(row[0]),
         )
         wanted = [
             (decision, at) for decision, at in found if self._matches_filter("outcome", decision.outcome)
         ]
         counts = Counter([decision.outcome for decision, _ in found])
         return {"counts": counts, "rows": Rows(wanted, self.page)}
+
+
+def _texts_of_decision(decision: Decision) -> list[str]:
+    run = decision.run
+    names = _qualified(run.namespace, run.runtime, run.name, decision.pod.name if decision.pod else None)
+    return [*names, decision.outcome, decision.reason, decision.message, str(decision.error or "")]
 
 
 class _CachedExplanation(NamedTuple):
@@ -299,10 +369,8 @@ class RunView(View):
     fields: ClassVar = {"namespace": "Namespace", "run": "Run", "pod": "Details of Pod"}
 
     def __init__(self, scheduler: Scheduler, query: Mapping[str, str]) -> None:
-        """Read the filters from a query, in which `run` may have the form `NAMESPACE/NAME`."""
+        """Read the filters from a query."""
         super().__init__(scheduler, query)
-        if "/" in self.filters["run"]:
-            self.filters["namespace"], self.filters["run"] = self.filters["run"].split("/", 1)
         self._cached: _CachedExplanation | None = None
 
     async def read(self, now: Now) -> Callable[[], Values]:

@@ -5,6 +5,7 @@ One table has each situation of a Pending Run, and each reason of the five suppl
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -17,6 +18,7 @@ from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.engine.decisions import WRITE_FAILED
+from kruntimes_core.explanation.answer_reading import action_sentences
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.objects import affinity_object, term_object, time_text
@@ -212,7 +214,12 @@ async def test_status_event_metrics_why_queue_and_page_agree(
         assert "Ask an operator to let the scheduler list and watch" in why["summary"]
     refusal = f"{WRITE_FAILED.message}: the API server responds with 422: no"
     assert why["message"] == (refusal if row.reason == WRITE_FAILED.reason else text)
-    assert why["summary"] in text_of(await terminal.page("/ui/run?namespace=team-a&run=r"))
+    run_page = await terminal.page("/ui/run?namespace=team-a&run=r")
+    run_page = text_of(re.sub("</?code>", "`", run_page))
+    assert " ".join(why["explanation"]["sentences"]) in run_page
+    for action in why["explanation"]["actions"]:
+        assert all(sentence.rstrip(".:") in run_page for sentence in action_sentences(action["text"]))
+        assert (action["command"] or "") in run_page
 
     groups = (await terminal.document("queue -A"))["groups"]
     waiting_page = text_of(await terminal.page("/"))

@@ -144,6 +144,12 @@ def test_the_page_shows_holds_limits_and_shares_and_escapes_tenant_names(competi
         assert "LimitReached from FairShare cpu: 2 in use + 1 requested > limit 2 red" in text
         assert "blue team-a/py 50% more than its share 3 cpu=4 of 8" in text
         assert "Shares of the tenants" not in await view(site, "/?runtime=other")
+        all_tables = ["holds", "limits", "shares"]
+        for search, tables in {"green": ["shares"], "red": all_tables[1:], "py-0": ["holds"]}.items():
+            page = await view(site, f"/?search={search}")
+            assert [table for table in all_tables if f'id="{table}"' in page] == tables
+            assert "blue" not in page
+            assert "No row matches" not in page
         assert "py-0 is held for the Run large" in text_of(await view(site, "/ui/run?run=b1"))
         # An API server refuses this value, but the page must not rely on that.
         group = site.scheduler.engine.groups.of_runtime("team-a", "py").groups["blue"]
