@@ -20,6 +20,7 @@ from kruntimes_core.explanation.answer_reading import (
     UNAVAILABLE_WORDS,
     age_seconds,
     amounts_text,
+    awaited_time,
     impossible_resources,
     lacks_capacity,
     raised_capacity,
@@ -29,16 +30,18 @@ from kruntimes_core.explanation.answer_reading import (
     waiting_suggestion,
 )
 from kruntimes_core.explanation.change_format import AddPodDocument, ChangeDocument
-from kruntimes_core.explanation.changes import Job, targets_start
+from kruntimes_core.explanation.changes import AddPod, Job, targets_start
 from kruntimes_core.explanation.obstacles import Obstacles
 from kruntimes_core.explanation.question import DELETION_DUE_SECONDS, POD_GONE, QUEUED, WAITS, BasisSource
 from kruntimes_core.explanation.queue_format import LimitDocument
+from kruntimes_core.explanation.unequal_pods import UnequalPods
 from kruntimes_core.framework.runtime import ROOM_HELD
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.metadata import UNSCHEDULABLE, can_be_advertised
-from kruntimes_core.model.pod import Unavailability
+from kruntimes_core.model.pod import RuntimePod, Unavailability
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Phase
+from kruntimes_core.model.times import format_time
 from kruntimes_core.model.watch import RBAC_COMMAND
 
 _LONG_WAIT_SECONDS = 60
@@ -47,7 +50,7 @@ _MOST_ACTIONS = 3
 _JOBS: Mapping[str, str] = {
     Job.WAIT: "wait",
     Job.TARGET: "start a Run",
-    Job.RUN: "edit the Run",
+    Job.RUN: "recreate the Run",
     Job.FLEET: "add Pods",
     Job.OPERATOR: "ask an operator",
 }
@@ -64,8 +67,12 @@ class Facts(NamedTuple):
     """The result of `watched_cause` for the plugin that rejects the Run."""
     limits_usage: bool = False
     """Whether that plugin admits Runs by what they use. Other rules of `admit` are no limit to raise."""
-    new_pod_fits: bool = False
-    """Whether the Run would fit a new Pod, although the queue was too long to find how many it needs."""
+    unconfirmed_pod: AddPod | None = None
+    """A new Pod that the Run would fit, although the queue was too long to find how many it needs."""
+    opens_at: datetime | None = None
+    """See `HelpSearch`."""
+    unequal: Mapping[str, UnequalPods] = MappingProxyType({})
+    """The result of `unequal_pods`, if there is one, for each Pod that a suggested new Pod copies."""
     limits_tenants: bool = False
     """Whether the plugin that rejects the Run has tenants. A limit of another plugin is not a tenant's."""
     larger_runtimes: tuple[str, ...] | None = None
@@ -119,6 +126,11 @@ _ABOUT_RENAMING = "If a plugin has a limit on the old name, an operator must ren
 _ABOUT_SCALE = (
     "If a manifest sets `replicas`, raise it there too, or its next apply removes the added Pods."
     " Without the guard, removing those Pods ends their Runs"
+)
+_ABOUT_UNEQUAL_PODS = (
+    "The plugin {plugin} accepts a new Pod like {accepted} for this Run, but not one like {rejected}."
+    " Runtime {runtime} may get either kind, so no command is sure to help."
+    " To be sure, create a Runtime that has only the first kind, and create the Run again there"
 )
 # `kubectl describe` shows the reason of the Deployment's condition, but not its message.
 _ABOUT_DEPLOYMENT = "The reason FailedCreate means that a quota or a policy refuses its Pods"
@@ -371,6 +383,7 @@ def _for_limit(answer: AnswerDocument, limit: LimitDocument | None, facts: Facts
     else:
         ending = f"other Runs end that count against the limit of {plugin}"
         limit_text = "the limit"
+    yield from _until_pod_opens(answer, facts)
     yield from _for_stuck_runs(answer, facts)
     if not never and not facts.obstacles.blocked:
         yield _Action(f"wait until {ending}; more Pods do not lift the limit")
@@ -417,7 +430,9 @@ def _for_waiting(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
         yield _Action(f"wait for the plugin {answer['plugin']}, which decides by its own state")
         if wait:
             yield _action_for_changes(answer, wait["changes"], facts)
-    elif wait and not lacks_capacity(answer):
+    elif facts.opens_at:
+        yield from _until_pod_opens(answer, facts)
+    elif wait and (awaited_time(wait) or not lacks_capacity(answer)):
         yield _action_for_changes(answer, wait["changes"], facts)
     elif facts.obstacles.long_queue:
         yield _Action("wait until the Runs ahead of it have had their turn")
@@ -430,6 +445,28 @@ def _for_waiting(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
         yield from _instead_of_waiting(answer, facts)
 
 
+def _until_pod_opens(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
+    """Yield the advice to wait for a `retry_at`, if a Pod would take the Run then although no Run ends."""
+    if facts.opens_at is None:
+        return
+    wait = waiting_suggestion(answer)
+    time = awaited_time(wait)
+    untimed = [
+        suggestion
+        for suggestion in answer["help"]["suggestions"]
+        if suggestion["jobs"] == [Job.WAIT] and not awaited_time(suggestion)
+    ]
+    if wait is None or time is None:  # In the replay, the Run did not get the Pod at that time.
+        time = format_time(facts.opens_at)
+        opening = f"a rejection ends in {time_until(answer, time)}, at {time}"
+        yield _Action(f"wait for its turn: {opening}, but other Runs go first then")
+    elif untimed and len(wait["changes"]) == 1:
+        text = f"wait at most {time_until(answer, time)}, until {time}"
+        yield _Action(text, remark=f"It starts sooner if {untimed[0]['text']}")
+    else:
+        yield _action_for_changes(answer, wait["changes"], facts)
+
+
 def _for_obstacles(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     """Yield the actions for a Run that later Runs keep passing, or that waits behind Runs that stay."""
     obstacles = facts.obstacles
@@ -440,6 +477,7 @@ def _for_obstacles(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
         unless = " if it is off" if answer["basis"]["source"] == BasisSource.LIVE else ""
         yield _Action(_ENABLE_HOLDS.format(unless=unless))
     yield from _instead_of_waiting(answer, facts)
+    yield from _until_pod_opens(answer, facts)
     if obstacles.functions or obstacles.long_runs:
         yield _Action("ask the owners of the Runs in its way when these will end")
     elif not obstacles.staying:
@@ -461,9 +499,9 @@ def _instead_of_waiting(answer: AnswerDocument, facts: Facts) -> Iterator[_Actio
         yield _action_for_changes(answer, suggestion["changes"], facts)
     missing = answer["missingPods"]
     counted_already = any(Job.FLEET in suggestion["jobs"] for suggestion in alternatives)
-    if facts.new_pod_fits and not counted_already and missing and missing["pods"]:
+    if facts.unconfirmed_pod and not counted_already and missing and missing["pods"]:
         effect = f"which would start {counted(missing['runs'], 'waiting Run')}"
-        yield _more_pods(answer, facts, missing["pods"], effect)
+        yield _more_pods(answer, facts, facts.unconfirmed_pod.like, missing["pods"], effect)
 
 
 def _for_blocked(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
@@ -471,6 +509,7 @@ def _for_blocked(answer: AnswerDocument, facts: Facts) -> Iterator[_Action]:
     suggestions = answer["help"]["suggestions"]
     mild = _mild_suggestions(answer)
     if not mild and answer["help"]["queueTooLong"]:
+        yield from _instead_of_waiting(answer, facts)
         yield _Action("remove that cause; the queue is too long to work out what else the Run needs")
     elif not mild and answer["funnel"]:
         yield _Action(f"change the Run or the cluster to meet the rule of the plugin {answer['plugin']}")
@@ -511,12 +550,12 @@ def _other_runtime(
 
 
 def _action_for_changes(answer: AnswerDocument, changes: Sequence[ChangeDocument], facts: Facts) -> _Action:
-    """Return the changes of one suggestion as one instruction, with the first command that any has."""
+    """Return the changes of one suggestion as one instruction, with the first command or remark."""
     steps = [_action_for_change(answer, change, facts) for change in changes if change["job"] != Job.RUN]
     if edits := " and ".join(change["text"] for change in changes if change["job"] == Job.RUN):
         steps.insert(0, _Action(f"create the Run again so that {edits}"))
-    with_command = next((step for step in steps if step.command), _Action(""))
-    return with_command._replace(text=", and ".join(step.text for step in steps))
+    with_details = next((step for step in steps if step.command or step.remark), _Action(""))
+    return with_details._replace(text=", and ".join(step.text for step in steps))
 
 
 def _action_for_change(answer: AnswerDocument, change: ChangeDocument, facts: Facts) -> _Action:
@@ -552,15 +591,17 @@ def _action_for_change(answer: AnswerDocument, change: ChangeDocument, facts: Fa
 def _new_pods(answer: AnswerDocument, change: AddPodDocument, facts: Facts) -> _Action:
     """Return the way in which the platform can provide the new Pods of a suggestion."""
     if change["capacity"]:
-        return _raise_capacity(answer, change["capacity"])
+        return _raise_capacity(answer, change["capacity"], facts.unequal.get(change["like"] or ""))
     # Nobody has to replace a Pod that has ended: its ReplicaSet does, and the ended Pod stays listed.
     if change["kind"] == "ReplacePod" and not facts.replicas:
         text = f"find out why no new Pod has replaced {change['like']}, which has ended"
         return _Action(text, _describe_deployment(answer), _ABOUT_DEPLOYMENT)
-    return _more_pods(answer, facts, change["count"], "so that it need not wait")
+    return _more_pods(answer, facts, change["like"], change["count"], "so that it need not wait")
 
 
-def _raise_capacity(answer: AnswerDocument, amounts: Mapping[str, int]) -> _Action:
+def _raise_capacity(
+    answer: AnswerDocument, amounts: Mapping[str, int], unequal: UnequalPods | None
+) -> _Action:
     """Return the advice to raise `spec.capacity`, because the platform has no way to add one larger Pod.
 
     A change of that field replaces all Pods of the Runtime, which ends their Runs unless they are drained.
@@ -571,6 +612,8 @@ def _raise_capacity(answer: AnswerDocument, amounts: Mapping[str, int]) -> _Acti
     condition = ", if its containers can get that much" if amounts.keys() - {"runs"} else ""
     text = f"raise spec.capacity of Runtime {runtime} to {amounts_text(amounts)}{condition}."
     text += " That replaces all its Pods, so do it under a drain"
+    if unequal:
+        return _Action(text, remark=_about_unequal_pods(answer, unequal))
     if answer["whatIf"]:
         return _Action(text)
     patch = json.dumps({"spec": {"capacity": {"resources": resources}}}, separators=(",", ":"))
@@ -580,22 +623,41 @@ def _raise_capacity(answer: AnswerDocument, amounts: Mapping[str, int]) -> _Acti
     return _Action(text, f"{_command(answer, 'kruntimes', 'drain', runtime)} -- {change}", _ABOUT_PATCH)
 
 
-def _more_pods(answer: AnswerDocument, facts: Facts, needed: int, effect: str) -> _Action:
+def _more_pods(answer: AnswerDocument, facts: Facts, like: str | None, needed: int, effect: str) -> _Action:
     """Return the advice to add the `needed` Pods, but at most to double a Runtime whose queue moves.
 
     It can take dozens of Pods to start a long queue at once, and they would be idle soon afterwards.
+
+    like: the name of the Pod that the new Pods copy.
     """
     if not facts.replicas:  # The Deployment asks for a Pod already, so asking for more would not help.
         text = f"if no new Pod appears soon, find out why Runtime {answer['runtime']} gets none"
         return _Action(text, _describe_deployment(answer), _ABOUT_DEPLOYMENT)
-    if waiting_helps(answer) and needed > facts.replicas:
-        text = "double the number of Pods, to shorten the wait"
-        added = facts.replicas
-    else:
-        text = f"add {counted(needed, 'Pod')}, {effect}"
-        added = needed
+    doubles = waiting_helps(answer) and needed > facts.replicas
+    added = facts.replicas if doubles else needed
+    if doubles:
+        effect = "to shorten the wait"
+    if like and like in facts.unequal:
+        text = f"add {counted(added, 'Pod')} like {like}, {effect}"
+        return _Action(text, remark=_about_unequal_pods(answer, facts.unequal[like]))
+    text = "double the number of Pods" if doubles else f"add {counted(added, 'Pod')}"
     command = _scale_command(answer, added)
-    return _Action(text, command, _ABOUT_SCALE if command else None)
+    return _Action(f"{text}, {effect}", command, _ABOUT_SCALE if command else None)
+
+
+def _about_unequal_pods(answer: AnswerDocument, unequal: UnequalPods) -> str:
+    """Return the sentences that say what a new Pod must be like. They mention the Nodes if those differ."""
+
+    def named(pod: RuntimePod) -> str:
+        nodes_differ = unequal.accepted.node != unequal.rejected.node
+        return f"{pod.name} (on the Node {pod.node})" if pod.node and nodes_differ else pod.name
+
+    return _ABOUT_UNEQUAL_PODS.format(
+        plugin=unequal.plugin,
+        accepted=named(unequal.accepted),
+        rejected=named(unequal.rejected),
+        runtime=answer["runtime"],
+    )
 
 
 def _mild_suggestions(answer: AnswerDocument) -> list[SuggestionDocument]:

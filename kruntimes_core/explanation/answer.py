@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 
 from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.engine.current_profiles import ProfileDependencies
@@ -64,6 +65,7 @@ from kruntimes_core.explanation.survey import (
     stateful_plugins,
     unasked_blockers,
 )
+from kruntimes_core.explanation.unequal_pods import UnequalPods, unequal_pods
 from kruntimes_core.explanation.what_if import WhatIf, check_known
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import PluginError, Profile
@@ -105,7 +107,11 @@ class _Findings:
     groups: list[PodGroupDocument] = field(default_factory=list)
     suggestions: list[Suggestion] = field(default_factory=list)
     complete: bool = True
-    new_pod_fits: bool = False
+    unconfirmed_pod: AddPod | None = None
+    """See `HelpSearch`."""
+    opens_at: datetime | None = None
+    """See `HelpSearch`."""
+    unequal: dict[str, UnequalPods] = field(default_factory=dict)
     """See `Facts`."""
     outdated: bool = False
     """See `Facts`."""
@@ -184,6 +190,7 @@ class Answer(Sliced[AnswerDocument]):
             findings.decision = self._decide(findings, errors)
             if findings.decision.outcome in WAITS:
                 yield from self._search(replays, findings, errors)
+                yield from self._compare_pods(replays.surveyor, findings)
             if (
                 findings.decision.outcome is Outcome.WAITING
                 and findings.decision.reason != QUEUED
@@ -261,7 +268,7 @@ class Answer(Sliced[AnswerDocument]):
             self._question, surveyor, findings.situation, findings.survey, findings.backlog
         )
         earlier_runs = next((suggestion.first for suggestion in waits), None)
-        findings.obstacles = yield from search.obstacles(findings.first, earlier_runs)
+        findings.obstacles = yield from search.obstacles(findings.first, earlier_runs, findings.opens_at)
         if not self._assumed:  # A what-if may change the order of the queue.
             findings.obstacles.passed_because_of = self._question.passed_because_of
             findings.obstacles.queue_plugin = self._question.queue_plugin
@@ -398,7 +405,17 @@ class Answer(Sliced[AnswerDocument]):
         findings.suggestions = [suggestion for suggestion in combined if suggestion.changes]
         findings.complete &= search.complete
         findings.crowded |= search.crowded
-        findings.new_pod_fits = search.gave_up_on_new_pods
+        findings.unconfirmed_pod = search.unconfirmed_pod
+        findings.opens_at = search.opens_at
+
+    def _compare_pods(self, surveyor: Surveyor, findings: _Findings) -> Pausing[None]:
+        """Store in `findings` how the Pods differ for this Run, if a new Pod is suggested."""
+        changes = [change for suggestion in findings.suggestions for change in suggestion.changes]
+        added = [change for change in (*changes, findings.unconfirmed_pod) if isinstance(change, AddPod)]
+        for like in dict.fromkeys(change.like for change in added if change.like):
+            unequal = yield from unequal_pods(surveyor, findings.situation, like)
+            if unequal:
+                findings.unequal[like] = unequal
 
     # The document
 
@@ -494,6 +511,7 @@ class Answer(Sliced[AnswerDocument]):
                 stale_heartbeats=question.stale_heartbeats,
                 outdated=findings.outdated,
                 missing_targets=targets,
+                unequal=findings.unequal,
                 deleted_seconds=deleted_seconds,
             )
         rejecting = next(
@@ -506,7 +524,9 @@ class Answer(Sliced[AnswerDocument]):
             similar_runtime=None if pods else similar_object(runtime, question.runtimes),
             watched=watched_cause(rejecting, findings.survey.watch_reads) if rejecting else None,
             limits_usage=admit is not None and "usage" in admit.names,
-            new_pod_fits=findings.new_pod_fits,
+            unconfirmed_pod=findings.unconfirmed_pod,
+            opens_at=findings.opens_at,
+            unequal=findings.unequal,
             limits_tenants=rejecting is not None and rejecting.group_label is not None,
             larger_runtimes=question.larger_runtimes(findings.situation.run) if never else None,
             obstacles=findings.obstacles,

@@ -44,6 +44,12 @@ def waiting_suggestion(answer: AnswerDocument) -> SuggestionDocument | None:
     )
 
 
+def awaited_time(suggestion: SuggestionDocument | None) -> str | None:
+    """Return the latest time for which a suggestion waits, or None if it waits for no certain time."""
+    changes = suggestion["changes"] if suggestion else []
+    return max((change["time"] for change in changes if change["kind"] == "WaitUntil"), default=None)
+
+
 def lacks_capacity(answer: AnswerDocument) -> bool:
     """Return whether the Run waits because the Pods are full, or their free capacity is held."""
     return answer["reason"] in (INSUFFICIENT_CAPACITY, ROOM_HELD)
@@ -65,7 +71,8 @@ def raised_capacity(suggestion: SuggestionDocument) -> Mapping[str, int]:
     """Return the amounts to which a suggestion raises `spec.capacity`; empty if it raises none."""
     for change in suggestion["changes"]:
         if change["kind"] == "AddPod" or change["kind"] == "ReplacePod":
-            return change["capacity"]
+            # If the Runtime has no Pod to copy, the amounts only describe its first Pod.
+            return change["capacity"] if change["like"] else {}
     return {}
 
 

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import heapq
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import dropwhile
 
+from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import PendingGroup
 from kruntimes_core.explanation.backlog import RUNS_PER_STEP, Backlog, Standing, Waiter, backlog_of
-from kruntimes_core.explanation.changes import AddPod
+from kruntimes_core.explanation.changes import AddPod, Situation
 from kruntimes_core.explanation.pod_to_copy import pod_to_copy
 from kruntimes_core.explanation.queue_format import MissingPodsDocument
 from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays
 from kruntimes_core.explanation.slices import Sliced
 from kruntimes_core.explanation.survey import Surveyor, stateful_plugins, unasked_blockers
+from kruntimes_core.explanation.unequal_pods import UnequalPods, unequal_pods
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.metadata import can_be_advertised
@@ -22,6 +25,9 @@ from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.pod import RuntimePod, Unavailability
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.times import format_time
+
+_MOST_COMPARED_LINES = 5
+"""The Pods are compared for at most this many lines of the backlog, because each costs as much as a plan."""
 
 
 def waiting_runtimes(groups: Iterable[PendingGroup]) -> list[tuple[str, str]]:
@@ -131,7 +137,37 @@ def count_missing_pods(
         "text": "",
     }
     document["text"] = _count_text(document)
+    if like and pods:
+        situations = _situations_of_placed_runs(snapshot, without, backlog, placed)
+        unequal = yield from _first_unequal(replays.surveyor, situations, like)
+        if unequal:
+            rejection = f"the plugin {unequal.plugin} would reject a new Pod like {unequal.rejected.name}"
+            document["text"] += f"; {rejection} for some or all of the waiting Runs"
     return document
+
+
+def _situations_of_placed_runs(
+    snapshot: Snapshot, without: frozenset[str], backlog: Backlog, placed: Sequence[Allocation]
+) -> list[Situation]:
+    """Return a situation for the first Run of each of the longest lines, if the replay has placed it."""
+    names = {allocation.run_name for allocation in placed}
+    situations = []
+    for line in heapq.nlargest(_MOST_COMPARED_LINES, backlog.lines, key=len):
+        _, first_waiter = line[0]
+        if first_waiter.run.name in names:
+            situations.append(Situation(first_waiter.run, snapshot, without))
+    return situations
+
+
+def _first_unequal(
+    surveyor: Surveyor, situations: Iterable[Situation], like: str
+) -> Pausing[UnequalPods | None]:
+    """Return the first result of `unequal_pods` for these situations, or None if there is none."""
+    for situation in situations:
+        unequal = yield from unequal_pods(surveyor, situation, like)
+        if unequal:
+            return unequal
+    return None
 
 
 def _start_pods(replay: Replay, model: RuntimePod, only_one: bool) -> Pausing[bool]:

@@ -152,11 +152,14 @@ class ObstacleSearch:
         self._rejected_by_other_rule = False
         """Whether a rule other than capacity rejects a Pod."""
 
-    def obstacles(self, started: Sequence[Allocation], first: Sequence[str] | None) -> Pausing[Obstacles]:
+    def obstacles(
+        self, started: Sequence[Allocation], first: Sequence[str] | None, opens_at: datetime | None
+    ) -> Pausing[Obstacles]:
         """Return the obstacles. A plugin that fails meanwhile only makes the result less complete.
 
         started: the Runs that a what-if has placed.
         first: the Runs that start before this one if it only waits, as a replay found them, or else None.
+        opens_at: see `HelpSearch`.
         """
         self._allocations = (*self._question.allocations, *started)
         for allocation in on_pods(self._allocations, self._run.namespace, self._survey.results):
@@ -170,11 +173,16 @@ class ObstacleSearch:
         earlier, later = yield from self._split_by_position(set(first or ()))
         yield from self._count_later_ahead(None if first is None else set(first))
         self._obstacles.later_first = len(later)
+        # If a Pod will soon take the Run although no Run ends, then no active Run is in its way.
+        needs_runs_to_end = opens_at is None or opens_at - self._now > _SOON
         try:
-            if self._possible_pods or self._refusing_pods or self._obstacles.elsewhere:
+            if needs_runs_to_end and (
+                self._possible_pods or self._refusing_pods or self._obstacles.elsewhere
+            ):
                 yield from self._find_staying(earlier)
-            if self._possible_pods:
+            if needs_runs_to_end and self._possible_pods:
                 yield from self._find_passing(later)
+            if self._possible_pods:
                 self._obstacles.long_queue = self._queue_is_long(len(earlier))
         except PluginError as error:
             in_time(error)

@@ -10,6 +10,7 @@ from bisect import insort
 from collections import Counter, deque
 from collections.abc import Callable, Container, Iterator, Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime
 from functools import cache
 from itertools import chain, combinations
 
@@ -56,6 +57,7 @@ from kruntimes_core.model.metadata import can_be_advertised, is_retired
 from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.pod import DEFAULT_RUNS, RuntimePod, Unavailability, typical_pods
 from kruntimes_core.model.selectors import LabelSelector
+from kruntimes_core.model.times import END_OF_TIME
 from kruntimes_core.model.workspace import WorkspacePhase
 
 MOST_PODS = 24
@@ -89,14 +91,23 @@ class Suggestion:
 
         Suggestions that disable a plugin come last, and before them those that drop a request altogether.
         Otherwise fewer changes come first. Among equally many, waiting comes first, then repairs, and then
-        the rest by effort.
+        the rest by effort. A known time comes before the end of Runs, which nobody can foresee.
         """
         kinds = set(map(type, self.changes))
         efforts = [list(Job).index(change.job) for change in self.changes]
         repairs = bool(kinds & {RepairPod, BindWorkspace})
         # A Run that requests a resource can seldom do without it.
         drastic = any(isinstance(change, SetRequest) and not change.amount for change in self.changes)
-        return WithoutPlugin in kinds, drastic, len(efforts), any(efforts), not repairs, max(efforts)
+        timed = kinds == {WaitUntil}
+        return (
+            WithoutPlugin in kinds,
+            drastic,
+            len(efforts),
+            any(efforts),
+            not repairs,
+            max(efforts),
+            not timed,
+        )
 
     def document(self) -> SuggestionDocument:
         """Return the suggestion as it appears in an answer document, but with no `action` yet."""
@@ -161,16 +172,15 @@ class HelpSearch:
         self._trials = 0
         self.complete = len(self._pods) <= MOST_PODS
         self._abandoned_moves: list[frozenset[_Move]] = []
+        self.unconfirmed_pod: AddPod | None = None
+        """A new Pod that the Run would fit as it is, if the replay for that change alone was given up."""
+        self.opens_at: datetime | None = None
+        """The earliest `retry_at` from which the Run would pass on a Pod, if no other Run went first."""
 
     @property
     def crowded(self) -> bool:
         """Whether a replay was given up, because too many Runs go first."""
         return bool(self._abandoned_moves)
-
-    @property
-    def gave_up_on_new_pods(self) -> bool:
-        """Whether one of those replays was for a new Pod alone, which the Run would fit as it is."""
-        return any([move.kind for move in moves] == [AddPod] for moves in self._abandoned_moves)
 
     def suggestions(self) -> Pausing[list[Suggestion]]:
         """Return the suggestions, the best one first.
@@ -311,6 +321,9 @@ class HelpSearch:
 
         In the replay, other Runs may take the capacity, a plugin may fail, or the queue may be too long.
         """
+        only_change = changes[0] if len(changes) == 1 else None
+        if isinstance(only_change, WaitUntil):
+            self.opens_at = min(only_change.time, self.opens_at or END_OF_TIME)
         # Replaying the same long queue for Pod after Pod would leave no budget for other suggestions.
         short = any(known <= moves for known in self._abandoned_moves if known)
         replays = replace(self._replays, plans_left=0) if short else self._replays
@@ -323,6 +336,8 @@ class HelpSearch:
             self._trials += MOST_TRIALS // (_MOST_SHORT_REPLAYS if short else _MOST_LONG_REPLAYS)
             self.complete = False
             self._abandoned_moves.append(moves)
+            if isinstance(only_change, AddPod):
+                self.unconfirmed_pod = self.unconfirmed_pod or only_change
         return None
 
     def _replayed(self, changes: Changes, replays: Replays) -> Pausing[Suggestion | None]:
@@ -402,7 +417,9 @@ class HelpSearch:
             capacity: sorted(capacity.items()) for capacity in {pod.capacity for pod in self._pods.values()}
         }
         by_size = sorted(shortfalls, key=lambda name: sizes[self._pods[name].capacity], reverse=True)
-        for name in sorted(by_size, key=lambda name: sum(shortfalls[name].values())):
+        # The end of a rejection counts more than the size, so that the earliest time is suggested.
+        by_time = sorted(by_size, key=lambda name: self._retry_at(name) or END_OF_TIME)
+        for name in sorted(by_time, key=lambda name: sum(shortfalls[name].values())):
             pod = self._pods[name]
             results = self._survey.results[name].values()
             reasons = [result.reason for result in results if isinstance(result, Reject)]
@@ -597,10 +614,15 @@ class HelpSearch:
         return None if bound else BindWorkspace(self._run.workspace, name)
 
     def _wait_for_retry(self, name: str) -> Change | None:
-        """Return the change that waits for the latest `retry_at` of a Pod's rejections, if any has one."""
+        """Return the change that waits for a Pod's `retry_at`, or None if it has none."""
+        time = self._retry_at(name)
+        return WaitUntil(time) if time else None
+
+    def _retry_at(self, name: str) -> datetime | None:
+        """Return the latest `retry_at` of a Pod's rejections, or None if none of them has one."""
         results = self._survey.results.get(name, {}).values()
         times = [result.retry_at for result in results if isinstance(result, Reject) and result.retry_at]
-        return WaitUntil(max(times)) if times else None
+        return max(times, default=None)
 
 
 def _best_suggestions(found: Sequence[Suggestion]) -> list[Suggestion]:

@@ -17,6 +17,7 @@ from kruntimes_core.explanation.answer_reading import (
     UNAVAILABLE_WORDS,
     age_seconds,
     amounts_text,
+    awaited_time,
     impossible_resources,
     lacks_capacity,
     raised_capacity,
@@ -111,7 +112,7 @@ def help_notes(answer: AnswerDocument) -> Iterator[str]:
     """Yield notes about what limits the suggestions."""
     search = answer["help"]
     if any(suggestion["action"] and Job.RUN in suggestion["jobs"] for suggestion in search["suggestions"]):
-        yield "to change the Run, create it again: its spec is immutable"
+        yield "to recreate the Run, delete it and create it with the change, because its spec is immutable"
     if search["leftOut"] and answer["funnel"]:
         yield f"not asked, because a question could change the plugin's state: {', '.join(search['leftOut'])}"
     if search["queueTooLong"]:
@@ -276,8 +277,7 @@ def _position_sentence(answer: AnswerDocument, obstacles: Obstacles) -> str | No
     wait = waiting_suggestion(answer)
     # Nobody knows the order between tenants, and other tenants do not count against a limit.
     # A rule that lets the Run wait until a certain time need not be about tenants.
-    timed = wait and any(change["kind"] == "WaitUntil" for change in wait["changes"])
-    whose = " of its tenant" if answer["share"] or (answer["limit"] and not timed) else ""
+    whose = " of its tenant" if answer["share"] or (answer["limit"] and not awaited_time(wait)) else ""
     if wait and not whose:
         ahead = max(ahead or 0, wait["first"]["count"] - obstacles.later_first)
     if not ahead:

@@ -239,6 +239,10 @@ class Surveyor:
         results = chain(self._hold_results(situation, pod), self._filter_results(situation, state, pod))
         return pod.fits(situation.run.request) and not any(rejection for _, rejection in results)
 
+    def rejecting_filters(self, situation: Situation, state: PreFilterState, pod: RuntimePod) -> list[str]:
+        """Return the names of the filters that reject a Pod or fail for it, in order."""
+        return [plugin for plugin, result in self._filter_results(situation, state, pod) if result]
+
     def _admit_results(
         self, situation: Situation, admission: AdmissionResult
     ) -> Iterator[tuple[str, FilterResult]]:

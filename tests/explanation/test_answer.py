@@ -137,7 +137,7 @@ def test_the_advice_for_a_missing_affinity_target_is_to_start_one(
         "start a Run: a Run with app=db starts on py-0",
         "change the Run: it drops the required runAffinity term app=db",
     ]
-    assert "to change the Run, create it again: its spec is immutable" in answer["help"]["notes"]
+    assert any(note.startswith("to recreate the Run, delete it") for note in answer["help"]["notes"])
 
 
 @pytest.mark.parametrize("text", ["a", "a=b,!c", "a in (b,c),a!=b", "a,a!=", "a in (b,c),a in (c,d),e!=f"])

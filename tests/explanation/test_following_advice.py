@@ -426,4 +426,4 @@ def test_the_table_of_suggestions_does_not_call_larger_pods_more_pods():
     arrange, profiles, _ = SCENES["too_large"]
     arrange(reader := Reader(profiles()))
     actions = [one["action"] for one in ask(reader.scheduler)["help"]["suggestions"]]
-    assert actions == ["edit the Run", "raise spec.capacity"]
+    assert actions == ["recreate the Run", "raise spec.capacity"]

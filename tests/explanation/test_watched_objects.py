@@ -72,7 +72,9 @@ def test_an_added_pod_is_on_the_node_of_the_pod_that_it_copies():
     scheduler.settle()
     answer = ask(scheduler)
     assert "the fleet: one more Pod like py-0 starts" in helps(answer)
-    assert answer["missingPods"]["text"] == "1 more Pod like py-0 would start 1 waiting Run"
+    assert answer["missingPods"]["text"].startswith(
+        "1 more Pod like py-0 would start 1 waiting Run; the plugin Gpu"
+    )
     assert [ask(scheduler, pods=[f"like=py-{n}"])["pod"] for n in (0, 1)] == ["py-new-1", None]
 
 
