@@ -1,4 +1,18 @@
-"""Counts how many more Pods would place a Runtime's waiting Runs, by adding Pods to a replay."""
+"""Counts how many more Pods would place a Runtime's waiting Runs.
+
+The count is an experiment on a copy of the cluster. It chooses one of the Runtime's Pods, adds an idle copy
+of it, and lets the waiting Runs take their turns with the real plugins (see `replay.py`). It repeats this
+until a new Pod places no Run. The result is the number of new Pods that got a Run.
+
+There are three exceptions:
+
+- If no Pod has a fresh heartbeat, a new Pod would probably have none either, so the count is 0.
+- If the Runtime has no Pod to copy, the size of its Pods is unknown, so only one Pod is added.
+- If the queue is too long for the budget of a replay, the count is an estimate.
+
+A function that returns `Pausing[T]` is a generator whose result is a `T`. Each `yield` lets the scheduler
+place Runs in between.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +20,7 @@ import heapq
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import dropwhile
+from typing import NamedTuple
 
 from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.engine.decisions import Tier
@@ -23,11 +38,12 @@ from kruntimes_core.model.messages import counted
 from kruntimes_core.model.metadata import can_be_advertised
 from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.pod import RuntimePod, Unavailability
+from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.times import format_time
 
-_MOST_COMPARED_LINES = 5
-"""The Pods are compared for at most this many lines of the backlog, because each costs as much as a plan."""
+_MOST_EXAMPLES = 5
+"""The Pods are compared for at most this many waiting Runs, because each asks the filters about every Pod."""
 
 
 def waiting_runtimes(groups: Iterable[PendingGroup]) -> list[tuple[str, str]]:
@@ -52,7 +68,10 @@ def all_heartbeats_stale(pods: Iterable[RuntimePod]) -> bool:
 
 @dataclass(eq=False)
 class MissingPods(Sliced[MissingPodsDocument]):
-    """The computation of the count for one Runtime. It has only values that any thread may read."""
+    """The count for one Runtime, which its caller computes in slices with `advance`.
+
+    The fields are copies of the engine's state, so the computation may run on another thread.
+    """
 
     profile: Profile
     snapshot: Snapshot
@@ -60,6 +79,9 @@ class MissingPods(Sliced[MissingPodsDocument]):
     standing: Standing
 
     def _compute(self, instances: Profile) -> Pausing[MissingPodsDocument]:
+        """Return the count. `instances` is the profile with the plugin instances of the calling thread."""
+        # A call could change the state of a stateful plugin, so the count calls none. It assumes that the
+        # Runs which such a plugin rejects keep waiting.
         stateful = frozenset(stateful_plugins(instances))
         backlog = yield from backlog_of(self.waiters, self.standing, unasked_blockers(instances, stateful))
         replays = Replays(Surveyor(instances), lambda: self.hurried)
@@ -77,112 +99,138 @@ def waiting_now(waiters: Sequence[Waiter], snapshot: Snapshot) -> Pausing[int]:
     return waiting
 
 
+class _Placements(NamedTuple):
+    """What happened when Pods were added."""
+
+    runs: list[Allocation]
+    """The waiting Runs that got a Pod, in the order in which they got it."""
+    complete: bool
+    """Whether Pods were added until one placed no Run. Otherwise further Pods might place more Runs."""
+
+
 def count_missing_pods(
     replays: Replays, snapshot: Snapshot, without: frozenset[str], backlog: Backlog, waiting: int
 ) -> Pausing[MissingPodsDocument]:
-    """Add Pods to a replay until a new Pod places no Run, and return the document of the count.
-
-    For a Runtime without Pods, only one Pod is added. If the replay gets too long, it continues without
-    holds, and the document says that it is not `complete`. If all heartbeats are stale, no Pod is added.
+    """Return how many more Pods the Runtime needs, and how many Runs they would place.
 
     without: the plugins that are not called.
+    backlog: the waiting Runs that compete for the new Pods.
     waiting: how many Runs wait, including those that are not in the backlog.
     """
     like = yield from pod_to_copy(replays.surveyor, snapshot, without, backlog)
-    if all_heartbeats_stale(snapshot.pods.values()):
-        return {
-            "namespace": snapshot.namespace,
-            "runtime": snapshot.runtime,
-            "at": format_time(snapshot.now),
-            "pods": 0,
-            "like": like,
-            "runs": 0,
-            "notHelped": waiting,
-            "complete": True,
-            "text": "no Pod has a fresh heartbeat, so more Pods are not expected to help",
-        }
-    # The capacity of a Runtime's first Pod is unknown, so assume that each Run fits on it.
-    largest: dict[str, int] = {}
-    if not like:
-        for line in backlog.lines:
-            _, waiter = line[0]
-            for name, amount in waiter.run.request.items():
-                if amount > largest.get(name, 0):
-                    largest[name] = amount
-    capacity = {name: amount for name, amount in largest.items() if can_be_advertised(name)}
-    model = AddPod(like, capacity).pod_for(snapshot)
-    replay = Replay(replays, snapshot, without, backlog)
-    complete = yield from _start_pods(replay, model, only_one=like is None)
-    placed = replay.placed
-    holding = {plugin.name for plugin in replays.surveyor.profile.implementing("postfilter")} - without
-    if like and holding and not complete:
-        # With holds, each new Pod costs a plan for each class. They change the count little, so drop them.
-        replay = Replay(replays, replay.snapshot, without | holding, replay.rest())
-        yield from _start_pods(replay, model, only_one=False)
-        placed = placed + replay.placed
-    # Runs that are placed before any new Pod is used were only waiting for their turn, so they do not count.
-    since_first_new_pod = dropwhile(lambda allocation: allocation.pod_name in snapshot.pods, placed)
-    helped = [allocation.pod_name for allocation in since_first_new_pod]
-    pods = len(set(helped).difference(snapshot.pods))
-    runs = len(helped)
     document: MissingPodsDocument = {
         "namespace": snapshot.namespace,
         "runtime": snapshot.runtime,
         "at": format_time(snapshot.now),
-        "pods": pods,
+        "pods": 0,
         "like": like,
-        "runs": runs,
-        "notHelped": waiting - len(placed) if complete else None,
-        "complete": complete,
+        "runs": 0,
+        "notHelped": waiting,
+        "complete": True,
         "text": "",
     }
+    if all_heartbeats_stale(snapshot.pods.values()):
+        document["text"] = "no Pod has a fresh heartbeat, so more Pods are not expected to help"
+        return document
+
+    if like is None:
+        placements = yield from _add_first_pod(replays, snapshot, without, backlog)
+    else:
+        placements = yield from _add_copies(replays, snapshot, without, backlog, like)
+
+    # Runs that are placed before any new Pod is used were only waiting for their turn, so they do not count.
+    helped_runs = list(dropwhile(lambda run: run.pod_name in snapshot.pods, placements.runs))
+    used_new_pods = {run.pod_name for run in helped_runs if run.pod_name not in snapshot.pods}
+    document["pods"] = len(used_new_pods)
+    document["runs"] = len(helped_runs)
+    document["notHelped"] = waiting - len(placements.runs) if placements.complete else None
+    document["complete"] = placements.complete
     document["text"] = _count_text(document)
-    if like and pods:
-        situations = _situations_of_placed_runs(snapshot, without, backlog, placed)
-        unequal = yield from _first_unequal(replays.surveyor, situations, like)
+
+    if like is not None and used_new_pods:
+        examples = _examples_of_placed_runs(backlog, placements.runs)
+        unequal = yield from _first_unequal(replays.surveyor, snapshot, without, examples, like)
         if unequal:
             rejection = f"the plugin {unequal.plugin} would reject a new Pod like {unequal.rejected.name}"
             document["text"] += f"; {rejection} for some or all of the waiting Runs"
     return document
 
 
-def _situations_of_placed_runs(
-    snapshot: Snapshot, without: frozenset[str], backlog: Backlog, placed: Sequence[Allocation]
-) -> list[Situation]:
-    """Return a situation for the first Run of each of the longest lines, if the replay has placed it."""
-    names = {allocation.run_name for allocation in placed}
-    situations = []
-    for line in heapq.nlargest(_MOST_COMPARED_LINES, backlog.lines, key=len):
+def _add_first_pod(
+    replays: Replays, snapshot: Snapshot, without: frozenset[str], backlog: Backlog
+) -> Pausing[_Placements]:
+    """Add one Pod to a Runtime that has none. Its size is unknown, so assume that any one Run fits on it."""
+    new_pod = AddPod(like=None, capacity=_largest_requests(backlog)).pod_for(snapshot)
+    replay = Replay(replays, snapshot, without, backlog)
+    try:
+        yield from replay.settle()
+        newly_placed = yield from replay.start(new_pod)
+    except QueueTooLongError:
+        return _Placements(replay.placed, complete=False)
+    return _Placements(replay.placed, complete=newly_placed == 0)
+
+
+def _largest_requests(backlog: Backlog) -> dict[str, int]:
+    """Return the most that a waiting Run requests of each resource that a Pod can advertise."""
+    largest: dict[str, int] = {}
+    for line in backlog.lines:  # The Runs of a line are alike, so the first one stands for all.
         _, first_waiter = line[0]
-        if first_waiter.run.name in names:
-            situations.append(Situation(first_waiter.run, snapshot, without))
-    return situations
+        for resource, amount in first_waiter.run.request.items():
+            if amount > largest.get(resource, 0):
+                largest[resource] = amount
+    return {resource: amount for resource, amount in largest.items() if can_be_advertised(resource)}
+
+
+def _add_copies(
+    replays: Replays, snapshot: Snapshot, without: frozenset[str], backlog: Backlog, like: str
+) -> Pausing[_Placements]:
+    """Add copies of the Pod named `like` until one places no Run, or until the budget is used up."""
+    new_pod = AddPod(like).pod_for(snapshot)
+    replay = Replay(replays, snapshot, without, backlog)
+    first_try = yield from _add_until_one_is_idle(replay, new_pod)
+    postfilters = replays.surveyor.profile.implementing("postfilter")
+    plugins_with_holds = {plugin.name for plugin in postfilters} - without
+    if first_try.complete or not plugins_with_holds:
+        return first_try
+    # Holds make a replay slow, because each new Pod makes it try every kind of waiting Run again. They change
+    # the count only a little, so go on without them from where the first replay stopped.
+    faster_replay = Replay(replays, replay.snapshot, without | plugins_with_holds, replay.rest())
+    second_try = yield from _add_until_one_is_idle(faster_replay, new_pod)
+    return _Placements(first_try.runs + second_try.runs, complete=False)
+
+
+def _add_until_one_is_idle(replay: Replay, new_pod: RuntimePod) -> Pausing[_Placements]:
+    """Place the Runs that fit already, and then add copies of `new_pod` until one places no Run."""
+    try:
+        yield from replay.settle()
+        while True:
+            newly_placed = yield from replay.start(new_pod)
+            if newly_placed == 0:
+                return _Placements(replay.placed, complete=True)
+    except QueueTooLongError:
+        return _Placements(replay.placed, complete=False)
+
+
+def _examples_of_placed_runs(backlog: Backlog, placed: Sequence[Allocation]) -> list[Run]:
+    """Return one Run of each of the most common kinds of waiting Runs, if that Run was placed."""
+    placed_names = {allocation.run_name for allocation in placed}
+    examples = []
+    for line in heapq.nlargest(_MOST_EXAMPLES, backlog.lines, key=len):
+        _, first_waiter = line[0]
+        if first_waiter.run.name in placed_names:
+            examples.append(first_waiter.run)
+    return examples
 
 
 def _first_unequal(
-    surveyor: Surveyor, situations: Iterable[Situation], like: str
+    surveyor: Surveyor, snapshot: Snapshot, without: frozenset[str], runs: Iterable[Run], like: str
 ) -> Pausing[UnequalPods | None]:
-    """Return the first result of `unequal_pods` for these situations, or None if there is none."""
-    for situation in situations:
-        unequal = yield from unequal_pods(surveyor, situation, like)
+    """Return how the Pods differ for the first of these Runs for which they do, or else None."""
+    for run in runs:
+        unequal = yield from unequal_pods(surveyor, Situation(run, snapshot, without), like)
         if unequal:
             return unequal
     return None
-
-
-def _start_pods(replay: Replay, model: RuntimePod, only_one: bool) -> Pausing[bool]:
-    """Start copies of `model` until one places no Run, and then return True.
-
-    Return False if the replay gets too long, or if `only_one` is set and the first copy places a Run.
-    """
-    try:
-        yield from replay.settle()
-        while (yield from replay.start(model)):
-            if only_one:
-                return False
-    except QueueTooLongError:
-        return False
-    return True
 
 
 def _count_text(document: MissingPodsDocument) -> str:
@@ -190,17 +238,17 @@ def _count_text(document: MissingPodsDocument) -> str:
     pods = document["pods"]
     like = document["like"]
     not_helped = document["notHelped"]
+    if like is None and pods:
+        return "it has no Pods, and needs at least 1"
     if like is None:
-        return "it has no Pods, " + ("and needs at least 1" if pods else "and a Pod alone would start no Run")
-    more = f"{counted(pods, 'more Pod')} like {like} would start {counted(document['runs'], 'waiting Run')}"
+        return "it has no Pods, and a Pod alone would start no Run"
+    effect = f"{counted(pods, 'more Pod')} like {like} would start {counted(document['runs'], 'waiting Run')}"
     if not document["complete"]:
-        return f"{more}; this is an estimate, because the queue is very long"
-    if not pods:
-        return (
-            f"adding Pods like {like} does not help the waiting Runs"
-            if not_helped
-            else "it needs no more Pods"
-        )
-    return more + (
-        f"; {counted(not_helped, 'other Run')} would still wait for something else" if not_helped else ""
-    )
+        return f"{effect}; this is an estimate, because the queue is very long"
+    if pods and not_helped:
+        return f"{effect}; {counted(not_helped, 'other Run')} would still wait for something else"
+    if pods:
+        return effect
+    if not_helped:
+        return f"adding Pods like {like} does not help the waiting Runs"
+    return "it needs no more Pods"
