@@ -129,7 +129,7 @@ def _check_type(name: str, value: Any) -> None:
     texts = value.values() if isinstance(value, dict) else ()
     if not isinstance(value, wanted) or isinstance(value, bool) or not all(isinstance(t, str) for t in texts):
         raise Misshapen(f"metadata.{name} must be {_TYPE_NAMES[wanted]}, not {value!r}")
-    if name in _ITEM_TYPES:
+    if isinstance(value, list) and name in _ITEM_TYPES:
         item_type, described = _ITEM_TYPES[name]
         if not all(isinstance(item, item_type) for item in value):
             raise Misshapen(f"metadata.{name} must be a list of {described}, not {value!r}")

@@ -173,7 +173,7 @@ def _check_delete_options(options: Mapping[str, Any]) -> None:
         wanted, described = _DELETE_OPTION_TYPES[name]
         if type(value) is not wanted:
             raise bad_request(f"{name} must be {described}, not {value!r}")
-        if name == "preconditions":
+        if isinstance(value, dict):
             _check_delete_options(value)
 
 
