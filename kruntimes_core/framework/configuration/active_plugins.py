@@ -543,6 +543,8 @@ def _why_not_shared(loaded: LoadedPlugin, other_profile: str) -> str:
 
 
 def _why_shadowed(claim: DiscoveredPlugin) -> str:
+    if claim.left_over is not None:
+        return f"{claim.shadowed_by} has replaced this version: delete the folder {claim.left_over}"
     if not claim.bundled:
         return f"{claim.shadowed_by} comes first on the path and is used: uninstall one of the two"
     used = f"the installed {claim.shadowed_by} is used instead of the bundled {claim.version}"

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from kruntimes_core.framework.configuration import Configuration, describe_plugins
 from kruntimes_core.framework.plugin_registry.discovery import DiscoveredPlugin, discover
 
 OURS = b"[kruntimes.plugins]\nAlpha = nowhere:Alpha\n"
@@ -251,6 +252,21 @@ def test_of_two_versions_in_one_folder_the_one_whose_files_are_there_counts(
     registry = environment.registry()
     assert registry.names == names
     assert registry.load("Alpha").version == last
+
+
+def test_the_list_of_plugins_names_the_folder_that_a_replaced_version_has_left(environment, site):
+    replace_in_target(site, (2, ENTRY, OLDER | {BETA: PLUGIN}), (1, ENTRY, OLDER))
+
+    def remarks():
+        states = describe_plugins(Configuration(), environment.registry())
+        return [state.why for state in states if state.state == "shadowed"]
+
+    (remark,) = remarks()
+    _, folder = remark.split("has replaced this version: delete the folder ")
+    shutil.rmtree(folder)
+
+    assert remarks() == []
+    assert environment.registry().load("Alpha").version == "1"
 
 
 @pytest.mark.parametrize("record", [b"", b"\xff", b"one column"])
