@@ -500,13 +500,13 @@ class AddPod(Change):
     capacity: Mapping[str, int] = field(default_factory=dict)
     count: int = 1
 
-    def copy_of(self, model: RuntimePod, taken: Container[str]) -> RuntimePod:
-        """Return an idle, available copy of `model` with this capacity, under a name not in `taken`."""
+    def copy_of(self, model: RuntimePod, taken: Container[str], now: datetime | None) -> RuntimePod:
+        """Return a new, idle, available copy of `model` with this capacity, under a name not in `taken`."""
         name = next(new_pod_names(model.runtime, taken))
         amounts = {**model.capacity, **self.capacity}
         capacity = Capacity({resource: amount for resource, amount in amounts.items() if amount})
         idle = carrying(undrained(model), PodAllocations())
-        return replace(idle, name=name, uid=name, capacity=capacity, unavailable=None)
+        return replace(idle, name=name, uid=name, capacity=capacity, unavailable=None, created=now)
 
     def pod_for(self, snapshot: Snapshot) -> RuntimePod:
         """Return the Pod that this change would add to the snapshot."""
@@ -515,7 +515,7 @@ class AddPod(Change):
         pods = snapshot.pods
         labels = LabelSet({RUNTIME_LABEL: runtime})
         bare = RuntimePod(namespace=namespace, name="", uid="", runtime=runtime, labels=labels)
-        return self.copy_of(pods[self.like] if self.like else bare, pods)
+        return self.copy_of(pods[self.like] if self.like else bare, pods, snapshot.now)
 
     def apply(self, situation: Situation) -> Situation:
         """Add one new Pod to the snapshot, whatever `count` is."""

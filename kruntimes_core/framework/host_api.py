@@ -15,6 +15,5 @@ NEWER_USES = dict.fromkeys(
 """For a (hook, argument), the version that added it to that hook, if `NEWER_ARGUMENTS` does not tell."""
 WATCH_INDEX = "the index of a watch"
 DEFAULT_WEIGHT = "default_weight"
-POD_CREATED = "RuntimePod.created"
-NEWER_FEATURES = {WATCH_INDEX: "1.5", DEFAULT_WEIGHT: "1.6", POD_CREATED: "1.6"}
+NEWER_FEATURES = {WATCH_INDEX: "1.5", DEFAULT_WEIGHT: "1.6"}
 """The version that added each feature that is neither a hook nor an argument, by its name in messages."""

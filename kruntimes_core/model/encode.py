@@ -86,6 +86,7 @@ def encode_pod(seen: PodObservation, now: datetime) -> ObjectDict:
         seen.version,
         labels=dict(pod.labels),
         annotations={**advertised(pod), **pod.annotations},
+        creationTimestamp=encode_time(pod.created),
         deletionTimestamp=why is Unavailability.TERMINATING and encode_time(seen.grace_ends_at or now),
     )
     runtimed = str(why is not Unavailability.RUNTIMED_NOT_READY)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import UTC, datetime
 from enum import StrEnum
 from fractions import Fraction
 from typing import Any
@@ -18,7 +18,7 @@ from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
 from kruntimes_core.model.targets import Targets
 from kruntimes_core.model.times import parse_time
-from kruntimes_core.model.validation import amounts, check_optional_text, check_text, member
+from kruntimes_core.model.validation import amounts, check_optional_text, check_text, check_time, member
 
 RUNTIME_LABEL = "runtime"
 """The label of a Pod whose value is its Runtime. It makes the Pod a Runtime Pod."""
@@ -93,6 +93,8 @@ class RuntimePod:
     """
     runs: tuple[ActiveRun, ...] = ()
     """Its active and assumed Runs, in the order of `latest_ends`."""
+    created: datetime | None = None
+    """`metadata.creationTimestamp`, UTC. It is None if the input of a plan lacks it."""
 
     def __post_init__(self) -> None:
         """Check the fields, and convert plain mappings. Raises: `TypeError`, `ValueError`."""
@@ -104,6 +106,7 @@ class RuntimePod:
             and (type(self.labels), type(self.annotations), type(self.capacity)) == _MAP_TYPES
             and (type(self.usage), type(self.targets)) == _USAGE_TYPES
             and (self.unavailable is None or type(self.unavailable) is Unavailability)
+            and (self.created is None or (type(self.created) is datetime and self.created.tzinfo is UTC))
             and all(type(amount) is int and amount >= 0 for amount in self.usage.values())
         )
         if not has_right_types:
@@ -114,6 +117,8 @@ class RuntimePod:
         for name in ("namespace", "name", "uid", "runtime"):
             check_text(f"RuntimePod.{name}", getattr(self, name))
         check_optional_text("RuntimePod.node", self.node)
+        if self.created is not None:
+            check_time("RuntimePod.created", self.created)
         for name, kind in _MAPS:
             value = getattr(self, name)
             if type(value) is not kind:
@@ -307,6 +312,7 @@ class PodDecoder:
             usage=self._no_usage,
             targets=self._no_targets,
             unavailable=_unavailable(metadata, status, trusted, probed_at is not None and _is_true(runtimed)),
+            created=parse_time(metadata.get("creationTimestamp")),
         )
         version = text(metadata.get("resourceVersion"))
         return PodObservation(

@@ -145,6 +145,7 @@ def make_pod(
     unavailable: Unavailability | None = None,
     latest_ends: Iterable[tuple[datetime, Mapping[str, int]]] = (),
     runs: Iterable[ActiveRun] = (),
+    created: datetime | None = NOW,
 ) -> RuntimePod:
     """Build a `RuntimePod`, by default an available one with two slots.
 
@@ -172,6 +173,7 @@ def make_pod(
         unavailable=unavailable,
         latest_ends=tuple((run.latest_end, run.request) for run in active),
         runs=tuple(active),
+        created=created,
     )
 
 

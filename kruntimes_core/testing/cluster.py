@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from copy import deepcopy
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 from functools import cached_property
 from http import HTTPStatus
 from itertools import count
@@ -32,7 +32,7 @@ from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import TERMINAL_PHASES
 from kruntimes_core.model.selectors import Affinity, AffinityTerm
 from kruntimes_core.model.snapshot import Snapshot
-from kruntimes_core.model.validation import check_instance, check_text, check_texts, mapping, whole
+from kruntimes_core.model.validation import check_instance, check_text, check_texts, mapping, refuse, whole
 from kruntimes_core.model.watch import object_key
 from kruntimes_core.testing.builders import NAMESPACE, RUNTIME, checked_timeout
 from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES, ObjectTracker, VirtualScheduler, apply
@@ -40,6 +40,8 @@ from kruntimes_core.testing.objects import affinity_object, pod_object, run_obje
 from kruntimes_core.testing.platform_objects import after_steps, bind_to, node_status, run_spec
 from kruntimes_core.testing.platform_steps import PlatformSteps
 from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_plugins
+
+_OLDEST_POD_SECONDS = 50 * 365 * 86_400
 
 
 class RunFields(TypedDict, total=False):
@@ -196,14 +198,17 @@ class Cluster:
         node: str = "node-1",
         runtime: str = RUNTIME,
         namespace: str = NAMESPACE,
+        age: float = 0,
     ) -> None:
         """Add Runtime Pods with `runs` slots each. `capacity` adds other resources, as in `{"gpu": 1}`.
 
-        The Pods have the labels that the platform sets, and `labels` adds to those or replaces them.
+        The Pods have the labels that the platform sets, and `labels` adds to those or replaces them. They
+        were created `age` seconds ago.
         """
         if runs < 1:
             # The scheduler would ignore such a capacity, and give the Pod the default capacity.
             raise ValueError(f"a Pod has capacity for 1 Run or more, not {runs}: fill it with `running`")
+        created = time_text(self.now - timedelta(seconds=_checked_age(age)))
         for name in names:
             pod = pod_object(
                 name,
@@ -215,7 +220,9 @@ class Cluster:
                 runtime=runtime,
                 namespace=namespace,
             )
-            self._scheduler.create_pod(pod_life.started(pod, self.now, ready=ready))
+            pod = pod_life.started(pod, self.now, ready=ready)
+            pod["metadata"]["creationTimestamp"] = created
+            self._scheduler.create_pod(pod)
         self.settle()
 
     def label_pod(self, name: str, labels: Mapping[str, str | None]) -> None:
@@ -555,6 +562,14 @@ def _affinity_object(affinity: Affinity) -> ObjectDict:
             (weighted.weight, _term_object(weighted.term)) for weighted in affinity.preferred_anti
         ],
     )
+
+
+def _checked_age(seconds: float) -> float:
+    if isinstance(seconds, bool) or not isinstance(seconds, int | float):
+        refuse("the age", seconds, "a number of seconds")
+    if not 0 <= seconds <= _OLDEST_POD_SECONDS:
+        raise ValueError(f"the age is {seconds}: give from 0 seconds to 50 years")
+    return seconds
 
 
 def _term_object(term: AffinityTerm) -> ObjectDict:

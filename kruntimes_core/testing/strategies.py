@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import timedelta
+from datetime import datetime, timedelta
 from fractions import Fraction
 from itertools import count
 from typing import Any
@@ -101,6 +101,10 @@ def _amounts(resources: Iterable[str], *amounts: int | Fraction) -> st.SearchStr
     )
 
 
+def _creation_times() -> st.SearchStrategy[datetime | None]:
+    return st.integers(-60, _YEAR_SECONDS).map(lambda age: NOW - timedelta(seconds=age)) | st.none()
+
+
 def runs(**fields: st.SearchStrategy[Any]) -> st.SearchStrategy[Run]:
     """Draw a `Run`. `fields` are strategies for `make_run`, as in `labels=label_sets(["team"])`."""
     defaults: dict[str, st.SearchStrategy[Any]] = {
@@ -109,7 +113,7 @@ def runs(**fields: st.SearchStrategy[Any]) -> st.SearchStrategy[Run]:
         "request": requests(),
         "affinity": st.just(Affinity()) | affinities(),
         "workspace": st.sampled_from([None, None, "ws"]),
-        "created": st.integers(-60, _YEAR_SECONDS).map(lambda age: NOW - timedelta(seconds=age)) | st.none(),
+        "created": _creation_times(),
         "attempt": st.integers(1, 100),
         "timeout": st.sampled_from([None, *_TIMEOUTS]),
         "max_attempts": st.sampled_from([1, 1, 1, 3]),
@@ -132,6 +136,7 @@ def pods(draw: st.DrawFn, /, **fields: st.SearchStrategy[Any]) -> RuntimePod:
         "capacity": capacities(),
         "targets": st.lists(label_sets(), max_size=3),
         "unavailable": st.sampled_from([*[None] * 15, *Unavailability]),
+        "created": _creation_times(),
     }
     drawn = {name: draw(strategy) for name, strategy in (defaults | fields).items()}
     usage: Counter[str] = Counter()

@@ -19,7 +19,7 @@ class Stream:
     def __init__(self, *plugins):
         self.cluster, self.numbers, self.running = Cluster(), count(), []
         for plugin in plugins:
-            self.cluster.enable(plugin, weight=2)
+            self.cluster.enable(plugin)
         self.cluster.pods(*PODS, runs=4)
 
     def play(self, runs, broken):
@@ -44,7 +44,6 @@ def test_by_default_a_broken_pod_gets_most_runs():
 
 @pytest.mark.heavy
 def test_a_broken_pod_is_avoided_and_gets_runs_again_after_it_has_recovered():
-    assert "`weight: 2`" in AvoidFailing.__doc__
     stream = Stream(AvoidFailing)
     assert stream.play(30, broken=["py-0"])["py-0"] <= 3
     stream.cluster.advance(6 * 60)

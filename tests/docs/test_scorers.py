@@ -22,7 +22,7 @@ def sources():
         yield path.read_text()
     for path in (ROOT / "kruntimes_core/cli/plugins/templates").glob("*.py.tmpl"):
         name = f"{path.name.partition('.')[0].title()}Template"
-        yield Template(path.read_text()).safe_substitute(name=name, host_api_range=">=1,<2")
+        yield Template(path.read_text()).safe_substitute(name=name, host_api_range=">=1.6,<2")
 
 
 def scorers():
@@ -31,17 +31,6 @@ def scorers():
         for hook in re.finditer(r"@hookimpl.*\s+def score\(", source):
             classes = re.findall(r"^class (\w+)", source[: hook.start()], re.MULTILINE)
             yield classes[-1] if classes else source, source
-
-
-def stated_weight(text):
-    (weight,) = set(re.findall(r"`weight: (\d+)`", text))
-    return int(weight)
-
-
-def weight_in_section(title, plugin):
-    weight = stated_weight(page("docs/plugins/reading-the-cluster.md").section(title))
-    assert weight == stated_weight(plugin.__doc__)
-    return weight
 
 
 def pack(cluster, plugin, fuller, emptier):
@@ -53,17 +42,17 @@ def pack(cluster, plugin, fuller, emptier):
 
 
 def same_label(cluster, plugin, fuller, emptier):
-    cluster.enable(plugin, weight=stated_weight(plugin.__doc__))
+    cluster.enable(plugin)
     cluster.label_run(f"{fuller}-0", LABELS)
 
 
 def zone_spread(cluster, plugin, fuller, emptier):
-    cluster.enable(plugin, weight=stated_weight(page("docs/examples/zone-spread/README.md").text))
+    cluster.enable(plugin)
     cluster.label_run(f"{emptier}-0", LABELS)
 
 
 def measured_cpu(cluster, plugin, fuller, emptier):
-    cluster.enable(plugin, weight=weight_in_section("Metrics and other aggregated APIs", plugin))
+    cluster.enable(plugin)
     for pod, cpu in ((fuller, "10m"), (emptier, "1")):
         cluster.apply(
             {
@@ -76,14 +65,21 @@ def measured_cpu(cluster, plugin, fuller, emptier):
 
 
 def avoid_failing(cluster, plugin, fuller, emptier):
-    cluster.enable(plugin, weight=weight_in_section("Avoid a broken Pod", plugin))
+    cluster.enable(plugin)
     cluster.running("first", "second", on=emptier)
     cluster.end("first", "second", phase="Failed")
+
+
+def avoid_old(cluster, plugin, fuller, emptier):
+    cluster.enable(plugin)
+    cluster.delete_pod(emptier)
+    cluster.pods(f"{emptier}-old", runs=4, age=2 * 86_400)
 
 
 LABELS = {"app": "web", "repo": "web", "dataset": "sales"}
 SCENES = {
     "Pack": pack,
+    "AvoidOld": avoid_old,
     "SameRepo": same_label,
     "ScoreTemplate": same_label,
     "ZoneSpread": zone_spread,

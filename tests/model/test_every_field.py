@@ -42,6 +42,7 @@ EXAMPLES = {
         **_IDENTITY,
         **_METADATA,
         "node": "node-1",
+        "created": NOW - timedelta(days=1),
         "capacity": {"runs": 4},
         "usage": {"runs": 1},
         "targets": [{"app": "db"}],

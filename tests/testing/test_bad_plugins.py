@@ -68,6 +68,54 @@ BAD = {
         hook score(self): return 0
         """,
     ),
+    "a weight under the configuration's name": (
+        "warning (load): the scheduler ignores the attribute weight\n  help: write default_weight",
+        """
+        weight = 2  # here
+        hook score(self): return 0
+        """,
+    ),
+    "a weight that the constructor sets": (
+        "warning (load): the scheduler ignores a default_weight that a method sets",
+        """
+        def __init__(self): self.default_weight = 2  # here
+        hook score(self): return 0
+        """,
+    ),
+    "a weight of a filter": (
+        "warning (load): default_weight has no effect without the hook score",
+        """
+        default_weight = 2  # here
+        hook filter(self): return None
+        """,
+    ),
+    "a weight and a range with hosts that ignore it": (
+        "warning (load): host_api includes 1.5, but default_weight needs 1.6",
+        """
+        host_api, default_weight = ">=1.5,<2", 2
+        hook score(self): return 0
+        """,
+    ),
+    "a Pod that must have a creation time": (
+        "with: a Run without labels; a Pod without a creation time",
+        "hook score(self, pod): return pod.created.minute  # here",
+    ),
+    "a mistake that only an old Pod shows": (
+        "with: a Run without labels; a Pod that is ten years old",
+        """
+        hook score(self, pod, snapshot):
+            if pod.created and (snapshot.now - pod.created).days > 0: raise KeyError  # here
+            return 0
+        """,
+    ),
+    "a mistake that only many old Pods show": (
+        "with: 1000 Pods that are ten years old",
+        """
+        hook score(self, pod, snapshot):
+            if len(snapshot.pods) > 500 and (snapshot.now - pod.created).days > 0: raise KeyError
+            return 0
+        """,
+    ),
     "a declaration outside of the class": (
         "warning (load): the scheduler ignores stateful outside of the class",
         """

@@ -15,9 +15,10 @@ def outcome(run: Any) -> Any:
 
 
 class AvoidFailing:
-    """Enable it with `weight: 2`, because LeastLoaded gives a Pod that fails every Run 100 points."""
+    """Prefers the Pods whose latest Runs did not fail."""
 
-    host_api = ">=1.5,<2"
+    host_api = ">=1.6,<2"
+    default_weight = 2  # so that two failures outweigh LeastLoaded
     watches = {"runs": Watch("runs.kruntimes.io", keep=outcome, index="pod")}
 
     @hookimpl

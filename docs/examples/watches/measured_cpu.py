@@ -17,8 +17,10 @@ def used_cores(metrics: Any) -> float:
 
 
 class MeasuredCpu:
-    """Enable it with `weight: 3`, because LeastLoaded gives 100 points to a busy Pod with few Runs."""
+    """Prefers the Pods that use the least CPU."""
 
+    host_api = ">=1.6,<2"
+    default_weight = 3  # so that an idle Pod beats one that has fewer Runs but uses a whole core
     watches = {"cpu": Watch("pods.metrics.k8s.io", keep=used_cores)}
 
     @hookimpl

@@ -13,9 +13,10 @@ def last_use(run: Any) -> Any:
 
 
 class SameRepo:
-    """Enable it with `weight: 2`, because LeastLoaded may give another Pod 100 points too."""
+    """Prefers the Pod whose caches are warm."""
 
-    host_api = ">=1.5,<2"
+    host_api = ">=1.6,<2"
+    default_weight = 2
     watches = {"runs": Watch("runs.kruntimes.io", selector="repo", keep=last_use, index="repo")}
 
     @hookimpl

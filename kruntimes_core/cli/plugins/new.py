@@ -24,8 +24,8 @@ from kruntimes_core.model.watch import RBAC_COMMAND
 from kruntimes_core.output.screen import write_output
 
 HOOKS = ("filter", "score", "queue_key", "reserve", "admit", "group_cost", "group_key", "postfilter", "watch")
-_ALSO_USES = {"watch": "watched", "postfilter": "durations", "reserve": "dry_run"}
-"""The argument that decides which host API a template needs."""
+_ALSO_USES = {"watch": "watched", "postfilter": "durations", "reserve": "dry_run", "score": "default_weight"}
+"""The argument or attribute that decides which host API a template needs."""
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9]*([-_][A-Za-z0-9]+)*")
 _WORD = re.compile(r"[A-Z]{2,}(?:s|v?[0-9]+)?(?![a-z0-9])|[A-Z][a-z0-9]*|[a-z0-9]+")
 """An abbreviation, such as GPU, GPUs or IPv6; or a word, such as Zone or K8s."""

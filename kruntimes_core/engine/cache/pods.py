@@ -393,6 +393,7 @@ def carrying(pod: RuntimePod, carried: PodAllocations) -> RuntimePod:
         unavailable=pod.unavailable,
         latest_ends=stays,
         runs=stays,
+        created=pod.created,
     )
 
 

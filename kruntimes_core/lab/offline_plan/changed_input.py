@@ -19,7 +19,7 @@ def changed_objects(
     """Return the input with the changes applied. A Pod is added in each namespace that has its model.
 
     runs: the Runs to change; none for all Pending Runs.
-    now: the time of the plan, for new Pods' heartbeats.
+    now: the time of the plan, for the creation times and heartbeats of new Pods.
     """
 
     def changed(observation: RunObservation) -> RunObservation:
@@ -36,7 +36,7 @@ def changed_objects(
                 for observation in (*world.pods, *added)
                 if observation.pod.namespace == model.namespace
             }
-            added.append(PodObservation(pod=change.copy_of(model, used_names), probed_at=now))
+            added.append(PodObservation(pod=change.copy_of(model, used_names, now), probed_at=now))
     return replace(
         world,
         runs=tuple(map(changed, world.runs)),

@@ -83,6 +83,16 @@ def as_hooks_get_it(pod: RuntimePod, workload: Workload) -> RuntimePod:
     return replace(pod, labels=labels, annotations=pod.annotations or FrozenMap(usual | advertised(pod)))
 
 
+def with_creation_time(pod: RuntimePod, workload: Workload, joined: datetime) -> RuntimePod:
+    """Return a copy that was created when it joined, unless the input says that the Pod is older."""
+    # An API server writes whole seconds.
+    created = joined.replace(microsecond=0)
+    # A copy of a Pod of the input is a new Pod, however old its model is.
+    if pod.created is not None and _comes_from_input(pod, workload):
+        created = min(created, pod.created)
+    return replace(pod, created=created)
+
+
 def _comes_from_input(pod: RuntimePod, workload: Workload) -> bool:
     return workload.watched.simulated_pods.get(f"{pod.namespace}/{pod.name}") == pod.uid
 
@@ -97,8 +107,6 @@ class OwnPods:
         self._watches_without_input = [
             missing.watch for missing in workload.watched.lacking(driver.engine.profiles)
         ]
-        self._joined: dict[str, datetime] = {}
-        """When each Pod joined, by UID. That is its creation time."""
 
     def observed(self, observation: PodObservation) -> None:
         """Show a Pod that is new or has changed."""
@@ -116,12 +124,11 @@ class OwnPods:
         self._feed.changed(encode_pod(observation, self._driver.now.wall), None)
 
     def _object(self, observation: PodObservation) -> ObjectDict:
-        """Build the API object of a Pod. The time of the first call for a Pod is its creation time."""
+        """Build the API object of a Pod."""
         now = self._driver.now.wall
         why = observation.pod.unavailable
         plain = encode_pod(observation, now)
-        joined = self._joined.setdefault(observation.pod.uid, now)
-        pod = pod_life.started(plain, joined)
+        pod = pod_life.started(plain, observation.pod.created or now)
         if why is Unavailability.TERMINATING:
             return pod_life.delete(pod, now)
         # Only a Pod of a state dump can be unavailable for another reason.

@@ -25,7 +25,13 @@ from kruntimes_core.engine.plugin_work import Work, WorkResult
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import CurrentCall, PluginError
 from kruntimes_core.framework.runtime import PluginFailure
-from kruntimes_core.lab.simulation.own_objects import OwnPods, OwnRuns, as_hooks_get_it, remove_unsimulated
+from kruntimes_core.lab.simulation.own_objects import (
+    OwnPods,
+    OwnRuns,
+    as_hooks_get_it,
+    remove_unsimulated,
+    with_creation_time,
+)
 from kruntimes_core.lab.simulation.workload import Arrival, Workload, WorkloadPod
 from kruntimes_core.lab.virtual_time import VirtualTimeDriver
 from kruntimes_core.lab.watch_feed import PODS, RUNS, WatchFeed
@@ -321,6 +327,7 @@ class Simulator(VirtualTimeDriver):
 
     def _join(self, workload_pod: WorkloadPod) -> None:
         pod = as_hooks_get_it(workload_pod.pod, self.workload)
+        pod = with_creation_time(pod, self.workload, self.now.wall)
         self._show_pod(pod)
         if offers_capacity(pod):
             self.capacity_changes.append(CapacityChange(self.seconds, pod, 1))

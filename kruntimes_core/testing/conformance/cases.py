@@ -1,7 +1,8 @@
 """The Runs and Pods with which a plugin is checked: ordinary ones, and odd ones that the API allows.
 
 Pods are idle, full, overcommitted, unavailable, retired or without a Node, or have a capacity of 2.5 or
-2^63-1. Runs lack labels, a creation time, their workspace or any Pods, or have a name of 253 characters.
+2^63-1. They are new or old, or lack a creation time. Runs lack labels, a creation time, their workspace or
+any Pods, or have a name of 253 characters.
 
 A hook that reads the label `priority` shows its mistakes only if that label is there. So the objects carry
 the keys that the hooks were seen to look up or to search by a prefix, with odd values and with the texts of
@@ -40,7 +41,7 @@ from kruntimes_core.testing.builders import (
     make_workspace,
     matching,
 )
-from kruntimes_core.testing.conformance.platform_samples import pod_samples
+from kruntimes_core.testing.conformance.platform_samples import OLD_AGE, pod_samples
 from kruntimes_core.testing.conformance.watched_objects import Texts
 
 _LARGEST = 2**63 - 1
@@ -212,14 +213,20 @@ def active_runs(usage: Mapping[str, int]) -> list[ActiveRun]:
 
 def _build_case(number: int, run: _Variant, variants: Sequence[tuple[str, RuntimePod]]) -> Case:
     """Build a case from a Run and its Pods. The time moves on by five hours with each `number`."""
-    # Names and UIDs repeat from case to case, as those of Pods that change do.
+    elapsed = timedelta(hours=5 * number)
+    # Names and UIDs repeat from case to case, as those of Pods that change do. Each Pod keeps its age.
     pods = [
-        replace(pod, name=pod.name.replace("py-0", f"py-{index}"), uid=f"uid-py-{index}")
+        replace(
+            pod,
+            name=pod.name.replace("py-0", f"py-{index}"),
+            uid=f"uid-py-{index}",
+            created=pod.created and pod.created + elapsed,
+        )
         for index, (_, pod) in enumerate(variants)
     ]
     phases = (WorkspacePhase.PENDING, WorkspacePhase.LOST, WorkspacePhase.UNKNOWN)
     unbound = [make_workspace(phase.name.lower(), phase=phase, bound_pod=None) for phase in phases]
-    now = NOW + timedelta(hours=5 * number)
+    now = NOW + elapsed
     about_pods = {pod.name: about for pod, (about, _) in zip(pods, variants, strict=True)}
     fields: dict[str, Any] = {"name": f"run-{number}", "created": now} | run[1]
     built = make_run(**fields)
@@ -320,6 +327,9 @@ def _pod_variants(vocabulary: Vocabulary) -> Iterator[_Variant]:
         metadata = samples[f"a Runtime Pod {about}"]["metadata"]
         load, fields = _busy_variant(runs, 4)
         yield f"{about}, {load}", fields | {name: metadata[name] for name in ("labels", "annotations")}
+    yield "that is ten years old", {"created": NOW - OLD_AGE}
+    yield "created by a clock that is ahead", {"created": NOW + timedelta(minutes=1)}
+    yield "without a creation time", {"created": None}
 
 
 def _busy_variant(runs: int, slots: int) -> _Variant:

@@ -2,7 +2,8 @@
 
 The first decision starts with an empty result cache, and shows the speed of the hooks. Then one Pod changes,
 and the decision for an equal Run shows how many calls the cache cannot save. For a filter, that is a call for
-the changed Pod, and one for the Pod that is chosen.
+the changed Pod, and one for the Pod that is chosen. These Pods are new, so a plugin that can see their age
+is also measured on old ones.
 """
 
 from __future__ import annotations
@@ -10,8 +11,9 @@ from __future__ import annotations
 import dis
 import time
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
+from datetime import datetime
 from typing import Any
 
 from kruntimes_core.framework.competing_hookspecs import GROUP_HOOKS
@@ -26,14 +28,16 @@ from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 from kruntimes_core.testing.builders import make_pod, make_snapshot
-from kruntimes_core.testing.conformance import situations
+from kruntimes_core.testing.conformance import situations, watch_rules
 from kruntimes_core.testing.conformance.cases import Case, active_runs
 from kruntimes_core.testing.conformance.own_code import code_of
+from kruntimes_core.testing.conformance.platform_samples import OLD_AGE
 from kruntimes_core.testing.conformance.report import Check
 from kruntimes_core.testing.conformance.trial import NO_RESULT, CaseResults, Trial
 from kruntimes_core.testing.plugins import profiles_of
 
 _PODS = 1_000
+_ALL_PODS = counted(_PODS, "Pod")
 _SLOTS = 8
 _SLOW_SECONDS = 0.2
 """A decision that takes more processor time gets a warning. Even hooks that log for each Pod need less."""
@@ -44,8 +48,11 @@ REUSED_HOOKS = (*_CACHED_HOOKS, *GROUP_HOOKS, "admit", "postfilter")
 """The hooks whose results are reused until an argument changes."""
 
 
-def check_cost(trial: Trial, played: Sequence[CaseResults]) -> None:
-    """Run the checks `speed` and `reuse`, with a Run and Pods like those of a typical case."""
+def check_cost(trial: Trial, played: Sequence[CaseResults], attributes: Collection[str]) -> None:
+    """Run the checks `speed` and `reuse`, with a Run and Pods like those of a typical case.
+
+    attributes: the names of the attributes that the plugin's code reads.
+    """
     report = trial.report
     if trial.plugin.hooks.keys().isdisjoint(REUSED_HOOKS):
         report.skip(Check.SPEED, "no hook is called for each Pod")
@@ -58,7 +65,7 @@ def check_cost(trial: Trial, played: Sequence[CaseResults]) -> None:
     holder = next((results for results in played if _gets_a_hold(results)), typical)
     run = typical.case.run
     like = (typical.feasible or typical.case.pods)[0]
-    loads = [_loaded_pod(like, run, runs) for runs in range(_SLOTS)]
+    loads = [_loaded_pod(like, run, runs, typical.case.snapshot.now) for runs in range(_SLOTS)]
     pods_of_runtime = [
         replace(
             loads[index % _SLOTS], name=f"py-{index}", uid=f"uid-py-{index}", node=f"node-{index // _SLOTS}"
@@ -72,7 +79,12 @@ def check_cost(trial: Trial, played: Sequence[CaseResults]) -> None:
     meter = _Meter(trial, holder.case)
     if not meter.decide(run, snapshot):
         return
-    report.done(Check.SPEED, f"{meter.milliseconds} for the first Run on {counted(_PODS, 'Pod')}")
+    report.done(Check.SPEED, f"{meter.milliseconds} for the first Run on {_ALL_PODS}")
+    watches_pods = any(watch.resource == "pods" for watch in trial.plugin.watches.values())
+    if ("created" in attributes or watches_pods) and not meter.was_slow:
+        old_pods = f"{_ALL_PODS} that are ten years old"
+        if not _Meter(trial, holder.case, old_pods).decide(run, _with_old_pods(trial, snapshot)):
+            return
     # A tie goes to the first Pod. It stays as it is, so that a filter's call to confirm it is counted.
     changed = replace(pods_of_runtime[1], node="node-1")
     pods = snapshot.pods.replacing(changed.name, changed)
@@ -86,13 +98,20 @@ def check_cost(trial: Trial, played: Sequence[CaseResults]) -> None:
         )
 
 
+def _with_old_pods(trial: Trial, snapshot: Snapshot) -> Snapshot:
+    """Return a snapshot whose Pods are all old, both for the hooks and in the plugin's watches."""
+    pods = [replace(pod, created=snapshot.now - OLD_AGE) for pod in snapshot.pods.values()]
+    old = make_snapshot(*pods, namespace=snapshot.namespace, runtime=snapshot.runtime, now=snapshot.now)
+    return replace(old, watched=watch_rules.with_old_pods(trial, snapshot))
+
+
 def _gets_a_hold(results: CaseResults) -> bool:
     nomination = results.in_situations.get("postfilter", {}).get(situations.LATER)
     return getattr(nomination, "pod", None) is not None
 
 
-def _loaded_pod(like: RuntimePod, run: Run, runs: int) -> RuntimePod:
-    """Build a Pod that resembles `like`, and has `runs` active Runs with the labels of `run`."""
+def _loaded_pod(like: RuntimePod, run: Run, runs: int, now: datetime) -> RuntimePod:
+    """Build a new Pod that resembles `like`, and has `runs` active Runs with the labels of `run`."""
     return make_pod(
         namespace=like.namespace,
         runtime=like.runtime,
@@ -102,18 +121,21 @@ def _loaded_pod(like: RuntimePod, run: Run, runs: int) -> RuntimePod:
         usage={"runs": runs} if runs else {},
         targets=[run.labels] * runs,
         runs=active_runs({"runs": runs}),
+        created=now,
     )
 
 
 class _Meter:
     """Counts the calls of one decision, and their processor time, which a busy machine does not lengthen."""
 
-    def __init__(self, trial: Trial, holder: Case) -> None:
+    def __init__(self, trial: Trial, holder: Case, about_pods: str = _ALL_PODS) -> None:
         """Wrap the plugin's hooks so that their calls are counted and timed.
 
         holder: the case for which `postfilter` is called, because most Runs take its early exit.
+        about_pods: how a finding describes the Pods.
         """
         self._trial = trial
+        self._about_pods = about_pods
         self._holder = holder
         self.candidates = 0
         """How many candidates `postfilter` read in the last decision."""
@@ -124,6 +146,10 @@ class _Meter:
     @property
     def milliseconds(self) -> str:
         return f"{self._seconds * 1e3:,.2f} ms"
+
+    @property
+    def was_slow(self) -> bool:
+        return self._seconds > _SLOW_SECONDS
 
     @property
     def _seconds(self) -> float:
@@ -145,10 +171,10 @@ class _Meter:
             else:
                 problem = f"{error.hook} fails: {error.problem}"
                 trial.report.fail(
-                    Check.OBJECTS, trial.location(error.hook), problem, example=counted(_PODS, "Pod")
+                    Check.OBJECTS, trial.location(error.hook), problem, example=self._about_pods
                 )
             return False
-        if self._seconds > _SLOW_SECONDS:
+        if self.was_slow:
             self._report_slow(trial.report.warn)
         return True
 
@@ -181,9 +207,7 @@ class _Meter:
     def _report_slow(self, add: Callable[[Check, str, str, str], None], bound: str = "") -> None:
         """Report a slow decision through `add`, at the hook that took the most time."""
         ((hook, _),) = self._nanoseconds.most_common(1)
-        problem = (
-            f"a decision on {counted(_PODS, 'Pod')} takes {bound}{self.milliseconds}, most of it in {hook}"
-        )
+        problem = f"a decision on {self._about_pods} takes {bound}{self.milliseconds}, most of it in {hook}"
         add(
             Check.SPEED,
             self._trial.location(hook),

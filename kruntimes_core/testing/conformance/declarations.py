@@ -7,6 +7,10 @@ import inspect
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 
+from kruntimes_core.framework.host_api import DEFAULT_WEIGHT
+from kruntimes_core.framework.plugin_registry import host_api_range
+from kruntimes_core.framework.plugin_registry.default_weight import is_weight
+from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing.conformance.own_code import OwnCode
 from kruntimes_core.testing.conformance.report import Check
 from kruntimes_core.testing.conformance.trial import Trial
@@ -14,6 +18,7 @@ from kruntimes_core.testing.conformance.trial import Trial
 _DECLARATIONS: dict[str, type | tuple[type, ...]] = {
     "Arguments": type,
     "applies_to": Mapping,
+    "default_weight": int,
     "flow_labels": Mapping,
     "group_label": str,
     "host_api": str,
@@ -32,7 +37,7 @@ _ABSENT = object()
 def check_attributes(trial: Trial, declared_by: object) -> None:
     """Warn of misspelt and misplaced declarations. `declared_by` is the plugin's class, module or object."""
     owner = getattr(next(iter(trial.plugin.hooks.values())).function, "__self__", declared_by)
-    suspects = list(_suspects(owner))
+    suspects = [*_suspects(owner), *_ignored_weights(owner, trial.plugin)]
     if not suspects:
         return
     read, assigned = _read_and_assigned_names(trial.own)
@@ -66,6 +71,22 @@ def _suspects(owner: object) -> Iterator[tuple[str, str, str]]:
                     f"the scheduler ignores {name} outside of the class",
                     "move it into the plugin's class",
                 )
+
+
+def _ignored_weights(owner: object, plugin: ActivePlugin) -> Iterator[tuple[str, str, str]]:
+    """Yield the name, problem and advice for each attribute that only looks like the plugin's weight."""
+    declared = inspect.getattr_static(owner, DEFAULT_WEIGHT, None)
+    if "score" not in plugin.hooks:
+        if declared is not None:
+            yield DEFAULT_WEIGHT, f"{DEFAULT_WEIGHT} has no effect without the hook score", "remove it"
+        return
+    if isinstance(inspect.getattr_static(owner, "weight", None), int | float):
+        yield "weight", "the scheduler ignores the attribute weight", f"write {DEFAULT_WEIGHT}, or remove it"
+    if is_weight(declared) and declared != plugin.weight:
+        advice = (
+            f'set it in the body of the class, and declare host_api = "{host_api_range([DEFAULT_WEIGHT])}"'
+        )
+        yield DEFAULT_WEIGHT, f"the scheduler ignores a {DEFAULT_WEIGHT} that a method sets", advice
 
 
 def _has_type_of(declaration: str, owner: object, name: str) -> bool:

@@ -18,6 +18,8 @@ from kruntimes_core.testing.objects import pod_object, run_object, time_text
 from kruntimes_core.testing.platform_objects import Step, after_steps, bind_to, run_spec
 
 _CREATED = NOW - timedelta(minutes=5)
+OLD_AGE = timedelta(days=3650)
+OLD_POD = "a Runtime Pod that is ten years old"
 _STEP_SECONDS = 30
 _REPOSITORY = {"repoURL": "https://example.invalid/app.git"}
 
@@ -85,4 +87,5 @@ def pod_samples() -> dict[str, ObjectDict]:
         "a Runtime Pod that has no node yet": pod_life.store(pod_life.create(pod | {"spec": {}}), _CREATED),
         "a Runtime Pod that is being deleted": pod_life.delete(ready, NOW),
         "a Runtime Pod that is retired": pod_life.retire(ready, NOW),
+        OLD_POD: pod_life.started(pod, NOW - OLD_AGE),
     }

@@ -19,7 +19,7 @@ from typing import Any
 
 from kruntimes_core.framework.configuration.arguments import from_environment, masked
 from kruntimes_core.framework.hookspecs import hook_names
-from kruntimes_core.framework.host_api import HOST_APIS
+from kruntimes_core.framework.host_api import DEFAULT_WEIGHT, HOST_APIS
 from kruntimes_core.framework.plugin_registry import (
     LoadedPlugin,
     LoadError,
@@ -147,7 +147,7 @@ class _Suite:
             self._check_background(started)
             self._check_other_instances(played)
             check_loops(self._observed, played)
-            check_cost(self._unobserved, played)
+            check_cost(self._unobserved, played, self._attributes())
             # This comes last, because such a `reserve` may change what the plugin returns from then on.
             if self._observed.takes_now("reserve"):
                 before = self._own.shared()
@@ -191,6 +191,8 @@ class _Suite:
         hooks = self._plugin.hooks
         plugin = self._loaded.value
         used = used_names(hooks, self._plugin.watches.values())
+        if self._loaded.declaration.default_weight != 1:
+            used.append(DEFAULT_WEIGHT)
         advice = (
             f'declare host_api = "{host_api_range(used)}", so that a scheduler with other hooks refuses it'
         )
@@ -217,9 +219,8 @@ class _Suite:
             cases = make_cases(vocabulary)
             reads = len(self._observed.reads)
             played = self._play([*cases, *watch_rules.with_objects(self._observed, cases, vocabulary)])
-            attributes = {name for code in self._observer.executed for name in code.co_names}
             known = vocabulary
-            vocabulary = Vocabulary.of(self._observer.keys, self._texts(), attributes)
+            vocabulary = Vocabulary.of(self._observer.keys, self._texts(), self._attributes())
             if vocabulary == known and len(self._observed.reads) == reads:
                 break
         watch_rules.check_keys(self._observed)
@@ -239,6 +240,10 @@ class _Suite:
                 )
                 advice = f'write watched["{next(iter(watches), "NAME")}"].get(KEY): this lookup finds nothing'
                 self._report.warn(Check.OBJECTS, self._own.location(*location), problem, advice)
+
+    def _attributes(self) -> set[str]:
+        """Collect the names of the attributes in the code that ran."""
+        return {name for code in self._observer.executed for name in code.co_names}
 
     def _texts(self) -> list[str]:
         """Collect the strings of the plugin's arguments and of the code that ran.

@@ -21,6 +21,7 @@ from kruntimes_core.model.kept_values import (
     plain_value,
     same_value,
 )
+from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.watch import (
     CORE_WITHOUT_NAMESPACE,
     Watch,
@@ -29,6 +30,7 @@ from kruntimes_core.model.watch import (
     wrong_version,
 )
 from kruntimes_core.testing.conformance.cases import Case, Vocabulary
+from kruntimes_core.testing.conformance.platform_samples import OLD_POD
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
 from kruntimes_core.testing.conformance.trial import NO_RESULT, Trial, brief
 from kruntimes_core.testing.conformance.watched_objects import (
@@ -113,6 +115,21 @@ def with_objects(trial: Trial, cases: Sequence[Case], vocabulary: Vocabulary) ->
         about = " and ".join(sample.about for values in chosen.values() for sample, _ in values)
         snapshot = replace(case.snapshot, watched=_watched(trial, chosen))
         yield replace(case, number=number, snapshot=snapshot, about_objects=about)
+
+
+def with_old_pods(trial: Trial, snapshot: Snapshot) -> Watched:
+    """Return the snapshot's kept values, in which each watch of Pods has all of its Pods as old ones."""
+    values = dict(snapshot.watched.values)
+    for name, watch in trial.plugin.watches.items():
+        if watch.resource != "pods" or watch.index is not None:
+            continue
+        for sample, value in _check_keep(trial, watch, Vocabulary()):
+            if sample.about == OLD_POD:
+                kept = KeptValues(None)
+                for pod in snapshot.pods.values():
+                    kept = kept.replacing(f"{pod.namespace}/{pod.name}", value)
+                values[trial.plugin.name, name] = kept
+    return Watched(values)
 
 
 def _choose(values: _Kept, turn: int, text: str | None, watch: Watch) -> _Kept:

@@ -34,7 +34,7 @@ def test_a_zone_with_fewer_runs_of_the_application_scores_higher() -> None:
 
 
 def test_runs_spread_over_the_zones_of_the_nodes(cluster: Cluster) -> None:
-    cluster.enable("ZoneSpread", weight=2)
+    cluster.enable("ZoneSpread")
     cluster.node("node-1", {ZONE: "east"})
     cluster.node("node-2", {ZONE: "west"})
     cluster.pods("py-0", "py-1", node="node-1")
@@ -82,5 +82,5 @@ def test_the_plugin_is_off_by_default() -> None:
 
 class TestContract(PluginContract):
     plugin = "ZoneSpread"
-    host_api = "1.1"
+    host_api = "1.6"
     strict = True
