@@ -161,7 +161,13 @@ def test_the_only_finding_in_a_new_package_is_the_template_marker(plugins: Plugi
 
 @pytest.mark.parametrize(
     ("hook", "declared"),
-    [("filter", ">=1,<2"), ("admit", ">=1.1,<2"), ("watch", ">=1.1,<2"), ("postfilter", ">=1.2,<2")],
+    [
+        ("filter", ">=1,<2"),
+        ("admit", ">=1.1,<2"),
+        ("watch", ">=1.1,<2"),
+        ("postfilter", ">=1.2,<2"),
+        ("score", ">=1.6,<2"),
+    ],
 )
 def test_a_new_package_requires_the_oldest_host_api_that_has_its_hook(
     plugins: Plugins, hook: str, declared: str
