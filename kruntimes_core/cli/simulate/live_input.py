@@ -248,7 +248,7 @@ def _list_runs(access: ClusterAccess, namespace: str | None, where: str) -> list
 
 
 def _list_pods(access: ClusterAccess, namespace: str | None, where: str) -> list[Object]:
-    """List the Runtime Pods, and keep only their creation times and the fields that the scheduler reads."""
+    """List the Runtime Pods, and keep only the fields that the scheduler reads."""
     (listed,) = access.list_objects([Source(PODS, namespace=namespace, selector=RUNTIME_LABEL)])
     if not isinstance(listed, ObjectsListed):
         raise InputError(f"cannot list the Pods of {where}: {_unavailable_reason(listed)}")
@@ -257,9 +257,7 @@ def _list_pods(access: ClusterAccess, namespace: str | None, where: str) -> list
     pods: list[Object] = []
     for obj in _objects_of(listed):
         if observation := decoder.pod(obj):
-            pod = encode_pod(observation, now)
-            pod["metadata"]["creationTimestamp"] = obj["metadata"].get("creationTimestamp")
-            pods.append(pod)
+            pods.append(encode_pod(observation, now))
     if pods:
         return pods
     advice = "save its Runs with kruntimes trace, and simulate them with --trace and --pods"

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TypeVar, cast
 
@@ -138,8 +138,6 @@ class Reading:
     """`FILE:LINE: problem` for each object that an API server would refuse because of a field."""
     dumped_plugins: frozenset[str] = frozenset()
     """The plugins that were active in the scheduler of a state dump."""
-    pods_created: Mapping[str, datetime] = field(default_factory=dict)
-    """The `creationTimestamp` of each Runtime Pod that has one, by its UID."""
 
 
 class Reader:
@@ -166,7 +164,6 @@ class Reader:
         self._forbidden: list[str | None] = []
         self._dumped_plugins: set[str] = set()
         self._history = DumpedHistory()
-        self._pods_created: dict[str, datetime] = {}
 
     def read(self, source: InputSource) -> Iterator[int]:
         """Read the objects of `source`. After each, yield how many objects the plan has so far.
@@ -228,7 +225,6 @@ class Reader:
             namespaces=frozenset(self._namespaces),
             refused=tuple(f"{names[location]}: {problem}" for location, problem in refused),
             dumped_plugins=frozenset(filter(None, self._dumped_plugins)),
-            pods_created=self._pods_created,
         )
 
     def _is_only_watched(self, manifest: Manifest, simulated_namespace: str) -> bool:
@@ -274,10 +270,6 @@ class Reader:
             return
         if isinstance(observation, RunObservation):
             self._unknown.note(manifest, identity)
-        if isinstance(observation, PodObservation):
-            created = _created(manifest.content)
-            if created:
-                self._pods_created[observation.pod.uid] = created
         if isinstance(observation, RunObservation) and observation.phase is Phase.PENDING:
             self._history.read_run(observation.run, _notes(manifest.content), manifest.location.at(NOTES_KEY))
         if isinstance(observation, RunObservation) and observation.invalid and observation.invalid.unreadable:
@@ -298,10 +290,6 @@ class Reader:
         if manifest.kind == POD:
             return self._decoder.pod(manifest.content)
         return self._decoder.workspace(manifest.content)
-
-
-def _created(obj: Mapping[str, object]) -> datetime | None:
-    return parse_time(members(obj.get("metadata")).get("creationTimestamp"))
 
 
 def _notes(run: Mapping[str, object]) -> RunNotes:

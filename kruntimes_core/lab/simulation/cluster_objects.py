@@ -47,8 +47,11 @@ class ClusterObjects:
     watched: WatchedInput = field(default_factory=lambda: WatchedInput(follows_dump=False))
     dumped_plugins: frozenset[str] = frozenset()
     """The plugins that were active in the scheduler, if the files include a state dump."""
-    pods_created: Mapping[str, datetime] = field(default_factory=dict)
-    """When each Pod was created, by its UID, if the files say so."""
+
+    @property
+    def pods_created(self) -> dict[str, datetime]:
+        """When each Pod was created, by its UID, if the files say so."""
+        return {pod.uid: pod.created for pod, _, _ in self.pods if pod.created is not None}
 
     @property
     def pool(self) -> Pool:
@@ -117,7 +120,7 @@ class ClusterObjects:
             equal = equal_pods(pool, number or len(known) or _DEFAULT_PODS, offered)
             nodes = cycle([pod.node for pod in known] or [None])
             pods += [WorkloadPod(replace(workload_pod.pod, node=next(nodes))) for workload_pod in equal]
-        return replace(self, pods=pods, pods_created={})
+        return replace(self, pods=pods)
 
 
 def lacking_resources(workload: Workload) -> list[str]:
@@ -179,4 +182,4 @@ def read_dump(filenames: Sequence[str], note: Note) -> ClusterObjects:
         left_out_runs=[f"{observation.run.namespace}/{observation.run.name}" for observation in world.runs],
     )
     workspaces = [observation.workspace for observation in world.workspaces]
-    return ClusterObjects(pods, workspaces, files, watched, reading.dumped_plugins, reading.pods_created)
+    return ClusterObjects(pods, workspaces, files, watched, reading.dumped_plugins)
