@@ -108,11 +108,11 @@ BAD = {
             return 0
         """,
     ),
-    "a mistake that only many old Pods show": (
-        "with: 1000 Pods that are ten years old",
+    "a hook that is slow only on many old Pods": (
+        "warning (speed): a decision on 1000 Pods that are ten years old takes",
         """
         hook score(self, pod, snapshot):
-            if len(snapshot.pods) > 500 and (snapshot.now - pod.created).days > 0: raise KeyError
+            if len(snapshot.pods) > 500 and (snapshot.now - pod.created).days > 0: sum(range(10_000))
             return 0
         """,
     ),

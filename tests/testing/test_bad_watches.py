@@ -29,14 +29,6 @@ def of_runs(when, value):
 
 
 BAD = {
-    "a mistake that only many old Pods show": (
-        "with: 1000 Pods that are ten years old",
-        rule(
-            'return obj["metadata"]["creationTimestamp"] < "2020"',
-            'return 1 / 0 if pod.name == "py-900" and watched["it"].get(f"team-a/{pod.name}") else None',
-            RUNTIME_PODS,
-        ),
-    ),
     "a tuple as a key": (
         "failed (objects): filter looks up a key of type tuple in the watch it",
         indexed('return NO if watched["it"].get((pod.namespace, pod.name), ()) else None  # here'),

@@ -66,3 +66,12 @@ def test_a_slow_call_is_not_repeated_with_more_objects(checked, monkeypatch):
 def test_a_loop_in_queue_key_is_found_too(checked):
     body = rule(NAME, "pass", '"pods"', 'hook queue_key(self, watched): return len([*watched["it"]])')
     assert re.match("queue_key loops .* with 200 of them", warning(checked(body)).problem)
+
+
+@pytest.mark.heavy
+def test_a_rule_that_reads_the_age_from_a_watch_is_measured_on_old_pods(checked, monkeypatch):
+    monkeypatch.setattr("kruntimes_core.testing.conformance.cost._SLOW_SECONDS", 0.05)
+    is_old = 'return obj["metadata"]["creationTimestamp"] < "2020"'
+    slow = 'pod.name == "py-900" and watched["it"].get(f"team-a/{pod.name}") and sum(range(20_000_000))'
+    (finding,) = checked(rule(is_old, slow, '"pods", selector="runtime"')).findings()
+    assert "warning (speed): a decision on 1000 Pods that are ten years old takes" in finding.lines[0]

@@ -82,8 +82,8 @@ def check_cost(trial: Trial, played: Sequence[CaseResults], attributes: Collecti
     report.done(Check.SPEED, f"{meter.milliseconds} for the first Run on {_ALL_PODS}")
     watches_pods = any(watch.resource == "pods" for watch in trial.plugin.watches.values())
     if ("created" in attributes or watches_pods) and not meter.was_slow:
-        old_pods = f"{_ALL_PODS} that are ten years old"
-        if not _Meter(trial, holder.case, old_pods).decide(run, _with_old_pods(trial, snapshot)):
+        _Meter(trial, holder.case, old=True).decide(run, _with_old_pods(trial, snapshot))
+        if not report.passes(Check.SPEED):
             return
     # A tie goes to the first Pod. It stays as it is, so that a filter's call to confirm it is counted.
     changed = replace(pods_of_runtime[1], node="node-1")
@@ -128,14 +128,14 @@ def _loaded_pod(like: RuntimePod, run: Run, runs: int, now: datetime) -> Runtime
 class _Meter:
     """Counts the calls of one decision, and their processor time, which a busy machine does not lengthen."""
 
-    def __init__(self, trial: Trial, holder: Case, about_pods: str = _ALL_PODS) -> None:
+    def __init__(self, trial: Trial, holder: Case, *, old: bool = False) -> None:
         """Wrap the plugin's hooks so that their calls are counted and timed.
 
         holder: the case for which `postfilter` is called, because most Runs take its early exit.
-        about_pods: how a finding describes the Pods.
+        old: whether the Pods come from `_with_old_pods`.
         """
         self._trial = trial
-        self._about_pods = about_pods
+        self._old = old
         self._holder = holder
         self.candidates = 0
         """How many candidates `postfilter` read in the last decision."""
@@ -168,11 +168,10 @@ class _Meter:
         except PluginError as error:
             if self._seconds > _TOO_SLOW_SECONDS:
                 self._report_slow(trial.report.fail, "more than ")
-            else:
+            # The watches have equal values for all old Pods, as in no cluster, so an error proves nothing.
+            elif not self._old:
                 problem = f"{error.hook} fails: {error.problem}"
-                trial.report.fail(
-                    Check.OBJECTS, trial.location(error.hook), problem, example=self._about_pods
-                )
+                trial.report.fail(Check.OBJECTS, trial.location(error.hook), problem, example=_ALL_PODS)
             return False
         if self.was_slow:
             self._report_slow(trial.report.warn)
@@ -207,7 +206,8 @@ class _Meter:
     def _report_slow(self, add: Callable[[Check, str, str, str], None], bound: str = "") -> None:
         """Report a slow decision through `add`, at the hook that took the most time."""
         ((hook, _),) = self._nanoseconds.most_common(1)
-        problem = f"a decision on {self._about_pods} takes {bound}{self.milliseconds}, most of it in {hook}"
+        pods = f"{_ALL_PODS} that are ten years old" if self._old else _ALL_PODS
+        problem = f"a decision on {pods} takes {bound}{self.milliseconds}, most of it in {hook}"
         add(
             Check.SPEED,
             self._trial.location(hook),
