@@ -43,7 +43,7 @@ from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.times import format_time
 
 _MOST_EXAMPLES = 5
-"""The Pods are compared for at most this many waiting Runs, because each asks the filters about every Pod."""
+"""The Pods are compared for at most this many waiting Runs, because each costs many calls of the filters."""
 
 
 def waiting_runtimes(groups: Iterable[PendingGroup]) -> list[tuple[str, str]]:

@@ -407,8 +407,10 @@ class HelpSearch:
         """
         held = self._backlog.standing.pod_held_for(self._run)
         shortfalls = {}
+        opening_times = {}
         for name in self._survey.results:
             shortfalls[name] = self._shortfall(self._pods[name])
+            opening_times[name] = self._retry_at(name) or END_OF_TIME
             yield
         seen: Counter[object] = Counter()
         ranks = {}
@@ -418,7 +420,7 @@ class HelpSearch:
         }
         by_size = sorted(shortfalls, key=lambda name: sizes[self._pods[name].capacity], reverse=True)
         # The end of a rejection counts more than the size, so that the earliest time is suggested.
-        by_time = sorted(by_size, key=lambda name: self._retry_at(name) or END_OF_TIME)
+        by_time = sorted(by_size, key=opening_times.__getitem__)
         for name in sorted(by_time, key=lambda name: sum(shortfalls[name].values())):
             pod = self._pods[name]
             results = self._survey.results[name].values()

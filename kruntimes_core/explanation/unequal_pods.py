@@ -6,6 +6,7 @@ present Pods. More replicas are therefore sure to help only if the filters accep
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from typing import NamedTuple
 
@@ -14,8 +15,11 @@ from kruntimes_core.explanation.survey import Surveyor, in_time
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import PreFilterState
 from kruntimes_core.model.pausing import Pausing
-from kruntimes_core.model.pod import RuntimePod, Unavailability, typical_pods
+from kruntimes_core.model.pod import RuntimePod, Unavailability, nameless_order
 from kruntimes_core.model.snapshot import Pods
+
+MOST_COMPARED_PODS = 50
+"""A larger Runtime is sampled evenly. A kind of Pod that the sample misses is unlikely for a new Pod too."""
 
 
 class UnequalPods(NamedTuple):
@@ -48,10 +52,15 @@ def unequal_pods(surveyor: Surveyor, situation: Situation, like: str) -> Pausing
 
 
 def _other_examples(pods: Pods, model: RuntimePod) -> Iterator[RuntimePod]:
-    """Yield the other Pods that show what a new Pod can be like, in the order of their names."""
-    # A Pod that is drained or being deleted may come from an older template.
-    typical = typical_pods(pods.values())
-    for pod in sorted(typical, key=lambda pod: pod.name):
+    """Yield one Pod of each other kind that a new Pod can be of, in the order of their names."""
+    seen_kinds = {nameless_order(model)}
+    step = math.ceil(len(pods) / MOST_COMPARED_PODS)
+    for name in sorted(pods)[::step]:
+        pod = pods[name]
+        # A Pod that is drained or being deleted may come from an older template.
+        leaves = pod.unavailable is Unavailability.TERMINATING or (pod.drained and not model.drained)
         awaits_node = pod.node is None and model.node is not None
-        if pod.name != model.name and pod.unavailable is not Unavailability.TERMINATING and not awaits_node:
+        kind = nameless_order(pod)
+        if kind not in seen_kinds and not leaves and not awaits_node:
+            seen_kinds.add(kind)
             yield pod

@@ -8,7 +8,7 @@ import pytest
 
 from harness import SteppedScheduler
 from kruntimes_core import Reject
-from kruntimes_core.explanation import replay
+from kruntimes_core.explanation import replay, unequal_pods
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.model.times import format_time
 from kruntimes_core.testing.builders import NOW
@@ -84,6 +84,16 @@ def test_the_count_does_not_warn_for_a_run_that_no_new_pod_would_start():
     scheduler.run("r")
     assert actions(scheduler)[0]["command"] == "kruntimes scale py --add 1 -n team-a"
     assert "reject" not in ask(scheduler)["missingPods"]["text"]
+
+
+@pytest.mark.parametrize(("node", "noticed"), [("us-2", True), ("eu-2", False)])
+def test_a_large_runtime_is_compared_by_a_sample_of_its_pods(monkeypatch, node, noticed):
+    monkeypatch.setattr(unequal_pods, "MOST_COMPARED_PODS", 2)
+    scheduler = eu_is_taken()
+    scheduler.pod("py-2", runs=1, node=node)
+    scheduler.run("busy", pod="py-2", **FUNCTION)
+    scheduler.run("r", **EU)
+    assert (actions(scheduler)[0]["command"] is None) is noticed
 
 
 def test_no_command_replaces_all_pods_if_the_new_ones_may_be_rejected():
