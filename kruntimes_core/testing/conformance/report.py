@@ -74,9 +74,10 @@ class Check(StrEnum):
     after the instance was dropped, or if two profiles that share a module disturb each other.
     """
     SPEED = "speed"
-    """Warns if one decision on 1,000 Pods takes 0.2 s of CPU time, and fails at 2.5 s. Also fails if the
-    hooks compute or wait for 20 s over all test objects. Warns if a hook loops over or counts a whole watch
-    of Runs, of Events or of all Pods, and reports the time of that call with up to 10,000 objects.
+    """Warns if one decision on 1,000 new or old Pods takes 0.2 s of CPU time, and fails at 2.5 s. Also
+    fails if the hooks compute or wait for 20 s over all test objects. Warns if a hook loops over or counts a
+    whole watch of Runs, of Events or of all Pods, and reports the time of that call with up to 10,000
+    objects.
     """
     REUSE = "reuse"
     """Warns if a hook takes `run` or `snapshot` without using it, if Runs cannot share the state of
