@@ -550,10 +550,16 @@ def _other_runtime(
 
 
 def _action_for_changes(answer: AnswerDocument, changes: Sequence[ChangeDocument], facts: Facts) -> _Action:
-    """Return the changes of one suggestion as one instruction, with the first command or remark."""
+    """Return the changes of one suggestion as one instruction, with the first command or remark.
+
+    A command for one of several things that people must do is left out, because it would not help by itself.
+    """
     steps = [_action_for_change(answer, change, facts) for change in changes if change["job"] != Job.RUN]
     if edits := " and ".join(change["text"] for change in changes if change["job"] == Job.RUN):
         steps.insert(0, _Action(f"create the Run again so that {edits}"))
+    if len([change for change in changes if change["job"] != Job.WAIT]) > 1:
+        # The remark of a step with a command is about that command.
+        steps = [_Action(step.text) if step.command else step for step in steps]
     with_details = next((step for step in steps if step.command or step.remark), _Action(""))
     return with_details._replace(text=", and ".join(step.text for step in steps))
 

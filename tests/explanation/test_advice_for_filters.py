@@ -12,6 +12,7 @@ from kruntimes_core.explanation import replay, unequal_pods
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.model.times import format_time
 from kruntimes_core.testing.builders import NOW
+from kruntimes_core.testing.objects import affinity_object, term_object
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
 from tests.explanation.asking import ask
 
@@ -58,6 +59,17 @@ def test_the_advice_says_what_the_new_pod_must_be_like():
         scheduler.pod(name, node=node)
         scheduler.settle()
         assert scheduler.pod_of("r") == placed
+
+
+def test_no_command_is_printed_for_one_of_two_steps():
+    scheduler = with_rule()
+    scheduler.pod("py-0", annotations={UNSCHEDULABLE: "true"})
+    scheduler.run("r", affinity=affinity_object(required=[term_object({"app": "db"})]))
+
+    with_two_steps = [action for action in actions(scheduler) if ", and " in action["text"]]
+
+    assert any("add 1 Pod" in action["text"] for action in with_two_steps)
+    assert all(action["command"] is None for action in with_two_steps)
 
 
 @pytest.mark.parametrize(
