@@ -39,8 +39,11 @@ Affinity = Callable[[], ObjectDict]
 """Makes `spec.affinity` anew each time."""
 
 
-class Scheduler:
-    """An engine with the default profile, driven as the scheduler drives it; every write is applied."""
+class BareEngine:
+    """An engine with the default profile and no API server, whose objects would count as its memory.
+
+    Every write is applied.
+    """
 
     def __init__(self, pods: int = 20, slots: int = 1_000) -> None:
         configuration = configuration_from(None)
@@ -172,7 +175,7 @@ def _term(key: str, operator: str, values: list[str]) -> ObjectDict:
 # What is measured
 
 
-def rounds(scheduler: Scheduler, number: int, runs: int, values: int) -> Iterator[None]:
+def rounds(scheduler: BareEngine, number: int, runs: int, values: int) -> Iterator[None]:
     """Create Runs with large selectors, let them be placed or wait, and delete them, `number` times."""
     for turn in range(number):
         names = [f"large-{turn}-{run}" for run in range(runs)]
@@ -186,7 +189,7 @@ def rounds(scheduler: Scheduler, number: int, runs: int, values: int) -> Iterato
         yield
 
 
-def fill(scheduler: Scheduler, runs: int, met: bool, prefix: str = "terms") -> None:
+def fill(scheduler: BareEngine, runs: int, met: bool, prefix: str = "terms") -> None:
     """Create Runs with 96 terms each. Those that meet their own terms wait for a slot."""
     for run in range(runs):
         name = f"{prefix}-{run}"
@@ -235,14 +238,14 @@ def _say(line: str) -> None:
 
 def _print_rounds() -> None:
     gc.disable()  # a scheduler rarely collects old objects
-    scheduler = Scheduler()
+    scheduler = BareEngine()
     _say(f"before: {resident():.0f} MB")
     for turn, _ in enumerate(rounds(scheduler, 10, 100, 30_000), 1):
         _say(f"after round {turn}: {resident():.0f} MB")
 
 
 def _print_terms(met: bool) -> None:
-    scheduler = Scheduler(slots=1)
+    scheduler = BareEngine(slots=1)
     before = resident()
     fill(scheduler, 5_000, met)
     kind = "which the Run itself meets" if met else "which no Run meets"

@@ -19,15 +19,15 @@ from kruntimes_core.framework.profile import InterruptedCallError
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
-from tests.engine.capacity_offer_scene import ALL, FIRST, ON_POD, WAITS, Scene
+from tests.engine.capacity_offer import ALL, FIRST, ON_POD, WAITS, CapacityOffer
 
 # A scheduler whose Runs all wait.
 
 
 @pytest.fixture
-def scene() -> Scene:
+def scene() -> CapacityOffer:
     """A scheduler that has told all Runs that they wait."""
-    scene = Scene()
+    scene = CapacityOffer()
     assert scene.waiting == ALL
     return scene
 
@@ -35,31 +35,31 @@ def scene() -> Scene:
 # Pods and Runs that change or are deleted during a batch.
 
 
-def replaced(scene: Scene) -> None:
+def replaced(scene: CapacityOffer) -> None:
     scene.scheduler.pod("py-0", uid="another", runs=50, capacity={"gpu": "0"})
 
 
-def gone(scene: Scene) -> None:
+def gone(scene: CapacityOffer) -> None:
     scene.scheduler.delete("py-0", kind=PODS)
 
 
-def without_gpus(scene: Scene) -> None:
+def without_gpus(scene: CapacityOffer) -> None:
     scene.gpus(0)
 
 
-def not_ready(scene: Scene) -> None:
+def not_ready(scene: CapacityOffer) -> None:
     status = {"conditions": [{"type": "Ready", "status": "False"}]}
     scene.scheduler.server.change(PODS, NAMESPACE, "py-0", {"status": status})
 
 
-def terminating(scene: Scene) -> None:
+def terminating(scene: CapacityOffer) -> None:
     going = {"metadata": {"deletionTimestamp": "2026-01-02T03:04:05Z"}}
     scene.scheduler.server.change(PODS, NAMESPACE, "py-0", going)
 
 
 @pytest.mark.parametrize("change", [gone, replaced, without_gpus, not_ready, terminating])
 def test_no_run_is_bound_to_a_pod_that_became_unusable_during_the_batch(
-    scene: Scene, change: Callable[[Scene], None]
+    scene: CapacityOffer, change: Callable[[CapacityOffer], None]
 ) -> None:
     scene.gpus(1)
     work = scene.offered()
@@ -72,7 +72,7 @@ def test_no_run_is_bound_to_a_pod_that_became_unusable_during_the_batch(
 
 @pytest.mark.parametrize("change", [gone, replaced, without_gpus, not_ready, terminating])
 def test_a_queued_bind_is_dropped_if_its_pod_becomes_unusable(
-    scene: Scene, change: Callable[[Scene], None]
+    scene: CapacityOffer, change: Callable[[CapacityOffer], None]
 ) -> None:
     scene.gpus(1)
     scene.scheduler.observe()
@@ -105,7 +105,7 @@ def test_a_former_leader_ends_a_cycle_whose_next_work_was_still_queued(scene, le
     assert scheduler.engine.sizes["classes"] == 0
 
 
-def test_capacity_that_was_taken_meanwhile_is_not_given_twice(scene: Scene) -> None:
+def test_capacity_that_was_taken_meanwhile_is_not_given_twice(scene: CapacityOffer) -> None:
     scene.gpus(4)
     work = scene.offered()
     scene.scheduler.run("other", requests={"gpu": "3"}, pod="py-0")
@@ -115,7 +115,7 @@ def test_capacity_that_was_taken_meanwhile_is_not_given_twice(scene: Scene) -> N
     assert scene.placed == ["c1-0"]
 
 
-def test_capacity_that_came_meanwhile_is_found(scene: Scene) -> None:
+def test_capacity_that_came_meanwhile_is_found(scene: CapacityOffer) -> None:
     scene.annotate({"note": "of no use to anybody"})
     work = scene.offered()
     scene.scheduler.pod("py-1", runs=50, capacity={"gpu": "1"})
@@ -126,7 +126,7 @@ def test_capacity_that_came_meanwhile_is_found(scene: Scene) -> None:
     assert scene.scheduler.engine.counters.rescues == 0
 
 
-def test_a_batch_and_a_concurrent_plan_do_not_use_the_same_capacity_twice(scene: Scene) -> None:
+def test_a_batch_and_a_concurrent_plan_do_not_use_the_same_capacity_twice(scene: CapacityOffer) -> None:
     """The second plan is for a Run that arrived during the batch."""
     scene.gpus(1)
     first = scene.offered()
@@ -149,7 +149,9 @@ NEXT = {
 
 
 @pytest.mark.parametrize("name", FIRST)
-def test_if_a_run_is_deleted_during_the_batch_the_next_runs_get_the_capacity(scene: Scene, name: str) -> None:
+def test_if_a_run_is_deleted_during_the_batch_the_next_runs_get_the_capacity(
+    scene: CapacityOffer, name: str
+) -> None:
     scene.gpus(int(name[1]))
     work = scene.offered()
     scene.scheduler.delete(name)
@@ -160,7 +162,7 @@ def test_if_a_run_is_deleted_during_the_batch_the_next_runs_get_the_capacity(sce
     assert scene.scheduler.engine.counters.rescues == 0
 
 
-def test_a_class_whose_runs_are_all_deleted_during_the_batch_is_forgotten(scene: Scene) -> None:
+def test_a_class_whose_runs_are_all_deleted_during_the_batch_is_forgotten(scene: CapacityOffer) -> None:
     scene.gpus(1)
     work = scene.offered()
     for name in ALL:
@@ -172,7 +174,9 @@ def test_a_class_whose_runs_are_all_deleted_during_the_batch_is_forgotten(scene:
     assert (scene.scheduler.engine.sizes["classes"], scene.scheduler.engine.sizes["queue"]) == (0, 0)
 
 
-def test_a_run_that_is_deleted_before_its_bind_is_sent_gives_its_capacity_to_the_next(scene: Scene) -> None:
+def test_a_run_that_is_deleted_before_its_bind_is_sent_gives_its_capacity_to_the_next(
+    scene: CapacityOffer,
+) -> None:
     scene.gpus(1)
     scene.scheduler.observe()
     scene.scheduler.work()
@@ -182,7 +186,7 @@ def test_a_run_that_is_deleted_before_its_bind_is_sent_gives_its_capacity_to_the
 
 
 def test_a_run_that_is_deleted_while_its_bind_is_under_way_gives_its_capacity_to_the_next(
-    scene: Scene,
+    scene: CapacityOffer,
 ) -> None:
     scene.scheduler.disturb("c1-0", defer_request)
     scene.gpus(1)
@@ -195,7 +199,9 @@ def test_a_run_that_is_deleted_while_its_bind_is_under_way_gives_its_capacity_to
 
 
 @pytest.mark.parametrize("how", ["cancelled", "relabelled", "bound"])
-def test_the_batch_result_is_discarded_for_a_run_that_changed_meanwhile(scene: Scene, how: str) -> None:
+def test_the_batch_result_is_discarded_for_a_run_that_changed_meanwhile(
+    scene: CapacityOffer, how: str
+) -> None:
     scene.gpus(1)
     work = scene.offered()
     if how == "cancelled":
@@ -211,7 +217,7 @@ def test_the_batch_result_is_discarded_for_a_run_that_changed_meanwhile(scene: S
     assert scene.placed == {"cancelled": ["c1-1"], "relabelled": ["c1-0"], "bound": []}[how]
 
 
-def test_a_queued_run_that_is_deleted_during_its_batch_is_not_placed(scene: Scene) -> None:
+def test_a_queued_run_that_is_deleted_during_its_batch_is_not_placed(scene: CapacityOffer) -> None:
     scene.scheduler.run("late")
     scene.annotate({"note": "of no use to anybody"})
     work = scene.offered()
@@ -234,7 +240,7 @@ def fail() -> None:
 
 @pytest.mark.parametrize("failure", [fail, lambda: exit(3)], ids=["raises", "exits"])
 def test_runs_whose_filter_raises_back_off_and_the_batch_continues(
-    scene: Scene, failure: Callable[[], object]
+    scene: CapacityOffer, failure: Callable[[], object]
 ) -> None:
     scene.fail(2, "filter", failure)
     scene.gpus(1)
@@ -245,7 +251,7 @@ def test_runs_whose_filter_raises_back_off_and_the_batch_continues(
     assert scene.with_outcome(Outcome.WAITING) == [n for n in ALL if n[1] != "2" and n != "c1-0"]
 
 
-def test_a_filter_error_is_not_counted_as_a_rejection(scene: Scene) -> None:
+def test_a_filter_error_is_not_counted_as_a_rejection(scene: CapacityOffer) -> None:
     """The Run keeps its waiting message, and only the error is counted."""
     scene.fail(4, "filter", fail)
     rejections = dict(scene.scheduler.engine.counters.filter_rejections)
@@ -259,7 +265,7 @@ def test_a_filter_error_is_not_counted_as_a_rejection(scene: Scene) -> None:
     assert scene.messages_written == len(ALL)
 
 
-def test_if_a_scorer_raises_for_one_run_other_runs_get_the_capacity(scene: Scene) -> None:
+def test_if_a_scorer_raises_for_one_run_other_runs_get_the_capacity(scene: CapacityOffer) -> None:
     scene.fail(2, "score", fail)
     scene.gpus(2)
     scene.scheduler.settle()
@@ -267,7 +273,7 @@ def test_if_a_scorer_raises_for_one_run_other_runs_get_the_capacity(scene: Scene
     assert scene.errors == {("Moody", "score"): 1}
 
 
-def test_after_a_single_filter_error_the_next_run_of_the_class_is_tried(scene: Scene) -> None:
+def test_after_a_single_filter_error_the_next_run_of_the_class_is_tried(scene: CapacityOffer) -> None:
     """A transient error delays one Run, and not its whole class."""
     once = [fail]
     scene.fail(1, "filter", lambda: once.pop()() if once else None)
@@ -280,7 +286,7 @@ def test_after_a_single_filter_error_the_next_run_of_the_class_is_tried(scene: S
     assert scene.placed == ["c1-1", "c1-2"]
 
 
-def test_all_runs_are_placed_once_the_plugin_stops_raising(scene: Scene) -> None:
+def test_all_runs_are_placed_once_the_plugin_stops_raising(scene: CapacityOffer) -> None:
     scene.fail(3, "filter", fail)
     scene.gpus(100)
     scene.scheduler.settle()
@@ -290,7 +296,9 @@ def test_all_runs_are_placed_once_the_plugin_stops_raising(scene: Scene) -> None
     assert sorted(scene.placed) == sorted(ALL)
 
 
-def test_an_error_for_the_queued_run_of_a_batch_does_not_affect_the_waiting_classes(scene: Scene) -> None:
+def test_an_error_for_the_queued_run_of_a_batch_does_not_affect_the_waiting_classes(
+    scene: CapacityOffer,
+) -> None:
     scene.fail(7, "filter", fail)
     scene.scheduler.run("late", requests={"gpu": "7"})
     scene.annotate({"note": "of no use to anybody"})
@@ -306,7 +314,7 @@ def test_an_error_for_the_queued_run_of_a_batch_does_not_affect_the_waiting_clas
 # A plugin that hangs during a batch is reported, and only the Runs that cause the hang back off.
 
 
-def test_a_hung_batch_counts_an_error_for_the_plugin_and_binds_no_run(scene: Scene) -> None:
+def test_a_hung_batch_counts_an_error_for_the_plugin_and_binds_no_run(scene: CapacityOffer) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
     assert not scene.finish(scene.offered())
@@ -315,7 +323,7 @@ def test_a_hung_batch_counts_an_error_for_the_plugin_and_binds_no_run(scene: Sce
     assert scene.waiting == ALL
 
 
-def test_each_class_of_a_hung_batch_is_retried_separately(scene: Scene) -> None:
+def test_each_class_of_a_hung_batch_is_retried_separately(scene: CapacityOffer) -> None:
     """It is unknown which class caused the hang, so another batch could hang for all of them again."""
     scene.moody.fails_for = 2
     scene.gpus(1)
@@ -328,7 +336,7 @@ def test_each_class_of_a_hung_batch_is_retried_separately(scene: Scene) -> None:
     assert scene.messages_written == len(ALL)
 
 
-def test_classes_are_batched_again_at_the_next_change_after_a_hang(scene: Scene) -> None:
+def test_classes_are_batched_again_at_the_next_change_after_a_hang(scene: CapacityOffer) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
     scene.settle()
@@ -337,7 +345,7 @@ def test_classes_are_batched_again_at_the_next_change_after_a_hang(scene: Scene)
     assert [offer.run.name for offer in scene.offered().retries] == ["c4-0", "c3-0", "c1-1"]
 
 
-def test_all_runs_are_placed_once_the_plugin_stops_hanging(scene: Scene) -> None:
+def test_all_runs_are_placed_once_the_plugin_stops_hanging(scene: CapacityOffer) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
     scene.settle()
@@ -347,7 +355,7 @@ def test_all_runs_are_placed_once_the_plugin_stops_hanging(scene: Scene) -> None
     assert sorted(scene.placed) == sorted(ALL)
 
 
-def test_the_queued_run_of_a_hung_batch_is_planned_again_separately(scene: Scene) -> None:
+def test_the_queued_run_of_a_hung_batch_is_planned_again_separately(scene: CapacityOffer) -> None:
     """Its own plan may have caused the hang, so no waiting class is planned with it."""
     scene.moody.fails_for = 7
     scene.scheduler.run("late", requests={"gpu": "7"})
@@ -361,7 +369,7 @@ def test_the_queued_run_of_a_hung_batch_is_planned_again_separately(scene: Scene
     assert scene.with_outcome(Outcome.WAITING) == ALL
 
 
-def test_runs_deleted_during_a_hung_batch_leave_no_class_behind(scene: Scene) -> None:
+def test_runs_deleted_during_a_hung_batch_leave_no_class_behind(scene: CapacityOffer) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
     work = scene.offered()
@@ -373,7 +381,7 @@ def test_runs_deleted_during_a_hung_batch_leave_no_class_behind(scene: Scene) ->
     assert scene.scheduler.engine.sizes["classes"] == 3
 
 
-def test_capacity_added_during_a_hung_batch_is_used(scene: Scene) -> None:
+def test_capacity_added_during_a_hung_batch_is_used(scene: CapacityOffer) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
     work = scene.offered()
@@ -384,7 +392,9 @@ def test_capacity_added_during_a_hung_batch_is_used(scene: Scene) -> None:
     assert scene.placed == ["c4-0"]
 
 
-def test_a_batch_that_hangs_as_leadership_is_lost_is_retried_only_when_it_returns(scene: Scene) -> None:
+def test_a_batch_that_hangs_as_leadership_is_lost_is_retried_only_when_it_returns(
+    scene: CapacityOffer,
+) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
     work = scene.offered()
@@ -400,7 +410,7 @@ def test_a_batch_that_hangs_as_leadership_is_lost_is_retried_only_when_it_return
 
 def test_a_hung_batch_of_a_single_run_puts_that_run_in_backoff() -> None:
     """No other Run can have caused the hang."""
-    scene = Scene(["c2-0"])
+    scene = CapacityOffer(["c2-0"])
     scene.moody.fails_for = 2
     scene.annotate({"note": "of no use to anybody"})
     work = scene.offered()
@@ -413,7 +423,7 @@ def test_a_hung_batch_of_a_single_run_puts_that_run_in_backoff() -> None:
 
 def test_a_hung_batch_of_one_class_and_a_queued_run_retries_both_before_any_backoff() -> None:
     """Either may have caused the hang. The one that hangs again when it is planned alone backs off."""
-    scene = Scene(["c2-0"])
+    scene = CapacityOffer(["c2-0"])
     scene.moody.fails_for = 2
     scene.scheduler.run("late")
     scene.annotate({"note": "of no use to anybody"})
@@ -429,7 +439,7 @@ def test_a_hung_batch_of_one_class_and_a_queued_run_retries_both_before_any_back
 
 
 def test_a_hung_batch_of_two_classes_retries_both_before_any_backoff() -> None:
-    scene = Scene(["c2-0", "c1-0"])
+    scene = CapacityOffer(["c2-0", "c1-0"])
     scene.moody.fails_for = 2
     scene.gpus(1)
     work = scene.offered()
@@ -445,7 +455,7 @@ def interrupt() -> None:
     raise InterruptedCallError
 
 
-def test_a_timeout_later_in_a_batch_is_counted_and_retried_alone(scene: Scene) -> None:
+def test_a_timeout_later_in_a_batch_is_counted_and_retried_alone(scene: CapacityOffer) -> None:
     """The time limit is meant for one plan, but the earlier plans of the batch have used some of it."""
     once = [interrupt]
     scene.fail(2, "filter", lambda: once.pop()() if once else None)
@@ -460,7 +470,7 @@ def test_a_timeout_later_in_a_batch_is_counted_and_retried_alone(scene: Scene) -
     assert scene.errors == {("Moody", "filter"): 1}
 
 
-def test_a_timeout_that_recurs_when_the_run_is_planned_alone_is_a_plugin_error(scene: Scene) -> None:
+def test_a_timeout_that_recurs_when_the_run_is_planned_alone_is_a_plugin_error(scene: CapacityOffer) -> None:
     scene.fail(2, "filter", interrupt)
     scene.gpus(1)
     scene.scheduler.settle()
@@ -469,7 +479,7 @@ def test_a_timeout_that_recurs_when_the_run_is_planned_alone_is_a_plugin_error(s
     assert scene.with_outcome(Outcome.BACKOFF) == ["c2-0", "c2-1", "c2-2"]
 
 
-def test_a_timeout_in_the_first_plan_of_a_batch_is_a_plugin_error_at_once(scene: Scene) -> None:
+def test_a_timeout_in_the_first_plan_of_a_batch_is_a_plugin_error_at_once(scene: CapacityOffer) -> None:
     scene.fail(4, "filter", interrupt)
     scene.gpus(1)
     scene.scheduler.finish(scene.offered())
@@ -477,7 +487,7 @@ def test_a_timeout_in_the_first_plan_of_a_batch_is_a_plugin_error_at_once(scene:
     assert scene.with_outcome(Outcome.BACKOFF) == ["c4-0"]
 
 
-def test_a_timeout_for_the_queued_run_of_a_batch_is_counted_and_retried(scene: Scene) -> None:
+def test_a_timeout_for_the_queued_run_of_a_batch_is_counted_and_retried(scene: CapacityOffer) -> None:
     once = [interrupt]
     scene.fail(0, "filter", lambda: once.pop()() if once else None)
     scene.scheduler.run("late")
@@ -492,7 +502,7 @@ def test_a_timeout_for_the_queued_run_of_a_batch_is_counted_and_retried(scene: S
 # A scheduler that loses leadership during a batch discards its results.
 
 
-def test_a_batch_that_finishes_after_leadership_was_lost_binds_no_run(scene: Scene) -> None:
+def test_a_batch_that_finishes_after_leadership_was_lost_binds_no_run(scene: CapacityOffer) -> None:
     scene.gpus(1)
     work = scene.offered()
     scene.scheduler.engine.stand_down(scene.scheduler.now)
@@ -503,7 +513,7 @@ def test_a_batch_that_finishes_after_leadership_was_lost_binds_no_run(scene: Sce
     assert scene.waiting == ALL
 
 
-def test_a_discarded_batch_is_planned_again_when_leadership_returns(scene: Scene) -> None:
+def test_a_discarded_batch_is_planned_again_when_leadership_returns(scene: CapacityOffer) -> None:
     scene.gpus(1)
     work = scene.offered()
     scene.scheduler.engine.stand_down(scene.scheduler.now)
@@ -514,7 +524,7 @@ def test_a_discarded_batch_is_planned_again_when_leadership_returns(scene: Scene
     assert scene.scheduler.engine.counters.rescues == 0
 
 
-def test_a_batch_from_an_earlier_leadership_term_does_not_overcommit_the_pod(scene: Scene) -> None:
+def test_a_batch_from_an_earlier_leadership_term_does_not_overcommit_the_pod(scene: CapacityOffer) -> None:
     """Capacity that another leader gave away meanwhile is seen, and not given again."""
     scene.gpus(1)
     work = scene.offered()
@@ -529,7 +539,7 @@ def test_a_batch_from_an_earlier_leadership_term_does_not_overcommit_the_pod(sce
     assert scene.scheduler.usage()["gpu"] == 4
 
 
-def test_the_queued_run_of_a_discarded_batch_is_placed_when_leadership_returns(scene: Scene) -> None:
+def test_the_queued_run_of_a_discarded_batch_is_placed_when_leadership_returns(scene: CapacityOffer) -> None:
     scene.scheduler.run("late")
     scene.annotate({"note": "of no use to anybody"})
     work = scene.offered()
@@ -543,7 +553,7 @@ def test_the_queued_run_of_a_discarded_batch_is_placed_when_leadership_returns(s
     assert scene.placed == ["late"]
 
 
-def test_two_leaders_one_after_the_other_bind_each_run_once(scene: Scene) -> None:
+def test_two_leaders_one_after_the_other_bind_each_run_once(scene: CapacityOffer) -> None:
     """The former leader's batch finishes after its successor has placed all Runs."""
     scene.gpus(100)
     work = scene.offered()
@@ -565,7 +575,7 @@ def closed() -> Profiles:
     return profiles_of(fake_plugin("Closed", filter=lambda pod: Reject("Shut"), reasons=["Shut"]))
 
 
-def test_a_run_accepted_by_a_batch_from_before_a_reload_is_not_bound(scene: Scene) -> None:
+def test_a_run_accepted_by_a_batch_from_before_a_reload_is_not_bound(scene: CapacityOffer) -> None:
     scene.gpus(1)
     work = scene.offered()
     scene.scheduler.engine.reload(closed(), scene.scheduler.now)
@@ -576,7 +586,7 @@ def test_a_run_accepted_by_a_batch_from_before_a_reload_is_not_bound(scene: Scen
     assert {scene.scheduler.status(name)["message"] for name in ALL} == {"waiting for Shut"}
 
 
-def test_a_run_rejected_by_a_batch_from_before_a_reload_is_planned_again(scene: Scene) -> None:
+def test_a_run_rejected_by_a_batch_from_before_a_reload_is_planned_again(scene: CapacityOffer) -> None:
     scene.annotate({"note": "of no use to anybody"})
     work = scene.offered()
     scene.scheduler.engine.reload(
@@ -589,7 +599,7 @@ def test_a_run_rejected_by_a_batch_from_before_a_reload_is_planned_again(scene: 
     assert scene.placed == ALL
 
 
-def test_each_run_is_tried_once_by_the_new_profile(scene: Scene) -> None:
+def test_each_run_is_tried_once_by_the_new_profile(scene: CapacityOffer) -> None:
     scene.annotate({"note": "of no use to anybody"})
     work = scene.offered()
     scene.scheduler.engine.reload(scene.profiles(), scene.scheduler.now)
@@ -602,7 +612,7 @@ def test_each_run_is_tried_once_by_the_new_profile(scene: Scene) -> None:
     assert scene.messages_written == len(ALL)
 
 
-def test_classes_of_the_former_profile_leave_nothing_behind(scene: Scene) -> None:
+def test_classes_of_the_former_profile_leave_nothing_behind(scene: CapacityOffer) -> None:
     sizes = scene.scheduler.engine.sizes
     scene.annotate({"note": "of no use to anybody"})
     work = scene.offered()
@@ -616,7 +626,9 @@ def test_classes_of_the_former_profile_leave_nothing_behind(scene: Scene) -> Non
     assert scene.placed == ["c1-0"]
 
 
-def test_a_reload_that_removes_a_hanging_plugin_lets_the_runs_of_its_batch_be_placed(scene: Scene) -> None:
+def test_a_reload_that_removes_a_hanging_plugin_lets_the_runs_of_its_batch_be_placed(
+    scene: CapacityOffer,
+) -> None:
     scene.moody.fails_for = 2
     scene.gpus(2)
     work = scene.offered()

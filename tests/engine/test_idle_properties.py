@@ -48,7 +48,7 @@ class CheckedScheduler(SteppedScheduler):
         assert not engine.counters.plugin_errors
 
 
-def play(profiles, history):
+def checked_after(profiles, history):
     played = CrowdedHistory(CheckedScheduler(profiles))
     for step in history:
         played.play(step)
@@ -56,21 +56,21 @@ def play(profiles, history):
 
 
 def test_no_waiting_run_has_a_pod_in_a_short_history(profiles):
-    reached = play(profiles, draw_history(3, changes=10)).reached
+    reached = checked_after(profiles, draw_history(3, changes=10)).reached
     assert reached["RoomHeld"]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_no_waiting_run_has_a_pod(profiles, seed):
-    assert play(profiles, draw_history(seed)).reached
+    assert checked_after(profiles, draw_history(seed)).reached
 
 
 def test_no_waiting_run_has_a_pod_after_a_change_of_another_pod_has_tied_it_to_a_held_one(profiles):
     history = [("reload", [], ["Backfill"]), *NEARLY_TIED]
-    assert play(profiles, history).pod_of("r6") is None
+    assert checked_after(profiles, history).pod_of("r6") is None
     history += [("edit", "r2", {"labels": {"app": "c"}}), ("settle",)]
-    assert play(profiles, history).pod_of("r6") == "py-0"
+    assert checked_after(profiles, history).pod_of("r6") == "py-0"
 
 
 # The property fails with deliberate faults.
@@ -128,16 +128,16 @@ def let_split_classes_sleep(monkeypatch):
     ],
 )
 def test_the_property_fails_if_a_read_is_not_recorded(profiles, monkeypatch, question, part):
-    assert play(profiles, late_read(question)).pod_of("r1") == "py-0"
+    assert checked_after(profiles, late_read(question)).pod_of("r1") == "py-0"
     forget_reads(monkeypatch, lambda *read: read == part)
     with pytest.raises(AssertionError, match="r1 could start on py-0"):
-        play(profiles, late_read(question))
+        checked_after(profiles, late_read(question))
 
 
 def test_the_property_fails_if_the_rest_of_a_class_sleeps_when_it_splits(profiles, monkeypatch):
     let_split_classes_sleep(monkeypatch)
     with pytest.raises(AssertionError, match="r1 could start on py-0"):
-        play(profiles, late_read("team x"))
+        checked_after(profiles, late_read("team x"))
 
 
 FAULTS = {
@@ -153,4 +153,4 @@ def test_the_seeds_find_a_deliberate_fault(profiles, monkeypatch, fault):
     FAULTS[fault](monkeypatch)
     with pytest.raises(AssertionError, match="could start on"):  # noqa: PT012 - any seed may find it
         for seed in SEEDS[::2]:
-            play(profiles, draw_history(seed))
+            checked_after(profiles, draw_history(seed))

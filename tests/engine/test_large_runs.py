@@ -16,7 +16,7 @@ from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.selectors import Affinity
 from kruntimes_core.testing import make_affinity, make_run, matching
 from kruntimes_core.testing.builders import NOW
-from tests.engine.large_selectors import NAMESPACE, Scheduler, fill, megabytes, one_large, rounds
+from tests.engine.large_selectors import NAMESPACE, BareEngine, fill, megabytes, one_large, rounds
 
 VALUES = 1_000
 """Of one selector: 15 kB as text, 100 kB as objects."""
@@ -25,7 +25,7 @@ VALUES = 1_000
 @pytest.mark.heavy
 def test_large_runs_that_come_and_go_leave_nothing_behind() -> None:
     """A round is 800 kB of objects. The journal, which has a bound of its own, is left out."""
-    scheduler = Scheduler(pods=3)
+    scheduler = BareEngine(pods=3)
     left = []
     for _ in rounds(scheduler, 4, 8, VALUES):
         scheduler.engine.journal.latest.clear()
@@ -56,7 +56,7 @@ KINDS = {"waits": 0, "is placed by anti-affinity": 1, "is placed by preference":
 @pytest.mark.heavy
 @pytest.mark.parametrize("kind", KINDS)
 def test_of_one_large_run_that_is_gone_nothing_is_kept_but_its_decision(kind: str) -> None:
-    scheduler = Scheduler(pods=3)
+    scheduler = BareEngine(pods=3)
     for turn in range(2):  # the first time more is made: tables, results about the Pods
         scheduler.engine.journal.latest.clear()
         before = megabytes(scheduler)
@@ -72,7 +72,7 @@ def test_of_one_large_run_that_is_gone_nothing_is_kept_but_its_decision(kind: st
 
 @pytest.mark.heavy
 def test_a_large_affinity_is_forgotten_while_its_run_is_active() -> None:
-    scheduler = Scheduler(pods=3)
+    scheduler = BareEngine(pods=3)
     before = megabytes(scheduler)
     scheduler.create("large", partial(one_large, 1, VALUES, 0))
     scheduler.settle()
@@ -87,7 +87,7 @@ def test_a_large_affinity_is_forgotten_while_its_run_is_active() -> None:
 @pytest.mark.parametrize("met", [False, True])
 def test_a_waiting_run_takes_little_more_than_the_text_of_its_terms(met: bool) -> None:
     """96 terms of 14 to 20 characters: 480,000 of them fit into 200 MB."""
-    scheduler = Scheduler(pods=3, slots=1)
+    scheduler = BareEngine(pods=3, slots=1)
     fill(scheduler, 25, met, "first")
     budgets = (selectors.RESULT_BYTES, selectors.COMPILED_BYTES)
     before = megabytes(scheduler)
@@ -99,7 +99,7 @@ def test_a_waiting_run_takes_little_more_than_the_text_of_its_terms(met: bool) -
 
 def test_a_waiting_large_run_is_woken_and_placed() -> None:
     """Its results are kept with it: a Pod that changes costs calls for that Pod alone."""
-    scheduler = Scheduler(pods=3)
+    scheduler = BareEngine(pods=3)
     scheduler.create("waits", lambda: one_large(0, 30_000, 7))
     scheduler.settle()
     assert "waits" not in scheduler.placed
@@ -110,7 +110,7 @@ def test_a_waiting_large_run_is_woken_and_placed() -> None:
 
 @pytest.mark.heavy
 def test_equal_large_runs_share_one_state() -> None:
-    scheduler = Scheduler(pods=3)
+    scheduler = BareEngine(pods=3)
     for number in range(5):
         scheduler.create(f"waits-{number}", lambda: one_large(0, 30_000), labels={"cohort": "one"})
     scheduler.settle()
@@ -129,7 +129,7 @@ def test_equal_large_runs_share_one_state() -> None:
     ids=["labels", "resources"],
 )
 def test_large_labels_and_requests_are_freed_with_their_run(large: dict[str, Any]) -> None:
-    scheduler = Scheduler(pods=3)
+    scheduler = BareEngine(pods=3)
 
     def bring(number: int) -> None:
         def change(obj: ObjectDict) -> None:
@@ -155,7 +155,7 @@ def test_large_labels_and_requests_are_freed_with_their_run(large: dict[str, Any
 
 def test_cached_pending_groups_do_not_keep_deleted_runs_in_memory(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("kruntimes_core.engine.pending_runs.MANY_CLASSES", 1)
-    scheduler = Scheduler(pods=3)
+    scheduler = BareEngine(pods=3)
     scheduler.create("large", partial(one_large, 0, VALUES))
     scheduler.settle()
     (group,) = scheduler.engine.pending.recent_groups(Now(NOW, 0))

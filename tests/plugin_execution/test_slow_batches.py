@@ -20,7 +20,7 @@ from kruntimes_core.framework.runtime import Unschedulable
 from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
 from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
-from tests.engine.capacity_offer_scene import CLASSES, Scene
+from tests.engine.capacity_offer import CLASSES, CapacityOffer
 from tests.plugin_execution.scene import executed
 
 
@@ -111,7 +111,7 @@ def test_quick_plans_do_not_add_up_to_a_slow_call(loop, worker):
 
 
 def test_the_batch_after_a_slow_one_is_whole(loop, worker):
-    scene = Scene()
+    scene = CapacityOffer()
     scene.fail(CLASSES[0], "filter", partial(loop.spend, 0.6))
     scene.gpus(1)
     work = scene.offered()
@@ -126,7 +126,7 @@ def test_a_command_ends_a_slow_batch_too():
         while not is_hurried():
             time.sleep(0.01)
 
-    scene = Scene()
+    scene = CapacityOffer()
     scene.fail(CLASSES[0], "filter", until_hurried)
     scene.gpus(1)
     work = scene.offered()

@@ -11,7 +11,7 @@ from kruntimes_core.engine import plugin_work
 from kruntimes_core.engine.decisions import Outcome
 from kruntimes_core.framework.runtime import PluginFailure, Unschedulable
 from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
-from tests.engine.capacity_offer_scene import ALL, Scene
+from tests.engine.capacity_offer import ALL, CapacityOffer
 from tests.plugin_execution.scene import executed, planning
 
 
@@ -21,7 +21,7 @@ def whole_batches(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(plugin_work, "is_hurried", lambda: False)
 
 
-async def settle(planner: ThreadPluginWorker, scene: Scene) -> None:
+async def settle(planner: ThreadPluginWorker, scene: CapacityOffer) -> None:
     """Do all work on the planner, and send all requests."""
     while True:
         scene.scheduler.observe()
@@ -38,7 +38,7 @@ def spin() -> None:
 
 
 def test_an_interrupted_round_reports_the_failure_for_the_run_whose_plan_hung() -> None:
-    scene = Scene()
+    scene = CapacityOffer()
     scene.fail(2, "filter", spin)
     scene.gpus(1)
 
@@ -52,7 +52,7 @@ def test_an_interrupted_round_reports_the_failure_for_the_run_whose_plan_hung() 
 
 
 def test_the_other_runs_of_an_interrupted_round_are_placed() -> None:
-    scene = Scene()
+    scene = CapacityOffer()
     scene.fail(2, "filter", spin)
     scene.gpus(1)
 
@@ -67,7 +67,7 @@ def test_the_other_runs_of_an_interrupted_round_are_placed() -> None:
 
 
 def test_no_run_is_lost_when_a_round_of_offers_hangs() -> None:
-    scene = Scene()
+    scene = CapacityOffer()
     release = threading.Event()
     scene.fail(2, "filter", lambda: release.wait(30))
     scene.gpus(1)

@@ -62,7 +62,9 @@ class Rules:
 
 
 @dataclass(frozen=True)
-class Scene:
+class BusyWorkload:
+    """The profiles, the Runs and the costs that a seed draws."""
+
     seed: int
     profiles: tuple[Rules, ...]
     """The second profile, if there is one, is for the Runtime `js`."""
@@ -187,7 +189,7 @@ class _Wish(NamedTuple):
 
 
 class JudgedScheduler(BusyScheduler):
-    """Plays a scene, and notes for how long each Run could have been placed without a break."""
+    """Plays a workload, and notes for how long each Run could have been placed without a break."""
 
     def __init__(self, scene):
         # There is no sweep, because it would hide a lost wakeup.

@@ -3,7 +3,7 @@
 import pytest
 
 from kruntimes_core.engine.scheduling_queue.overload import Overload
-from tests.engine.busy.random_scenes import JudgedScheduler, Scene
+from tests.engine.busy.random_scenes import BusyWorkload, JudgedScheduler
 
 pytestmark = pytest.mark.heavy
 
@@ -18,7 +18,7 @@ def waits_beyond_the_bound(scene):
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_no_run_that_could_be_placed_waits_beyond_the_bound(seed):
-    scene = Scene.draw(seed)
+    scene = BusyWorkload.draw(seed)
 
     assert not waits_beyond_the_bound(scene), scene
 
@@ -27,4 +27,4 @@ def test_no_run_that_could_be_placed_waits_beyond_the_bound(seed):
 def test_runs_wait_beyond_the_bound_if_no_overload_is_noticed(seed, monkeypatch):
     monkeypatch.setattr(Overload, "retried_in_vain", lambda *arguments, **options: None)
 
-    assert waits_beyond_the_bound(Scene.draw(seed))
+    assert waits_beyond_the_bound(BusyWorkload.draw(seed))

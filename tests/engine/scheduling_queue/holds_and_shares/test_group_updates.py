@@ -26,7 +26,7 @@ PLUGINS = {
 ERROR = PLUGINS["keys"].error("group_key", "failed")
 
 
-class Scene:
+class RuntimeGroups:
     """The groups of a Runtime with four slots."""
 
     def __init__(self, plugin="costs"):
@@ -75,7 +75,7 @@ class Scene:
 
 def competing(plugin="costs"):
     """Tenant a has used half of the slots for 8 seconds, while b waited."""
-    scene = Scene(plugin)
+    scene = RuntimeGroups(plugin)
     scene.use("a")
     scene.use("a")
     scene.waiting = scene.wait("b")
@@ -157,7 +157,7 @@ def test_a_group_is_reranked_at_once_if_its_usage_ends_and_otherwise_after_the_p
 
 @pytest.mark.parametrize(("plugin", "due"), [("costs", "a"), ("keys", "ab")])
 def test_the_plugin_is_called_only_while_a_run_waits_and_only_for_changed_arguments(plugin, due):
-    scene = Scene(plugin)
+    scene = RuntimeGroups(plugin)
     scene.use("a")
     assert scene.call_plugin() == ""
     scene.groups.leave(scene.wait("b"))
@@ -185,7 +185,7 @@ def test_when_usage_ends_group_key_is_called_only_for_groups_with_waiting_runs()
 
 
 def test_the_plugin_is_called_for_each_of_250_groups():
-    scene = Scene("keys")
+    scene = RuntimeGroups("keys")
     for number in range(250):
         scene.wait(f"t{number}")
     assert scene.call_plugin().count("t") == 250
@@ -230,7 +230,7 @@ def test_the_cost_defaults_to_the_dominant_share_and_is_zero_without_usage(tenan
 def test_a_watched_change_calls_the_plugin_for_groups_that_read_the_object_or_had_an_error(
     plugin, profile, keys, due
 ):
-    scene = Scene(plugin)
+    scene = RuntimeGroups(plugin)
     for tenant in "abc":
         scene.wait(tenant)
     scene.call_plugin(a=GroupResult(0, None, frozenset({"read"})), c=ERROR)
@@ -240,7 +240,7 @@ def test_a_watched_change_calls_the_plugin_for_groups_that_read_the_object_or_ha
 
 @pytest.mark.parametrize("last", range(3))
 def test_a_runtime_is_forgotten_with_its_last_run_and_pod_and_late_results_are_ignored(last):
-    scene = Scene()
+    scene = RuntimeGroups()
     scene.use("a")
     entry, group = scene.wait("b"), scene["a"]
     ends = [lambda: scene.offer(-1), lambda: scene.use("a", -1), lambda: scene.groups.leave(entry)]
@@ -256,7 +256,7 @@ def test_a_runtime_is_forgotten_with_its_last_run_and_pod_and_late_results_are_i
 
 
 def test_nothing_is_kept_after_clearing_or_for_a_profile_without_groups():
-    cleared, plain = competing(), Scene("no groups")
+    cleared, plain = competing(), RuntimeGroups("no groups")
     cleared.use("a")
     cleared.groups.clear()
     for scene, entry in ((cleared, cleared.waiting), (plain, plain.wait("a"))):
@@ -281,7 +281,7 @@ def test_a_new_run_clears_a_plugin_error_of_a_group_that_uses_nothing():
 
 
 def test_the_plugin_is_not_called_for_a_cost_without_usage_or_a_watch_without_waiting_runs():
-    idle, unopposed = Scene(), Scene("watches")
+    idle, unopposed = RuntimeGroups(), RuntimeGroups("watches")
     idle.wait("a")
     unopposed.use("a")
     unopposed.groups.watched_changed(unopposed.profile, None)

@@ -15,7 +15,7 @@ from kruntimes_core.testing.plugins import fake_plugin
 from tests.engine.scheduling_queue.holds_and_shares.schedulers import holds, scheduler_with, submit
 
 
-class Scene:
+class FullPods:
     """Full Pods, and a plugin that gives a hold to each Run with a name in `holders` that has a candidate."""
 
     def __init__(self, *holders, **cpu):
@@ -52,7 +52,7 @@ class Scene:
 
 
 def test_each_run_is_offered_only_the_pods_that_no_earlier_run_waits_for():
-    scene = Scene(a=2, b=4, c=6)
+    scene = FullPods(a=2, b=4, c=6)
     for name, cpu in {"never": 9, "six": 6, "five": 5, "four": 4, "three": 3, "two": 2}.items():
         submit(scene.scheduler, name, cpu)
     assert scene.turns() == {"six": "c", "four": "b", "two": "a"}
@@ -65,7 +65,7 @@ def test_each_run_is_offered_only_the_pods_that_no_earlier_run_waits_for():
 
 
 def test_the_next_run_of_a_class_may_begin_a_hold_once_the_first_is_deleted():
-    scene = Scene("second", a=4)
+    scene = FullPods("second", a=4)
     scene.submit(first=4, second=4)
     assert holds(scene.scheduler) == {}
     scene.scheduler.delete("first")
@@ -73,20 +73,20 @@ def test_the_next_run_of_a_class_may_begin_a_hold_once_the_first_is_deleted():
 
 
 def test_a_holder_does_not_keep_later_runs_from_holding_other_pods():
-    scene = Scene("first", "second", a=4, b=4)
+    scene = FullPods("first", "second", a=4, b=4)
     scene.submit(first=4, second=3)
     assert holds(scene.scheduler) == {"first": "a", "second": "b"}
 
 
 def test_a_pod_change_plans_only_the_runs_that_may_begin_a_hold():
-    scene = Scene(a=4, b=6)
+    scene = FullPods(a=4, b=6)
     scene.submit(six=6, five=5, four=4, three=3, two=2)
     scene.scheduler.end("a-0")
     assert scene.calls() == [("six", "b"), ("four", "a")]
 
 
 def test_a_run_that_cannot_hold_a_pod_is_not_planned_again_until_that_pod_changes():
-    scene = Scene(a=4, b=6)
+    scene = FullPods(a=4, b=6)
     scene.scheduler.run(
         "function", pod="a", requests={"cpu": 1}, spec={"mode": {"function": {"handler": "m.h"}}}
     )
@@ -99,7 +99,7 @@ def test_a_run_that_cannot_hold_a_pod_is_not_planned_again_until_that_pod_change
 
 
 def test_a_run_that_was_too_large_for_all_pods_gets_a_hold_on_a_new_larger_one():
-    scene = Scene("six", a=4)
+    scene = FullPods("six", a=4)
     scene.submit(never=9, six=6)
     scene.scheduler.end("a-0")
     assert [name for name, _ in scene.calls()] == ["never"]
@@ -108,14 +108,14 @@ def test_a_run_that_was_too_large_for_all_pods_gets_a_hold_on_a_new_larger_one()
 
 
 def test_a_run_that_never_fits_does_not_make_later_ones_cost_a_plan_at_each_change():
-    scene = Scene(a=4)
+    scene = FullPods(a=4)
     scene.submit(never=9, eight=8, seven=7, four=4)
     scene.scheduler.end("a-0")
     assert scene.calls() == [("never", ""), ("four", "a")]
 
 
 def test_a_run_gets_a_hold_on_the_only_large_pod_when_the_earlier_run_is_deleted():
-    scene = Scene("five", a=2, b=6)
+    scene = FullPods("five", a=2, b=6)
     scene.submit(six=6, five=5, two=2)
     scene.scheduler.delete("a", kind=PODS)
     assert holds(scene.scheduler) == {}

@@ -62,7 +62,7 @@ def room() -> ActivePlugin:
     return fake_plugin("Room", prefilter=lambda request: request, filter=fits, reasons=["Full"])
 
 
-class Scene:
+class CapacityOffer:
     """Four classes of three Runs each wait for GPUs: those of class `c4` for four each, and so on.
 
     The classes stand in that order, so those that want least are offered the Pod last.
