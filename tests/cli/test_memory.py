@@ -27,12 +27,6 @@ from kruntimes_core.lab.bench.engine.workloads import WORKLOADS, Timed
 FULL = 2
 
 
-class FakeScheduler:
-    """A scheduler whose `deciding` flag the test sets."""
-
-    deciding = False
-
-
 @pytest.fixture
 def collected() -> Iterator[list[int]]:
     """Record the generations that are collected, and restore the collector's settings afterwards."""
@@ -53,11 +47,12 @@ def collected() -> Iterator[list[int]]:
 
 def test_objects_are_frozen_once_scheduling_begins_and_again_later(collected: list[int]) -> None:
     async def main() -> list[int]:
-        scheduler, frozen = FakeScheduler(), []
-        resting = asyncio.create_task(freeze_regularly(lambda: scheduler.deciding))
+        deciding = asyncio.Event()
+        frozen = []
+        resting = asyncio.create_task(freeze_regularly(deciding.is_set))
         await asyncio.sleep(5)
         frozen.append(gc.get_freeze_count())
-        scheduler.deciding = True
+        deciding.set()
         await asyncio.sleep(5)
         frozen.append(gc.get_freeze_count())
         learnt = [[number] for number in range(2_000)]

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-import io
 import json
 import shutil
 import sys
@@ -13,13 +11,10 @@ from threading import Thread
 
 import pytest
 
-from kruntimes_core.cluster.clock import SystemClock
-from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
+from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
-from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.server import reloading as module
-from kruntimes_core.server.reloading import Reloading
+from tests.server.reloader import Reloader
 
 PLUGIN = """
 from pydantic import BaseModel
@@ -90,51 +85,6 @@ def packages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Packag
     installed.forget()
 
 
-class Scheduler:
-    """A scheduler that has started, and what its reloads log."""
-
-    def __init__(
-        self,
-        path: Path,
-        build: Callable[[Configuration, PluginRegistry], Profiles] = build_profiles,
-        started_with: Configuration | None = None,
-        files: tuple[PluginFile, ...] = (),
-    ) -> None:
-        configuration, registry = started_with or Configuration(), PluginRegistry(files=files)
-        self.profiles = build_profiles(configuration, registry)
-        self._lines = io.StringIO()
-        log = Log(self._lines, SystemClock())
-        self.reloading = Reloading(self._use, str(path), configuration, registry, self.profiles, build, log)
-
-    def _use(self, profiles: Profiles) -> None:
-        self.profiles = profiles
-
-    def reload(self) -> str:
-        """The one line that comes of a SIGHUP."""
-        self._lines.seek(0)
-        self._lines.truncate()
-
-        async def main() -> None:
-            self.reloading.begin()
-            async with asyncio.timeout(30):
-                while not self._lines.getvalue():
-                    await asyncio.sleep(0.005)
-
-        asyncio.run(main())
-        (line,) = self._lines.getvalue().splitlines()
-        return line
-
-    def plugin(self, name: str) -> ActivePlugin | None:
-        """The plugin that decides now."""
-        return next((one for one in self.profiles.all[0].plugins if one.name == name), None)
-
-    def score(self, name: str) -> object:
-        """What its code returns, which is of its version."""
-        plugin = self.plugin(name)
-        assert plugin is not None
-        return plugin.hooks["score"].function(None)
-
-
 # What a reload meets
 
 
@@ -196,7 +146,7 @@ def test_a_failed_reload_logs_one_line_and_keeps_the_last_good_configuration(
     packages.install("Unbuilt", constructor="raise RuntimeError('not today')")
     path = tmp_path / "config.yaml"
     started_with = Configuration.model_validate({"plugins": {"disabled": OTHERS}})
-    scheduler = Scheduler(path, started_with=started_with)
+    scheduler = Reloader(path, started_with=started_with)
     before, in_force = scheduler.profiles, scheduler.reloading.in_force
     make(path)
     line = scheduler.reload()
@@ -215,7 +165,7 @@ def test_a_failed_reload_logs_one_line_and_keeps_the_last_good_configuration(
 
 def test_a_file_name_that_is_too_long_is_reported(packages: Packages, tmp_path: Path) -> None:
     """To ask whether such a file exists raises, as does a folder that may not be searched."""
-    line = Scheduler(tmp_path / ("x" * 300)).reload()
+    line = Reloader(tmp_path / ("x" * 300)).reload()
     assert "not reloaded why=" in line
     assert "file name too long" in line
 
@@ -229,7 +179,7 @@ def test_an_unexpected_exception_is_logged_with_its_source_location(
 
     path = tmp_path / "config.yaml"
     path.write_text("")
-    line = Scheduler(path, fail).reload()
+    line = Reloader(path, fail).reload()
     assert f'not reloaded why="{type(error).__name__}: {error} (at {json.dumps(__file__)[1:-1]}:' in line
 
 
@@ -240,7 +190,7 @@ def test_a_reload_that_cannot_start_a_thread_is_reported_and_the_next_one_works(
         raise RuntimeError("can't start new thread")
 
     (tmp_path / "config.yaml").write_text("")
-    scheduler = Scheduler(tmp_path / "config.yaml")
+    scheduler = Reloader(tmp_path / "config.yaml")
     with monkeypatch.context() as patched:
         patched.setattr(Thread, "start", start)
         assert "not reloaded why=\"RuntimeError: can't start new thread (at " in scheduler.reload()
@@ -262,7 +212,7 @@ def test_a_file_that_changes_while_it_is_read_is_not_taken(
 ) -> None:
     path = tmp_path / "config.yaml"
     path.write_text(first)
-    scheduler = Scheduler(path)
+    scheduler = Reloader(path)
     before = scheduler.profiles
     with monkeypatch.context() as patched:
         patched.setattr(module, "sleep", lambda seconds: path.write_text(then))
@@ -278,15 +228,15 @@ NEED = " WARNING the configuration was reloaded, but packages that changed need 
 
 
 @pytest.fixture
-def running(packages: Packages, tmp_path: Path) -> Scheduler:
+def running(packages: Packages, tmp_path: Path) -> Reloader:
     """A scheduler with the plugin `Alpha` 1.0, and with `Spare` 1.0, which is off."""
     packages.install("Alpha")
     packages.install("Spare", off=True)
     (tmp_path / "config.yaml").write_text("")
-    return Scheduler(tmp_path / "config.yaml")
+    return Reloader(tmp_path / "config.yaml")
 
 
-def test_an_upgraded_package_is_not_said_to_be_reloaded(running: Scheduler, packages: Packages) -> None:
+def test_an_upgraded_package_is_not_said_to_be_reloaded(running: Reloader, packages: Packages) -> None:
     assert " INFO " in running.reload()
     packages.install("Alpha", "1.1", score=2)
     line = running.reload()
@@ -299,7 +249,7 @@ def test_an_upgraded_package_is_not_said_to_be_reloaded(running: Scheduler, pack
 
 @pytest.mark.parametrize("installed_again", [True, False])
 def test_other_files_of_the_same_version_are_not_said_to_be_reloaded(
-    installed_again: bool, running: Scheduler, packages: Packages
+    installed_again: bool, running: Reloader, packages: Packages
 ) -> None:
     """As those of an editable install, or of a version that was built again."""
     if installed_again:
@@ -312,7 +262,7 @@ def test_other_files_of_the_same_version_are_not_said_to_be_reloaded(
     assert running.score("Alpha") == 1
 
 
-def test_a_package_that_was_removed_decides_until_a_restart(running: Scheduler, packages: Packages) -> None:
+def test_a_package_that_was_removed_decides_until_a_restart(running: Reloader, packages: Packages) -> None:
     packages.remove("Alpha")
     line = running.reload()
     assert NEED in line
@@ -321,7 +271,7 @@ def test_a_package_that_was_removed_decides_until_a_restart(running: Scheduler, 
 
 
 def test_a_package_that_is_new_decides_from_the_next_start(
-    running: Scheduler, packages: Packages, tmp_path: Path
+    running: Reloader, packages: Packages, tmp_path: Path
 ) -> None:
     packages.install("Beta", "2.0")
     line = running.reload()
@@ -335,7 +285,7 @@ def test_a_package_that_is_new_decides_from_the_next_start(
     assert running.score("Alpha") == 1
 
 
-def test_all_that_changed_is_named_in_the_line(running: Scheduler, packages: Packages) -> None:
+def test_all_that_changed_is_named_in_the_line(running: Reloader, packages: Packages) -> None:
     packages.install("Alpha", "1.1")
     packages.remove("Spare")
     packages.install("Beta")
@@ -346,11 +296,11 @@ def test_all_that_changed_is_named_in_the_line(running: Scheduler, packages: Pac
 @pytest.mark.heavy
 @pytest.mark.parametrize("version", ["1.1", None])
 def test_a_plugin_that_was_not_loaded_is_not_loaded_from_another_version(
-    version: str | None, running: Scheduler, packages: Packages, tmp_path: Path
+    version: str | None, running: Reloader, packages: Packages, tmp_path: Path
 ) -> None:
     """It was looked at, because it might be on by default; another one, which was disabled, was not."""
     (tmp_path / "config.yaml").write_text("plugins: {disabled: [Alpha]}")
-    fresh = Scheduler(
+    fresh = Reloader(
         tmp_path / "config.yaml",
         started_with=Configuration.model_validate({"plugins": {"disabled": ["Alpha"]}}),
     )
@@ -372,7 +322,7 @@ def test_a_plugin_that_was_loaded_at_a_reload_stays_when_it_is_upgraded(
 ) -> None:
     packages.install("Alpha")
     path = tmp_path / "config.yaml"
-    scheduler = Scheduler(
+    scheduler = Reloader(
         path, started_with=Configuration.model_validate({"plugins": {"disabled": ["Alpha"]}})
     )
     path.write_text("")
@@ -384,12 +334,12 @@ def test_a_plugin_that_was_loaded_at_a_reload_stays_when_it_is_upgraded(
 
 @pytest.mark.slow
 def test_a_plugin_that_failed_is_tried_again_unless_its_package_changed(
-    running: Scheduler, packages: Packages, tmp_path: Path
+    running: Reloader, packages: Packages, tmp_path: Path
 ) -> None:
     packages.install("Gamma", constructor="pass", off=True)
     packages.write("Gamma", "1 / 0")
     path = tmp_path / "config.yaml"
-    scheduler = Scheduler(
+    scheduler = Reloader(
         path, started_with=Configuration.model_validate({"plugins": {"disabled": ["Gamma"]}})
     )
     path.write_text("plugins: {enabled: [Gamma]}")
@@ -400,7 +350,7 @@ def test_a_plugin_that_failed_is_tried_again_unless_its_package_changed(
 
 
 def test_the_scheduler_itself_is_named_when_it_was_upgraded(
-    running: Scheduler, packages: Packages, monkeypatch: pytest.MonkeyPatch
+    running: Reloader, packages: Packages, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     installed = PluginRegistry().version_of("kruntimes-core")
     monkeypatch.setattr(PluginRegistry, "version_of", lambda *_: "9.9")
@@ -410,7 +360,7 @@ def test_the_scheduler_itself_is_named_when_it_was_upgraded(
 @pytest.mark.heavy
 @pytest.mark.parametrize("folders", ["none", "one more", "another"])
 def test_a_search_path_that_a_plugin_changed_is_no_change_of_packages(
-    running: Scheduler, packages: Packages, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, folders: str
+    running: Reloader, packages: Packages, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, folders: str
 ) -> None:
     info = tmp_path / "vendored" / "kruntimes_core-9.9.dist-info"
     info.mkdir(parents=True)
@@ -430,7 +380,7 @@ def test_a_reload_keeps_the_code_of_a_plugin_file_and_says_that_it_changed(packa
     rule.write_text(PLUGIN.format(name=name, score=1, constructor="pass"))
     config.touch()
     file = PluginFile.read(str(rule))
-    scheduler = Scheduler(config, files=(file,))
+    scheduler = Reloader(config, files=(file,))
     assert "restart" not in scheduler.reload()
     if saved is None:
         rule.unlink()
