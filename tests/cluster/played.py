@@ -7,12 +7,12 @@ from functools import partial, update_wrapper
 from inspect import Parameter, Signature, signature
 from typing import Any
 
-import virtual.scheduler_cluster
+from virtual.scheduler_cluster import play
 
-import tests.cluster.dry_run.scene
-import tests.cluster.event_recorder.scene
-import tests.cluster.leader_election.replicated_cluster
 from kruntimes_core.framework.configuration import Profiles
+from tests.cluster.dry_run.scene import play_dry_run
+from tests.cluster.event_recorder.scene import play_announced
+from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 
 Scene = Callable[..., Coroutine[None, None, None]]
 Decorator = Callable[[Scene], Callable[..., None]]
@@ -20,13 +20,13 @@ _ACTORS = ("site", "other", "way")
 """What a scene gets from the function that plays it; it gets everything else from pytest."""
 
 
-def _played_by(play: Callable[..., None]) -> Callable[..., Decorator]:
+def _played_by(player: Callable[..., None]) -> Callable[..., Decorator]:
     def with_arguments(**arguments: Any) -> Decorator:
         def test_of(scene: Scene) -> Callable[..., None]:
             wanted = [one for one in signature(scene).parameters if one not in _ACTORS]
 
             def test(profiles: Profiles, **given: Any) -> None:
-                play(profiles, partial(scene, **given), **arguments)
+                player(profiles, partial(scene, **given), **arguments)
 
             update_wrapper(test, scene)
             names = ["profiles", *wanted]
@@ -40,11 +40,11 @@ def _played_by(play: Callable[..., None]) -> Callable[..., Decorator]:
     return with_arguments
 
 
-scheduler_scene = _played_by(virtual.scheduler_cluster.play)
+scheduler_scene = _played_by(play)
 """A scheduler beside an API server. Arguments: those of `Scheduler`."""
-election_scene = _played_by(tests.cluster.leader_election.replicated_cluster.play)
+election_scene = _played_by(partial(play, on=ReplicatedCluster))
 """Several schedulers that elect a leader. durations: of the Lease."""
-dry_run_scene = _played_by(tests.cluster.dry_run.scene.play)
+dry_run_scene = _played_by(play_dry_run)
 """A dry run beside another scheduler. Arguments: those of `Scheduler`."""
-event_scene = _played_by(tests.cluster.event_recorder.scene.play_announced)
+event_scene = _played_by(play_announced)
 """A scheduler that sends Events. Arguments: those of `EventWay.sink`."""

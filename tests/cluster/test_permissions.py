@@ -8,8 +8,7 @@ from collections.abc import AsyncGenerator, Mapping
 
 import pytest
 from virtual.calls import status, target
-from virtual.scheduler_cluster import SchedulerCluster
-from virtual.time import run_virtual
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES
 from kruntimes_core.cluster.client.transport import Call, Response, StreamRefusedError
@@ -240,8 +239,7 @@ def test_no_probe_reveals_the_name_of_a_namespace(profiles: Profiles, code: int)
     """The probe port shows only counts and resources. The debug address also shows the names."""
     refusing = Answering(status(code, "No", "not in team-secret-1"))
 
-    async def scene() -> None:
-        site = SchedulerCluster(profiles, transport=refusing, namespaces=SECRET)
+    async def scene(site: SchedulerCluster) -> None:
         site.start()
         await site.passes(2)
         checks = [*site.scheduler.alive(), *site.scheduler.ready()]
@@ -249,9 +247,8 @@ def test_no_probe_reveals_the_name_of_a_namespace(profiles: Profiles, code: int)
         assert "secret" not in told
         assert "[-]runs.kruntimes.io failed: in 2 of 2 namespaces: cannot list runs.kruntimes.io: " in told
         assert all(name in probe_text(checks, verbose=True, names=True) for name in SECRET)
-        await site.end_scheduler()
 
-    run_virtual(scene())
+    play(profiles, scene, transport=refusing, namespaces=SECRET)
 
 
 def test_the_probe_reports_a_forbidden_write_without_its_namespace(rights: MissingPermissions) -> None:

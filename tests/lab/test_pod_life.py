@@ -19,7 +19,7 @@ from kruntimes_core.testing.conformance.cases import Vocabulary, make_cases
 from kruntimes_core.testing.conformance.platform_samples import pod_samples
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
 from tests.cluster.guard.scene import Replica
-from tests.lab.runtimes.scene import passes, play
+from tests.lab.runtimes.scene import passes, play_runtimes
 
 TEMPLATE = RunTemplate()
 
@@ -57,7 +57,7 @@ def in_dev():
         site.delete("pods", "py-1")
         stages.update(retired=site.get("pods", "py-0"), terminating=site.get("pods", "py-1"))
 
-    play(scene)
+    play_runtimes(scene)
     return stages, [Decoder().pod(stages["ready"]).pod]
 
 

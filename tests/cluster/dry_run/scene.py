@@ -6,8 +6,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from types import MappingProxyType
 from typing import Any
 
-from virtual.scheduler_cluster import SchedulerCluster
-from virtual.scheduler_cluster import play as play_site
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.cluster.client.transport import ReadOnlyTransport
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer, DryRunSettings
@@ -104,7 +103,7 @@ class Beside:
 Scene = Callable[[SchedulerCluster, Beside], Awaitable[None]]
 
 
-def play(profiles: Profiles, scene: Scene, **options: Any) -> None:
+def play_dry_run(profiles: Profiles, scene: Scene, **options: Any) -> None:
     """Play a scene, and check that the server got only reads. options: arguments of `Scheduler`."""
     asked: list[tuple[str, bytes | None]] = []
     schedulers: list[Scheduler] = []
@@ -117,7 +116,7 @@ def play(profiles: Profiles, scene: Scene, **options: Any) -> None:
             asked.extend((call.method, call.body) for _, _, call in site.api.calls)
             schedulers.append(site.scheduler)
 
-    play_site(profiles, whole, **{"dry_run": DryRunSettings(patience_seconds=PATIENCE_SECONDS)} | options)
+    play(profiles, whole, **{"dry_run": DryRunSettings(patience_seconds=PATIENCE_SECONDS)} | options)
     assert {method for method, _ in asked} <= {"GET"}
     assert {body for _, body in asked} <= {None}
     if schedulers[0].comparer is not None:

@@ -11,7 +11,7 @@ from kruntimes_core.cluster.dry_run.report import DifferenceKind
 from kruntimes_core.framework.hookspecs import InvalidRun
 from kruntimes_core.model.run import Run
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
-from tests.cluster.dry_run.scene import PATIENCE_SECONDS, Beside, play
+from tests.cluster.dry_run.scene import PATIENCE_SECONDS, Beside, play_dry_run
 from tests.cluster.played import dry_run_scene
 
 
@@ -129,7 +129,7 @@ def test_it_is_a_difference_if_the_other_scheduler_places_a_run_that_a_plugin_fi
         assert (found.kind, found.plugin, found.reason) == (DifferenceKind.PLACED_ENDED, "Parity", "TooOdd")
         assert found.detail == "make it even"
 
-    play(profiles_of(fake_plugin("Parity", prefilter=prefilter)), scene)
+    play_dry_run(profiles_of(fake_plugin("Parity", prefilter=prefilter)), scene)
 
 
 @dry_run_scene()

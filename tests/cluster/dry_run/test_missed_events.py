@@ -13,7 +13,7 @@ from kruntimes_core.engine.events import RunObserved
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import RUNS
-from tests.cluster.dry_run.scene import PATIENCE_SECONDS, Beside, play
+from tests.cluster.dry_run.scene import PATIENCE_SECONDS, Beside, play_dry_run
 from tests.cluster.played import dry_run_scene
 
 
@@ -79,7 +79,7 @@ def test_a_run_is_not_reported_as_left_waiting_while_the_dry_run_cannot_watch_po
         await site.passes(1)
         assert other.counts() == (1, 0, {"gap": 1})
 
-    play(profiles, scene)
+    play_dry_run(profiles, scene)
 
 
 def test_a_bind_is_not_compared_while_the_dry_run_cannot_watch_pods(profiles: Profiles) -> None:
@@ -96,7 +96,7 @@ def test_a_bind_is_not_compared_while_the_dry_run_cannot_watch_pods(profiles: Pr
         assert other.counts() == (0, 0, {"gap": 1})
         assert other.comparer.unsent == 0
 
-    play(profiles, scene)
+    play_dry_run(profiles, scene)
 
 
 @pytest.mark.parametrize("pod", ["py-0", "py-1"])

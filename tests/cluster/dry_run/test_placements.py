@@ -10,7 +10,7 @@ from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
-from tests.cluster.dry_run.scene import TWO_PODS, Beside, play
+from tests.cluster.dry_run.scene import TWO_PODS, Beside, play_dry_run
 from tests.cluster.played import dry_run_scene
 
 
@@ -72,7 +72,7 @@ def test_a_difference_is_attributed_to_the_plugin_with_the_largest_weighted_lead
         assert (found.kind, found.plugin, found.theirs) == (DifferenceKind.POD_SCORED_LOWER, "Much", "py-1")
         assert [pair.lead for pair in found.scores] == [10, 15, -10]
 
-    play(profiles, scene)
+    play_dry_run(profiles, scene)
 
 
 @dry_run_scene()
@@ -117,7 +117,7 @@ def test_a_bind_to_a_pod_that_reserve_rejects_is_reported_with_the_reason() -> N
         assert (found.kind, found.plugin, found.reason) == (DifferenceKind.POD_REJECTED, "Quota", "Spent")
         assert (found.detail, found.ours) == ("none left", "py-1")
 
-    play(profiles_of(refusing), scene)
+    play_dry_run(profiles_of(refusing), scene)
 
 
 @dry_run_scene()
@@ -220,7 +220,7 @@ def test_a_difference_is_unexplained_if_a_plugin_fails_when_called_again(hook: s
         assert (found.kind, found.plugin) == (DifferenceKind.UNEXPLAINED, "Moody")
         assert found.detail == "RuntimeError: no more"
 
-    play(profiles_of(plugin), scene)
+    play_dry_run(profiles_of(plugin), scene)
 
 
 def test_a_difference_is_unexplained_if_a_plugin_scores_differently_when_called_again() -> None:
@@ -233,7 +233,7 @@ def test_a_difference_is_unexplained_if_a_plugin_scores_differently_when_called_
         found = await other.sees()
         assert (found.kind, found.plugin, found.hints) == (DifferenceKind.UNEXPLAINED, "", (Hint.TIMING,))
 
-    play(profiles_of(fake_plugin("Moody", score=lambda pod: int(pod.name == liked[0]))), scene)
+    play_dry_run(profiles_of(fake_plugin("Moody", score=lambda pod: int(pod.name == liked[0]))), scene)
 
 
 def test_more_differences_than_can_be_explained_are_counted_all_the_same(
@@ -247,7 +247,7 @@ def test_more_differences_than_can_be_explained_are_counted_all_the_same(
         found = await other.sees()
         assert (found.kind, found.detail) == (DifferenceKind.UNEXPLAINED, "too many differences at a time")
 
-    play(profiles, scene)
+    play_dry_run(profiles, scene)
 
 
 @dry_run_scene()

@@ -28,7 +28,7 @@ from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.server.debug_pages import REPORT_PATH, report_lines, report_page
 from kruntimes_core.testing.builders import NOW, make_run
-from tests.cluster.dry_run.scene import Beside, play
+from tests.cluster.dry_run.scene import Beside, play_dry_run
 from tests.cluster.played import dry_run_scene
 
 HOSTILE = "waiting\x1b[31m for\n2026 ERROR fake"
@@ -70,7 +70,7 @@ def test_all_series_exist_from_the_start_and_none_is_added_later(profiles: Profi
             'differences_total{kind="ended",plugin=""}': 1,
         }
 
-    play(profiles, scene)
+    play_dry_run(profiles, scene)
 
 
 @dry_run_scene(dry_run=None)
@@ -121,7 +121,7 @@ def test_a_json_log_line_has_the_fields_of_a_difference(profiles: Profiles) -> N
         (ended,) = (one for one in said if one.get("kind") == "ended")
         assert (ended["run"], ended["theirs"], ended["detail"]) == ("team-a/r3", "failed", HOSTILE)
 
-    play(profiles, scene, log=Log(lines, VirtualClock(), form=Format.JSON))
+    play_dry_run(profiles, scene, log=Log(lines, VirtualClock(), form=Format.JSON))
 
 
 def document(site: SchedulerCluster, other: Beside) -> dict[str, Any]:
@@ -201,7 +201,7 @@ def test_the_report_is_served_on_the_debug_address_as_text_and_json(profiles: Pr
         await endpoints.close()
         return told
 
-    play(profiles, scene)
+    play_dry_run(profiles, scene)
     text, kind = asyncio.run(asked({}))
     assert (text.splitlines()[0][-28:], kind) == ("1 agreed, 2 differed, 0 open", "text/plain")
     text, kind = asyncio.run(asked({"output": "json"}))
@@ -221,4 +221,4 @@ def test_the_page_for_the_metrics_address_has_the_counts_and_no_names(profiles: 
         assert len(names) > 3
         assert names.isdisjoint(re.findall(r"[\w-]+", text + page({"output": "json"})[0]))
 
-    play(profiles, scene)
+    play_dry_run(profiles, scene)

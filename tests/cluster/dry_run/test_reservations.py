@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from virtual.scheduler_cluster import SchedulerCluster
-from virtual.scheduler_cluster import play as play_real
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
-from tests.cluster.dry_run.scene import Beside, play
+from tests.cluster.dry_run.scene import Beside, play_dry_run
 
 Calls = list[tuple[object, ...]]
 
@@ -29,7 +28,7 @@ def test_hooks_get_the_dry_run_flag_and_each_reserve_gets_an_unreserve() -> None
         await site.passes(1)
         assert "skipped" not in site.log
 
-    play(profiles_of(told(calls)), scene)
+    play_dry_run(profiles_of(told(calls)), scene)
     assert calls == [
         ("reserve", "r1", True),
         ("reserve", "r2", True),
@@ -52,7 +51,7 @@ def test_hooks_without_a_dry_run_parameter_are_skipped_with_one_warning_per_plug
         warned = [line.rpartition("plugin=")[2] for line in site.log.splitlines() if "are skipped" in line]
         assert warned == ["Old", "Half"]
 
-    play(profiles_of(old, told(calls)), scene)
+    play_dry_run(profiles_of(old, told(calls)), scene)
     assert [call[0] for call in calls] == ["reserve", "reserve", "unreserve", "unreserve"]
 
 
@@ -67,5 +66,5 @@ def test_a_scheduler_that_stops_unreserves_a_bind_that_no_watch_has_shown() -> N
         await site.passes(1)
         assert calls == [("reserve", "r1", False)]
 
-    play_real(profiles_of(told(calls)), scene)
+    play(profiles_of(told(calls)), scene)
     assert calls[1:] == [("unreserve", "r1", False, True)]

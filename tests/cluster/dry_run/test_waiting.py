@@ -13,7 +13,7 @@ from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.objects import time_text
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
-from tests.cluster.dry_run.scene import PATIENCE_SECONDS, Beside, play
+from tests.cluster.dry_run.scene import PATIENCE_SECONDS, Beside, play_dry_run
 from tests.cluster.played import dry_run_scene
 
 
@@ -69,7 +69,7 @@ def test_a_bind_of_a_run_that_reserve_always_rejects_is_attributed_to_that_plugi
         found = await other.sees()
         assert (found.kind, found.plugin, found.reason) == (DifferenceKind.PLACED_WAITING, "Quota", "Spent")
 
-    play(profiles_of(refusing), scene)
+    play_dry_run(profiles_of(refusing), scene)
 
 
 def test_it_is_a_difference_if_the_other_scheduler_places_a_run_for_which_a_plugin_fails() -> None:
@@ -87,7 +87,7 @@ def test_it_is_a_difference_if_the_other_scheduler_places_a_run_for_which_a_plug
         )
         assert (found.detail, found.ours) == ("RuntimeError: no", "backoff")
 
-    play(profiles_of(fake_plugin("Broken", filter=broken)), scene)
+    play_dry_run(profiles_of(fake_plugin("Broken", filter=broken)), scene)
 
 
 @dry_run_scene()
@@ -141,7 +141,7 @@ def test_a_run_that_was_left_waiting_is_reported_once_and_retried_with_backoff(p
         assert cycles(site) - before == 900 // (PATIENCE_SECONDS + longest_backoff)
         assert len(other.differences) == 1
 
-    play(profiles, scene)
+    play_dry_run(profiles, scene)
 
 
 @dry_run_scene()

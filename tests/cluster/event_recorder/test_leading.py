@@ -6,8 +6,7 @@ import asyncio
 
 import pytest
 from virtual.calls import status, target
-from virtual.scheduler_cluster import SchedulerCluster
-from virtual.scheduler_cluster import play as play_alone
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.cluster.client.transport import Call, NotSentError, Response
 from kruntimes_core.cluster.dry_run.comparer import DryRunSettings
@@ -159,4 +158,4 @@ def test_a_dry_run_sends_no_events(profiles: Profiles, dry: bool) -> None:
         await site.passes(3 * AFTER)
         assert bool(way.calls) is not dry
 
-    play_alone(profiles, scene, events=way.sink(), dry_run=DryRunSettings() if dry else None)
+    play(profiles, scene, events=way.sink(), dry_run=DryRunSettings() if dry else None)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from itertools import count, groupby, pairwise
 from typing import Any
 
 from virtual.scheduler_cluster import VirtualCluster
-from virtual.time import run_virtual
 
 from kruntimes_core.cluster.client.resources import LEASE
 from kruntimes_core.cluster.leader_election.elector import LeaseDurations
@@ -127,28 +127,15 @@ class ReplicatedCluster(VirtualCluster):
         ]
         return max((after - before for before, after in pairwise(times)), default=0.0)
 
-    async def end_all(self) -> None:
-        """Stop all that still runs."""
-        for one in self.replicas:
-            if not one.running.done():
-                one.wire.dead = one.lease_wire.dead = True
-                await one.crash()
-        self.stop_beating()
-
-
-def play(
-    profiles: Profiles,
-    scene: Callable[[ReplicatedCluster], Awaitable[None]],
-    durations: LeaseDurations | None = None,
-) -> None:
-    """Play a scene in virtual time, and check the invariants of every history."""
-
-    async def main() -> None:
-        site = ReplicatedCluster(profiles, durations)
+    @asynccontextmanager
+    async def playing(self) -> AsyncIterator[None]:
+        """After a scene, stop all that still runs, and check the invariants of every history."""
         try:
-            await scene(site)
+            yield
         finally:
-            await site.end_all()
-        site.check()
-
-    run_virtual(main())
+            for one in self.replicas:
+                if not one.running.done():
+                    one.wire.dead = one.lease_wire.dead = True
+                    await one.crash()
+            self.stop_beating()
+        self.check()

@@ -2,12 +2,11 @@
 
 import asyncio
 import io
-from functools import wraps
 from itertools import count
 
 import pytest
 from virtual.direct import DirectTransport
-from virtual.time import VirtualClock, run_virtual
+from virtual.time import VirtualClock, in_virtual_time
 
 from kruntimes_core.cluster.client.transport import Response
 from kruntimes_core.cluster.leader_election.elector import LeaderElector, LeaseDurations, LeaseTerm
@@ -83,14 +82,6 @@ class Candidate:
 
     def delay_responses(self, verb, seconds):
         self.wire.late_seconds = lambda what: seconds if what.verb == verb else 0
-
-
-def in_virtual_time(test):
-    @wraps(test)
-    def play(**arguments):
-        run_virtual(test(**arguments))
-
-    return play
 
 
 # Acquiring

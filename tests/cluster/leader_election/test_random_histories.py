@@ -8,12 +8,13 @@ from random import Random
 
 import pytest
 from virtual.calls import Target, status
+from virtual.scheduler_cluster import play
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.harness import RUNS
 from tests.cluster.leader_election.replica import Replica
-from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster, play
+from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 
 _STEPS_WITH_LEADER, _MOST_STEPS = 40, 200
 """A history tests little while nobody leads, so it goes on until enough of its steps have had a leader.
@@ -137,4 +138,4 @@ def _each_half_second(holds: Callable[[], bool]) -> Callable[[], bool]:
 def test_random_faults_cause_no_overcommitment_double_bind_or_overlap_of_terms(
     profiles: Profiles, seed: int
 ) -> None:
-    play(profiles, lambda site: _history(site, seed))
+    play(profiles, lambda site: _history(site, seed), on=ReplicatedCluster)

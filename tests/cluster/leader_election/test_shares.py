@@ -2,10 +2,11 @@
 
 import pytest
 from virtual.calls import always, status
+from virtual.scheduler_cluster import play
 
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
-from tests.cluster.leader_election.replicated_cluster import play
+from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 
 
 async def nothing(site):
@@ -49,4 +50,4 @@ def test_shares_begin_anew_only_with_a_new_term(event, terms, kept):
         assert all(name.startswith("light") for name in order[1:]) is kept, order
 
     configuration = Configuration.model_validate({"plugins": {"enabled": ["FairShare"]}})
-    play(build_profiles(configuration, PluginRegistry()), scene)
+    play(build_profiles(configuration, PluginRegistry()), scene, on=ReplicatedCluster)

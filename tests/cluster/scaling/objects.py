@@ -1,9 +1,5 @@
 """Pods, Runs and states for the tests of the parts of `scale` and `drain` that need no cluster."""
 
-from functools import wraps
-
-from virtual.time import run_virtual
-
 from kruntimes_core.cluster.scaling.state import READY_RANK, Deployment, Pod, Runtime, State
 from kruntimes_core.cluster.scaling.usage import PodRuns
 from kruntimes_core.model.metadata import UNSCHEDULABLE
@@ -43,11 +39,3 @@ def run_on(pod_name, name="run", phase=Phase.RUNNING, **run):
 
 def usage(*runs, workspaces=()):
     return PodRuns(runs, workspaces)
-
-
-def in_virtual_time(test):
-    @wraps(test)
-    def play(**arguments):
-        run_virtual(test(**arguments))
-
-    return play

@@ -23,7 +23,7 @@ from kruntimes_core.cluster.scaling.scaler import Scaler
 from kruntimes_core.cluster.scaling.state import CLAIM, DRAIN_MARK, SCALE_MARK
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.model.metadata import DELETION_COST, UNSCHEDULABLE
-from tests.lab.runtimes.scene import NAMESPACE, RuntimeCluster, passes, phases, play
+from tests.lab.runtimes.scene import NAMESPACE, RuntimeCluster, passes, phases, play_runtimes
 
 ALL = ["py-0", "py-1", "py-2", "py-3"]
 LAG_SECONDS = 2.5
@@ -224,7 +224,7 @@ def on_four_pods(
         await passes(2)
         await scene(site)
 
-    play(whole, Behaviour(run=(run_seconds, run_seconds)))
+    play_runtimes(whole, Behaviour(run=(run_seconds, run_seconds)))
 
 
 def under_load(scene: Callable[[RuntimeCluster], Coroutine[Any, Any, Any]], *sizes: int) -> None:

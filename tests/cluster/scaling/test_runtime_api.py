@@ -4,7 +4,7 @@ import asyncio
 import json
 
 import pytest
-from virtual.time import VirtualClock
+from virtual.time import VirtualClock, in_virtual_time
 
 from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.client.transport import NotSentError, Response
@@ -13,7 +13,7 @@ from kruntimes_core.cluster.scaling.progress import Progress
 from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import RUNTIMED_READY
-from tests.cluster.scaling.objects import DRAINED, in_virtual_time, pod, runtime
+from tests.cluster.scaling.objects import DRAINED, pod, runtime
 
 
 class Server:

@@ -4,6 +4,7 @@ import asyncio
 from contextlib import nullcontext
 
 import pytest
+from virtual.time import in_virtual_time
 
 from kruntimes_core.cluster.client.errors import ApiFailure, unavailable
 from kruntimes_core.cluster.clock import loop_time
@@ -11,7 +12,7 @@ from kruntimes_core.cluster.scaling.emptying import Emptying, pause_after, undo_
 from kruntimes_core.cluster.scaling.outages import Outages
 from kruntimes_core.cluster.scaling.progress import Progress, StoppedError
 from kruntimes_core.model.run import Phase
-from tests.cluster.scaling.objects import DRAINED, in_virtual_time, pod, run_on, usage
+from tests.cluster.scaling.objects import DRAINED, pod, run_on, usage
 
 A, B = pod("a", DRAINED), pod("b", DRAINED)
 

@@ -1,10 +1,11 @@
 """How much longer a fresh Run waits because of the recheck, in virtual time."""
 
 import pytest
+from virtual.scheduler_cluster import play
 
 from kruntimes_core import Reject
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
-from tests.cluster.scheduler.timed_hooks import ROUND_SECONDS, now, play_timed, takes
+from tests.cluster.scheduler.timed_hooks import ROUND_SECONDS, TimedCluster, now, takes
 from timed import TIMED
 
 CLASSES = 1_000 if TIMED else 4
@@ -50,7 +51,7 @@ def measure(filter_seconds, round_seconds):
         return waits, len(site.repeated_calls())
 
     plugin = fake_plugin(reasons=["Closed"], prefilter=lambda labels: labels.get("team"), filter=filter_)
-    return play_timed(profiles_of(*supplied_plugins(), plugin), scene, round_seconds)
+    return play(profiles_of(*supplied_plugins(), plugin), scene, on=TimedCluster, round_seconds=round_seconds)
 
 
 @pytest.mark.heavy

@@ -8,13 +8,14 @@ from functools import wraps
 from itertools import count, pairwise
 
 import pytest
+from virtual.scheduler_cluster import play
 
 from kruntimes_core import Reject
 from kruntimes_core.engine.plugin_work import RecheckWork
 from kruntimes_core.framework.profile import Profile, Profiles
 from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin, profiles_of, supplied_plugins
-from tests.cluster.scheduler.timed_hooks import now, play_timed, takes
+from tests.cluster.scheduler.timed_hooks import TimedCluster, now, takes
 
 NO = Reject("Closed")
 
@@ -118,7 +119,7 @@ def test_the_supplied_plugins_are_not_called_again(requests, pods, with_another_
         assert site.calls(since=299) == []
         assert bool(site.slices()) == with_another_plugin
 
-    play_timed(profiles_of(*plugins), scene)
+    play(profiles_of(*plugins), scene, on=TimedCluster)
 
 
 @pytest.mark.parametrize(("pods", "classes"), [(5, 3), heavy(100, 10)])
@@ -138,7 +139,7 @@ def test_a_fresh_run_waits_for_one_call_of_a_slow_filter_at_most(pods, classes):
         assert site.calls(since=299) == site.repeated_calls() == ["team"] * pods * classes
         assert site.errors == []
 
-    play_timed(with_supplied(gate.plugin()), scene)
+    play(with_supplied(gate.plugin()), scene, on=TimedCluster)
 
 
 @pytest.mark.parametrize("classes", [8, heavy(300)])
@@ -163,7 +164,7 @@ def test_a_run_of_another_runtime_waits_for_one_call_of_a_slow_prefilter_at_most
         assert site.calls(since=300).count("prefilter") == classes
         assert site.errors == []
 
-    play_timed(with_supplied(active_plugin("Backfill"), gate.plugin(prefilter=prefilter)), scene)
+    play(with_supplied(active_plugin("Backfill"), gate.plugin(prefilter=prefilter)), scene, on=TimedCluster)
 
 
 @pytest.mark.parametrize("runs", [20, heavy(600)])
@@ -185,7 +186,7 @@ def test_states_that_are_closures_put_no_waiting_run_ahead_of_a_fresh_one(runs, 
         assert site.calls(since=300).count("plan") == runs  # those of the sweep
         assert (site.errors, caplog.messages) == ([], [])
 
-    play_timed(with_supplied(Gate().plugin_with_closures(admit=admit)), scene)
+    play(with_supplied(Gate().plugin_with_closures(admit=admit)), scene, on=TimedCluster)
 
 
 @pytest.mark.parametrize("runs", [5, heavy(600)])
@@ -207,7 +208,7 @@ def test_a_reload_that_removes_a_very_slow_plugin_waits_for_one_call(runs):
         assert site.calls(since=reloaded) == ["team"]
         assert site.errors == []
 
-    play_timed(with_supplied(gate.plugin_with_closures()), scene)
+    play(with_supplied(gate.plugin_with_closures()), scene, on=TimedCluster)
 
 
 # Slices and pauses
@@ -229,7 +230,7 @@ def test_a_slice_takes_10_ms_or_one_call_and_a_pause_nine_times_as_long(call_sec
         for piece, following in pairwise(slices):
             assert following.began - piece.ended == pytest.approx(9 * piece.seconds, abs=0.001)
 
-    play_timed(with_supplied(gate.plugin()), scene)
+    play(with_supplied(gate.plugin()), scene, on=TimedCluster)
 
 
 @pytest.mark.heavy
@@ -251,7 +252,7 @@ def test_a_slow_plugin_does_not_delay_the_rounds_of_a_fast_one():
             assert calls[:22].count("fast") == 20
             assert calls[-1] == "slow"
 
-    play_timed(with_supplied(slow.plugin(), fast.plugin()), scene)
+    play(with_supplied(slow.plugin(), fast.plugin()), scene, on=TimedCluster)
 
 
 @pytest.mark.heavy
@@ -271,7 +272,7 @@ def test_a_long_round_shares_the_time_with_the_later_rounds_of_another_plugin():
         assert calls.count("long") >= 9
         assert calls.count("short") >= 9
 
-    play_timed(with_supplied(short.plugin(), long.plugin()), scene)
+    play(with_supplied(short.plugin(), long.plugin()), scene, on=TimedCluster)
 
 
 def test_a_slice_does_not_make_its_profile_give_way_to_the_backlog_of_another():
@@ -294,7 +295,7 @@ def test_a_slice_does_not_make_its_profile_give_way_to_the_backlog_of_another():
         assert await site.calls_ahead_of("fresh", runtime="other") in (["backlog"], ["backlog"] * 2)
         assert site.pod_of("b19") is None
 
-    play_timed(Profiles((*with_supplied(gate.plugin()).all, busy)), scene)
+    play(Profiles((*with_supplied(gate.plugin()).all, busy)), scene, on=TimedCluster)
 
 
 # Outside data behind a slow hook
@@ -326,7 +327,7 @@ def test_a_waiting_run_gets_the_last_pod_although_no_plan_could_try_them_all(kin
         assert len(site.repeated_calls()) == 15
         assert (site.errors, site.worker.slow_calls.counts) == ([], {})
 
-    play_timed(with_supplied(gate.plugin(prefilter=prefilters[kind])), scene)
+    play(with_supplied(gate.plugin(prefilter=prefilters[kind])), scene, on=TimedCluster)
 
 
 @pytest.mark.heavy
@@ -342,7 +343,7 @@ def test_each_pod_gets_its_turn_although_one_call_takes_most_of_the_limit():
         await site.until(400)
         assert (site.pod_of("team-0"), site.errors) == ("py-2", [])
 
-    play_timed(with_supplied(gate.plugin()), scene)
+    play(with_supplied(gate.plugin()), scene, on=TimedCluster)
 
 
 @pytest.mark.heavy
@@ -363,7 +364,7 @@ def test_the_last_of_many_runs_gets_its_new_state_from_a_slow_prefilter(classes)
         await site.until(370)
         assert (site.pod_of("team-14"), site.errors) == ("py-0", [])
 
-    play_timed(with_supplied(Gate().plugin(prefilter=prefilter)), scene)
+    play(with_supplied(Gate().plugin(prefilter=prefilter)), scene, on=TimedCluster)
 
 
 # Failures and time limits
@@ -396,7 +397,7 @@ def test_an_urgent_run_keeps_its_hold_while_the_service_of_a_prefilter_is_down(p
 
     backfill = active_plugin("Backfill", {"giveUpSeconds": 3_600})
     plugins = (active_plugin("PrioritySort"), backfill, Gate().plugin(prefilter=prefilter))
-    play_timed(with_supplied(*plugins), scene)
+    play(with_supplied(*plugins), scene, on=TimedCluster)
 
 
 @pytest.mark.parametrize("interruptible", [True, heavy(False)])
@@ -429,7 +430,7 @@ def test_a_hang_is_counted_and_logged_and_later_rounds_work_on_the_new_thread(ho
         assert hook in site.repeated_calls(since=899)
         assert (site.errors, len(site.worker.threads)) == ([], 2)
 
-    play_timed(with_supplied(fake_plugin(reasons=["Closed"], **hooks[hook])), scene)
+    play(with_supplied(fake_plugin(reasons=["Closed"], **hooks[hook])), scene, on=TimedCluster)
 
 
 @pytest.mark.parametrize("cause", ["a changed state", *map(heavy, ["a fresh Run", "new Pods", "the sweep"])])
@@ -462,7 +463,7 @@ def test_the_usual_time_limit_applies_to_every_plan_during_a_round(cause):
         assert site.errors == [("Team", "admit" if cause == "the sweep" else "filter")]
         gate.seconds = 0
 
-    play_timed(with_supplied(gate.plugin(prefilter=prefilter, admit=admit)), scene)
+    play(with_supplied(gate.plugin(prefilter=prefilter, admit=admit)), scene, on=TimedCluster)
 
 
 @pytest.mark.heavy
@@ -492,7 +493,7 @@ def test_the_timeout_of_a_plan_ends_the_round_and_later_rounds_work():
         assert site.pod_of("team-0") == "py-9"
         assert site.repeated_calls(since=899) == ["team"] * 10
 
-    play_timed(with_supplied(gate.plugin(admit=admit)), scene)
+    play(with_supplied(gate.plugin(admit=admit)), scene, on=TimedCluster)
 
 
 @pytest.mark.parametrize("end", ["accepts", heavy("rejects"), heavy("hangs")])
@@ -518,4 +519,4 @@ def test_a_reload_during_a_slice_ends_the_round_and_the_new_plugin_gets_its_own(
         assert site.pod_of("r") == "py-2"
         assert site.repeated_calls(since=599) == ["new"] * 3
 
-    play_timed(with_supplied(old.plugin()), scene)
+    play(with_supplied(old.plugin()), scene, on=TimedCluster)

@@ -13,8 +13,7 @@ from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS
-from tests.cluster.dry_run.scene import PATIENCE_SECONDS, Beside
-from tests.cluster.dry_run.scene import play as play_dry
+from tests.cluster.dry_run.scene import PATIENCE_SECONDS, Beside, play_dry_run
 from tests.cluster.event_recorder.scene import EventWay, play_announced
 
 
@@ -160,7 +159,7 @@ def test_a_dry_run_reports_a_run_that_stays_stranded_once(profiles: Profiles) ->
         assert (site.pod_of("r"), counted(site)) == ("py-0", 0)
         assert len(lookups(site)) <= 2
 
-    play_dry(profiles, scene)
+    play_dry_run(profiles, scene)
 
 
 def test_a_dry_run_agrees_with_a_scheduler_that_takes_the_run_back(profiles: Profiles) -> None:
@@ -173,7 +172,7 @@ def test_a_dry_run_agrees_with_a_scheduler_that_takes_the_run_back(profiles: Pro
         await site.passes(PATIENCE_SECONDS + 5)
         assert other.counts() == (2, 0, {})
 
-    play_dry(profiles, scene)
+    play_dry_run(profiles, scene)
 
 
 def test_a_forbidden_lookup_gets_advice_only_if_that_lasts(profiles: Profiles) -> None:

@@ -1,10 +1,11 @@
-"""Plays scenes under the real watchdog, with hooks that take virtual time, and records work and calls."""
+"""A scheduler under the real watchdog, with hooks that take virtual time. It records work and calls."""
 
 from __future__ import annotations
 
 import asyncio
 import io
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from random import Random
 from types import SimpleNamespace
@@ -12,7 +13,7 @@ from typing import Any
 
 from greenlet import getcurrent
 from virtual.scheduler_cluster import SchedulerCluster
-from virtual.time import VirtualClock, run_virtual
+from virtual.time import VirtualClock
 
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.engine.clock import ticks
@@ -93,7 +94,7 @@ class RecordingWorker(ThreadPluginWorker):
 class TimedCluster(SchedulerCluster):
     """A scheduler that needs no heartbeats, and sweeps only when a round of the recheck begins."""
 
-    def __init__(self, profiles: Profiles, round_seconds: float) -> None:
+    def __init__(self, profiles: Profiles, round_seconds: float = ROUND_SECONDS) -> None:
         self.worker = RecordingWorker()
         settings = Settings(
             heartbeat_staleness=ticks(100_000),
@@ -107,6 +108,13 @@ class TimedCluster(SchedulerCluster):
 
     def start_beating(self) -> None:
         """Send no heartbeats, because each would change a Pod and so cause calls."""
+
+    @asynccontextmanager
+    async def playing(self) -> AsyncIterator[None]:
+        """Also start the scheduler before the scene."""
+        self.start()
+        async with super().playing():
+            yield
 
     async def until(self, moment: float) -> None:
         """Let time pass until so many seconds after the start."""
@@ -142,21 +150,3 @@ class TimedCluster(SchedulerCluster):
     def repeated_calls(self, since: float = 0) -> list[str]:
         """Return the calls of `slices`."""
         return [call for piece in self.slices(since) for call in piece.calls]
-
-
-def play_timed(
-    profiles: Profiles, scene: Callable[[TimedCluster], Awaitable[Any]], round_seconds: float = ROUND_SECONDS
-) -> Any:
-    """Start a scheduler, play a scene, and return the scene's result."""
-
-    async def main() -> Any:
-        site = TimedCluster(profiles, round_seconds)
-        site.start()
-        try:
-            result = await scene(site)
-            assert not site.scheduler.engine.counters.recoveries, "a Run was stuck"
-            return result
-        finally:
-            await site.end_scheduler()
-
-    return run_virtual(main())

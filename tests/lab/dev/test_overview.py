@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from virtual import scheduler_cluster as virtual
 from virtual.calls import always, status
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from harness import installed_profiles
 from kruntimes_core.lab.dev.overview import ClusterObserver, PhaseCounts
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
-from tests.lab.runtimes.scene import TASK_SECONDS, RuntimeCluster, passes, play
+from tests.lab.runtimes.scene import TASK_SECONDS, RuntimeCluster, passes, play_runtimes
 
 BEHAVIOUR = Behaviour(run=(TASK_SECONDS, TASK_SECONDS))
 
@@ -34,7 +34,7 @@ def test_a_run_is_counted_from_its_creation_to_its_end() -> None:
         assert (counts.created, dict(counts.ended)) == (1, {"Succeeded": 1})
         assert counts.runtimes == {("default", "py")}
 
-    play(scene, BEHAVIOUR)
+    play_runtimes(scene, BEHAVIOUR)
 
 
 def test_a_retry_on_the_same_pod_counts_but_is_no_placement() -> None:
@@ -49,7 +49,7 @@ def test_a_retry_on_the_same_pod_counts_but_is_no_placement() -> None:
         assert (counts.created, counts.placements, counts.retries) == (1, 1, 1)
         assert (dict(counts.ended), counts.all_succeeded) == ({"Failed": 1}, False)
 
-    play(scene, Behaviour(run=(TASK_SECONDS, TASK_SECONDS), failure_rate=1.0))
+    play_runtimes(scene, Behaviour(run=(TASK_SECONDS, TASK_SECONDS), failure_rate=1.0))
 
 
 def test_a_run_deleted_before_its_end_counts_as_unsuccessful() -> None:
@@ -60,7 +60,7 @@ def test_a_run_deleted_before_its_end_counts_as_unsuccessful() -> None:
         site.delete("runs", "r")
         assert (counts.created, counts.unfinished, counts.all_succeeded) == (1, 0, False)
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_the_rate_is_that_of_the_last_ten_seconds() -> None:
@@ -76,11 +76,11 @@ def test_the_rate_is_that_of_the_last_ten_seconds() -> None:
         await passes(11)
         assert counts.rate() == 0.0
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_bind_is_shown_as_placed_only_if_it_took_effect() -> None:
-    async def scene(site: virtual.RuntimeCluster) -> None:
+    async def scene(site: SchedulerCluster) -> None:
         observer = ClusterObserver(site.scheduler.engine, PhaseCounts(site.clock), site.clock)
         site.pod("py-0")
         site.api.faults.append(
@@ -95,4 +95,4 @@ def test_a_bind_is_shown_as_placed_only_if_it_took_effect() -> None:
         await site.passes(20)
         assert observer.overview().decisions[-1].pod == "py-0"
 
-    virtual.play(installed_profiles(), scene)
+    play(installed_profiles(), scene)

@@ -123,7 +123,7 @@ async def passes(seconds: float) -> None:
     await asyncio.sleep(seconds)
 
 
-def play(
+def play_runtimes(
     scene: Callable[[RuntimeCluster], Coroutine[Any, Any, None]], behaviour: Behaviour | None = None
 ) -> RuntimeCluster:
     """Run `scene` on a new simulated cluster, and return the cluster in its final state."""

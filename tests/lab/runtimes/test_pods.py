@@ -12,7 +12,7 @@ from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.lab.runtimes.controllers import is_ready
 from kruntimes_core.model.times import parse_time
 from tests.docs.pages import ROOT
-from tests.lab.runtimes.scene import Object, RuntimeCluster, passes, play
+from tests.lab.runtimes.scene import Object, RuntimeCluster, passes, play_runtimes
 
 
 def probed(site: RuntimeCluster, pod: str) -> float:
@@ -36,7 +36,7 @@ def test_a_runtime_gets_its_pods_with_its_capacity() -> None:
         assert pod["status"]["phase"] == "Running"
         assert site.get("runtimes", "py")["status"]["readyReplicas"] == 3
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_the_manifest_of_the_manual_gets_one_pod_with_the_capacity_of_its_spec() -> None:
@@ -49,7 +49,7 @@ def test_the_manifest_of_the_manual_gets_one_pod_with_the_capacity_of_its_spec()
             "kruntimes.io/capacity.runs": "4",
         }
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_template_metadata_is_dropped_and_does_not_replace_pods() -> None:
@@ -65,7 +65,7 @@ def test_template_metadata_is_dropped_and_does_not_replace_pods() -> None:
         added = site.get("pods", "py-1")["metadata"]
         assert (added["labels"], added["annotations"]) == (before["labels"], before["annotations"])
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_retired_pod_is_replaced_and_goes_with_its_runtime() -> None:
@@ -79,7 +79,7 @@ def test_a_retired_pod_is_replaced_and_goes_with_its_runtime() -> None:
         await passes(2)
         assert site.names("pods") == []
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_pod_is_ready_after_its_start_delay_and_not_before() -> None:
@@ -97,7 +97,7 @@ def test_a_pod_is_ready_after_its_start_delay_and_not_before() -> None:
             "kruntimes.io/RuntimedReady": "True",
         }
 
-    play(scene, Behaviour(start_seconds=3.0))
+    play_runtimes(scene, Behaviour(start_seconds=3.0))
 
 
 def test_heartbeats_keep_a_pod_fresh_and_change_nothing_else() -> None:
@@ -113,7 +113,7 @@ def test_heartbeats_keep_a_pod_fresh_and_change_nothing_else() -> None:
         beats = [call for _, _, call in site.transport.calls if call.path.endswith("/pods/py-0/status")]
         assert len(beats) == 13
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_more_replicas_are_made_and_surplus_ones_go() -> None:
@@ -128,7 +128,7 @@ def test_more_replicas_are_made_and_surplus_ones_go() -> None:
         assert site.names("pods") == ["py-0"]
         assert site.get("runtimes", "py")["status"]["readyReplicas"] == 1
 
-    play(scene)
+    play_runtimes(scene)
 
 
 @pytest.mark.parametrize(("replicas", "fewest_ready", "most"), [(1, 1, 2), (3, 3, 4), (9, 7, 12)])
@@ -152,7 +152,7 @@ def test_a_new_capacity_replaces_the_pods_a_few_at_a_time(
         assert min(ready for ready, _ in counts) == fewest_ready
         assert max(existing for _, existing in counts) == most
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_pod_whose_own_capacity_was_edited_stays() -> None:
@@ -163,7 +163,7 @@ def test_a_pod_whose_own_capacity_was_edited_stays() -> None:
         await passes(10)
         assert site.get("pods", "py-0")["metadata"]["annotations"] == {"kruntimes.io/capacity.runs": "9"}
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_deleted_pod_comes_back_as_another_one() -> None:
@@ -177,7 +177,7 @@ def test_a_deleted_pod_comes_back_as_another_one() -> None:
         assert after["metadata"]["uid"] != before
         assert after["status"]["phase"] == "Running"
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_deleted_pod_stays_terminating_for_its_stop_time() -> None:
@@ -190,7 +190,7 @@ def test_a_deleted_pod_stays_terminating_for_its_stop_time() -> None:
         await passes(3)
         assert "deletionTimestamp" not in site.get("pods", "py-0")["metadata"]
 
-    play(scene, Behaviour(stop_seconds=3.0))
+    play_runtimes(scene, Behaviour(stop_seconds=3.0))
 
 
 def test_the_pods_of_a_deleted_runtime_go_with_it() -> None:
@@ -202,7 +202,7 @@ def test_the_pods_of_a_deleted_runtime_go_with_it() -> None:
         await passes(2)
         assert site.names("pods") == ["sql-0"]
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_pod_without_an_owner_also_starts_and_sends_heartbeats() -> None:
@@ -218,7 +218,7 @@ def test_a_pod_without_an_owner_also_starts_and_sends_heartbeats() -> None:
         assert site.get("pods", "own")["status"]["phase"] == "Running"
         assert probed(site, "own") <= 6
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_heartbeats_keep_status_fields_that_others_wrote() -> None:
@@ -232,4 +232,4 @@ def test_heartbeats_keep_status_fields_that_others_wrote() -> None:
         assert theirs.items() <= site.conditions("pods", "py-0")["example.com/Checked"].items()
         assert site.get("pods", "py-0")["status"]["podIP"] == "10.0.0.9"
 
-    play(scene)
+    play_runtimes(scene)

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from kruntimes_core.lab.runtimes.behaviour import Behaviour
-from tests.lab.runtimes.scene import TASK_SECONDS, RuntimeCluster, passes, play
+from tests.lab.runtimes.scene import TASK_SECONDS, RuntimeCluster, passes, play_runtimes
 
 FAILING = Behaviour(run=(TASK_SECONDS, TASK_SECONDS), failure_rate=1.0)
 
@@ -39,7 +39,7 @@ def test_a_task_runs_for_its_time_and_succeeds() -> None:
         assert truths(site) == {"Running": "False", "Completed": "True"}
         assert site.status("r")["assignedPod"] == "py-0"
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_run_that_nobody_bound_is_left_alone() -> None:
@@ -49,7 +49,7 @@ def test_a_run_that_nobody_bound_is_left_alone() -> None:
         await passes(60)
         assert "status" not in site.get("runs", "r")
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_task_fails_and_is_over_without_a_retry_policy() -> None:
@@ -60,7 +60,7 @@ def test_a_task_fails_and_is_over_without_a_retry_policy() -> None:
         assert site.conditions("runs", "r")["Completed"]["reason"] == "RuntimeError"
         assert truths(site) == {"Running": "False", "Completed": "False"}
 
-    play(scene, FAILING)
+    play_runtimes(scene, FAILING)
 
 
 def test_the_backoff_doubles_up_to_a_minute() -> None:
@@ -71,7 +71,7 @@ def test_the_backoff_doubles_up_to_a_minute() -> None:
         await passes(2)
         assert (site.status("r")["phase"], site.status("r")["attempt"]) == ("Failed", 4)
 
-    play(scene, FAILING)
+    play_runtimes(scene, FAILING)
 
 
 def test_a_reason_that_is_not_to_be_retried_ends_the_run() -> None:
@@ -80,7 +80,7 @@ def test_a_reason_that_is_not_to_be_retried_ends_the_run() -> None:
         await passes(TASK_SECONDS)
         assert site.status("r")["phase"] == "Failed"
 
-    play(scene, FAILING)
+    play_runtimes(scene, FAILING)
 
 
 def test_a_timeout_shorter_than_the_task_ends_it() -> None:
@@ -90,7 +90,7 @@ def test_a_timeout_shorter_than_the_task_ends_it() -> None:
         assert site.status("r")["phase"] == "Timeout"
         assert site.conditions("runs", "r")["Completed"]["reason"] == "Timeout"
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_retry_gets_only_the_rest_of_the_timeout() -> None:
@@ -101,7 +101,7 @@ def test_a_retry_gets_only_the_rest_of_the_timeout() -> None:
         await passes(2)
         assert (site.status("r")["phase"], site.status("r")["message"]) == ("Timeout", "timeout after 15s")
 
-    play(scene, FAILING)
+    play_runtimes(scene, FAILING)
 
 
 def test_a_timeout_that_is_not_reached_changes_nothing() -> None:
@@ -110,7 +110,7 @@ def test_a_timeout_that_is_not_reached_changes_nothing() -> None:
         await passes(TASK_SECONDS)
         assert site.status("r")["phase"] == "Succeeded"
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_running_task_is_cancelled_on_request() -> None:
@@ -121,7 +121,7 @@ def test_a_running_task_is_cancelled_on_request() -> None:
         assert site.status("r")["phase"] == "Cancelled"
         assert truths(site) == {"Running": "False", "Completed": "False"}
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_run_whose_pod_has_ended_fails() -> None:
@@ -131,7 +131,7 @@ def test_a_run_whose_pod_has_ended_fails() -> None:
         await passes(2)
         assert site.conditions("runs", "r")["Completed"]["reason"] == "PodUnhealthy"
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_run_whose_pod_is_gone_fails() -> None:
@@ -142,7 +142,7 @@ def test_a_run_whose_pod_is_gone_fails() -> None:
         assert site.status("r")["phase"] == "Failed"
         assert site.conditions("runs", "r")["Completed"]["reason"] == "PodGone"
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_running_run_is_not_taken_over_by_a_pod_of_the_same_name() -> None:
@@ -155,7 +155,7 @@ def test_a_running_run_is_not_taken_over_by_a_pod_of_the_same_name() -> None:
         await passes(2)
         assert (site.status("r")["phase"], site.status("r")["attempt"]) == ("Pending", 2)
 
-    play(scene)
+    play_runtimes(scene)
 
 
 @pytest.mark.parametrize("cancelled", [False, True])
@@ -175,7 +175,7 @@ def test_a_scheduled_run_without_a_living_pod_is_left_alone(pod: str, cancelled:
         await passes(60)
         assert site.status("r") == status
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_an_ended_run_is_removed_after_its_time() -> None:
@@ -186,7 +186,7 @@ def test_an_ended_run_is_removed_after_its_time() -> None:
         await passes(10)
         assert site.names("runs") == []
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_an_ended_run_with_a_time_to_live_of_zero_stays() -> None:
@@ -195,7 +195,7 @@ def test_an_ended_run_with_a_time_to_live_of_zero_stays() -> None:
         await passes(TASK_SECONDS + 60)
         assert site.status("r")["phase"] == "Succeeded"
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_what_others_wrote_into_the_status_survives() -> None:
@@ -206,7 +206,7 @@ def test_what_others_wrote_into_the_status_survives() -> None:
         assert site.status("r")["phase"] == "Succeeded"
         assert site.status("r")["outputs"] == {"rows": "7"}
 
-    play(scene)
+    play_runtimes(scene)
 
 
 @pytest.mark.parametrize("seed", range(3))

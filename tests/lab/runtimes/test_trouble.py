@@ -7,7 +7,7 @@ import json
 import pytest
 
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError, Response
-from tests.lab.runtimes.scene import TASK_SECONDS, RuntimeCluster, passes, play
+from tests.lab.runtimes.scene import TASK_SECONDS, RuntimeCluster, passes, play_runtimes
 
 
 class Trouble:
@@ -55,7 +55,7 @@ def test_a_write_that_does_not_work_is_tried_again(plural: str, answer: Response
         assert trouble.struck
         assert site.status("r")["phase"] == "Succeeded"
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_write_that_is_refused_for_ever_is_not_repeated_without_a_pause() -> None:
@@ -65,7 +65,7 @@ def test_a_write_that_is_refused_for_ever_is_not_repeated_without_a_pause() -> N
         await passes(30)
         assert len([call for _, _, call in site.transport.calls if call.method == "POST"]) <= 31
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_conflict_is_decided_anew_from_the_newer_version() -> None:
@@ -85,7 +85,7 @@ def test_a_conflict_is_decided_anew_from_the_newer_version() -> None:
         await passes(5)
         assert site.status("r")["phase"] == "Cancelled"
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_every_patch_is_guarded_by_a_version() -> None:
@@ -96,7 +96,7 @@ def test_every_patch_is_guarded_by_a_version() -> None:
         site.bind("r", "py-0")
         await passes(TASK_SECONDS + 10)
 
-    site = play(scene)
+    site = play_runtimes(scene)
     patches = [json.loads(call.body or b"") for _, _, call in site.transport.calls if call.method == "PATCH"]
     assert len(patches) > 5
     assert all(patch["metadata"]["resourceVersion"] for patch in patches)
@@ -113,5 +113,5 @@ def test_a_run_that_is_deleted_while_it_runs_is_forgotten() -> None:
         await passes(TASK_SECONDS + 5)
         assert site.names("runs") == []
 
-    site = play(scene)
+    site = play_runtimes(scene)
     assert site.lines.getvalue() == ""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from kruntimes_core.lab.dev import workload
-from tests.lab.runtimes.scene import RuntimeCluster, passes, play
+from tests.lab.runtimes.scene import RuntimeCluster, passes, play_runtimes
 
 
 def test_a_workspace_is_bound_once_a_pod_is_ready() -> None:
@@ -19,7 +19,7 @@ def test_a_workspace_is_bound_once_a_pod_is_ready() -> None:
         status = site.get("persistentworkspaces", "data")["status"]
         assert (status["phase"], status["boundPod"], status["runtime"]) == ("Bound", "py-0", "py")
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_workspaces_spread_over_the_pods() -> None:
@@ -32,7 +32,7 @@ def test_workspaces_spread_over_the_pods() -> None:
         pods = [site.get("persistentworkspaces", name)["status"]["boundPod"] for name in "abcd"]
         assert pods == ["py-0", "py-1", "py-0", "py-1"]
 
-    play(scene)
+    play_runtimes(scene)
 
 
 def test_a_workspace_is_lost_with_its_pod() -> None:
@@ -44,4 +44,4 @@ def test_a_workspace_is_lost_with_its_pod() -> None:
         await passes(3)
         assert site.get("persistentworkspaces", "data")["status"]["phase"] == "Lost"
 
-    play(scene)
+    play_runtimes(scene)

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import io
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from copy import deepcopy
 from random import Random
-from typing import Any
+from typing import Any, TypeVar
 
 from kruntimes_core.cluster.leader_election.protocol import AlwaysLeading
 from kruntimes_core.cluster.observability.log import Level, Log
@@ -19,6 +20,7 @@ from kruntimes_core.testing.harness import ObjectTracker, SimulatedCluster
 from virtual.time import InlinePlanner, VirtualClock, run_virtual
 from virtual.transport import FaultyTransport
 
+_T = TypeVar("_T")
 _BEAT_SECONDS = 5.0
 Backup = tuple[Any, int, Any]
 
@@ -116,6 +118,15 @@ class SchedulerCluster(VirtualCluster):
             await self.running
         self.stop_beating()
 
+    @asynccontextmanager
+    async def playing(self) -> AsyncIterator[None]:
+        """After a scene, which calls `start` itself, check that no Run was stuck, and stop the scheduler."""
+        try:
+            yield
+            assert not self.scheduler.engine.counters.recoveries, "a Run was stuck"
+        finally:
+            await self.end_scheduler()
+
     def why_not_ready(self) -> list[str]:
         """What keeps the scheduler from being ready."""
         return [check.why for check in self.scheduler.ready() if not check.passes]
@@ -126,15 +137,22 @@ class SchedulerCluster(VirtualCluster):
         return self.lines.getvalue()
 
 
-def play(profiles: Profiles, scene: Callable[[SchedulerCluster], Awaitable[None]], **options: Any) -> None:
-    """Play a scene with a scheduler that runs from its `start` on. options: arguments of `Scheduler`."""
+def play(
+    profiles: Profiles,
+    scene: Callable[[Any], Awaitable[_T]],
+    *,
+    on: Callable[..., Any] = SchedulerCluster,
+    **options: Any,
+) -> _T:
+    """Play a scene in virtual time on a new cluster, and return the scene's result.
 
-    async def main() -> None:
-        site = SchedulerCluster(profiles, **options)
-        try:
-            await scene(site)
-            assert not site.scheduler.engine.counters.recoveries, "a Run was stuck"
-        finally:
-            await site.end_scheduler()
+    on: the class of the cluster. Its method `playing` says what is checked and stopped afterwards.
+    options: further arguments of that class. `SchedulerCluster` takes those of `Scheduler`.
+    """
 
-    run_virtual(main())
+    async def main() -> _T:
+        site = on(profiles, **options)
+        async with site.playing():
+            return await scene(site)
+
+    return run_virtual(main())

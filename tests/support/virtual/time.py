@@ -10,6 +10,7 @@ import io
 import selectors
 from collections.abc import Callable, Collection, Coroutine, Mapping
 from datetime import datetime, timedelta
+from functools import wraps
 from types import MappingProxyType
 from typing import Any, TypeVar
 
@@ -94,6 +95,16 @@ def run_virtual(main: Coroutine[Any, Any, _T]) -> _T:
     """Run `main` in virtual time and give its result."""
     with asyncio.Runner(loop_factory=VirtualLoop) as runner:
         return runner.run(main)
+
+
+def in_virtual_time(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
+    """Make an async test run in virtual time."""
+
+    @wraps(test)
+    def run(**arguments: Any) -> None:
+        run_virtual(test(**arguments))
+
+    return run
 
 
 class InlinePlanner:
