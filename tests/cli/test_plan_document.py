@@ -16,7 +16,7 @@ from kruntimes_core.model.yaml_files import load_documents
 from kruntimes_core.testing import affinity_object, pod_object, run_object, term_object
 from tests.cli.conftest import Command, Write
 from tests.cli.plugin_folder import run_command
-from tests.lab.offline_plan.clusters import Clusters
+from tests.lab.offline_plan.clusters import RandomObjects
 from tests.lab.offline_plan.planning import Object, document_of
 
 NOW = ("--now", "2026-01-02T03:04:05Z")
@@ -124,7 +124,7 @@ class TestShape:
 
 
 def test_totals_are_the_weighted_sums_of_the_scores_and_the_highest_total_wins(profiles: Profiles) -> None:
-    clusters = Clusters(Random(11))
+    clusters = RandomObjects(Random(11))
     chosen = 0
     for _ in range(250):
         for made in document_of(clusters.cluster(), profiles, explain=True)["decisions"]:
@@ -158,7 +158,7 @@ class TestInput:
     def test_yaml_json_and_python_objects_give_the_same_plan(
         self, seed: int, profiles: Profiles, manifests: Write, kruntimes: Command
     ) -> None:
-        objects = Clusters(Random(1000 + seed)).cluster()
+        objects = RandomObjects(Random(1000 + seed)).cluster()
         expected = document_of(objects, profiles, explain=True)
         for name in ("objects.json", "objects.yaml"):
             told = kruntimes("plan", "-f", manifests(*objects, name=name), *NOW, "--explain", "-o", "json")
@@ -197,7 +197,7 @@ class TestInput:
     def test_the_output_is_identical_for_any_order_of_the_objects(
         self, form: str, manifests: Write, kruntimes: Command
     ) -> None:
-        objects = Clusters(Random(5)).cluster()
+        objects = RandomObjects(Random(5)).cluster()
         texts = set()
         for seed in range(6):
             file = manifests(*Random(seed).sample(objects, len(objects)))

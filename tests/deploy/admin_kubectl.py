@@ -10,7 +10,7 @@ from pathlib import Path
 
 from deployment.chart import Object, Rendered
 from deployment.pods import Replica
-from realcluster.scheduler import COMMAND, Scheduler
+from realcluster.scheduler import COMMAND, SchedulerProcess
 from realcluster.servers import Cluster
 
 _RESTRICTED = {f"pod-security.kubernetes.io/{mode}": "restricted" for mode in ("enforce", "warn")}
@@ -49,7 +49,7 @@ class AdminKubectl:
     @contextmanager
     def started(
         self, rendered: Rendered, folder: Path, program: Sequence[str] = (COMMAND,)
-    ) -> Iterator[Scheduler]:
+    ) -> Iterator[SchedulerProcess]:
         """The process of the rendered Pod: its arguments, configuration and account, on free ports.
 
         program: what is started with them.

@@ -38,7 +38,7 @@ LABELS = {"runtime": "py", "app": "kruntimes-py"}
 
 
 @dataclass
-class Site:
+class InstalledGuard:
     """A cluster with the chart's guard, whose Pods never start."""
 
     cluster: Cluster
@@ -104,7 +104,7 @@ def asked(answer: Answer) -> bool:
 @pytest.fixture(scope="module", params=["newest", "oldest"])
 def guarded(
     request: pytest.FixtureRequest, kubectl: str, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[Site]:
+) -> Iterator[InstalledGuard]:
     with pytest.MonkeyPatch.context() as patch:
         if request.param == "oldest":
             patch.setenv(KUBE_APISERVER.variable, OLDEST_SERVER.need())
@@ -113,13 +113,13 @@ def guarded(
             admin = AdminKubectl(cluster, kubectl)
             for name in (HOME, SERVED, OTHER):
                 admin.have_namespace(name, restricted=False)
-            site = Site(cluster, Release(cluster.kubeconfig, HOME, RELEASE), cluster.client())
+            site = InstalledGuard(cluster, Release(cluster.kubeconfig, HOME, RELEASE), cluster.client())
             site.install()
             yield site
 
 
 SYSTEM = "system:serviceaccount:kube-system"
-ASKED: dict[str, Callable[[Site], Answer]] = {
+ASKED: dict[str, Callable[[InstalledGuard], Answer]] = {
     "a deletion": lambda s: s.delete(s.pod()),
     "a short grace period": lambda s: s.delete(s.pod(), gracePeriodSeconds=1),
     "the ReplicaSet controller": lambda s: s.delete(s.pod(), f"{SYSTEM}:replicaset-controller"),
@@ -133,7 +133,7 @@ ASKED: dict[str, Callable[[Site], Answer]] = {
     "an eviction beside the guard": lambda s: s.evict(s.pod(namespace=HOME)),
     "the guard's name in another namespace": lambda s: s.evict(s.pod(GUARD)),
 }
-SKIPPED: dict[str, Callable[[Site], Answer]] = {
+SKIPPED: dict[str, Callable[[InstalledGuard], Answer]] = {
     "force": lambda s: s.delete(s.pod(), gracePeriodSeconds=0),
     "a dry run": lambda s: s.delete(s.pod(), dryRun=["All"]),
     "a terminating Pod": lambda s: s.delete(s.terminating()),
@@ -152,11 +152,13 @@ SKIPPED: dict[str, Callable[[Site], Answer]] = {
 }
 
 
-def test_the_api_server_asks_the_guard_only_where_it_can_save_a_run(guarded: Site) -> None:
+def test_the_api_server_asks_the_guard_only_where_it_can_save_a_run(guarded: InstalledGuard) -> None:
     assert [name for name, send in (ASKED | SKIPPED).items() if asked(send(guarded))] == list(ASKED)
 
 
-def test_rbac_and_an_admission_policy_refuse_before_the_guard_is_asked(guarded: Site, kubectl: str) -> None:
+def test_rbac_and_an_admission_policy_refuse_before_the_guard_is_asked(
+    guarded: InstalledGuard, kubectl: str
+) -> None:
     common = {"apiVersion": "admissionregistration.k8s.io/v1", "metadata": {"name": "keep"}}
     rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["DELETE", "CREATE"]}
     policy = {
@@ -185,7 +187,7 @@ def test_rbac_and_an_admission_policy_refuse_before_the_guard_is_asked(guarded: 
     assert 'User "stranger" cannot delete' in stranger.request("DELETE", guarded.pod()).message
 
 
-def test_turning_cert_manager_off_needs_force_conflicts(guarded: Site) -> None:
+def test_turning_cert_manager_off_needs_force_conflicts(guarded: InstalledGuard) -> None:
     name = f"{GUARD}.{HOME}"
     configuration = guarded.client.get(WEBHOOKS, name).body
     ours = configuration["webhooks"][0]["clientConfig"]["caBundle"]
@@ -202,12 +204,14 @@ def test_turning_cert_manager_off_needs_force_conflicts(guarded: Site) -> None:
     assert guarded.client.delete(SERVICES, GUARD, HOME).status == 200
 
 
-def test_the_error_of_a_failed_call_shows_the_path_as_the_security_page_warns(guarded: Site) -> None:
+def test_the_error_of_a_failed_call_shows_the_path_as_the_security_page_warns(
+    guarded: InstalledGuard,
+) -> None:
     secret = b64decode(guarded.client.get(SECRETS, GUARD, HOME).body["data"]["path-secret"]).decode()
     assert secret in guarded.delete(guarded.pod()).message
 
 
-def test_a_restricted_namespace_admits_the_pod_with_its_sleep(guarded: Site, kubectl: str) -> None:
+def test_a_restricted_namespace_admits_the_pod_with_its_sleep(guarded: InstalledGuard, kubectl: str) -> None:
     AdminKubectl(guarded.cluster, kubectl).have_namespace("strict", restricted=True)
     rendered = render({**value_sets()["everything"], **VALUES})
     (pod,) = (
@@ -218,7 +222,7 @@ def test_a_restricted_namespace_admits_the_pod_with_its_sleep(guarded: Site, kub
     assert made.body["spec"]["containers"][0]["lifecycle"] == {"preStop": {"sleep": {"seconds": 5}}}
 
 
-def test_upgrades_keep_the_secrets_and_an_uninstall_frees_the_pods(guarded: Site) -> None:
+def test_upgrades_keep_the_secrets_and_an_uninstall_frees_the_pods(guarded: InstalledGuard) -> None:
     def secrets() -> tuple[Object, list[Object]]:
         webhooks = guarded.client.get(WEBHOOKS, f"{GUARD}.{HOME}").body["webhooks"]
         return guarded.client.get(SECRETS, GUARD, HOME).body["data"], [
@@ -242,7 +246,7 @@ def test_upgrades_keep_the_secrets_and_an_uninstall_frees_the_pods(guarded: Site
     guarded.install()
 
 
-def test_an_upgrade_works_on_aks(guarded: Site) -> None:
+def test_an_upgrade_works_on_aks(guarded: InstalledGuard) -> None:
     """AKS adds to the selectors of each configuration that does not opt out, and Helm 4 sees a conflict."""
     name = f"{GUARD}.{HOME}"
     configuration = guarded.client.get(WEBHOOKS, name).body
@@ -266,7 +270,7 @@ def test_the_runbooks_show_what_waits_and_remove_the_webhook(
 
     admin = AdminKubectl(untouched, kubectl)
     admin.have_namespace(SERVED, restricted=False)
-    site = Site(untouched, Release(untouched.kubeconfig, NAMESPACE), untouched.client())
+    site = InstalledGuard(untouched, Release(untouched.kubeconfig, NAMESPACE), untouched.client())
     site.release.install({"guard": {"enabled": True}}, create_namespace=True)
     admin.kubectl("delete", "service", "kruntimes-scheduler-host-guard", f"--namespace={NAMESPACE}")
     site.until_guarded(True)

@@ -101,7 +101,7 @@ def outcomes(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
         helm.need()
     folder, found = tmp_path_factory.mktemp("rollouts"), {}
     with running_controllers(folder, rule_site.CONTROLLERS) as cluster:
-        rule_site.play(cluster, folder, selected(request, SEQUENCES), len(SEQUENCES), found.__setitem__)
+        rule_site.play_rules(cluster, folder, selected(request, SEQUENCES), len(SEQUENCES), found.__setitem__)
     return found
 
 

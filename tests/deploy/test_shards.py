@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.xdist_group("shards"), pytest.mark.timeout(1200)]
 EAST, DELETED, WEST, MOVED = NAMES = "east", "deleted", "west", "moved"
 
 
-class Site:
+class TwoShards:
     """Two shards with two namespaces each, and a team at work in each namespace."""
 
     def __init__(self, admin: AdminKubectl, folder: Path, running: ExitStack) -> None:
@@ -77,14 +77,14 @@ def test_other_namespaces_go_on_while_one_is_deleted_and_restored_and_another_is
 ) -> None:
     # At the end of the block, each team checks that no Pod was oversold or deleted under a Run.
     with ExitStack() as running:
-        site = Site(AdminKubectl(untouched, kubectl), tmp_path, running)
+        site = TwoShards(AdminKubectl(untouched, kubectl), tmp_path, running)
         site.goes_on(*NAMES)
         _delete_a_namespace(site)
         _restore_it(site)
         _move_a_namespace(site)
 
 
-def _delete_a_namespace(site: Site) -> None:
+def _delete_a_namespace(site: TwoShards) -> None:
     site.teams[DELETED].is_being_deleted = True
     site.admin.kubectl("delete", "namespace", DELETED, "--wait=false")
     site.until(lambda: site.client.get(NAMESPACES, DELETED).status == 404, "end of the namespace")
@@ -97,7 +97,7 @@ def _delete_a_namespace(site: Site) -> None:
     site.goes_on(EAST, WEST, MOVED)
 
 
-def _restore_it(site: Site) -> None:
+def _restore_it(site: TwoShards) -> None:
     with pytest.raises(ChartError, match=f'namespaces "{DELETED}" not found'):
         site.east.upgrade(EAST, DELETED)
     with (team := site.teams[DELETED]).between_steps:
@@ -108,7 +108,7 @@ def _restore_it(site: Site) -> None:
     site.goes_on(*NAMES)
 
 
-def _move_a_namespace(site: Site) -> None:
+def _move_a_namespace(site: TwoShards) -> None:
     with (team := site.teams[MOVED]).between_steps:
         team.deletes = False
     site.until(

@@ -23,7 +23,7 @@ from kruntimes_core.model.metadata import RETIRED, RETIRED_AT
 from kruntimes_core.model.quantity import read_quantity
 from realcluster.client import LEASES, PODS, RUNS, RUNTIMES, WORKSPACES, Resource
 from realcluster.leases import LEASE
-from realcluster.scheduler import COMMAND, FREE_PORTS, Scheduler
+from realcluster.scheduler import COMMAND, FREE_PORTS, SchedulerProcess
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed, workload_in
 from tests.contract import platform_objects as platform
@@ -97,11 +97,11 @@ class Walk:
         """Of the Go scheduler and of ours."""
         return [self.installed(name).one("Deployment")["spec"]["replicas"] for name in (GO, HOST)]
 
-    def scheduler(self, program: Sequence[str] = (COMMAND,)) -> AbstractContextManager[Scheduler]:
+    def scheduler(self, program: Sequence[str] = (COMMAND,)) -> AbstractContextManager[SchedulerProcess]:
         return self.site.started(self.installed(HOST), self._folder, program)
 
     @contextmanager
-    def guard(self) -> Iterator[Scheduler]:
+    def guard(self) -> Iterator[SchedulerProcess]:
         """The process of the installed guard, with its own account and its Secret."""
         installed = self.installed(GUARD)
         secret = self.client.get(Resource("", "v1", "secrets"), GUARD, NAMESPACE).body
@@ -116,13 +116,13 @@ class Walk:
             f"--kubeconfig={self.site.cluster.kubeconfig_of(token, self._folder)}",
             *(port.replace("debug", "webhook") for port in FREE_PORTS),
         ]
-        guard = Scheduler(arguments, subcommand="guard")
+        guard = SchedulerProcess(arguments, subcommand="guard")
         try:
             yield guard
         finally:
             guard.kill()
 
-    def why_and_ui_reach(self, leader: Scheduler, run: str) -> None:
+    def why_and_ui_reach(self, leader: SchedulerProcess, run: str) -> None:
         """Both commands find the leader by its Lease. A script stands for the kubelet's port-forward."""
         name, spec = "leader", self.installed(HOST).pod["spec"]
         assert self.holder.startswith(f"{name}_")
@@ -185,7 +185,7 @@ def start_platform(work: Workload) -> str:
     return work.pod("python-0", runtime="python", memory=8 * 2**30, tokens=8)
 
 
-def until(scheduler: Scheduler, work: Workload, holds: Callable[[], object]) -> None:
+def until(scheduler: SchedulerProcess, work: Workload, holds: Callable[[], object]) -> None:
     """Wait while the Pod sends heartbeats: the guide leaves their limit at 15 s."""
 
     def beating() -> bool:

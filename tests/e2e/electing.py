@@ -15,7 +15,7 @@ from faultproxy.proxy import FaultProxy
 from realcluster.access import ELECTING_RULES, RULES
 from realcluster.fixtures import ServiceAccounts
 from realcluster.leases import LeaseLog
-from realcluster.scheduler import COMMAND, Scheduler, running_scheduler
+from realcluster.scheduler import COMMAND, SchedulerProcess, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload
 from tests.e2e.traffic import Traffic, traffic_in
@@ -87,7 +87,7 @@ class Join(Protocol):
         beside: bool | None = None,
         by: FaultProxy | None = None,
         program: Sequence[str] = (COMMAND,),
-    ) -> Scheduler:
+    ) -> SchedulerProcess:
         """One more scheduler of the test's namespace, once it leads or stands by.
 
         beside: whether somebody else leads; by default, whether this is not the first one.
@@ -110,7 +110,7 @@ def join(
             beside: bool | None = None,
             by: FaultProxy | None = None,
             program: Sequence[str] = (COMMAND,),
-        ) -> Scheduler:
+        ) -> SchedulerProcess:
             number = next(numbers)
             folder = tmp_path / str(number)
             folder.mkdir()
@@ -145,7 +145,7 @@ def traffic(cluster: Cluster, work: Workload) -> Iterator[Traffic]:
         yield traffic
 
 
-def standby(scheduler: Scheduler) -> None:
+def standby(scheduler: SchedulerProcess) -> None:
     """Wait until it stands by, ready and warm."""
     scheduler.says("following")
     scheduler.wait_until(lambda: "[+]lease ok: standby" in scheduler.get("probes", "/readyz?verbose")[1])

@@ -14,7 +14,7 @@ import pytest
 from embedded.place import HOST, embedded_place
 from realcluster.access import RULES, make_namespace, make_service_account
 from realcluster.client import Client, Reachable
-from realcluster.scheduler import Scheduler, running_scheduler
+from realcluster.scheduler import SchedulerProcess, running_scheduler
 from realcluster.workload import Workload, workload_in
 
 __all__ = ["place", "work"]
@@ -25,7 +25,7 @@ class Place:
     """A server, an administrator's client of it, and a scheduler that decides there."""
 
     client: Client
-    scheduler: Scheduler
+    scheduler: SchedulerProcess
 
 
 @pytest.fixture(scope="module", params=["real", "embedded"])

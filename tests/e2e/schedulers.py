@@ -12,7 +12,7 @@ import pytest
 from faultproxy.proxy import FaultProxy, fault_proxy
 from realcluster.access import RULES
 from realcluster.fixtures import ServiceAccounts
-from realcluster.scheduler import COMMAND, STEADY, Scheduler, running_scheduler
+from realcluster.scheduler import COMMAND, STEADY, SchedulerProcess, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, workload_in
 
@@ -29,7 +29,7 @@ class Start(Protocol):
         token: str | None = None,
         program: Sequence[str] = (COMMAND,),
         configuration: str = STEADY,
-    ) -> Scheduler:
+    ) -> SchedulerProcess:
         """A scheduler of the test's namespace that decides, with only the required permissions.
 
         by: the proxy through which it reaches the API server. token: of its account, else a new one is
@@ -64,7 +64,7 @@ def start(
             token: str | None = None,
             program: Sequence[str] = (COMMAND,),
             configuration: str = STEADY,
-        ) -> Scheduler:
+        ) -> SchedulerProcess:
             bearer, reached = token or service_account(RULES).token, by.cluster if by is not None else cluster
             scheduler = running.enter_context(
                 running_scheduler(

@@ -10,7 +10,7 @@ import pytest
 from kruntimes_core.crds import crds
 from realcluster.access import RULES, install_crds, make_namespace, make_service_account
 from realcluster.client import CRDS, EVENTS, Object
-from realcluster.scheduler import HASTY, Scheduler, running_scheduler
+from realcluster.scheduler import HASTY, SchedulerProcess, running_scheduler
 from realcluster.servers import Cluster, running_cluster
 from realcluster.webhooks import denied, replaced, status_webhook
 from realcluster.workload import Workload, placed, workload_in
@@ -20,11 +20,11 @@ CONFIGURATION = f"{HASTY}backoff: {{initialSeconds: 0.2, maxSeconds: 0.5}}\n"
 CANNOT_WRITE = "cannot write the status of a run"
 
 
-def why(scheduler: Scheduler, work: Workload, name: str) -> Object:
+def why(scheduler: SchedulerProcess, work: Workload, name: str) -> Object:
     return json.loads(scheduler.get("debug", f"/answer?namespace={work.namespace}&run={name}")[1])
 
 
-def everywhere(scheduler: Scheduler, work: Workload, name: str, words: str) -> Object:
+def everywhere(scheduler: SchedulerProcess, work: Workload, name: str, words: str) -> Object:
     """Wait until the log, an Event and `why` have these words about a Run. Returns the answer of `why`."""
     assert words in scheduler.says(CANNOT_WRITE)["why"]
 

@@ -15,7 +15,7 @@ import pytest
 from changes.advice import BUDGETS, CONFIGURATION, GUARDED, UNGUARDED
 from changes.advised_site import AdvisedSite, Installation
 from changes.guard import Guard, running_guard
-from changes.stage import Outcome, deciding_scheduler, play, play_all, running_controllers, selected
+from changes.stage import Outcome, deciding_scheduler, play_all, play_sequences, running_controllers, selected
 
 from realcluster.assets import ETCD, KUBE_APISERVER, KUBECTL
 from realcluster.fixtures import need
@@ -35,7 +35,7 @@ def outcomes(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
     async def player(guarding: Any, *arguments: Any) -> None:
         installation = Installation(scheduler.address("debug"), folder / "scheduler.yaml", plugins.root)
         async with guarding(cluster, folder) as guard:
-            await play(*arguments, partial(AdvisedSite, installation, guard))
+            await play_sequences(*arguments, partial(AdvisedSite, installation, guard))
 
     need(ETCD, KUBE_APISERVER, KUBECTL)
     folder, wanted = tmp_path_factory.mktemp("advice"), selected(request, UNGUARDED | GUARDED)

@@ -42,7 +42,7 @@ from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 from realcluster.access import install_crds
 from realcluster.assets import ETCD, KUBE_APISERVER
 from realcluster.fixtures import need
-from realcluster.scheduler import Scheduler, running_scheduler
+from realcluster.scheduler import SchedulerProcess, running_scheduler
 from realcluster.servers import Cluster, running_cluster
 from timed import TIMED
 
@@ -96,7 +96,7 @@ async def take_turns(cluster: Cluster, folder: Path) -> tuple[Side, Side]:
 class Side:
     """A scheduler with a namespace of its own, and what its turns have shown."""
 
-    def __init__(self, loaded: LoadedCluster, scheduler: Scheduler) -> None:
+    def __init__(self, loaded: LoadedCluster, scheduler: SchedulerProcess) -> None:
         self.seconds = 0.0
         """For how long the scheduler has run, its start included."""
         self.with_text: set[str] = set()

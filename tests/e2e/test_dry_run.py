@@ -14,7 +14,7 @@ import pytest
 from realcluster.access import RULES, Rule, ServiceAccount
 from realcluster.client import LEASES
 from realcluster.fixtures import ServiceAccounts
-from realcluster.scheduler import COMMAND, Scheduler, running_scheduler
+from realcluster.scheduler import COMMAND, SchedulerProcess, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, in_phase
 
@@ -37,14 +37,14 @@ class Place:
         self._reader = reader
 
     @contextmanager
-    def dry(self, *arguments: str) -> Iterator[Scheduler]:
+    def dry(self, *arguments: str) -> Iterator[SchedulerProcess]:
         """A dry run with rights to read alone; it prints its report into a file."""
         program = ("/bin/sh", "-c", f'exec {shlex.quote(str(COMMAND))} "$@" >{self.report}', "sh")
         with self._running("dry", self._reader.token, "--dry-run", *arguments, program=program) as scheduler:
             yield scheduler
 
     @contextmanager
-    def live(self, token: str, config: str) -> Iterator[Scheduler]:
+    def live(self, token: str, config: str) -> Iterator[SchedulerProcess]:
         """A scheduler that places Runs, by other rules."""
         path = self._folder / "other.yaml"
         path.write_text(config)
@@ -60,7 +60,7 @@ class Place:
     @contextmanager
     def _running(
         self, name: str, token: str, *arguments: str, program: tuple[str, ...] = (COMMAND,)
-    ) -> Iterator[Scheduler]:
+    ) -> Iterator[SchedulerProcess]:
         folder = self._folder / name
         folder.mkdir()
         where = f"--namespaces={self.work.namespace}"
@@ -73,7 +73,7 @@ def place(cluster: Cluster, work: Workload, tmp_path: Path, service_account: Ser
     return Place(cluster, work, tmp_path, service_account(READ_ONLY))
 
 
-def held(scheduler: Scheduler, number: int) -> None:
+def held(scheduler: SchedulerProcess, number: int) -> None:
     """Wait until this many decisions of the dry run await the other scheduler's."""
     scheduler.wait_until(lambda: scheduler.metric("dry_run_held") == number)
 

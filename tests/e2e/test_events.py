@@ -18,7 +18,7 @@ from kruntimes_core.cluster.event_recorder.event import CONTROLLER, EventOutcome
 from realcluster.access import RULES
 from realcluster.client import EVENTS, PODS, Object
 from realcluster.fixtures import ServiceAccounts
-from realcluster.scheduler import STEADY, Scheduler
+from realcluster.scheduler import STEADY, SchedulerProcess
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed
 from tests.e2e.schedulers import Start
@@ -52,7 +52,7 @@ class StartAnnouncing(Protocol):
 
     def __call__(
         self, by: FaultProxy | None = None, *, may_announce: bool = True, text: str = ...
-    ) -> Scheduler:
+    ) -> SchedulerProcess:
         """Start a scheduler that sends Events about what has lasted a second. text: its configuration."""
 
 
@@ -62,7 +62,7 @@ def announcing(start: Start, service_account: ServiceAccounts) -> StartAnnouncin
 
     def started(
         by: FaultProxy | None = None, *, may_announce: bool = True, text: str = CONFIGURATION
-    ) -> Scheduler:
+    ) -> SchedulerProcess:
         rules = [rule for rule in RULES if may_announce or rule["resources"] != ["events"]]
         return start(by, token=service_account(rules).token, configuration=text)
 

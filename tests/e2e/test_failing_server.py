@@ -13,7 +13,7 @@ import pytest
 
 from realcluster.access import make_namespace
 from realcluster.balancer import can_lose_packets
-from realcluster.scheduler import Scheduler, running_scheduler
+from realcluster.scheduler import SchedulerProcess, running_scheduler
 from realcluster.server_pair import server_pair
 from realcluster.workload import Workload, placed, workload_in
 from tests.e2e.electing import LONG, standby
@@ -37,7 +37,7 @@ LISTED_SECONDS = 25
 @dataclass(frozen=True)
 class Trial:
     work: Workload
-    leader: Scheduler
+    leader: SchedulerProcess
 
     def new_run(self):
         name = f"r{len(self.work.ledger.now)}"

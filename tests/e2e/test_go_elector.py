@@ -12,7 +12,7 @@ import pytest
 
 from realcluster.client import LEASES, Client, Object
 from realcluster.leases import LEASE, seconds_between
-from realcluster.scheduler import Scheduler
+from realcluster.scheduler import SchedulerProcess
 from realcluster.servers import Cluster
 from tests.e2e.electing import SHORT, SLACK_SECONDS, Join, LeaseLog
 from tests.e2e.traffic import Traffic
@@ -67,7 +67,7 @@ def go(cluster: Cluster, namespace: str) -> GoElector:
     return GoElector(cluster.client(), namespace)
 
 
-def read_by(scheduler: Scheduler) -> None:
+def read_by(scheduler: SchedulerProcess) -> None:
     """Wait until a standby has read the Lease once more."""
     reads = scheduler.metric("lease_requests_total", verb="get", outcome="done")
     scheduler.wait_until(lambda: scheduler.metric("lease_requests_total", verb="get", outcome="done") > reads)

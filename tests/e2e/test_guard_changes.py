@@ -17,7 +17,7 @@ from changes import guard_budgets, guard_policies, guard_site
 from changes.guard import Guard
 from changes.guard_seeds import random_changes
 from changes.guard_site import REFUSED_BY_BUDGET, GuardedSite, example_budget
-from changes.stage import Outcome, Steps, play, play_all, running_stage, selected
+from changes.stage import Outcome, Steps, play_all, play_sequences, running_stage, selected
 
 from realcluster.assets import ETCD, KUBE_APISERVER, KUBECTL
 from realcluster.client import NAMESPACES, PODS, RUNTIMES, Object
@@ -221,7 +221,9 @@ def stage(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 def outcomes(
     stage: Cluster, request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> dict[str, Outcome]:
-    return play_all(stage, tmp_path_factory.mktemp("sites"), selected(request, SEQUENCES), guard_site.play)
+    return play_all(
+        stage, tmp_path_factory.mktemp("sites"), selected(request, SEQUENCES), guard_site.play_guarded
+    )
 
 
 @pytest.mark.parametrize("name", SEQUENCES)
@@ -242,6 +244,8 @@ def test_the_checks_fail_without_the_guard(stage: Cluster, tmp_path: Path) -> No
         "rollout": a_rollout_beside_a_long_run_replaces_its_pod_at_once,
         "deletion": a_deletion_leaves_too_few_pods,
     }
-    found = play_all(stage, tmp_path, harmful, partial(play, new_site=partial(GuardedSite, Guard())))
+    found = play_all(
+        stage, tmp_path, harmful, partial(play_sequences, new_site=partial(GuardedSite, Guard()))
+    )
     assert "Runs were ended: {'long-0'" in found["rollout"].failure
     assert "only 1 of 2 Pods take Runs" in found["deletion"].failure

@@ -10,7 +10,7 @@ import pytest
 from realcluster.access import RULES
 from realcluster.fixtures import ServiceAccounts
 from realcluster.leases import LeaseLog, seconds_between
-from realcluster.scheduler import Scheduler, running_scheduler
+from realcluster.scheduler import SchedulerProcess, running_scheduler
 from realcluster.servers import Cluster
 from tests.e2e.electing import SHORT, Figures, Join, standby
 from tests.e2e.traffic import Traffic
@@ -22,7 +22,7 @@ CRASH_SECONDS = SHORT.lease + 2.0
 
 
 def taken_over(
-    what: str, bound: float, leases: LeaseLog, traffic: Traffic, next_leader: Scheduler, former: str
+    what: str, bound: float, leases: LeaseLog, traffic: Traffic, next_leader: SchedulerProcess, former: str
 ) -> Figures:
     """Measure how long the handover of the Lease took."""
     taken = leases.wait(lambda record: record.holder not in ("", former))

@@ -25,12 +25,12 @@ from realcluster.access import (
     rights_of,
 )
 from realcluster.audit import Audited
-from realcluster.scheduler import HASTY, Scheduler, running_scheduler
+from realcluster.scheduler import HASTY, SchedulerProcess, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed, saying
 from tests.e2e.electing import SHORT, standby
 
-Join = Callable[[], Scheduler]
+Join = Callable[[], SchedulerProcess]
 FOLLOWED = ("runs", "pods", "persistentworkspaces")
 
 
@@ -52,7 +52,7 @@ def join(proxy: FaultProxy, account: ServiceAccount, tmp_path: Path, everywhere:
     """Start one more scheduler of the account."""
     with ExitStack() as running:
 
-        def started() -> Scheduler:
+        def started() -> SchedulerProcess:
             folder = tmp_path / f"scheduler-{len(list(tmp_path.iterdir()))}"
             folder.mkdir()
             named = () if everywhere else (f"--namespaces={account.namespace}",)
@@ -106,7 +106,7 @@ def place_and_end(work: Workload) -> None:
     work.wait_for("invalid", lambda now: now.get("phase") == "Failed")
 
 
-def lose_a_response(work: Workload, proxy: FaultProxy, scheduler: Scheduler) -> None:
+def lose_a_response(work: Workload, proxy: FaultProxy, scheduler: SchedulerProcess) -> None:
     """A bind of which only a read can tell that it was applied."""
     work.run("doubtful", runtime="js")
     work.wait_for("doubtful", lambda now: "message" in now)
@@ -120,7 +120,7 @@ def lose_a_response(work: Workload, proxy: FaultProxy, scheduler: Scheduler) -> 
     proxy.streams("runs").release()
 
 
-def list_again(work: Workload, proxy: FaultProxy, scheduler: Scheduler) -> None:
+def list_again(work: Workload, proxy: FaultProxy, scheduler: SchedulerProcess) -> None:
     """Break the watches and expire their versions, so that the scheduler lists again."""
     for plural in FOLLOWED:
         listed = partial(_more, proxy, plural, proxy.count("list", plural))
@@ -133,7 +133,7 @@ def list_again(work: Workload, proxy: FaultProxy, scheduler: Scheduler) -> None:
     work.wait_for("later", placed)
 
 
-def announce(work: Workload, scheduler: Scheduler) -> None:
+def announce(work: Workload, scheduler: SchedulerProcess) -> None:
     """Keep a Run waiting until its Event is created and then updated."""
     work.run("lasts", runtime="none")
     work.wait_for("lasts", lambda now: "message" in now)
@@ -141,7 +141,7 @@ def announce(work: Workload, scheduler: Scheduler) -> None:
         scheduler.wait_until(partial(_announced, scheduler, outcome))
 
 
-def _announced(scheduler: Scheduler, outcome: str) -> bool:
+def _announced(scheduler: SchedulerProcess, outcome: str) -> bool:
     return scheduler.metric("events_total", reason="FailedScheduling", outcome=outcome) > 0
 
 

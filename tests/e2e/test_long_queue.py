@@ -18,7 +18,7 @@ import pytest
 from embedded.bodies import run_body
 from realcluster.client import RUNS, Client, Object
 from realcluster.ended_runs import store_copies
-from realcluster.scheduler import Scheduler
+from realcluster.scheduler import SchedulerProcess
 from realcluster.servers import Cluster
 from realcluster.workload import placed, workload_in
 from tests.e2e.electing import LONG, Join
@@ -71,7 +71,7 @@ def create_run(server: Client, namespace: str, name: str, runtime: str = "py") -
     return answer.body
 
 
-def place_run(scheduler: Scheduler, server: Client, namespace: str, name: str) -> None:
+def place_run(scheduler: SchedulerProcess, server: Client, namespace: str, name: str) -> None:
     """Create a Run and wait for its placement, without a watch, which would list all Runs after a restart."""
     create_run(server, namespace, name)
     scheduler.wait_until(
@@ -79,12 +79,12 @@ def place_run(scheduler: Scheduler, server: Client, namespace: str, name: str) -
     )
 
 
-def written_messages(scheduler: Scheduler) -> float:
+def written_messages(scheduler: SchedulerProcess) -> float:
     return scheduler.metric("requests_total", request="text", outcome="Applied")
 
 
 @contextmanager
-def probing(scheduler: Scheduler) -> Iterator[list[float]]:
+def probing(scheduler: SchedulerProcess) -> Iterator[list[float]]:
     """Ask /livez throughout the block, and collect the seconds of each response. Fail unless all are 200."""
     waits: list[float] = []
     ended = threading.Event()

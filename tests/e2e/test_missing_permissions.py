@@ -25,7 +25,7 @@ from realcluster.access import (
 )
 from realcluster.client import LEASES
 from realcluster.leases import LEASE
-from realcluster.scheduler import HASTY, Scheduler, running_scheduler
+from realcluster.scheduler import HASTY, SchedulerProcess, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed, workload_in
 from tests.e2e.electing import SHORT
@@ -41,7 +41,7 @@ class RestrictedScheduler:
     cluster: Cluster
     account: ServiceAccount
     proxy: FaultProxy
-    scheduler: Scheduler
+    scheduler: SchedulerProcess
     work: Workload
 
     def __post_init__(self) -> None:

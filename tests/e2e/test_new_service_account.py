@@ -9,7 +9,7 @@ import trustme
 
 from realcluster.access import ELECTING_RULES, RULES
 from realcluster.client import SERVICE_ACCOUNTS
-from realcluster.scheduler import FREE_PORTS, Scheduler
+from realcluster.scheduler import FREE_PORTS, SchedulerProcess
 from realcluster.workload import placed
 
 IN_A_POD = """
@@ -44,7 +44,7 @@ def pod(cluster, server, account, namespace, tmp_path, monkeypatch):
             response = server.create(SERVICE_ACCOUNTS, request, namespace, "token")
             (tmp_path / "token").write_text(response.body["status"]["token"])
         program = (sys.executable, "-c", IN_A_POD, str(tmp_path))
-        process = Scheduler([f"--namespaces={namespace}", *arguments], program, subcommand)
+        process = SchedulerProcess([f"--namespaces={namespace}", *arguments], program, subcommand)
         try:
             yield process
         finally:

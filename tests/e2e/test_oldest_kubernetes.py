@@ -61,7 +61,7 @@ def outcomes(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFa
         patch.setenv(KUBE_APISERVER.variable, OLDEST_SERVER.need())
         patch.setenv(CONTROLLER_MANAGER.variable, OLDEST_CONTROLLER_MANAGER.need())
         with running_stage(folder, guard_site.CONTROLLERS) as stage:
-            return play_all(stage, folder, sequences, guard_site.play)
+            return play_all(stage, folder, sequences, guard_site.play_guarded)
 
 
 @pytest.mark.timeout(900)

@@ -91,7 +91,7 @@ class Figures(NamedTuple):
         )
 
 
-class Scene:
+class TwoNamespaces:
     """The namespace with the queue and the other one. One scheduler after another serves them."""
 
     def __init__(self, cluster, busy, other):
@@ -191,7 +191,7 @@ def test_no_way_to_write_a_filter_delays_another_namespace(cluster, server, work
         return rows
 
     with workload_in(server, make_namespace(server)) as other:
-        scene = Scene(cluster, work, other)
+        scene = TwoNamespaces(cluster, work, other)
         full = measure_each_filter(scene, "all Pods full")
         scene.add_pool("b", pods=5)
         beside_free_pods = measure_each_filter(scene, "another pool free")

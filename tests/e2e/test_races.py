@@ -11,7 +11,7 @@ from faultproxy.faults import Disturbance, Fault, Match
 from faultproxy.proxy import FaultProxy
 from kruntimes_core.testing.objects import condition_object
 from realcluster.client import RUNS, Object
-from realcluster.scheduler import Scheduler
+from realcluster.scheduler import SchedulerProcess
 from realcluster.workload import Workload, condition, now_text, placed, saying
 from tests.e2e.schedulers import Start
 
@@ -149,7 +149,7 @@ def test_a_bind_is_one_small_patch_that_changes_nothing_else(
     assert set(body) == {"metadata", "status"}
 
 
-def _rejections(scheduler: Scheduler, reason: str) -> float:
+def _rejections(scheduler: SchedulerProcess, reason: str) -> float:
     return scheduler.metric("filter_rejections_total", plugin="RuntimePodAvailability", reason=reason)
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from realcluster.client import RUNS
 from realcluster.leases import LeaseLog, seconds_between
-from realcluster.scheduler import Scheduler, running_scheduler
+from realcluster.scheduler import SchedulerProcess, running_scheduler
 from realcluster.servers import Cluster
 from tests.e2e.electing import LONG, SHORT, Figures, Join
 from tests.e2e.traffic import Traffic
@@ -46,15 +46,15 @@ def came_back(
     )
 
 
-def is_ready(scheduler: Scheduler) -> bool:
+def is_ready(scheduler: SchedulerProcess) -> bool:
     return scheduler.get("probes", "/readyz") == (200, "ok\n")
 
 
-def misses_the_lease(scheduler: Scheduler) -> bool:
+def misses_the_lease(scheduler: SchedulerProcess) -> bool:
     return "[-]lease failed: cannot" in scheduler.get("probes", "/readyz")[1]
 
 
-def outlasted(schedulers: list[Scheduler], lines: list[int]) -> None:
+def outlasted(schedulers: list[SchedulerProcess], lines: list[int]) -> None:
     """Check that both schedulers survived the outage without excessive logging."""
     for scheduler, before in zip(schedulers, lines, strict=True):
         scheduler.wait_until(partial(is_ready, scheduler))

@@ -72,7 +72,7 @@ def planned_runs(seed: int) -> dict[str, Planned]:
     return {f"run-{number:03}": run for number, run in enumerate(shortened)}
 
 
-def play(cluster: Cluster, work: Workload, runs: dict[str, Planned]) -> None:
+def run_as_planned(cluster: Cluster, work: Workload, runs: dict[str, Planned]) -> None:
     """Create each Run at its time, start it when it is bound, and end it when it has run long enough."""
     seen: SimpleQueue[Object] = SimpleQueue()
     due, order, started = [], count(), set()
@@ -117,7 +117,7 @@ def test_simulated_waits_are_near_the_real_ones(
         work.pod(f"py-{number}", runs=SLOTS, cpu=CPU)
     start(configuration=CONFIGURATION)
     runs = planned_runs(seed)
-    play(cluster, work, runs)
+    run_as_planned(cluster, work, runs)
     load = os.getloadavg()[0]
 
     trace, config = tmp_path / "runs.csv", tmp_path / "simulated.yaml"

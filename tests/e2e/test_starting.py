@@ -15,7 +15,7 @@ import pytest
 from kruntimes_core.testing.objects import affinity_object, term_object
 from realcluster.access import RULES, Rule
 from realcluster.fixtures import ServiceAccounts
-from realcluster.scheduler import COMMAND, STEADY, Scheduler, running_scheduler
+from realcluster.scheduler import COMMAND, STEADY, SchedulerProcess, running_scheduler
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed
 from tests.e2e.schedulers import Start
@@ -29,7 +29,7 @@ def refusal() -> Starting:
     """The one line with which a scheduler ends that cannot start."""
 
     def start(*arguments: str) -> str:
-        scheduler = Scheduler(arguments)
+        scheduler = SchedulerProcess(arguments)
         assert scheduler.wait() == 2
         (line,) = (one["message"] for one in scheduler.all_lines() if one["message"].startswith("error: "))
         return str(line)

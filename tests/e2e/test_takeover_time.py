@@ -24,7 +24,7 @@ from realcluster.client import LEASES
 from realcluster.ended_runs import store_ended_runs
 from realcluster.fixtures import need
 from realcluster.leases import LEASE, LeaseLog
-from realcluster.scheduler import Scheduler, running_scheduler
+from realcluster.scheduler import SchedulerProcess, running_scheduler
 from realcluster.servers import Cluster, running_cluster
 from realcluster.workload import Workload, placed, workload_in
 from tests.e2e.electing import Election
@@ -72,7 +72,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield started
 
 
-def peak_bytes(scheduler: Scheduler) -> int:
+def peak_bytes(scheduler: SchedulerProcess) -> int:
     (peak,) = re.findall(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{scheduler.pid}/status").read_text())
     return int(peak) * 1_024
 
@@ -89,7 +89,7 @@ class Stage:
     """One scheduler of all namespaces behind a proxy, and the namespace of its Lease and its new Runs."""
 
     cluster: Cluster
-    scheduler: Scheduler
+    scheduler: SchedulerProcess
     work: Workload
     leases: LeaseLog
     proxy: FaultProxy

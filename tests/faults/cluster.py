@@ -30,7 +30,9 @@ class _OrderedSet(dict):
         self.pop(member, None)
 
 
-class Cluster(VirtualCluster):
+class FaultCluster(VirtualCluster):
+    """The objects of one seed's scenario, and the faults of the server and the Pods that are under way."""
+
     def __init__(self, record: Record) -> None:
         super().__init__()
         self.specs: dict[str, RunSpec] = {}

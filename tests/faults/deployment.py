@@ -6,7 +6,7 @@ import asyncio
 import traceback
 from itertools import count
 
-from tests.faults.cluster import Cluster
+from tests.faults.cluster import FaultCluster
 from tests.faults.judge import Judge
 from tests.faults.loop import now
 from tests.faults.record import Record
@@ -14,7 +14,7 @@ from tests.faults.replica import Replica
 
 
 class Deployment:
-    def __init__(self, record: Record, cluster: Cluster) -> None:
+    def __init__(self, record: Record, cluster: FaultCluster) -> None:
         self.rules = record.scenario.rules
         self.all: dict[str, Replica] = {}
         """All that ever ran."""

@@ -18,7 +18,7 @@ from virtual.transport import Stream
 from kruntimes_core.cluster.informers.lister_watcher import STREAM_SECONDS
 from kruntimes_core.model.metadata import CAPACITY_PREFIX
 from kruntimes_core.testing.harness import PODS, RUNS
-from tests.faults.cluster import Cluster
+from tests.faults.cluster import FaultCluster
 from tests.faults.deployment import Deployment
 from tests.faults.loop import now
 from tests.faults.record import Record, Refusal, Window
@@ -77,7 +77,7 @@ _LASTING = {
 class Injector:
     """Each fault that does not last is the method of its name. It returns False if it found no victim."""
 
-    def __init__(self, record: Record, cluster: Cluster, deployment: Deployment) -> None:
+    def __init__(self, record: Record, cluster: FaultCluster, deployment: Deployment) -> None:
         self.over_at = FAULTS_END
         """When the last fault that has begun ends."""
         self._record, self._cluster, self._deployment = record, cluster, deployment

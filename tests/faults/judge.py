@@ -9,7 +9,7 @@ from kruntimes_core.lab.apiserver.requests import AcceptedWrite
 from kruntimes_core.lab.invariants import READERS, Invariant, PodVersion, RunVersion
 from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.testing.harness import RUNS
-from tests.faults.cluster import Cluster
+from tests.faults.cluster import FaultCluster
 from tests.faults.loop import now
 from tests.faults.network import Sent
 from tests.faults.oracle import ACTIVE
@@ -21,7 +21,7 @@ _OUR_CONDITIONS = {"Scheduled", "Running", "Completed"}
 
 
 class Judge:
-    def __init__(self, record: Record, cluster: Cluster, replicas: dict[str, Replica]) -> None:
+    def __init__(self, record: Record, cluster: FaultCluster, replicas: dict[str, Replica]) -> None:
         self._record, self._cluster, self._replicas = record, cluster, replicas
         self._sent: Sent | None = None
         self._holder, self._held_since = "", 0.0

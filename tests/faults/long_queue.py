@@ -52,10 +52,10 @@ WORKLOADS: dict[str, Callable[[int, int], dict]] = {
     "all rules": lambda number, active: _own_request(number),
     "a watch": lambda number, active: _own_request(number),
 }
-"""The fields of a Run, by its number and by how many Runs are active. `Site.profiles` has the plugins."""
+"""The fields of a Run, by its number and by how many Runs are active. The cluster chooses the plugins."""
 
 
-class Site(VirtualCluster):
+class LongQueueCluster(VirtualCluster):
     """Full Pods, a long queue, and a scheduler that leads by a Lease and serves one namespace."""
 
     def __init__(self, workload: str, waiting: int) -> None:
@@ -173,14 +173,14 @@ class _WorkingLoop(VirtualLoop):
         return self._select(timeout)
 
 
-Disturbance = Callable[[Site], Awaitable[None]]
+Disturbance = Callable[[LongQueueCluster], Awaitable[None]]
 
 
 def measure(disturbance: Disturbance, workload: str, waiting: int, times: int) -> list[Cost]:
     """The cost of each repetition. After each, the scheduler must place Runs again."""
 
     async def main() -> list[Cost]:
-        site, loop, costs = Site(workload, waiting), asyncio.get_running_loop(), []
+        site, loop, costs = LongQueueCluster(workload, waiting), asyncio.get_running_loop(), []
         running = asyncio.create_task(site.scheduler.run())
         site.start_beating()
         while not site.scheduler.deciding:

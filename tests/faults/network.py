@@ -22,7 +22,7 @@ from kruntimes_core.cluster.client.transport import (
 )
 from kruntimes_core.cluster.permissions import required_permission
 from kruntimes_core.model.times import parse_duration
-from tests.faults.cluster import Cluster
+from tests.faults.cluster import FaultCluster
 from tests.faults.loop import now
 from tests.faults.pauses import PauseWatch
 from tests.faults.record import Record
@@ -45,7 +45,12 @@ class Network(FaultyTransport):
     """A `Transport`. A request that was handed over goes on, whatever becomes of its client."""
 
     def __init__(
-        self, name: str, record: Record, cluster: Cluster, gate: Gate, arrives: Callable[[Sent | None], None]
+        self,
+        name: str,
+        record: Record,
+        cluster: FaultCluster,
+        gate: Gate,
+        arrives: Callable[[Sent | None], None],
     ) -> None:
         """gate: of all writes but the Lease's. arrives: told whose request the server is looking at."""
         super().__init__(cluster.server.api)

@@ -13,7 +13,7 @@ from kruntimes_core.engine.state_dump import RunProgress
 from kruntimes_core.lab.invariants import pod_version
 from kruntimes_core.model.hold import DelayedHold
 from kruntimes_core.testing.harness import PODS, RUNS
-from tests.faults.cluster import Cluster
+from tests.faults.cluster import FaultCluster
 from tests.faults.plugins import BUDGET, EMBARGO_ENDS
 from tests.faults.scenario import NEVER_PLACED, OPEN, RUNTIMES, WANTED, Rules, RunSpec
 from tests.faults.watched import BAD, Kept, kept_by, values_of
@@ -193,7 +193,7 @@ def shown_to(
     return View(pods, placed, workspaces.get(namespace), now.wall, kept)
 
 
-def _stored(cluster: Cluster, namespace: str, rules: Rules, since: Mapping[str, datetime]) -> View:
+def _stored(cluster: FaultCluster, namespace: str, rules: Rules, since: Mapping[str, datetime]) -> View:
     pods = []
     for obj in cluster.objects(PODS, namespace):
         pod = pod_version(obj)
@@ -212,7 +212,11 @@ def _stored(cluster: Cluster, namespace: str, rules: Rules, since: Mapping[str, 
 
 
 def duties(
-    cluster: Cluster, namespace: str, rules: Rules, holds: Mapping[str, Hold], since: Mapping[str, datetime]
+    cluster: FaultCluster,
+    namespace: str,
+    rules: Rules,
+    holds: Mapping[str, Hold],
+    since: Mapping[str, datetime],
 ) -> Iterator[str]:
     """What a scheduler has yet to do, given that all Pods send heartbeats.
 

@@ -13,7 +13,7 @@ from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES
-from tests.faults.cluster import Cluster
+from tests.faults.cluster import FaultCluster
 from tests.faults.deployment import Deployment
 from tests.faults.loop import now
 from tests.faults.oracle import ACTIVE, duties
@@ -36,7 +36,7 @@ _WORKS_OF_A_TRY = 20
 
 
 class Recovery:
-    def __init__(self, record: Record, cluster: Cluster, deployment: Deployment) -> None:
+    def __init__(self, record: Record, cluster: FaultCluster, deployment: Deployment) -> None:
         self._record, self._cluster, self._deployment = record, cluster, deployment
         self._lost = next((one for one in record.refusals if one.until == inf), None)
 

@@ -19,7 +19,7 @@ from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.plugin_work import BatchRetryWork, ReserveWork
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE
-from tests.faults.cluster import Cluster
+from tests.faults.cluster import FaultCluster
 from tests.faults.holds import HoldWatch
 from tests.faults.loop import Process, WatchfulClock
 from tests.faults.network import Network, Sent
@@ -55,7 +55,7 @@ class Replica:
         name: str,
         rules: Rules,
         record: Record,
-        cluster: Cluster,
+        cluster: FaultCluster,
         arrives: Callable[[Sent | None], None],
     ) -> None:
         scenario = record.scenario

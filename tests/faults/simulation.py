@@ -7,7 +7,7 @@ import traceback
 from collections.abc import Sequence
 from dataclasses import replace
 
-from tests.faults.cluster import Cluster
+from tests.faults.cluster import FaultCluster
 from tests.faults.deployment import Deployment
 from tests.faults.injector import Injector
 from tests.faults.loop import SharedLoop, SpinError, now
@@ -44,7 +44,7 @@ async def _simulate(record: Record) -> None:
             record.broken("crash", "".join(traceback.format_exception(context["exception"])))
 
     asyncio.get_running_loop().set_exception_handler(failed)
-    cluster = Cluster(record)
+    cluster = FaultCluster(record)
     deployment = Deployment(record, cluster)
     injector = Injector(record, cluster, deployment)
     cluster.begin()

@@ -8,7 +8,7 @@ from itertools import count
 
 from kruntimes_core.lab.invariants import PodVersion, pod_version
 from kruntimes_core.testing.harness import PODS, RUNS
-from tests.faults.cluster import Cluster
+from tests.faults.cluster import FaultCluster
 from tests.faults.loop import now
 from tests.faults.oracle import ACTIVE
 from tests.faults.record import Record
@@ -35,7 +35,7 @@ def _rivals(rules: Rules) -> tuple[str, str]:
     return lightest[0], heaviest[0]
 
 
-def _cost(cluster: Cluster, tenant: str, rules: Rules, pods: list[PodVersion]) -> float:
+def _cost(cluster: FaultCluster, tenant: str, rules: Rules, pods: list[PodVersion]) -> float:
     """The tenant's dominant share, divided by its weight."""
     active = (run["metadata"] for run in cluster.objects(RUNS) if run["status"]["phase"] in ACTIVE)
     runs = [cluster.specs[meta["uid"]] for meta in active if meta["labels"].get("tenant", "") == tenant]
@@ -60,7 +60,7 @@ class _Charges:
         self._updated_at = now()
 
 
-async def large_run_starts(record: Record, cluster: Cluster, rules: Rules) -> None:
+async def large_run_starts(record: Record, cluster: FaultCluster, rules: Rules) -> None:
     random, namespace, numbers = record.random("stream"), NAMESPACES[0], count()
     pods = [pod for pod in map(pod_version, cluster.objects(PODS, namespace)) if pod.runtime == RUNTIMES[0]]
     largest = max(pod.capacity["cpu"] for pod in pods)
@@ -109,7 +109,7 @@ async def large_run_starts(record: Record, cluster: Cluster, rules: Rules) -> No
     record.count("a large Run starts beside a stream")
 
 
-def _delete_oldest(cluster: Cluster, phases: tuple[str, ...]) -> None:
+def _delete_oldest(cluster: FaultCluster, phases: tuple[str, ...]) -> None:
     runs = [run["metadata"] for run in cluster.objects(RUNS) if run["status"]["phase"] in phases]
     others = [meta for meta in runs if meta["name"] != "large"]
     if oldest := min(others, key=lambda meta: int(meta["resourceVersion"]), default=None):

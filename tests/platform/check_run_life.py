@@ -16,7 +16,7 @@ def submit(runtime, story, folder):
     runtime.submit(story.name, f"echo >> {counter}; case $(wc -l < {counter}) in {cases} esac", **story.spec)
 
 
-def play(platform, runtime, stories, folder):
+def run_stories(platform, runtime, stories, folder):
     for story in stories:
         submit(runtime, story, folder)
     disturbed = [story for story in stories if story.event]
@@ -38,7 +38,9 @@ def play(platform, runtime, stories, folder):
 def test_the_recorded_status_sequences_match_the_platform(platform, runtime, tmp_path):
     # Pods are lost last, when no other Run is on them.
     for loses in (False, True):
-        play(platform, runtime, [one for one in SCRIPT if (one.event == "lose the Pod") == loses], tmp_path)
+        run_stories(
+            platform, runtime, [one for one in SCRIPT if (one.event == "lose the Pod") == loses], tmp_path
+        )
 
     lives = {story.name: life(runtime.ledger.history(story.name)) for story in SCRIPT}
     played = tmp_path / RECORDED.name

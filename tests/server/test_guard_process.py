@@ -10,7 +10,7 @@ import trustme
 
 from embedded.place import ADMINISTRATOR, embedded_place
 from kruntimes_core.cli.main import main
-from realcluster.scheduler import FREE_PORTS, Scheduler
+from realcluster.scheduler import FREE_PORTS, SchedulerProcess
 
 SECRET, RENEWED = "thefirstsecret0123456789", "thesecondsecret0123456789"
 REVIEW = json.dumps({"request": {"uid": "1", "oldObject": {"metadata": {"name": "stranger"}}}})
@@ -48,7 +48,7 @@ def test_it_answers_only_on_its_path_and_takes_up_renewed_files(tmp_path, monkey
     with embedded_place() as place:
         kubeconfig = f"--kubeconfig={place.kubeconfig_of(ADMINISTRATOR, tmp_path)}"
         ports = [port.replace("debug", "webhook") for port in FREE_PORTS]
-        guard = Scheduler([kubeconfig, *files(tmp_path), *ports], subcommand="guard")
+        guard = SchedulerProcess([kubeconfig, *files(tmp_path), *ports], subcommand="guard")
         try:
             guard.says("following")
             guard.wait_until(lambda: guard.get("probes", "/readyz")[0] == 200)

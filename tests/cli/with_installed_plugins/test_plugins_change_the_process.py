@@ -13,7 +13,7 @@ import yaml
 from devcluster import running
 from embedded.place import ADMINISTRATOR, embedded_place
 from kruntimes_core.testing import pod_object, run_object
-from realcluster.scheduler import Scheduler
+from realcluster.scheduler import SchedulerProcess
 from tests.cli.plugin_folder import PLACES, PluginFolder, run_command, run_together
 
 PLUGIN = """
@@ -220,7 +220,7 @@ def test_a_scheduler_works_reloads_and_ends(
     monkeypatch.setenv("KUBECONFIG", "kubeconfig")
     monkeypatch.setenv("POD_NAMESPACE", "default")
     addresses = ("--metrics-bind-address=0", "--health-probe-bind-address=0")
-    scheduler = Scheduler(["--leader-elect", "--config=config.yaml", *addresses])
+    scheduler = SchedulerProcess(["--leader-elect", "--config=config.yaml", *addresses])
     try:
         scheduler.says("deciding")
         (tmp_path / "config.yaml").write_text("plugins: {disabled: [LeastLoaded]}\n")
@@ -292,7 +292,7 @@ def test_after_a_timeout_beside_greenlets_the_scheduler_exits_instead_of_freezin
 
 def test_a_reload_beside_greenlets_is_refused(kubeconfig: Path) -> None:
     addresses = ("--metrics-bind-address=0", "--health-probe-bind-address=0")
-    scheduler = Scheduler([f"--kubeconfig={kubeconfig}", green_plugin(), *addresses])
+    scheduler = SchedulerProcess([f"--kubeconfig={kubeconfig}", green_plugin(), *addresses])
     try:
         scheduler.says("deciding")
         scheduler.send(signal.SIGHUP)

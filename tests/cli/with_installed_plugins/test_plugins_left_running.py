@@ -12,7 +12,7 @@ import yaml
 
 from embedded.place import ADMINISTRATOR, embedded_place
 from kruntimes_core.testing import pod_object, run_object
-from realcluster.scheduler import Scheduler
+from realcluster.scheduler import SchedulerProcess
 from tests.cli.plugin_folder import Completed, PluginFolder, run_together
 
 PRELUDE = """
@@ -216,7 +216,7 @@ def test_a_scheduler_ends_after_sigterm(
     left = Kind("in_constructor", LEFT[kind].statement, LEFT[kind].named)
     monkeypatch.setenv("PYTHONPATH", str(install(tmp_path, left).root))
     addresses = ("--metrics-bind-address=0", "--health-probe-bind-address=0")
-    scheduler = Scheduler([f"--kubeconfig={kubeconfig}", *addresses])
+    scheduler = SchedulerProcess([f"--kubeconfig={kubeconfig}", *addresses])
     try:
         scheduler.says("deciding")
         assert scheduler.stop() == 0

@@ -17,7 +17,7 @@ import yaml
 import needs
 from embedded.place import ADMINISTRATOR, embedded_place
 from kruntimes_core.testing import pod_object, run_object
-from realcluster.scheduler import Scheduler
+from realcluster.scheduler import SchedulerProcess
 from tests.cli.plugin_folder import COMMAND, Completed, PluginFolder, run_together
 
 PRELUDE = """
@@ -271,7 +271,7 @@ def lines_of_a_scheduler(
 ) -> list[dict[str, Any]]:
     patch.setenv("PYTHONPATH", str(install(folder, kind)[0].root))
     addresses = ("--metrics-bind-address=0", "--health-probe-bind-address=0")
-    scheduler = Scheduler([f"--kubeconfig={kubeconfig}", *addresses])
+    scheduler = SchedulerProcess([f"--kubeconfig={kubeconfig}", *addresses])
     try:
         scheduler.says("deciding")
         assert scheduler.stop() == 0

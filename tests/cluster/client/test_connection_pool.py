@@ -20,7 +20,7 @@ def call(path="/", seconds=20):
     return Call(method="GET", path=path, timeout_seconds=seconds)
 
 
-class Site:
+class PortEcho:
     """A server that tells each request the port from which it came, and a transport to it."""
 
     def __init__(self):
@@ -49,140 +49,140 @@ class Site:
 
 
 @asynccontextmanager
-async def site_with(**options):
-    site, loop = Site(), asyncio.get_running_loop()
+async def echo_with(**options):
+    echo, loop = PortEcho(), asyncio.get_running_loop()
     sock_connect = loop.sock_connect
 
     async def attempt(sock, address):
-        site.attempts.append(sock)
-        if site.unanswered:
-            site.unanswered -= 1
+        echo.attempts.append(sock)
+        if echo.unanswered:
+            echo.unanswered -= 1
             await asyncio.Event().wait()
         await sock_connect(sock, address)
 
     loop.sock_connect = attempt
-    site.runner = web.ServerRunner(web.Server(site.handle), shutdown_timeout=0.1)
-    await site.runner.setup()
-    site.listener = web.TCPSite(site.runner, "127.0.0.1", 0)
-    await site.listener.start()
-    site.address = site.runner.addresses[0]
-    connection = Connection(server="http://{}:{}".format(*site.address), credentials=Token("x"))
+    echo.runner = web.ServerRunner(web.Server(echo.handle), shutdown_timeout=0.1)
+    await echo.runner.setup()
+    echo.listener = web.TCPSite(echo.runner, "127.0.0.1", 0)
+    await echo.listener.start()
+    echo.address = echo.runner.addresses[0]
+    connection = Connection(server="http://{}:{}".format(*echo.address), credentials=Token("x"))
     try:
-        async with HttpTransport(connection, user_agent="t", connections=40, **options) as site.transport:
-            yield site
+        async with HttpTransport(connection, user_agent="t", connections=40, **options) as echo.transport:
+            yield echo
     finally:
-        await site.runner.cleanup()
+        await echo.runner.cleanup()
 
 
-def play(scene, **options):
+def on_loopback(scene, **options):
     async def main():
-        async with site_with(**options) as site:
-            await scene(site)
+        async with echo_with(**options) as echo:
+            await scene(echo)
 
     asyncio.run(main())
 
 
-async def time_out(site):
-    await site.transport.request(call("/slow", seconds=0.01))
+async def time_out(echo):
+    await echo.transport.request(call("/slow", seconds=0.01))
 
 
 FAILURES = {
-    "a broken request": lambda site: site.port("/break"),
-    "a broken watch": lambda site: site.port_of_watch("/break"),
+    "a broken request": lambda echo: echo.port("/break"),
+    "a broken watch": lambda echo: echo.port_of_watch("/break"),
     "a timeout": time_out,
 }
 
 
 @pytest.mark.parametrize("fail", FAILURES.values(), ids=FAILURES)
 def test_after_each_failure_no_request_goes_out_on_an_older_connection(fail):
-    async def scene(site):
+    async def scene(echo):
         used = set()
         for _ in range(3):
-            ports = await asyncio.gather(*(site.port() for _ in range(3)))
+            ports = await asyncio.gather(*(echo.port() for _ in range(3)))
             assert not used & set(ports)
-            assert await site.port() in ports
+            assert await echo.port() in ports
             used |= set(ports)
             with pytest.raises(TransportError):
-                await fail(site)
+                await fail(echo)
 
-    play(scene)
+    on_loopback(scene)
 
 
 def test_a_request_under_way_outlasts_the_failure_of_another_but_its_connection_is_not_used_again():
-    async def scene(site):
-        port = await site.port()
-        slow = asyncio.create_task(site.port("/slow"))
+    async def scene(echo):
+        port = await echo.port()
+        slow = asyncio.create_task(echo.port("/slow"))
         await asyncio.sleep(0)
         with pytest.raises(TransportError):
-            await site.port("/break")
-        site.go_on.set()
+            await echo.port("/break")
+        echo.go_on.set()
         assert await slow == port
-        assert await site.port() != port
+        assert await echo.port() != port
 
-    play(scene)
+    on_loopback(scene)
 
 
-async def ports_around_a_late_failure(site, fail, meanwhile=None):
+async def ports_around_a_late_failure(echo, fail, meanwhile=None):
     """Return the ports of the requests that are made while another one hangs, and after it has failed."""
-    site.go_on, site.hangs = asyncio.Event(), asyncio.Event()
+    echo.go_on, echo.hangs = asyncio.Event(), asyncio.Event()
     hung = asyncio.create_task(fail("/hang"))
-    await site.hangs.wait()
-    during = await asyncio.gather(*(site.port() for _ in range(8)))
+    await echo.hangs.wait()
+    during = await asyncio.gather(*(echo.port() for _ in range(8)))
     with suppress(TransportError):
-        await (meanwhile or site.port())
-    site.go_on.set()
+        await (meanwhile or echo.port())
+    echo.go_on.set()
     with pytest.raises(TransportError):
         await hung
-    return set(during), set(await asyncio.gather(*(site.port() for _ in range(8))))
+    return set(during), set(await asyncio.gather(*(echo.port() for _ in range(8))))
 
 
 def test_a_hung_request_costs_at_most_two_new_connections():
-    async def scene(site):
+    async def scene(echo):
         ports = set()
         for _ in range(10):
-            ports.update(*await ports_around_a_late_failure(site, site.port))
+            ports.update(*await ports_around_a_late_failure(echo, echo.port))
         assert len(ports) <= 8 + 2 * 10
 
-    play(scene)
+    on_loopback(scene)
 
 
 def test_a_broken_watch_ends_the_trust_in_busy_connections_too():
-    async def scene(site):
-        during, after = await ports_around_a_late_failure(site, site.port_of_watch)
+    async def scene(echo):
+        during, after = await ports_around_a_late_failure(echo, echo.port_of_watch)
         assert not during & after
         # The failure of an older request does not restore that trust.
-        during, after = await ports_around_a_late_failure(site, site.port, site.port_of_watch("/break"))
+        during, after = await ports_around_a_late_failure(echo, echo.port, echo.port_of_watch("/break"))
         assert not during & after
 
-    play(scene)
+    on_loopback(scene)
 
 
 def test_a_watch_that_has_ended_gets_a_new_connection_unless_there_are_many():
-    async def scene(site):
-        assert len({await site.port_of_watch() for _ in range(20)}) == 20
-        others = [asyncio.create_task(site.port_of_watch("/slow")) for _ in range(http._FEW_STREAMS)]
+    async def scene(echo):
+        assert len({await echo.port_of_watch() for _ in range(20)}) == 20
+        others = [asyncio.create_task(echo.port_of_watch("/slow")) for _ in range(http._FEW_STREAMS)]
         await asyncio.sleep(0)
-        assert len({await site.port_of_watch() for _ in range(3)}) == 1
-        site.go_on.set()
+        assert len({await echo.port_of_watch() for _ in range(3)}) == 1
+        echo.go_on.set()
         await asyncio.gather(*others)
 
-    play(scene)
+    on_loopback(scene)
 
 
 def test_further_attempts_race_one_that_gets_no_answer():
     """It fails if aiohttp has changed its private method `_wrap_create_connection`."""
 
-    async def scene(site):
-        site.unanswered = 2
-        assert await site.port()
-        assert [sock.fileno() for sock in site.attempts[:2]] == [-1, -1]
+    async def scene(echo):
+        echo.unanswered = 2
+        assert await echo.port()
+        assert [sock.fileno() for sock in echo.attempts[:2]] == [-1, -1]
 
-    play(scene)
+    on_loopback(scene)
 
 
 @pytest.mark.parametrize("tls_fails", [False, True])
 def test_a_cancellation_at_the_end_of_a_race_is_not_lost(tls_fails):
-    async def scene(site):
+    async def scene(echo):
         loop = asyncio.get_running_loop()
         attempt = loop.sock_connect
 
@@ -199,13 +199,13 @@ def test_a_cancellation_at_the_end_of_a_race_is_not_lost(tls_fails):
 
         if tls_fails:
             loop.create_connection = fail
-        loop.sock_connect, site.unanswered = cancel_on_losing, 1
-        request = asyncio.create_task(site.port())
+        loop.sock_connect, echo.unanswered = cancel_on_losing, 1
+        request = asyncio.create_task(echo.port())
         with pytest.raises(asyncio.CancelledError):
             await request
-        assert {sock.fileno() for sock in site.attempts} == {-1}
+        assert {sock.fileno() for sock in echo.attempts} == {-1}
 
-    play(scene)
+    on_loopback(scene)
 
 
 def test_only_the_racing_is_lost_if_aiohttp_renames_the_argument(monkeypatch):
@@ -221,18 +221,18 @@ def test_only_the_racing_is_lost_if_aiohttp_renames_the_argument(monkeypatch):
 
 
 def test_attempts_do_not_race_while_the_server_refuses_them_and_race_again_afterwards():
-    async def scene(site):
-        await site.listener.stop()
+    async def scene(echo):
+        await echo.listener.stop()
         for _ in range(4):
             with pytest.raises(TransportError, match=r"^no connection: connection refused$"):
-                await site.port()
-        assert len(site.attempts) == ATTEMPTS + 3
-        await web.TCPSite(site.runner, *site.address).start()
-        await site.port_of_watch()
-        site.unanswered = 1
-        assert await site.port()
+                await echo.port()
+        assert len(echo.attempts) == ATTEMPTS + 3
+        await web.TCPSite(echo.runner, *echo.address).start()
+        await echo.port_of_watch()
+        echo.unanswered = 1
+        assert await echo.port()
 
-    play(scene)
+    on_loopback(scene)
 
 
 @pytest.mark.skipif(not hasattr(socket, "TCP_USER_TIMEOUT"), reason="the options are those of Linux")
@@ -246,9 +246,9 @@ def test_attempts_do_not_race_while_the_server_refuses_them_and_race_again_after
     ids=["a command", "few namespaces", "many namespaces"],
 )
 def test_the_kernel_probes_a_silent_connection_and_ends_it_at_the_limit(options, seconds):
-    async def scene(site):
-        await site.port()
-        (sock,) = (one for one in site.attempts if one.fileno() >= 0)
+    async def scene(echo):
+        await echo.port()
+        (sock,) = (one for one in echo.attempts if one.fileno() >= 0)
         idle, interval, count, timeout = (
             sock.getsockopt(socket.IPPROTO_TCP, getattr(socket, f"TCP_{name}"))
             for name in ("KEEPIDLE", "KEEPINTVL", "KEEPCNT", "USER_TIMEOUT")
@@ -257,14 +257,14 @@ def test_the_kernel_probes_a_silent_connection_and_ends_it_at_the_limit(options,
         assert (idle + count * interval, timeout) == (seconds, seconds * 1000)
         assert (count - 1) * interval >= 3, "a blip of 3 s must leave a probe that is answered"
 
-    play(scene, **options)
+    on_loopback(scene, **options)
 
 
 def test_a_system_that_lacks_or_refuses_the_options_still_connects(monkeypatch):
-    async def scene(site):
-        assert await site.port()
+    async def scene(echo):
+        assert await echo.port()
 
     with suppress(AttributeError):
         monkeypatch.delattr(socket, "TCP_USER_TIMEOUT")
     monkeypatch.setattr(socket, "TCP_KEEPCNT", 9999)
-    play(scene)
+    on_loopback(scene)

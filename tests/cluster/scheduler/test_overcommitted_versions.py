@@ -159,7 +159,7 @@ def _capacity(runs: int) -> dict[str, object]:
 
 
 @dataclass
-class Cluster:
+class VersionedObjects:
     """Runs and Pods at each version, and the events of both."""
 
     strict: bool
@@ -217,7 +217,7 @@ def oversold(runs: dict[str, RunObservation], pods: dict[str, RuntimePod]) -> se
 class Watcher:
     """`OvercommittedPods` with its watches, and a check of each alarm."""
 
-    def __init__(self, cluster: Cluster, scope: str | None) -> None:
+    def __init__(self, cluster: VersionedObjects, scope: str | None) -> None:
         self.cluster, self.scope = cluster, scope
         self.shown: dict[ApiResource, int] = {}
         self.alarms: list[str] = []
@@ -286,7 +286,7 @@ steps = st.one_of(
 histories = st.lists(steps, min_size=15, max_size=60)
 
 
-def _play(cluster: Cluster, watcher: Watcher, step: tuple[object, ...]) -> None:
+def _play(cluster: VersionedObjects, watcher: Watcher, step: tuple[object, ...]) -> None:
     match step:
         case ("bind", str(name), str(pod), int(number)) if pod in cluster.pods:
             run = make_run(name, request={"runs": number})
@@ -312,8 +312,10 @@ def _play(cluster: Cluster, watcher: Watcher, step: tuple[object, ...]) -> None:
             getattr(watcher, str(what))(resource)
 
 
-def _played(history: list[tuple[object, ...]], scope: str | None, *, strict: bool) -> tuple[Cluster, Watcher]:
-    cluster = Cluster(strict)
+def _played(
+    history: list[tuple[object, ...]], scope: str | None, *, strict: bool
+) -> tuple[VersionedObjects, Watcher]:
+    cluster = VersionedObjects(strict)
     for name in ("p", "q"):
         cluster.store(PODS, name, make_pod(name, uid=f"{name}-first", capacity={"runs": 2}))
     watcher = Watcher(cluster, scope)
@@ -346,7 +348,7 @@ def test_each_alarm_is_true_and_each_pod_that_stays_overcommitted_is_reported(
 
 
 def test_versions_that_cannot_be_ordered_are_never_an_alarm_until_a_list() -> None:
-    cluster = Cluster(strict=False)
+    cluster = VersionedObjects(strict=False)
     cluster.store(PODS, "p", make_pod("p", uid="u", capacity={"runs": 1}))
     watcher = Watcher(cluster, None)
     for name in ("a", "b"):

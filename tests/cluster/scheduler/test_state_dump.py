@@ -26,7 +26,7 @@ from kruntimes_core.model.messages import InputError
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.objects import pod_object
 from tests.cluster.played import scheduler_scene
-from tests.lab.offline_plan.clusters import Clusters
+from tests.lab.offline_plan.clusters import RandomObjects
 from tests.lab.offline_plan.planning import document_of, world_of
 
 
@@ -55,7 +55,7 @@ def planned(world: PlanInput, profiles: Profiles) -> list[dict[str, Any]]:
 def test_a_plan_on_a_dump_is_the_plan_on_the_objects(profiles: Profiles) -> None:
     outcomes = set()
     for seed in range(100):
-        objects = Clusters(Random(seed)).cluster()
+        objects = RandomObjects(Random(seed)).cluster()
         world = world_of(objects)
         again = read(dump_of(world, profiles))
         assert {one.pod for one in again.pods} == {one.pod for one in world.pods}, seed

@@ -42,7 +42,7 @@ BROKEN_TERMS = (
 )
 
 
-class Clusters:
+class RandomObjects:
     """Draws clusters. `oddity` is how often something is not as it should be, from 0 to 1."""
 
     def __init__(self, random: Random) -> None:

@@ -13,7 +13,7 @@ from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.model.times import format_time
 from kruntimes_core.testing.builders import NOW
 from lines import examples
-from tests.lab.offline_plan.clusters import Clusters, Object
+from tests.lab.offline_plan.clusters import Object, RandomObjects
 from tests.lab.offline_plan.planning import document_of
 from tests.lab.offline_plan.reference import Answer, ReferencePlanner
 
@@ -69,7 +69,7 @@ def _smallest(objects: list[Object], profiles: Profiles) -> list[Object]:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_crowded_clusters_are_planned_as_the_rules_say(seed: int, profiles: Profiles) -> None:
-    clusters = Clusters(Random(seed))
+    clusters = RandomObjects(Random(seed))
     for _ in range(CLUSTERS_OF_A_SEED):
         objects = clusters.cluster()
         if differs(objects, profiles):
@@ -80,12 +80,12 @@ def test_crowded_clusters_are_planned_as_the_rules_say(seed: int, profiles: Prof
 @settings(max_examples=examples(50), suppress_health_check=[HealthCheck.too_slow])
 @given(random=st.randoms(use_true_random=False))
 def test_any_small_cluster_is_planned_as_the_rules_say(random: Random, profiles: Profiles) -> None:
-    assert differs(Clusters(random).cluster(), profiles) is None
+    assert differs(RandomObjects(random).cluster(), profiles) is None
 
 
 @pytest.mark.heavy
 def test_the_random_clusters_cover_the_outcomes_and_wakeups() -> None:
-    clusters = Clusters(Random(0))
+    clusters = RandomObjects(Random(0))
     outcomes: dict[str, int] = {}
     woken = 0
     for _ in range(200):

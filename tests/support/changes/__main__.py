@@ -54,15 +54,17 @@ def _play(
 ) -> None:
     if options.rules:
         with stage.running_controllers(folder, rule_site.CONTROLLERS) as cluster:
-            rule_site.play(cluster, folder, dict.fromkeys(names, rule_seeds.random_rules), at_once, report)
+            rule_site.play_rules(
+                cluster, folder, dict.fromkeys(names, rule_seeds.random_rules), at_once, report
+            )
         return
-    steps, play, controllers = (
-        (guard_seeds.random_changes, guard_site.play, guard_site.CONTROLLERS)
+    steps, player, controllers = (
+        (guard_seeds.random_changes, guard_site.play_guarded, guard_site.CONTROLLERS)
         if options.guard
-        else (seeds.random_sequence, stage.play, stage.CONTROLLERS)
+        else (seeds.random_sequence, stage.play_sequences, stage.CONTROLLERS)
     )
     with stage.running_stage(folder, controllers) as cluster:
-        asyncio.run(play(cluster, folder, dict.fromkeys(names, steps), at_once, report))
+        asyncio.run(player(cluster, folder, dict.fromkeys(names, steps), at_once, report))
 
 
 if __name__ == "__main__":

@@ -30,16 +30,16 @@ _UNREACHABLE = "failed calling webhook"
 _PROMISE = "guard will delete it"
 
 
-async def play(
+async def play_guarded(
     cluster: Cluster,
     folder: Path,
     sequences: Mapping[str, stage.Steps],
     at_once: int,
     report: Callable[[str, stage.Outcome], object],
 ) -> None:
-    """Install the guard, and run the sequences as `stage.play` does."""
+    """Install the guard, and run the sequences as `stage.play_sequences` does."""
     async with running_guard(cluster, folder) as guard:
-        await stage.play(cluster, folder, sequences, at_once, report, partial(GuardedSite, guard))
+        await stage.play_sequences(cluster, folder, sequences, at_once, report, partial(GuardedSite, guard))
 
 
 def example_budget(limit: Object | None = None) -> Object:

@@ -315,7 +315,7 @@ def rule_site(cluster: Cluster, folder: Path, name: str = "") -> Iterator[RuleSi
         cluster.client().request("DELETE", resource.path(namespace), query={"gracePeriodSeconds": 0})
 
 
-def play(
+def play_rules(
     cluster: Cluster,
     folder: Path,
     sequences: Mapping[str, Steps],

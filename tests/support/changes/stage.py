@@ -21,11 +21,11 @@ from kruntimes_core.crds import crds
 from realcluster.access import RULES, install_crds, make_namespace, make_service_account
 from realcluster.client import PODS, RUNS, RUNTIMES
 from realcluster.controllers import controller_manager
-from realcluster.scheduler import Scheduler, running_scheduler
+from realcluster.scheduler import SchedulerProcess, running_scheduler
 from realcluster.servers import Cluster, running_cluster
 
 Steps = Callable[[Any], Awaitable[None]]
-"""Takes a `Site`, or the subclass that was given to `play`."""
+"""Takes a `Site`, or the subclass that was given to `play_sequences`."""
 CONTROLLERS = "deployment,replicaset,resourcequota"
 
 _SEQUENCE_SECONDS = 600
@@ -61,7 +61,7 @@ def running_controllers(folder: Path, controllers: str = CONTROLLERS) -> Iterato
 
 
 @contextmanager
-def deciding_scheduler(cluster: Cluster, folder: Path, **options: Any) -> Iterator[Scheduler]:
+def deciding_scheduler(cluster: Cluster, folder: Path, **options: Any) -> Iterator[SchedulerProcess]:
     """Start a scheduler of all namespaces. options: those of `running_scheduler`."""
     account = make_service_account(cluster, make_namespace(cluster.client()), RULES, cluster_wide=True)
     with running_scheduler(cluster, account.token, folder, **options) as scheduler:
@@ -79,7 +79,7 @@ def running_stage(folder: Path, controllers: str = CONTROLLERS) -> Iterator[Clus
         yield cluster
 
 
-async def play(
+async def play_sequences(
     cluster: Cluster,
     folder: Path,
     sequences: Mapping[str, Steps],
@@ -113,9 +113,12 @@ async def play(
 
 
 def play_all(
-    cluster: Cluster, folder: Path, sequences: Mapping[str, Steps], player: Callable[..., Any] = play
+    cluster: Cluster,
+    folder: Path,
+    sequences: Mapping[str, Steps],
+    player: Callable[..., Any] = play_sequences,
 ) -> dict[str, Outcome]:
-    """Run the sequences with `player`, which takes the arguments of `play`, and return their outcomes."""
+    """Run the sequences with `player`, which is called like `play_sequences`. Return their outcomes."""
     found: dict[str, Outcome] = {}
     asyncio.run(player(cluster, folder, sequences, _AT_ONCE, found.__setitem__))
     return found

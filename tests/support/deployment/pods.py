@@ -18,14 +18,14 @@ from pathlib import Path
 from deployment.chart import MOUNT, Find, Object, mounted_files
 from realcluster.client import PODS, SERVICE_ACCOUNTS, Client, Resource
 from realcluster.processes import free_ports
-from realcluster.scheduler import COMMAND, FREE_PORTS, Scheduler
+from realcluster.scheduler import COMMAND, FREE_PORTS, SchedulerProcess
 from realcluster.servers import Cluster
 
 HOST_ADDRESS = "127.0.0.1"
 _START_SECONDS = 120
 
 
-class Replica(Scheduler):
+class Replica(SchedulerProcess):
     """The process of a Pod of the scheduler or the guard, with the Pod's arguments, files and account.
 
     pod: a Pod or its template. find: gives its ConfigMaps and Secrets, which are otherwise the cluster's.

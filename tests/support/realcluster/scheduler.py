@@ -35,7 +35,7 @@ _LONGEST_PAUSE_SECONDS = 0.25
 """Each question costs the scheduler a page of metrics, so a long wait asks less often."""
 
 
-class Scheduler:
+class SchedulerProcess:
     """A running `kruntimes scheduler`, and its log lines."""
 
     def __init__(
@@ -176,11 +176,11 @@ def running_scheduler(
     *arguments: str,
     program: Sequence[str] = (COMMAND,),
     configuration: str = STEADY,
-) -> Iterator[Scheduler]:
+) -> Iterator[SchedulerProcess]:
     """A scheduler that acts for the bearer of `token`, on free ports; program: what is started for it."""
     config = folder / "scheduler.yaml"
     config.write_text(configuration)
-    scheduler = Scheduler(
+    scheduler = SchedulerProcess(
         [
             f"--kubeconfig={cluster.kubeconfig_of(token, folder)}",
             f"--config={config}",

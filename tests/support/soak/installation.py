@@ -17,7 +17,7 @@ from faultproxy.proxy import FaultProxy, Streams, fault_proxy
 from kruntimes_core.lab.bench.objects import near, rather_near
 from realcluster.client import RUNS, KeptClient, Object, Reachable
 from realcluster.ledger import Ledger, Statuses
-from realcluster.scheduler import Scheduler, running_scheduler
+from realcluster.scheduler import SchedulerProcess, running_scheduler
 from realcluster.server_pair import ServerPair, server_pair
 from realcluster.servers import Cluster
 from realcluster.workload import Workload, now_text
@@ -96,7 +96,7 @@ class Member:
         """End it."""
         self._running.close()
 
-    def _started(self) -> Scheduler:
+    def _started(self) -> SchedulerProcess:
         cluster = self._balanced
         return self._running.enter_context(
             running_scheduler(

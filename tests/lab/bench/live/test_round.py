@@ -36,7 +36,7 @@ def placed_run(name: str) -> RunVersion:
     )
 
 
-class Scene:
+class ScriptedRound:
     """A round whose waits are scripted: each either brings a placement, or lasts to its end."""
 
     def __init__(self, *placed: bool) -> None:
@@ -67,13 +67,13 @@ class Scene:
 
 
 def test_cpu_time_is_counted_until_the_last_placement() -> None:
-    scene = Scene(True, True, True)
+    scene = ScriptedRound(True, True, True)
     # Looks: at the release, the first placement and the last one.
     assert scene.seconds() == pytest.approx(2.0)
 
 
 def test_cpu_time_excludes_the_wait_for_runs_that_are_never_placed() -> None:
-    scene = Scene(True, True, False, False)
+    scene = ScriptedRound(True, True, False, False)
     # The third look is that after a lull: none follows when patience has run out.
     assert scene.seconds() == pytest.approx(2.0)
     assert sum(scene.waits[-2:]) == PATIENCE
@@ -81,7 +81,7 @@ def test_cpu_time_excludes_the_wait_for_runs_that_are_never_placed() -> None:
 
 
 def test_a_round_goes_on_after_a_lull() -> None:
-    scene = Scene(True, False, True, True)
+    scene = ScriptedRound(True, False, True, True)
     # The lull was a look too, and not the last one.
     assert scene.seconds() == pytest.approx(3.0)
     assert scene.loading.done

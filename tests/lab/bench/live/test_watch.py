@@ -14,7 +14,7 @@ from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.lab.bench.live.watch import BenchWatch
 
 
-class Scene:
+class ScriptedWatch:
     """A `BenchWatch` that gets its events from the test."""
 
     def __init__(self) -> None:
@@ -43,7 +43,7 @@ def obj(name: str, version: int, **status: Any) -> dict[str, Any]:
 
 
 def test_events_are_checked_in_resource_version_order_and_not_in_arrival_order() -> None:
-    scene = Scene()
+    scene = ScriptedWatch()
     scene.runs.on_update(run(9))
     scene.runs.on_update(run(11, "Scheduled"))
     scene.pods.on_update(pod(10))
@@ -51,7 +51,7 @@ def test_events_are_checked_in_resource_version_order_and_not_in_arrival_order()
 
 
 def test_the_benchs_own_writes_and_deletions_are_not_violations() -> None:
-    scene = Scene()
+    scene = ScriptedWatch()
     scene.runs.on_update(run(1))
     scene.runs.on_update(run(2, "Failed"))
     assert scene.broken() == ["runLost"]
@@ -66,7 +66,7 @@ def test_the_benchs_own_writes_and_deletions_are_not_violations() -> None:
 
 
 def test_a_relist_counts_as_a_gap_and_records_deleted_objects() -> None:
-    scene = Scene()
+    scene = ScriptedWatch()
     for handler in (scene.runs, scene.pods):
         handler.on_replace((), "1")
     scene.runs.on_update(run(2))
@@ -76,7 +76,7 @@ def test_a_relist_counts_as_a_gap_and_records_deleted_objects() -> None:
 
 
 def test_listeners_get_each_version_and_each_deletion_once() -> None:
-    scene, heard = Scene(), list[tuple[str, bool]]()
+    scene, heard = ScriptedWatch(), list[tuple[str, bool]]()
     scene.watch.listeners.append(lambda seen, at: heard.append((seen.version, seen.gone)))
     listed: Mapping[str, Any] = run(2)
     scene.runs.on_replace((scene.runs.decode(listed),), "2")
@@ -88,7 +88,7 @@ def test_listeners_get_each_version_and_each_deletion_once() -> None:
 
 def test_a_wait_ends_when_its_condition_is_true_or_it_times_out() -> None:
     async def main() -> tuple[bool, bool]:
-        scene = Scene()
+        scene = ScriptedWatch()
         asyncio.get_running_loop().call_soon(lambda: scene.runs.on_update(run(1)))
         return await scene.watch.until(lambda: bool(scene.watch.runs), 5), await scene.watch.until(
             lambda: False, 0.01
