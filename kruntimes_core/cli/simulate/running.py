@@ -61,6 +61,7 @@ class SimulationRunner:
         with closing(calls):
             _print_once(_missing_object_notes(workload, profiles))
             _print_once(_start_time_note(workload, profiles))
+            _print_once(_pod_age_note(workload, profiles))
             _print_once(
                 workload.watched.doubtful(profiles, lambda: effective_document(configuration, registry))
             )
@@ -102,6 +103,20 @@ def _start_time_note(workload: Workload, profiles: Profiles) -> Iterator[str]:
         yield (
             f"the plugin {readers[0]} reads the time, and the simulation starts at"
             f" {exact_time(workload.began)}: choose another time with --start-time"
+        )
+
+
+def _pod_age_note(workload: Workload, profiles: Profiles) -> Iterator[str]:
+    """Yield a line if Pods lose their age, because nobody has chosen a start time after their creation."""
+    plugins = [plugin for profile in profiles.all for plugin in profile.plugins]
+    # No supplied plugin reads the age of a Pod.
+    if workload.start_time is not None or all(plugin.supplied for plugin in plugins):
+        return
+    created = [workload_pod.pod.created for workload_pod in workload.pods]
+    if any(moment is not None and moment > workload.began for moment in created):
+        yield (
+            f"the simulation starts at {exact_time(workload.began)}, so plugins see Pods that were created"
+            " later as new: to keep their age, give the present time with --start-time"
         )
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from kruntimes_core.testing import run_object
+from kruntimes_core.testing.objects import pod_object
 
 FROM_SEVEN = """
 from kruntimes_core import Reject, hookimpl
@@ -166,3 +167,16 @@ def test_results_that_start_at_different_times_are_of_different_workloads(simula
     del older["startTime"]
     Path("a.json").write_text(json.dumps(older))
     assert json.loads(kruntimes("compare", "a.json", "b.json", "-o", "json").stdout)["sameWorkload"]
+
+
+@pytest.mark.parametrize(
+    ("created", "option", "noted"),
+    [("2026-11-01", "", True), ("2025-11-01", "", False), ("2026-11-01", "--start-time 2026-12-01", False)],
+)
+def test_a_note_says_if_the_default_start_makes_pods_lose_their_age(simulate, created, option, noted):
+    pod = pod_object("py-0", namespace="default")
+    pod["metadata"]["creationTimestamp"] = f"{created}T00:00:00Z"
+    Path("pods.json").write_text(json.dumps(pod))
+    Path("t.txt").write_text("arrival,runtime\n0,py\n")
+    _, _, notes = simulate(f"--trace t.txt -f pods.json {option}")
+    assert ("to keep their age, give the present time with --start-time" in notes) is noted
