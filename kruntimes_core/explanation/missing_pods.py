@@ -241,7 +241,7 @@ def _count_text(document: MissingPodsDocument) -> str:
     if like is None and pods:
         return "it has no Pods, and needs at least 1"
     if like is None:
-        return "it has no Pods, and a Pod alone would start no Run"
+        return "it has no Pods, and a Pod without a Node or own labels would start no Run"
     effect = f"{counted(pods, 'more Pod')} like {like} would start {counted(document['runs'], 'waiting Run')}"
     if not document["complete"]:
         return f"{effect}; this is an estimate, because the queue is very long"

@@ -486,6 +486,9 @@ class HelpSearch:
         if run.workspace is not None:
             yield SetWorkspace(None)
         for plugin in self._survey.steps:
+            # Without any Pod, a filter has only rejected a made-up one, which has no Node and no own labels.
+            if not self._pods and "filter" in plugin.hooks:
+                continue
             # A scheduler refuses to start without a filter that knows capacity.
             if CAPACITY not in plugin.provides and plugin.name not in self._situation.without:
                 yield WithoutPlugin(plugin.name)

@@ -224,3 +224,12 @@ def test_a_runtime_without_pods_needs_pods_and_no_larger_capacity(runs, requests
         scheduler.run(name, requests=requests)
     scheduler.settle()
     assert [suggestion["action"] for suggestion in ask(scheduler)["help"]["suggestions"]] == ["add Pods"]
+
+
+def test_a_filter_is_not_blamed_for_a_runtime_without_pods():
+    scheduler = with_rule(filter=lambda pod: None if pod.labels.get("region") else Reject("No"))
+    scheduler.run("r")
+    scheduler.settle()
+    answer = ask(scheduler)
+    assert "disabled" not in str(answer["help"]["suggestions"])
+    assert "why it has no Pods" in answer["explanation"]["actions"][0]["text"]
