@@ -14,10 +14,11 @@ from urllib.parse import urlsplit
 import pydantic_core
 
 from kruntimes_core.cluster.client.credentials import KubeconfigCredentials, TokenFile
-from kruntimes_core.cluster.client.kubeconfig import address_problem, existing_files, extension, is_loopback
+from kruntimes_core.cluster.client.kubeconfig import address_problem, existing_files, extension
 from kruntimes_core.cluster.client.tls import RotatingTls, TlsSettings
 from kruntimes_core.cluster.client.transport import Call, Response, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.loopback import is_loopback
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.model.messages import InputError
 

@@ -10,12 +10,12 @@ import re
 import stat
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlsplit
 
 from kruntimes_core.cluster.client.kubeconfig_fields import checked_fields, cluster_problem, user_problem
+from kruntimes_core.cluster.loopback import is_loopback
 from kruntimes_core.model.messages import InputError, did_you_mean
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, load_documents, read_file
 
@@ -209,14 +209,6 @@ def _choose_context(paths: Sequence[str], files: Sequence[Mapping[str, Any]], wa
     if not user.keys() & {"client-certificate", "client-certificate-data"}:
         user = {key: value for key, value in user.items() if not key.startswith("client-key")}
     return Context(paths=paths, name=name, fields=fields, cluster=cluster, user=user)
-
-
-def is_loopback(host: str) -> bool:
-    """Return whether a host name or an address is this machine."""
-    try:
-        return host == "localhost" or ip_address(host).is_loopback
-    except ValueError:
-        return False
 
 
 def address_problem(address: str) -> str:

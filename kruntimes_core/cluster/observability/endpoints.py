@@ -11,13 +11,13 @@ from ssl import SSLContext
 
 from aiohttp import web
 
+from kruntimes_core.cluster.loopback import is_loopback
 from kruntimes_core.cluster.observability.former_names import FORMER_CHECKS
 from kruntimes_core.cluster.observability.http_server import (
     BoundedServer,
     RequestFunction,
     RequestProblems,
     foreign_page,
-    is_loopback,
     listen,
 )
 from kruntimes_core.model.messages import InputError

@@ -11,7 +11,6 @@ import errno
 import logging
 import os
 from collections.abc import Awaitable, Callable, Iterator
-from ipaddress import ip_address
 from ssl import SSLContext
 from urllib.parse import urlsplit
 
@@ -20,6 +19,7 @@ from aiohttp.http_exceptions import HttpProcessingError
 from aiohttp.web_protocol import RequestHandler, RequestPayloadError
 
 from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.loopback import is_loopback
 from kruntimes_core.cluster.observability.log import Log, RareWarning
 
 CONNECTIONS = 64
@@ -135,14 +135,6 @@ def foreign_page(request: web.BaseRequest) -> str:
     if origin is not None and not is_loopback(_host_of(origin)):
         return f"the Origin {origin!r} is not a loopback address"
     return ""
-
-
-def is_loopback(name: str) -> bool:
-    """Return whether a host name or an address means this machine alone."""
-    try:
-        return name == "localhost" or ip_address(name).is_loopback
-    except ValueError:
-        return False
 
 
 def _host_of(url: str) -> str:

@@ -11,10 +11,10 @@ from types import TracebackType
 from aiohttp import web
 
 from kruntimes_core.cluster.clock import SystemClock
+from kruntimes_core.cluster.loopback import is_loopback
 from kruntimes_core.cluster.observability.http_server import (
     BoundedServer,
     RequestProblems,
-    is_loopback,
     listen,
 )
 from kruntimes_core.cluster.observability.log import Log

@@ -7,7 +7,6 @@ import json
 from collections.abc import AsyncIterator, Coroutine, Iterable, Mapping
 from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime
-from ipaddress import ip_address
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -17,6 +16,7 @@ from kruntimes_core.cluster.client.connection import Connection
 from kruntimes_core.cluster.client.errors import status_of
 from kruntimes_core.cluster.client.resources import RUNS, ApiResource
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError, Query, Response, Transport
+from kruntimes_core.cluster.loopback import is_loopback
 from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.server.startup import first_defect
@@ -148,20 +148,10 @@ def _accepted(verb: str, resource: ApiResource, response: Response) -> Response:
 # Checks of the server before it is loaded
 
 
-def is_loopback(connection: Connection) -> bool:
-    """Return whether the server is on this machine, as far as its address tells."""
-    host = (urlsplit(connection.server).hostname or "").lower()
-    if connection.proxy is not None:
-        return False
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"
-
-
 def check_loopback(connection: Connection) -> None:
     """Raise `InputError` unless the server is on this machine."""
-    if not is_loopback(connection):
+    host = urlsplit(connection.server).hostname or ""
+    if connection.proxy is not None or not is_loopback(host):
         where = "not on this machine" if connection.proxy is None else "behind a proxy"
         raise InputError(
             f"{connection.server} ({connection.origin}) is {where}, and a bench loads a"

@@ -21,7 +21,7 @@ from kruntimes_core.cluster.client.resources import RUNS as RUNS_OF_THE_HOST
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError, NotSentError, Response
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.lab.bench.live.api import Api, check_crds, check_loopback, is_loopback
+from kruntimes_core.lab.bench.live.api import Api, check_crds, check_loopback
 from kruntimes_core.lab.bench.live.bench import measure
 from kruntimes_core.lab.bench.live.load import BenchLoad, BenchSettings, Mode, Patience
 from kruntimes_core.lab.bench.live.results import Results
@@ -338,17 +338,17 @@ def test_namespaces_that_stay_terminating_are_reported(
 )
 def test_a_server_that_is_not_on_loopback_is_refused(server: str, refused: bool) -> None:
     connection = Connection(server=server, credentials=NoCredentials(), origin="context one of file")
-    assert is_loopback(connection) is not refused
     if refused:
         with pytest.raises(InputError, match="add --yes-load-this-cluster"):
             check_loopback(connection)
+    else:
+        check_loopback(connection)
 
 
 def test_a_loopback_server_behind_a_proxy_is_refused() -> None:
     connection = Connection(
         server="https://127.0.0.1:1", credentials=NoCredentials(), proxy="http://192.0.2.1:3128"
     )
-    assert not is_loopback(connection)
     with pytest.raises(InputError, match="is behind a proxy"):
         check_loopback(connection)
 
