@@ -217,12 +217,11 @@ def _comes_from_an_import(error: BaseException) -> bool:
 
 
 def _with_unmet_requirements(line: str) -> str:
-    """Put any missing or replaced libraries before an error. The error stays, as they may be harmless."""
+    """Put any missing or replaced libraries before an error."""
     # Imported late, because a command that does not fail has no use for it.
-    from kruntimes_core.cli.own_requirements import unmet_requirements
+    from kruntimes_core.cli.own_requirements import with_unmet_requirements
 
-    unmet = unmet_requirements()
-    return line if unmet is None else f"{unmet}; that may be the cause of this error: {line}"
+    return with_unmet_requirements(line) or line
 
 
 def _as_clause(message: str) -> str:

@@ -17,6 +17,17 @@ _CORE = "kruntimes-core"
 _PACKAGING = "packaging"
 
 
+def with_unmet_requirements(error_line: str) -> str | None:
+    """Put the missing or replaced libraries before an error, or return None if there are none.
+
+    The error stays in the line, because these libraries may be harmless.
+    """
+    unmet = unmet_requirements()
+    if unmet is None:
+        return None
+    return f"{unmet}; that may be the cause of this error: {error_line}"
+
+
 def unmet_requirements() -> str | None:
     """Return one line with the libraries that are missing or have a wrong version, and what to install.
 

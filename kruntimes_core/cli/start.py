@@ -46,13 +46,13 @@ def start() -> int:
         return _SIGNALLED + signal.SIGINT
     except Exception as error:
         # `main` reports its own errors, but it cannot even be imported without the right click.
-        from kruntimes_core.cli.own_requirements import unmet_requirements
+        from kruntimes_core.cli.own_requirements import with_unmet_requirements
 
-        unmet = unmet_requirements()
-        if unmet is None:
-            raise
         shown = " ".join(f"{type(error).__name__}: {error}".split())
-        sys.stderr.write(f"error: {unmet}; that may be the cause of this error: {shown}\n")
+        line = with_unmet_requirements(shown)
+        if line is None:
+            raise
+        sys.stderr.write(f"error: {line}\n")
         return _BAD_INPUT
     finally:
         _end_quietly()
