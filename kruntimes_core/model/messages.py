@@ -109,6 +109,17 @@ def other_format(found: object, known: str) -> str | None:
     return f"this release reads {known}, not {quoted(found)}: upgrade kruntimes"
 
 
+def dotted(path: Sequence[str | int]) -> str:
+    """Return a path as people write it: `plugins.enabled[0].weight`."""
+    written = ""
+    for step in path:
+        if isinstance(step, int):
+            written += f"[{step}]"
+        else:
+            written += f".{step}" if written else step
+    return written
+
+
 def wrong_format(document: object, known: str) -> str:
     """Return why a document from a scheduler does not have the format `known`, or "" if it does."""
     found = document.get("apiVersion") if isinstance(document, dict) else None

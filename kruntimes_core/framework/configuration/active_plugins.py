@@ -34,7 +34,6 @@ from kruntimes_core.framework.configuration.models import (
     Origin,
     Path,
     configured_profiles,
-    dotted,
 )
 from kruntimes_core.framework.configuration.pitfalls import CheckedProfile, pitfalls
 from kruntimes_core.framework.hookspecs import hook_names
@@ -49,7 +48,7 @@ from kruntimes_core.framework.plugin_registry import (
 )
 from kruntimes_core.framework.profile import ActivePlugin, CurrentCall, PluginError, Profile, Profiles
 from kruntimes_core.framework.runtime.plugin_calls import describe
-from kruntimes_core.model.messages import InputError, did_you_mean, similar_object
+from kruntimes_core.model.messages import InputError, did_you_mean, dotted, similar_object
 
 SUPPLIED = (
     "RuntimePodAvailability",

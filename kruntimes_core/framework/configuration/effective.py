@@ -25,9 +25,9 @@ from kruntimes_core.framework.configuration.models import (
     Path,
     Section,
     configured_profiles,
-    dotted,
 )
 from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.model.messages import dotted
 
 DEFAULT = "default"
 """The origin of a value that no file sets."""

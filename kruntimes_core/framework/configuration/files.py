@@ -19,12 +19,11 @@ from kruntimes_core.framework.configuration.models import (
     Path,
     Section,
     configured_profiles,
-    dotted,
     what,
 )
 from kruntimes_core.model.declared_secrets import without_secrets
 from kruntimes_core.model.fields import members
-from kruntimes_core.model.messages import did_you_mean, other_format
+from kruntimes_core.model.messages import did_you_mean, dotted, other_format
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, load_documents, read_file
 
 # The openings of pydantic's messages, and what replaces each after the field path in our errors.

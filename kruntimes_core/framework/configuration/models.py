@@ -5,7 +5,7 @@ The models define what each field accepts, and its default. `kruntimes config sc
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Annotated, Any, Literal
 
@@ -23,7 +23,7 @@ from pydantic_core import PydanticCustomError
 
 from kruntimes_core.framework.profile import MAX_PLUGIN_WEIGHT
 from kruntimes_core.model.line_search import locate
-from kruntimes_core.model.messages import InputError, quoted
+from kruntimes_core.model.messages import InputError, dotted, quoted
 
 EVERY = "*"
 """In `disabled`, this stands for every plugin that is not in `enabled`."""
@@ -67,17 +67,6 @@ class Origin:
     def complaint(self, path: Path, problem: str) -> ConfigurationError:
         """Return an `error` for a problem that is a whole sentence. Without a file, omit the path."""
         return self.error(path if self.source else (), problem)
-
-
-def dotted(path: Sequence[str | int]) -> str:
-    """Return a path as people write it: `plugins.enabled[0].weight`."""
-    written = ""
-    for step in path:
-        if isinstance(step, int):
-            written += f"[{step}]"
-        else:
-            written += f".{step}" if written else step
-    return written
 
 
 RuntimeName = Annotated[

@@ -12,10 +12,11 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from kruntimes_core.framework.competing_hookspecs import GROUP_HOOKS
-from kruntimes_core.framework.configuration.models import EVERY, ConfiguredProfile, dotted
+from kruntimes_core.framework.configuration.models import EVERY, ConfiguredProfile
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
 from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles, Subject
 from kruntimes_core.framework.runtime.prefilter import only_validates
+from kruntimes_core.model.messages import dotted
 
 
 class Pitfall(NamedTuple):

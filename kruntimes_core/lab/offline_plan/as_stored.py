@@ -14,7 +14,7 @@ from kruntimes_core.lab.offline_plan.field_lines import Location, name_location
 from kruntimes_core.lab.offline_plan.manifests import GROUP, POD, RUN, WORKSPACE, Manifest, identify
 from kruntimes_core.model.fields import Object, members, text
 from kruntimes_core.model.line_search import Step
-from kruntimes_core.model.messages import InputError, quoted
+from kruntimes_core.model.messages import InputError, dotted, quoted
 from kruntimes_core.model.pod import RUNTIME_LABEL
 from kruntimes_core.model.times import parse_time
 from kruntimes_core.model.watch import object_key
@@ -149,7 +149,7 @@ def _first_refused_field(
         if manifest.kind == RUN and not isinstance(content.get(key), dict):
             continue
         for path, value, wanted in _type_mismatches(content.get(key), shape, (key,)):
-            field = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path)[1:]
+            field = dotted(path)
             title = f"{manifest.kind} {name}"
             return manifest.location.at(*path), f"{title}: {field}: {quoted(value)} is not {_WANTED[wanted]}"
     return None

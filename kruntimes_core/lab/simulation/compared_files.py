@@ -9,10 +9,9 @@ from pydantic.alias_generators import to_camel
 
 from kruntimes_core.framework.configuration import Configuration
 from kruntimes_core.framework.configuration.files import load_configuration, worded
-from kruntimes_core.framework.configuration.models import dotted
 from kruntimes_core.lab.simulation.simulation_format import SIMULATION_API_VERSION, Simulation
 from kruntimes_core.model.fields import members
-from kruntimes_core.model.messages import InputError, other_format, quoted
+from kruntimes_core.model.messages import InputError, dotted, other_format, quoted
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, load_documents, read_file
 
 _Number = Annotated[float, Field(ge=0, le=1e18)]
