@@ -34,8 +34,8 @@ class LastWords:
 
     reported: Mapping[str, ReportedRun]
     """The Runs on which the scheduler has a last word, by UID."""
-    unread_events: str
-    """Why the Events could not be read; empty if they were read or not needed."""
+    unread_events: str | None
+    """Why the Events could not be read; None if they were read or not needed."""
     silent: frozenset[str]
     """The UIDs of the Pending Runs that have no waiting message."""
     left_out: Sequence[ReportedRun]
@@ -124,7 +124,7 @@ def live_input(
     events, events_error = (
         _try_read_events(access, {observation.run.namespace for observation in pending})
         if pending
-        else ([], "")
+        else ([], None)
     )
     now = world.time.at(Settings.of(configuration).heartbeat_staleness)
     reported = (
@@ -152,12 +152,12 @@ def _imported_plugins(configuration: Configuration, registry: PluginRegistry) ->
     return [registry.load(name) for name in names if registry.error(name) is None]
 
 
-def _try_read_events(access: ClusterAccess, namespaces: set[str]) -> tuple[list[RunEvent], str]:
-    """Read the scheduler's Events, and return them with an error message, which is empty on success.
+def _try_read_events(access: ClusterAccess, namespaces: set[str]) -> tuple[list[RunEvent], str | None]:
+    """Read the scheduler's Events, and return them with an error message, which is None on success.
 
     A failure is not raised, because a plan works without Events.
     """
     try:
-        return access.read_events(min(namespaces) if len(namespaces) == 1 else None), ""
+        return access.read_events(min(namespaces) if len(namespaces) == 1 else None), None
     except InputError as error:
         return [], str(error)

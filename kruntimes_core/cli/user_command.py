@@ -33,8 +33,8 @@ class UserCommand:
         self._bystander = _Bystander()
         self._unsent_signals: list[int] = []
 
-    async def run(self) -> str:
-        """Run the program to its end. Return how it failed, or an empty string if it succeeded."""
+    async def run(self) -> str | None:
+        """Run the program to its end. Return how it failed, or None if it succeeded."""
         # Do not print the arguments, which may contain secrets.
         self._say(f"the Pods are empty: running {shlex.quote(self._words[0])}")
         try:
@@ -51,7 +51,7 @@ class UserCommand:
             self._bystander.end()
         if code < 0:
             return f"was ended by signal {-code}"
-        return f"failed with exit code {code}" if code else ""
+        return f"failed with exit code {code}" if code else None
 
     def signalled(self, number: int, repeated: bool) -> None:
         """Pass on a signal that `drain` got, unless it repeats the last one or the program has got it too."""

@@ -120,10 +120,10 @@ def dotted(path: Sequence[str | int]) -> str:
     return written
 
 
-def wrong_format(document: object, known: str) -> str:
-    """Return why a document from a scheduler does not have the format `known`, or "" if it does."""
+def wrong_format(document: object, known: str) -> str | None:
+    """Return why a document from a scheduler does not have the format `known`, or None if it does."""
     found = document.get("apiVersion") if isinstance(document, dict) else None
     if found == known:
-        return ""
+        return None
     later = other_format(found, known)
     return f"the scheduler's response is not {known}" if later is None else f"the scheduler is newer: {later}"

@@ -112,8 +112,8 @@ def check_file(path: str, named: str) -> None:
         raise InputError(f"{named}: {problem}")
 
 
-def _file_problem(path: str) -> str:
-    """Return why a path cannot be a kubeconfig, or an empty string if it can."""
+def _file_problem(path: str) -> str | None:
+    """Return why a path cannot be a kubeconfig, or None if it can."""
     try:
         mode = os.stat(path).st_mode
     except (FileNotFoundError, NotADirectoryError, ValueError):
@@ -125,7 +125,7 @@ def _file_problem(path: str) -> str:
     if stat.S_ISFIFO(mode):
         return "it is a pipe, which can be read only once, and credentials expire: write it to a file"
     # The null device reads as an empty file: `read_context` says what that means.
-    return "" if stat.S_ISREG(mode) or path == os.devnull else "it is not a file: name a kubeconfig"
+    return None if stat.S_ISREG(mode) or path == os.devnull else "it is not a file: name a kubeconfig"
 
 
 def read_context(paths: Sequence[str], name: str | None) -> Context:
@@ -211,8 +211,8 @@ def _choose_context(paths: Sequence[str], files: Sequence[Mapping[str, Any]], wa
     return Context(paths=paths, name=name, fields=fields, cluster=cluster, user=user)
 
 
-def address_problem(address: str) -> str:
-    """Return why this cannot be the address of an API server, or an empty string if it can.
+def address_problem(address: str) -> str | None:
+    """Return why this cannot be the address of an API server, or None if it can.
 
     The result never quotes the address. Other errors quote an accepted one, so it must have no credentials.
     """
@@ -225,4 +225,4 @@ def address_problem(address: str) -> str:
         usable = False
     if not usable or not address.isprintable() or " " in address:
         return "is not a valid address"
-    return "has a query or a fragment" if "?" in address or "#" in address else ""
+    return "has a query or a fragment" if "?" in address or "#" in address else None

@@ -102,15 +102,15 @@ def _checked(value: Any, shape: Any, field: str, owner: str) -> Any:
     return value
 
 
-def cluster_problem(cluster: Mapping[str, Any]) -> str:
-    """Return why kubectl refuses this cluster, or an empty string if it does not."""
+def cluster_problem(cluster: Mapping[str, Any]) -> str | None:
+    """Return why kubectl refuses this cluster, or None if it does not."""
     if cluster.get("insecure-skip-tls-verify") and _has(cluster, "certificate-authority"):
         return "has both insecure-skip-tls-verify and a certificate-authority: remove one"
     return _conflict(cluster, "certificate-authority", "certificate-authority-data")
 
 
-def user_problem(user: Mapping[str, Any]) -> str:
-    """Return why kubectl refuses this user, or an empty string if it does not."""
+def user_problem(user: Mapping[str, Any]) -> str | None:
+    """Return why kubectl refuses this user, or None if it does not."""
     exclusive = [("token", "username"), ("token", "password"), ("tokenFile", "username")]
     exclusive += [("exec", "auth-provider"), ("client-certificate", "client-certificate-data")]
     if _has(user, "client-certificate"):
@@ -127,10 +127,10 @@ def user_problem(user: Mapping[str, Any]) -> str:
             return f"has the auth-provider {name!r}, which kubectl does not support: {advice}"
     if problem := _impersonation_problem(user):
         return problem
-    return _exec_problem(user["exec"]) if "exec" in user else ""
+    return _exec_problem(user["exec"]) if "exec" in user else None
 
 
-def _impersonation_problem(user: Mapping[str, Any]) -> str:
+def _impersonation_problem(user: Mapping[str, Any]) -> str | None:
     extra = [value for values in user.get("as-user-extra", {}).values() for value in values]
     texts_by_field = {
         "as": [user.get("as", "")],
@@ -143,10 +143,10 @@ def _impersonation_problem(user: Mapping[str, Any]) -> str:
             return f"has {field} without as: name the user to impersonate"
         if not all(text.isprintable() for text in texts):
             return f"has a control character in {field}: remove it"
-    return ""
+    return None
 
 
-def _exec_problem(program: Mapping[str, Any]) -> str:
+def _exec_problem(program: Mapping[str, Any]) -> str | None:
     if "command" not in program:
         return "has an exec without a command: add it"
     prefix = f"logs in with {program['command']}, and exec"
@@ -157,7 +157,7 @@ def _exec_problem(program: Mapping[str, Any]) -> str:
         return f"{prefix}.interactiveMode is not valid: write one of {', '.join(_MODES)}"
     if not all("name" in variable for variable in program.get("env", ())):
         return f"{prefix}.env has a variable without a name: add it"
-    return ""
+    return None
 
 
 def _has(entry: Mapping[str, Any], field: str) -> bool:
@@ -165,6 +165,6 @@ def _has(entry: Mapping[str, Any], field: str) -> bool:
     return field in entry or f"{field}-data" in entry
 
 
-def _conflict(entry: Mapping[str, Any], first: str, second: str) -> str:
-    """Return a problem if an entry has both of two exclusive fields, and otherwise an empty string."""
-    return f"has both {first} and {second}: remove one" if first in entry and second in entry else ""
+def _conflict(entry: Mapping[str, Any], first: str, second: str) -> str | None:
+    """Return a problem if an entry has both of two exclusive fields, and otherwise None."""
+    return f"has both {first} and {second}: remove one" if first in entry and second in entry else None

@@ -132,13 +132,13 @@ class DeletionReviewer:
                 self._log.info("retired", pod=pod.title, asked_by=_user(request), runs=runs)
                 return pod
 
-    def _why_not_watched(self, namespace: str) -> str:
-        """Return why the cache does not know the Runs of a namespace, or an empty string if it does."""
+    def _why_not_watched(self, namespace: str) -> str | None:
+        """Return why the cache does not know the Runs of a namespace, or None if it does."""
         if self._namespaces and namespace not in self._namespaces:
             return f"the kruntimes guard does not watch {namespace}: add it to its --namespaces"
         if namespace in self._cache.paused:
             return f"the kruntimes guard deletes no Pod while {self._cache.paused[namespace]}"
-        return ""
+        return None
 
     async def _becomes_empty(self, pod: GuardedPod, deadline: float) -> bool:
         """Wait until the deleter has found an idle Pod empty. Return False at once if it has Runs."""

@@ -53,12 +53,12 @@ class Informers:
         return all(reflector.status.synced for reflector in self.needed)
 
     @property
-    def problem(self) -> str:
-        """Why a needed resource is not followed, in one line, or an empty string if all are."""
+    def problem(self) -> str | None:
+        """Why a needed resource is not followed, in one line, or None if all are."""
         for reflector in self.needed:
             if reflector.status.problem is not None:
                 return reflector.status.problem
-        return ""
+        return None
 
     @property
     def too_large_to_list(self) -> set[Reflector]:

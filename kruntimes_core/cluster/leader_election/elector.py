@@ -333,8 +333,8 @@ class LeaderElector:
         self._observed.see(lease, self._clock.now().ticks)
         return lease
 
-    async def _renew(self) -> str:
-        """Renew the Lease. Return why it is lost, or an empty string if it was renewed.
+    async def _renew(self) -> str | None:
+        """Renew the Lease. Return why it is lost, or None if it was renewed.
 
         Raises `LeaseConflictError` if the Lease changed meanwhile, and `ApiFailure`.
         """
@@ -346,7 +346,7 @@ class LeaderElector:
         if before.holder != self.identity:
             return "another scheduler holds the lease"
         await self._write_own_record(before, self.term.lasts)
-        return ""
+        return None
 
     async def _write_own_record(self, before: Lease | None, gate: Gate | None) -> Lease:
         """Acquire or renew the Lease, extend the term, and return the Lease as it was stored.
@@ -398,7 +398,7 @@ class ElectionLog:
         self._identity = identity
         self._leader = ""
         """The other leader that was logged last."""
-        self._idle_because = ""
+        self._idle_because: str | None = None
         """The last logged reason for not acquiring or renewing the Lease."""
 
     def standing_by(self, observed: ObservedLease) -> None:
@@ -420,14 +420,14 @@ class ElectionLog:
             "leading", namespace=self._namespace, identity=self._identity, transitions=lease.transitions
         )
 
-    def not_acquired(self, why: str) -> None:
-        """Log why this process does not acquire a free Lease, unless `why` is empty or unchanged."""
+    def not_acquired(self, why: str | None) -> None:
+        """Log why this process does not acquire a free Lease, unless `why` is None or unchanged."""
         if why and why != self._idle_because:
             self._log.info("the lease is free, and not taken yet", why=why)
         self._idle_because = why
 
-    def not_renewed(self, why: str) -> None:
-        """Log why this process does not renew its Lease, unless `why` is empty or unchanged."""
+    def not_renewed(self, why: str | None) -> None:
+        """Log why this process does not renew its Lease, unless `why` is None or unchanged."""
         if why and why != self._idle_because:
             self._log.warning("stopped renewing the lease", why=why)
         self._idle_because = why

@@ -183,8 +183,8 @@ def _command_line(container: Json) -> list[str]:
     return [word for key in ("command", "args") for word in container.get(key) or ()]
 
 
-def _problem(leases: list[Lease], pods: list[LeaderPod], lease_namespace: str | None) -> str:
-    """Return why there is not exactly one leader with a debug port, or an empty string if there is."""
+def _problem(leases: list[Lease], pods: list[LeaderPod], lease_namespace: str | None) -> str | None:
+    """Return why there is not exactly one leader with a debug port, or None if there is."""
     if not leases:
         where = f" in {lease_namespace}" if lease_namespace else ""
         return f"found no Lease of a scheduler{where}: give --lease-namespace or --debug-address"
@@ -200,7 +200,7 @@ def _problem(leases: list[Lease], pods: list[LeaderPod], lease_namespace: str | 
         return f"several schedulers lead ({', '.join(map(str, pods))}): choose one with --lease-namespace"
     if not pods[0].debug_port:
         return f"the leader {pods[0]} has no debug port: set debug.port in the chart, or --debug-bind-address"
-    return ""
+    return None
 
 
 def _namespace(lease: Lease) -> str:

@@ -28,14 +28,14 @@ class LeaderCallbacks(Protocol):
     def changed(self) -> None:
         """React to a change of `Leadership.leading`."""
 
-    def why_not_begin(self) -> str:
-        """Return why this scheduler should not begin to lead, in one line, or an empty string if it may."""
+    def why_not_begin(self) -> str | None:
+        """Return why this scheduler should not begin to lead, in one line, or None if it may."""
 
-    def why_others_first(self) -> str:
-        """Return why this scheduler should lead only if no other does, in one line, or an empty string."""
+    def why_others_first(self) -> str | None:
+        """Return why this scheduler should lead only if no other does, in one line, or None."""
 
-    def why_not_go_on(self) -> str:
-        """Return why this leader should let another take over, in one line, or else an empty string."""
+    def why_not_go_on(self) -> str | None:
+        """Return why this leader should let another take over, in one line, or None."""
 
 
 class Leadership(Protocol):

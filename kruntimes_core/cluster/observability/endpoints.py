@@ -28,8 +28,8 @@ class HealthCheck:
     """One condition that must be true."""
 
     name: str
-    why: str = ""
-    """Why the check fails, in one line; empty while it passes."""
+    why: str | None = None
+    """Why the check fails, in one line; None while it passes."""
     note: str = ""
     """A one-line remark for a check that passes."""
     without_names: str = ""
@@ -184,8 +184,8 @@ class Endpoints:
         self.listening |= dict.fromkeys(parts, runner.addresses[0][:2])
 
 
-def _other_origin(request: web.BaseRequest) -> str:
-    """Return why the request counts as sent by another site, even one on loopback, or an empty string.
+def _other_origin(request: web.BaseRequest) -> str | None:
+    """Return why the request counts as sent by another site, even one on loopback, or None.
 
     A browser sends no `Origin` for an image or a script, but it sends fetch metadata. A link is allowed.
     """
@@ -194,7 +194,9 @@ def _other_origin(request: web.BaseRequest) -> str:
     if headers.get("Origin", own) != own:
         return f"the Origin {headers['Origin']!r} is not this address"
     foreign = headers.get("Sec-Fetch-Site") in ("cross-site", "same-site")
-    return "another site sent the request" if foreign and headers.get("Sec-Fetch-Dest") != "document" else ""
+    if foreign and headers.get("Sec-Fetch-Dest") != "document":
+        return "another site sent the request"
+    return None
 
 
 async def _respond(pages: _Pages, request: web.BaseRequest) -> web.StreamResponse:

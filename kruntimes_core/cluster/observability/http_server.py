@@ -123,8 +123,8 @@ def _one_line(error: BaseException) -> str:
     return f"{type(error).__name__}: {text}"[:_ERROR_CHARACTERS]
 
 
-def foreign_page(request: web.BaseRequest) -> str:
-    """Return why this request seems to come from a foreign web page, or an empty string if it does not.
+def foreign_page(request: web.BaseRequest) -> str | None:
+    """Return why this request seems to come from a foreign web page, or None if it does not.
 
     A foreign name that resolves to loopback shows in `Host`, and a foreign page in `Origin`.
     """
@@ -134,7 +134,7 @@ def foreign_page(request: web.BaseRequest) -> str:
     origin = request.headers.get("Origin")
     if origin is not None and not is_loopback(_host_of(origin)):
         return f"the Origin {origin!r} is not a loopback address"
-    return ""
+    return None
 
 
 def _host_of(url: str) -> str:

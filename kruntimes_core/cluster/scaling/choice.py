@@ -63,7 +63,7 @@ def check_resizable(state: State, goal: Goal) -> None:
             f" finished, and otherwise reopen the Pods with: {goal.undo_drain}"
         )
     if state.rolling:
-        problem = state.deployment.problem if state.deployment else ""
+        problem = state.deployment.problem if state.deployment else None
         raise StoppedError(
             "a rollout is in progress, in which Kubernetes chooses the Pods to delete: wait until it is over"
             + (f"; it is held up because {problem}" if problem else "")

@@ -68,8 +68,8 @@ class PodSelection:
 class UserChange(Protocol):
     """The user's command."""
 
-    async def run(self) -> str:
-        """Run the command to its end. Return how it failed, or an empty string if it succeeded."""
+    async def run(self) -> str | None:
+        """Run the command to its end. Return how it failed, or None if it succeeded."""
 
     def interrupt(self) -> None:
         """Ask the command to end soon."""

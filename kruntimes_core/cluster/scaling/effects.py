@@ -84,10 +84,10 @@ class Effects:
                 return
             await asyncio.sleep(emptying.POLL_SECONDS)
 
-    def harm(self, lost: Sequence[tuple[str, Key]] = ()) -> str:
+    def harm(self, lost: Sequence[tuple[str, Key]] = ()) -> str | None:
         """Describe which Runtimes were not protected, and which Runs may have ended.
 
-        Return an empty string if there are none.
+        Return None if there are none.
         """
         sentences = []
         if self._endangered:
@@ -126,7 +126,7 @@ class Effects:
         keys = sorted(self.rollouts.under_way)
         what = f"the rollout of {self._describe_runtimes(keys)}"
         for key in keys:
-            problem = deployments[key].problem if key in deployments else ""
+            problem = deployments[key].problem if key in deployments else None
             if problem:
                 which = "which" if len(keys) == 1 else f"of which {self._title(key)}"
                 return f"{what}, {which} is stuck because {problem}"

@@ -13,8 +13,8 @@ def pods_may_be_coming(state: State) -> bool:
     return len(state.pods) < state.runtime.replicas and not refused and not state.rolling
 
 
-def shortage(state: State) -> str:
-    """Describe how many Pods the Runtime has, and why no more. Return an empty string if none is missing.
+def shortage(state: State) -> str | None:
+    """Describe how many Pods the Runtime has, and why no more. Return None if none is missing.
 
     A Pod that cannot start counts as missing, because further Pods would have the same template.
     """
@@ -22,7 +22,7 @@ def shortage(state: State) -> str:
     replicas = state.runtime.replicas
     count = sum(not pod.cannot_start for pod in state.pods)
     if count >= replicas:
-        return ""
+        return None
     return f"Runtime {name} has {count} of {counted(replicas, 'Pod')}, {_reason(state, f'runtime-{name}')}"
 
 

@@ -66,8 +66,8 @@ class Deployment(NamedTuple):
     """Whether the API server refuses its new Pods, as a ResourceQuota does."""
     unschedulable: bool = False
     """Whether it is rolling, and no node can take one of its Pods."""
-    problem: str = ""
-    """Why a new Pod does not start, in words; empty if nothing is known."""
+    problem: str | None = None
+    """Why a new Pod does not start, in words; None if nothing is known."""
     template: str = ""
     """Its `spec.template`, as JSON."""
 
@@ -104,8 +104,8 @@ class Pod:
     rank: tuple[bool, int]
     """A ReplicaSet deletes Pods of a lower rank first. The deletion cost decides only between equal ranks."""
     annotations: Mapping[str, str]
-    problem: str = ""
-    """Why it does not start, as the end of a sentence; empty if Kubernetes reports no problem."""
+    problem: str | None = None
+    """Why it does not start, as the end of a sentence; None if Kubernetes reports no problem."""
 
     @property
     def ready(self) -> bool:
@@ -270,7 +270,7 @@ def decode_deployment(obj: Object) -> Deployment | None:
         observed=_number(status.get("observedGeneration")) >= _number(metadata.get("generation")),
         rolling=_number(status.get("updatedReplicas")) != _number(status.get("replicas")),
         refused=refused,
-        problem=f"its new Pods are refused{_detail(failure.get('message'))}" if refused else "",
+        problem=f"its new Pods are refused{_detail(failure.get('message'))}" if refused else None,
         template=_as_json(spec.get("template")),
     )
 
@@ -308,12 +308,12 @@ def decode_pod(obj: Object, *, with_namespace: bool) -> Pod | None:
         # The order of `ActivePodsWithRanks` in Kubernetes' package `controller`.
         rank=READY_RANK if ready else (bool(node), _PHASE_RANKS.get(phase, _PENDING_RANK)),
         annotations=texts(metadata.get("annotations")),
-        problem="" if ready else _problem(status),
+        problem=None if ready else _problem(status),
     )
 
 
-def _problem(status: Object) -> str:
-    """Return why a Pod does not start, or an empty string if its status gives no reason."""
+def _problem(status: Object) -> str | None:
+    """Return why a Pod does not start, or None if its status gives no reason."""
     scheduled = condition(status.get("conditions"), "PodScheduled")
     if scheduled.get("status") == "False":
         return f"cannot be scheduled{_detail(scheduled.get('message'))}"
@@ -325,7 +325,7 @@ def _problem(status: Object) -> str:
                 reason = text(members(state.get("waiting")).get("reason"))
                 if reason not in ("", "ContainerCreating", "PodInitializing"):
                     return f"does not start{_detail(reason)}"
-    return ""
+    return None
 
 
 def _detail(message: object) -> str:

@@ -47,8 +47,8 @@ class PodRuns:
         """Return the Runs that would end with the Pod."""
         return [observation.run for observation in self.placed_on(pod) if observation.active]
 
-    def lasting_on(self, pod: Pod, *, despite_timeout: bool = False) -> str:
-        """Describe a workspace or function on the Pod that never ends by itself, or return an empty string.
+    def lasting_on(self, pod: Pod, *, despite_timeout: bool = False) -> str | None:
+        """Describe a workspace or function on the Pod that never ends by itself, or return None.
 
         despite_timeout: whether a function counts although it has a timeout.
         """
@@ -57,7 +57,7 @@ class PodRuns:
         for run in self.active_on(pod):
             if never_ends(run) or (run.function and despite_timeout):
                 return f"the function {run.name}"
-        return ""
+        return None
 
     def tied_to(self, pod: Pod, others: Collection[Pod]) -> list[Run]:
         """Return the waiting Runs that need this Pod while it is busy, and can use none of the others.

@@ -34,13 +34,13 @@ class BlockedProfiles:
         found = (self._plugin_worker.block_of(profile) for profile in self._engine.profiles.all)
         return [block for block in found if block is not None]
 
-    def why(self) -> str:
-        """Return why no pending Run can be placed, in one line, or an empty string if a profile can place."""
+    def why(self) -> str | None:
+        """Return why no pending Run can be placed, in one line, or None if a profile can place."""
         current_blocks = self.blocks()
         if not self._reported_blocks or any(block not in current_blocks for block in self._reported_blocks):
             self._reported_blocks = self._lasting_blocks() if current_blocks else []
         names = ", ".join(sorted({block.error.plugin for block in self._reported_blocks}))
-        return f"calls of {names} do not return, and no pending run can be placed" if names else ""
+        return f"calls of {names} do not return, and no pending run can be placed" if names else None
 
     def _lasting_blocks(self) -> list[Block]:
         """Return the blocks of the profiles with pending Runs, if all have been blocked for too long."""
@@ -75,7 +75,7 @@ class HealthChecks:
             HealthCheck("plugin-worker", self._blocked.why()),
             *watch_checks(self._informers.reflectors),
             HealthCheck(
-                "api-dispatcher", f"{counted(overdue, 'request')} did not end in time" if overdue else ""
+                "api-dispatcher", f"{counted(overdue, 'request')} did not end in time" if overdue else None
             ),
         ]
 
@@ -89,17 +89,17 @@ class HealthChecks:
             *followed_checks(self._informers),
             HealthCheck(
                 "plugin-worker",
-                f"calls of {names} do not return" if names else "",
+                f"calls of {names} do not return" if names else None,
                 note=f"slow calls: {slow}" if slow else "",
             ),
         ]
 
-    def unfit(self) -> str:
-        """Return why this scheduler cannot lead, in one line, or an empty string if it can or may recover."""
+    def unfit(self) -> str | None:
+        """Return why this scheduler cannot lead, in one line, or None if it can or may recover."""
         for check in self.alive():
             if not check.passes:
                 return check.why
         for reflector in self._informers.needed:
             if reflector.status.liveness.worked_seconds > _LOST_SECONDS:
-                return reflector.status.problem or ""
-        return ""
+                return reflector.status.problem
+        return None

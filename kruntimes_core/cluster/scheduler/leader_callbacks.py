@@ -75,18 +75,18 @@ class SchedulerLeadership:
             self._permissions.forget_refused_writes()
         self._leading = leading
 
-    def why_not_begin(self) -> str:
-        """Return why this scheduler should not begin to lead, or an empty string if it may."""
+    def why_not_begin(self) -> str | None:
+        """Return why this scheduler should not begin to lead, or None if it may."""
         if self.stopping:
             return "the scheduler is stopping"
         return self._informers.problem or self._health.unfit()
 
-    def why_others_first(self) -> str:
-        """Return why another replica may be a better leader, or an empty string if none is."""
-        return "" if self._plugin_watches.passes() else "a watch of a plugin has never worked here"
+    def why_others_first(self) -> str | None:
+        """Return why another replica may be a better leader, or None if none is."""
+        return None if self._plugin_watches.passes() else "a watch of a plugin has never worked here"
 
-    def why_not_go_on(self) -> str:
-        """Return why this leader should let another take over, or an empty string if it is healthy."""
+    def why_not_go_on(self) -> str | None:
+        """Return why this leader should let another take over, or None if it is healthy."""
         return self._health.unfit()
 
     # Calls of the scheduler

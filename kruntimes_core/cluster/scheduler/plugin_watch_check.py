@@ -59,7 +59,7 @@ class PluginWatchCheck:
             advice.append(f"`{RBAC_COMMAND}` prints the rules to grant")
         note = "; ".join([*sorted(set(notes)), *advice])
         without_names = "; ".join([*sorted(set(kinds)), *advice])
-        why = "" if passes else note or "not watched yet"
+        why = None if passes else note or "not watched yet"
         return [HealthCheck("plugin-watches", why, note, without_names)]
 
     def _may_stop_placements(self) -> bool:

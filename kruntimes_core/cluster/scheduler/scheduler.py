@@ -439,7 +439,7 @@ class Scheduler:
             *self._election.checks(),
             *(self.event_recorder.checks() if self.event_recorder is not None else ()),
             *self._observer.checks(),
-            HealthCheck("shutdown", "the scheduler is stopping" if self.leadership.stopping else ""),
+            HealthCheck("shutdown", "the scheduler is stopping" if self.leadership.stopping else None),
         ]
 
 

@@ -406,17 +406,17 @@ class RunView(View):
         found.update(group.namespace for group in await self._scheduler.read_pending_groups() or ())
         return sorted(found.union(decision.run.namespace for decision in engine.journal.latest))
 
-    async def _answer(self, namespaces: list[str], name: str) -> tuple[AnswerDocument | None, str]:
+    async def _answer(self, namespaces: list[str], name: str) -> tuple[AnswerDocument | None, str | None]:
         """Explain the Run if exactly one namespace has it, and set the filter to that namespace.
 
-        Return the explanation or None, and a message that is empty unless the input is bad.
+        Return the explanation or None, and an error message, which is None unless the input is bad.
         """
         if len(namespaces) != 1:
-            return None, ""
+            return None, None
         self.filters["namespace"] = namespaces[0]
         try:
             options = AnswerOptions(pod=self.filters["pod"] or None)
-            return await self._scheduler.answers.answer(namespaces[0], name, options), ""
+            return await self._scheduler.answers.answer(namespaces[0], name, options), None
         except InputError as error:
             return None, str(error)
 

@@ -82,7 +82,7 @@ async def test_a_server_restored_to_an_older_state_fails_the_liveness_probe(
     stream.cut()
     await site.passes(45)
     assert "returned outdated data" in " ".join(site.why_not_ready())
-    assert site.scheduler.leadership.why_not_go_on() == ""
+    assert site.scheduler.leadership.why_not_go_on() is None
     site.run("r1")
     await site.passes(65)
     assert site.log.count("returned outdated data") == 1

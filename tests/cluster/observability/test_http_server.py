@@ -255,7 +255,7 @@ class Sent:
 @pytest.mark.parametrize("origin", [None, "http://localhost:3000", "https://127.0.0.1", "http://[::1]:1"])
 def test_a_request_with_a_loopback_host_and_origin_is_allowed(host: str, origin: str | None) -> None:
     headers = {"Host": host} | ({"Origin": origin} if origin is not None else {})
-    assert foreign_page(Sent(headers)) == ""  # type: ignore[arg-type]
+    assert foreign_page(Sent(headers)) is None  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(
@@ -275,4 +275,4 @@ def test_a_request_with_a_loopback_host_and_origin_is_allowed(host: str, origin:
     ],
 )
 def test_a_request_with_a_foreign_host_or_origin_is_refused(headers: dict[str, str]) -> None:
-    assert foreign_page(Sent(headers)) != ""  # type: ignore[arg-type]
+    assert foreign_page(Sent(headers)) is not None  # type: ignore[arg-type]

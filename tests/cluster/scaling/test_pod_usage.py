@@ -38,11 +38,11 @@ def test_a_pod_has_the_runs_with_its_uid_and_those_without_a_uid():
 
 def test_a_bound_workspace_and_a_function_without_a_timeout_do_not_end_by_themselves():
     assert usage(workspaces=[DATA]).lasting_on(A) == "the workspace data"
-    assert usage(workspaces=[replace(DATA, phase=WorkspacePhase.PENDING)]).lasting_on(A) == ""
-    assert usage(run_on("a")).lasting_on(A, despite_timeout=True) == ""
+    assert usage(workspaces=[replace(DATA, phase=WorkspacePhase.PENDING)]).lasting_on(A) is None
+    assert usage(run_on("a")).lasting_on(A, despite_timeout=True) is None
     assert usage(run_on("a", function=True)).lasting_on(A) == "the function run"
     limited = usage(run_on("a", function=True, timeout=60))
-    assert (limited.lasting_on(A), limited.lasting_on(A, despite_timeout=True)) == ("", "the function run")
+    assert (limited.lasting_on(A), limited.lasting_on(A, despite_timeout=True)) == (None, "the function run")
 
 
 def test_a_run_is_tied_only_if_the_pod_has_a_target_for_each_term():

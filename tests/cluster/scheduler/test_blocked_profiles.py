@@ -95,7 +95,7 @@ def test_the_scheduler_stays_alive_and_reports_the_hung_plugin_while_one_profile
         await site.passes(1)
         assert site.pod_of("g1") == site.pod_of("g2") == "go-0"
         assert dead(site) == []
-        assert site.scheduler.leadership.why_not_go_on() == ""
+        assert site.scheduler.leadership.why_not_go_on() is None
         assert "calls of Hanger do not return" in probe_text(site.scheduler.ready(), verbose=False)
 
     scene_of(profiles, HangingWorker("default"), scene)

@@ -29,10 +29,10 @@ async def test_an_api_server_outage_does_not_fail_the_liveness_probe(site: Sched
         stream.cut()
     await site.passes(300)
     assert dead(site) == []
-    assert site.scheduler.leadership.why_not_go_on() != ""
+    assert site.scheduler.leadership.why_not_go_on() is not None
     site.api.faults.clear()
     await site.passes(10)
-    assert site.scheduler.leadership.why_not_go_on() == ""
+    assert site.scheduler.leadership.why_not_go_on() is None
 
 
 @scheduler_scene()

@@ -57,7 +57,7 @@ async def test_other_namespaces_continue_and_paused_runs_are_placed_after_the_pa
         site.run("r", namespace=namespace, uid=f"run-in-{namespace}")
     await site.passes(600)
     assert (site.pod_of("r", "a"), site.pod_of("r", "c")) == ("py-0", None)
-    assert (site.why_not_ready(), site.scheduler.leadership.why_not_go_on()) == ([], "")
+    assert (site.why_not_ready(), site.scheduler.leadership.why_not_go_on()) == ([], None)
     assert calls_about_runs(site, calls) == []
     assert site.log.count("the namespace c is paused") == 2
     assert site.log.count("run helm upgrade") == 1
