@@ -24,17 +24,13 @@ _TERMINATING_MESSAGE = "because it is being terminated"
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """A refusal of a request.
-
-    `is_api` is true for an API server's Status object, and false for other text.
-    """
+    """A refusal of a request."""
 
     code: int
     reason: str = ""
     message: str = ""
     retry_after: float | None = None
     """How many seconds to wait, if the server says so."""
-    is_api: bool = False
     namespace_gone: bool = False
     """Whether the namespace is being deleted, or is gone: no permission is missing."""
     by_rbac: bool = False
@@ -86,7 +82,6 @@ def status_object(body: Mapping[str, object], code: int = 0, header: float | Non
         _line(body.get("reason")),
         _line(body.get("message")),
         header,
-        is_api=True,
         namespace_gone=_is_namespace_gone(body),
         by_rbac=_RBAC_MESSAGE.search(text(body.get("message"))) is not None,
         about=(_line(details.get("kind")), _line(details.get("name"))),

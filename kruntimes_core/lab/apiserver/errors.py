@@ -173,11 +173,6 @@ def bad_request(message: str) -> ApiError:
     return ApiError(400, "BadRequest", message)
 
 
-def unauthorized() -> ApiError:
-    """Return a 401 error for a request from an unknown user."""
-    return ApiError(401, "Unauthorized", "Unauthorized")
-
-
 def forbidden_request(
     group: str, plural: str, name: str, why: str, causes: Sequence[ObjectDict] | None = None
 ) -> ApiError:

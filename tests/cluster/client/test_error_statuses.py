@@ -47,7 +47,7 @@ def test_a_status_object_gives_the_reason_message_and_retry_delay() -> None:
         "details": {"retryAfterSeconds": 3},
     }
     found = status_of(Response(409, json.dumps(body).encode()), NOW)
-    assert found == Status(409, "Conflict", "line break", 3.0, is_api=True)
+    assert found == Status(409, "Conflict", "line break", 3.0)
 
 
 @pytest.mark.parametrize(("seconds", "found"), [(1, 1.0), (0, None), (-1, None), (True, None)])
@@ -63,9 +63,9 @@ def test_the_retry_after_header_takes_precedence_over_the_body() -> None:
 
 
 @pytest.mark.parametrize("body", [b"", b"404 page not found", b"\xff\xfe", b"[]", b'{"kind": "Run"}'])
-def test_a_body_that_is_not_a_status_object_is_not_attributed_to_the_api_server(body: bytes) -> None:
+def test_a_body_that_is_not_a_status_object_has_a_code_and_no_reason(body: bytes) -> None:
     found = status_of(Response(502, body), NOW)
-    assert (found.code, found.is_api) == (502, False)
+    assert (found.code, found.reason) == (502, "")
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,7 @@ def test_a_body_that_is_not_a_status_object_is_not_attributed_to_the_api_server(
 )
 def test_fields_of_wrong_types_read_as_empty(body: dict[str, object]) -> None:
     found = status_of(Response(500, json.dumps({"kind": "Status", **body}).encode()), NOW)
-    assert found == Status(500, is_api=True)
+    assert found == Status(500)
 
 
 def test_a_long_message_is_cut() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from kruntimes_core.lab.apiserver.errors import ApiError, forbidden_request, unauthorized
+from kruntimes_core.lab.apiserver.errors import ApiError, forbidden_request
 from kruntimes_core.lab.apiserver.requests import RequestInfo
 
 _EVERYTHING = "*"
@@ -51,7 +51,7 @@ class AccessRules:
         scheme, _, token = authorization.partition(" ")
         user = self.tokens.get(token.strip()) if scheme.lower() == "bearer" else None
         if user is None:
-            raise unauthorized()
+            raise ApiError(401, "Unauthorized", "Unauthorized")
         return user
 
     def check(self, user: str, info: RequestInfo) -> None:
