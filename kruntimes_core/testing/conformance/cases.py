@@ -4,10 +4,12 @@ Pods are idle, full, overcommitted, unavailable, retired or without a Node, or h
 2^63-1. They are new or old, or lack a creation time. Runs lack labels, a creation time, their workspace or
 any Pods, or have a name of 253 characters.
 
-A hook that reads the label `priority` shows its mistakes only if that label is there. So the objects carry
-the keys that the hooks were seen to look up or to search by a prefix, with odd values and with the texts of
-the plugin's own code and arguments. If a hook reads `namespace`, `runtime` or `node`, these texts are tried
-as such names too.
+A hook that reads the label `priority` shows its mistakes only if that label is there. So the cases are built
+from a `Vocabulary`: the keys that the plugin was seen to look up, and the strings in its code and arguments.
+Each key is tried with odd values and with these strings. If a hook reads `namespace`, `runtime` or `node`,
+the strings are tried as such names too.
+
+A `_Variant` says how one Run or Pod differs from the default. `make_cases` combines variants into cases.
 """
 
 from __future__ import annotations
@@ -16,11 +18,11 @@ import re
 import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from fractions import Fraction
 from itertools import cycle
 from random import Random
-from typing import Any
+from typing import Any, NamedTuple
 
 from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.fields import is_dns_1035_label, is_label_value, is_qualified_name
@@ -44,20 +46,50 @@ from kruntimes_core.testing.builders import (
 from kruntimes_core.testing.conformance.platform_samples import OLD_AGE, pod_samples
 from kruntimes_core.testing.conformance.watched_objects import Texts
 
-_LARGEST = 2**63 - 1
+_LARGEST_AMOUNT = 2**63 - 1
 _ODD_VALUES = ("1", "0", "50", "high", "true", "", "1.5", "nan", "9" * 63)
 _MISSING_WORKSPACE = make_workspace(
     "missing", uid="", runtime="", phase=WorkspacePhase.MISSING, bound_pod=None
 )
 _MOST_KEYS = 8
 _MOST_WORDS = 16
-_MIXTURES = 12
+_RANDOM_COMBINATIONS = 12
+"""How many variants give a random value to each of the plugin's keys."""
 _RANDOM_PODS = 3
-_STAYS = ((None, False), (timedelta(hours=1), False), (None, True))
-"""The timeout of a Run on a Pod, and whether it is a function."""
+"""How many Pods, chosen at random, a case gets in addition to those that it is about."""
+_KINDS_OF_ACTIVE_RUNS = ((None, False), (timedelta(hours=1), False), (None, True))
+"""The Runs on a Pod take these in turn: a timeout, and whether the Run is a function."""
 
-_Variant = tuple[str, dict[str, Any]]
-"""A description of what is special about an object, and the arguments for its builder."""
+
+class _Variant(NamedTuple):
+    """How a Run or a Pod differs from the default."""
+
+    description: str
+    """The words that follow "a Run" or "a Pod" in a finding, such as "without labels"."""
+    arguments: dict[str, Any]
+    """The arguments for `make_run` or `make_pod`."""
+
+
+class _DescribedPod(NamedTuple):
+    """A Pod with the description of the variant from which it was built."""
+
+    description: str
+    pod: RuntimePod
+
+
+class _Draft(NamedTuple):
+    """A Run and its Pods, before they get the names and the time of their case."""
+
+    run: _Variant
+    pods: Sequence[_DescribedPod]
+
+
+class _MetadataKey(NamedTuple):
+    """The key of a label or of an annotation."""
+
+    section: str
+    """Either "labels" or "annotations"."""
+    name: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +100,7 @@ class Vocabulary:
     annotations: tuple[str, ...] = ()
     resources: tuple[str, ...] = ()
     words: tuple[str, ...] = ()
+    """The strings of the plugin that are valid as the value of a label."""
     names: tuple[str, ...] = ()
     """The names to try for namespaces, Runtimes and nodes."""
     fields: tuple[str, ...] = ()
@@ -87,34 +120,43 @@ class Vocabulary:
         attributes: the names of the attributes that its code reads.
         """
         # A hook that scans keys for a prefix, such as `acme.io/`, makes no lookup that we could observe.
-        searched = [f"{text}x" for text in texts if "/" in text and text[-1] in "/.-"]
-        keys = [*keys, *((kind, key) for key in searched for kind in (LabelSet, FrozenMap))]
-        legal = [
-            (kind, key) for kind, key in keys if is_qualified_name(key) and key not in ("runtime", "runs")
+        # So each such prefix is completed to a key, which counts as looked up.
+        prefixes = [text for text in texts if "/" in text and text[-1] in "/.-"]
+        lookups = list(keys)
+        for prefix in prefixes:
+            lookups.append((LabelSet, f"{prefix}x"))
+            lookups.append((FrozenMap, f"{prefix}x"))
+        # The builders set the label `runtime` and the resource `runs` themselves.
+        usable_lookups = [
+            (kind, key) for kind, key in lookups if is_qualified_name(key) and key not in ("runtime", "runs")
         ]
 
         def looked_up_in(*kinds: type) -> tuple[str, ...]:
-            return _first_distinct(_MOST_KEYS, (key for kind, key in legal if kind in kinds))
+            return _first_distinct(_MOST_KEYS, (key for kind, key in usable_lookups if kind in kinds))
 
-        # Annotations and usage are both a plain FrozenMap, so its keys are tried as both.
-        resources = looked_up_in(Request, Capacity, FrozenMap)
-        words = _first_distinct(_MOST_WORDS, (text for text in texts if text and is_label_value(text)))
-        names = _valid_names(texts) if attributes & {"namespace", "runtime", "node"} else ()
-        labels = looked_up_in(LabelSet)
-        annotations = looked_up_in(FrozenMap)
-        # A `keep` may return all labels, in which a hook then looks.
-        fields = looked_up_in(Texts, FrozenMap, KeptDict)
-        return cls(labels, annotations, resources, words if legal else (), names, fields)
+        label_values = [text for text in texts if text and is_label_value(text)]
+        reads_names = not attributes.isdisjoint({"namespace", "runtime", "node"})
+        return cls(
+            labels=looked_up_in(LabelSet),
+            # Annotations and usage are both a plain FrozenMap, so its keys are tried as both.
+            annotations=looked_up_in(FrozenMap),
+            resources=looked_up_in(Request, Capacity, FrozenMap),
+            words=_first_distinct(_MOST_WORDS, label_values) if usable_lookups else (),
+            names=_valid_names(texts) if reads_names else (),
+            # The function `keep` of a watch may return all labels, in which a hook then looks up a key.
+            fields=looked_up_in(Texts, FrozenMap, KeptDict),
+        )
 
 
 def _valid_names(texts: Iterable[str]) -> tuple[str, ...]:
-    """Select the texts that are valid names. A prefix such as `spot-`, or a suffix, is completed first."""
+    """Select the texts that are valid names, after completing `spot-` to `spot-x` and `-gpu` to `x-gpu`."""
     completed = (re.sub("^(?=-)|(?<=-)$", "x", text) for text in texts)
     return _first_distinct(_MOST_WORDS, filter(is_dns_1035_label, completed))
 
 
 def _first_distinct(number: int, texts: Iterable[str]) -> tuple[str, ...]:
-    # An interned string is the same object as a hook's constant, and its copy is not: that exposes `is`.
+    # Once interned, a text is the same object as the constant in a hook's code. The check of determinism
+    # repeats each call with a copy, so a hook that compares with `is` then gives another result.
     return tuple(map(sys.intern, dict.fromkeys(texts)))[:number]
 
 
@@ -159,151 +201,189 @@ class Case:
 
     def example(self, pod: RuntimePod | None = None) -> str:
         """Describe the Run, the given Pod and the watched objects, as the example of a finding."""
-        parts = (f"a Run {self.about}", pod and f"a Pod {self.about_pods[pod.name]}", self.about_objects)
-        return "; ".join(part for part in parts if part)
+        parts = [f"a Run {self.about}"]
+        if pod is not None:
+            parts.append(f"a Pod {self.about_pods[pod.name]}")
+        if self.about_objects:
+            parts.append(self.about_objects)
+        return "; ".join(parts)
 
 
 def make_cases(vocabulary: Vocabulary) -> list[Case]:
     """Build the cases for a plugin, the plainest first. Equal vocabularies give equal cases."""
+    return [_build_case(number, draft) for number, draft in enumerate(_drafts(vocabulary))]
+
+
+def _drafts(vocabulary: Vocabulary) -> Iterator[_Draft]:
+    """Yield the Run and the Pods of each case."""
     rng = Random(0)  # noqa: S311 - test data
-    marked = list(_metadata_variants(vocabulary, rng))
-    runs = list(_run_variants(vocabulary))
-    pods = _build_pods(*_pod_variants(vocabulary), *marked)
-    rising_loads = _build_pods(*(_busy_variant(number, 200) for number in (0, 1, 2, 3, 100, 101, 199)))
-    pairs = [
-        (runs[0], pods[:1]),
-        (runs[0], pods),
-        (runs[0], rising_loads),
-        (("whose Runtime has no Pods", {}), []),
-    ]
-    for about, fields in marked:
-        busy = {"capacity": {"runs": 8}, "usage": {"runs": 3}, "targets": [fields.get("labels", {})] * 3}
-        alike = _build_pods((about, fields), (f"{about} and 3 such Runs", fields | busy))
-        pairs.append(((about, fields), [pods[0], *alike, *rng.sample(pods, _RANDOM_PODS)]))
-    pairs += [(run, [*pods[:4], *rng.sample(pods, _RANDOM_PODS)]) for run in runs[1:]]
+    metadata_variants = list(_metadata_variants(vocabulary, rng))
+    plain_run, *odd_runs = _run_variants(vocabulary)
+    all_pods = _build_pods(*_pod_variants(vocabulary), *metadata_variants)
+    plain_pod = all_pods[0]
+    rising_loads = [_busy_variant(runs, slots=200) for runs in (0, 1, 2, 3, 100, 101, 199)]
+
+    yield _Draft(plain_run, [plain_pod])
+    yield _Draft(plain_run, all_pods)
+    yield _Draft(plain_run, _build_pods(*rising_loads))
+    yield _Draft(_Variant("whose Runtime has no Pods", {}), [])
+    for run in metadata_variants:
+        yield _Draft(run, [plain_pod, *_pods_with_metadata_of(run), *rng.sample(all_pods, _RANDOM_PODS)])
+    for run in odd_runs:
+        yield _Draft(run, [*all_pods[:4], *rng.sample(all_pods, _RANDOM_PODS)])
     for name in vocabulary.names:
-        scope = {"namespace": name, "runtime": name}
-        about = f"on the node {name!r}"
-        on_node = [
-            (f"{about} {load}", fields | scope | {"node": name})
-            for load, fields in (_busy_variant(0, 2), _busy_variant(1, 2))
-        ]
-        pairs.append(((f"whose namespace and Runtime are {name!r}", scope), _build_pods(*on_node)))
-    return [_build_case(number, *pair) for number, pair in enumerate(pairs)]
+        yield _draft_with_name(name)
 
 
-def _build_pods(*variants: _Variant) -> list[tuple[str, RuntimePod]]:
-    """Build the Pod of each variant, and pair it with its description."""
-    return [
-        (about, make_pod(**{"node": "node-1", "runs": active_runs(fields.get("usage", {})), **fields}))
-        for about, fields in variants
+def _pods_with_metadata_of(run: _Variant) -> list[_DescribedPod]:
+    """Build two Pods with the Run's labels and annotations: an idle one, and one with Runs like it."""
+    labels = run.arguments.get("labels", {})
+    load = {"capacity": {"runs": 8}, "usage": {"runs": 3}, "targets": [labels] * 3}
+    busy = _Variant(f"{run.description} and 3 such Runs", run.arguments | load)
+    return _build_pods(run, busy)
+
+
+def _draft_with_name(name: str) -> _Draft:
+    """Return a Run and two Pods whose namespace, Runtime and node all have this name."""
+    names = {"namespace": name, "runtime": name}
+    run = _Variant(f"whose namespace and Runtime are {name!r}", names)
+    pods = [
+        _Variant(f"on the node {name!r} {load.description}", load.arguments | names | {"node": name})
+        for load in (_busy_variant(0, slots=2), _busy_variant(1, slots=2))
     ]
+    return _Draft(run, _build_pods(*pods))
+
+
+def _build_pods(*variants: _Variant) -> list[_DescribedPod]:
+    """Build the Pod of each variant, with active Runs that match its usage."""
+    pods = []
+    for description, arguments in variants:
+        defaults: dict[str, Any] = {"node": "node-1", "runs": active_runs(arguments.get("usage", {}))}
+        pods.append(_DescribedPod(description, make_pod(**(defaults | arguments))))
+    return pods
 
 
 def active_runs(usage: Mapping[str, int]) -> list[ActiveRun]:
     """Return one Run for each slot in `usage`. The first also requests the other resources."""
     slots = usage.get("runs", 0)
+    if not slots:
+        return []
     started = NOW - timedelta(minutes=1)
-    requests = [Request({**usage, "runs": 1}), *[Request({"runs": 1})] * (slots - 1)] if slots else []
+    requests = [Request({**usage, "runs": 1})] + [Request({"runs": 1})] * (slots - 1)
     return [
         ActiveRun(request=request, started=started, longest_stay=timeout, function=function)
-        for request, (timeout, function) in zip(requests, cycle(_STAYS))
+        for request, (timeout, function) in zip(requests, cycle(_KINDS_OF_ACTIVE_RUNS))
     ]
 
 
-def _build_case(number: int, run: _Variant, variants: Sequence[tuple[str, RuntimePod]]) -> Case:
-    """Build a case from a Run and its Pods. The time moves on by five hours with each `number`."""
+def _build_case(number: int, draft: _Draft) -> Case:
+    """Build the case with this number. Each case takes place five hours after the one before it."""
     elapsed = timedelta(hours=5 * number)
-    # Names and UIDs repeat from case to case, as those of Pods that change do. Each Pod keeps its age.
-    pods = [
-        replace(
-            pod,
-            name=pod.name.replace("py-0", f"py-{index}"),
-            uid=f"uid-py-{index}",
-            created=pod.created and pod.created + elapsed,
-        )
-        for index, (_, pod) in enumerate(variants)
-    ]
-    phases = (WorkspacePhase.PENDING, WorkspacePhase.LOST, WorkspacePhase.UNKNOWN)
-    unbound = [make_workspace(phase.name.lower(), phase=phase, bound_pod=None) for phase in phases]
     now = NOW + elapsed
-    about_pods = {pod.name: about for pod, (about, _) in zip(pods, variants, strict=True)}
-    fields: dict[str, Any] = {"name": f"run-{number}", "created": now} | run[1]
-    built = make_run(**fields)
-    workspaces = [
-        workspace
-        for workspace in (make_workspace("bound"), *unbound)
-        if workspace.namespace == built.namespace
-    ]
+    pods = []
+    about_pods = {}
+    for index, (description, original) in enumerate(draft.pods):
+        # Names and UIDs repeat from case to case, as those of Pods that change do. Each Pod keeps its age.
+        pod = replace(
+            original,
+            name=original.name.replace("py-0", f"py-{index}"),
+            uid=f"uid-py-{index}",
+            created=None if original.created is None else original.created + elapsed,
+        )
+        pods.append(pod)
+        about_pods[pod.name] = description
+    defaults: dict[str, Any] = {"name": f"run-{number}", "created": now}
+    run = make_run(**(defaults | draft.run.arguments))
+    return Case(number, run, tuple(pods), _build_snapshot(run, pods, now), draft.run.description, about_pods)
+
+
+def _build_snapshot(run: Run, pods: Sequence[RuntimePod], now: datetime) -> Snapshot:
+    """Build the snapshot of the Run's Runtime, with the workspaces that `_run_variants` refers to."""
+    workspaces = [make_workspace("bound")]
+    for phase in (WorkspacePhase.PENDING, WorkspacePhase.LOST, WorkspacePhase.UNKNOWN):
+        workspaces.append(make_workspace(phase.name.lower(), phase=phase, bound_pod=None))
+    in_namespace = [workspace for workspace in workspaces if workspace.namespace == run.namespace]
     snapshot = make_snapshot(
-        *pods, namespace=built.namespace, runtime=built.runtime, workspaces=workspaces, now=now
+        *pods, namespace=run.namespace, runtime=run.runtime, workspaces=in_namespace, now=now
     )
     usage = snapshot.usage
-    for pod in pods:  # all Runs on one of these Pods have the same labels
+    for pod in pods:
         if pod.targets:
-            usage = usage.changed_by(next(iter(pod.targets)), pod.usage, 1)
-    return Case(number, built, tuple(pods), replace(snapshot, usage=usage), run[0], about_pods)
+            # All Runs on one of these Pods have the same labels, so all that it uses counts for those.
+            labels = next(iter(pod.targets))
+            usage = usage.changed_by(labels, pod.usage, 1)
+    return replace(snapshot, usage=usage)
 
 
 def _metadata_variants(vocabulary: Vocabulary, rng: Random) -> Iterator[_Variant]:
-    """Yield variants with the plugin's labels and annotations, for both Runs and Pods.
-
-    First all keys have the same value, then each key stands alone, and then the values are mixed. Last come
-    annotations with values that no label can have.
-    """
-    keys = [("labels", key) for key in vocabulary.labels]
-    keys += [("annotations", key) for key in vocabulary.annotations]
+    """Yield variants with the plugin's labels and annotations, for both Runs and Pods."""
+    labels = [_MetadataKey("labels", name) for name in vocabulary.labels]
+    annotations = [_MetadataKey("annotations", name) for name in vocabulary.annotations]
+    keys = labels + annotations
+    if not keys:
+        return
     values = vocabulary.values
-    if keys:
-        yield from (_metadata_variant(dict.fromkeys(keys, value)) for value in values)
+    # All keys have the same value.
+    for value in values:
+        yield _metadata_variant(dict.fromkeys(keys, value))
     if len(keys) > 1:
-        yield from (_metadata_variant({key: values[0]}) for key in keys)
-        yield from (_metadata_variant({key: rng.choice(values) for key in keys}) for _ in range(_MIXTURES))
-    for key in vocabulary.annotations:
-        yield from (_metadata_variant({("annotations", key): value}) for value in ("-1", "{ü\n"))
+        # One key is there, and the others are missing.
+        for key in keys:
+            yield _metadata_variant({key: values[0]})
+        for _ in range(_RANDOM_COMBINATIONS):
+            yield _metadata_variant({key: rng.choice(values) for key in keys})
+    # An annotation can have values that no label can have.
+    for key in annotations:
+        for value in ("-1", "{ü\n"):
+            yield _metadata_variant({key: value})
 
 
-def _metadata_variant(values: Mapping[tuple[str, str], str]) -> _Variant:
-    """Build a variant from values whose keys are `("labels", key)` or `("annotations", key)`."""
-    fields: dict[str, Any] = {}
-    for (kind, key), value in sorted(values.items()):
-        fields.setdefault(kind, {})[key] = value
-    return "with " + " and ".join(f"the {kind} {given}" for kind, given in fields.items()), fields
+def _metadata_variant(values: Mapping[_MetadataKey, str]) -> _Variant:
+    """Return the variant that has these labels and annotations."""
+    sections: dict[str, Any] = {}
+    for key, value in sorted(values.items()):
+        sections.setdefault(key.section, {})[key.name] = value
+    described = " and ".join(f"the {section} {entries}" for section, entries in sections.items())
+    return _Variant(f"with {described}", sections)
 
 
 def _run_variants(vocabulary: Vocabulary) -> Iterator[_Variant]:
-    yield "without labels", {}
-    yield _metadata_variant({("labels", "app"): "web", ("labels", "example.com/empty"): ""})
+    """Yield the plain Run, and then the odd ones."""
+    yield _Variant("without labels", {})
+    yield _metadata_variant(
+        {_MetadataKey("labels", "app"): "web", _MetadataKey("labels", "example.com/empty"): ""}
+    )
     for resource in dict.fromkeys(("runs", "cpu", *vocabulary.resources)):
-        for amount in (2, _LARGEST):
-            yield f"that requests {resource}={amount}", {"request": {resource: amount}}
-    yield "that requests a resource that no Pod has", {"request": {"example.com/none": 1}}
-    yield "without a creation time", {"created": None}
-    yield "created by a clock that is ahead", {"created": NOW + timedelta(days=365)}
-    yield "created ten years ago", {"created": NOW - timedelta(days=3650)}
-    yield "in its attempt 100", {"attempt": 100}
-    yield "named 'x'", {"name": "x"}
-    yield "with a name of 253 characters", {"name": "r." * 126 + "r"}
+        for amount in (2, _LARGEST_AMOUNT):
+            yield _Variant(f"that requests {resource}={amount}", {"request": {resource: amount}})
+    yield _Variant("that requests a resource that no Pod has", {"request": {"example.com/none": 1}})
+    yield _Variant("without a creation time", {"created": None})
+    yield _Variant("created by a clock that is ahead", {"created": NOW + timedelta(days=365)})
+    yield _Variant("created ten years ago", {"created": NOW - timedelta(days=3650)})
+    yield _Variant("in its attempt 100", {"attempt": 100})
+    yield _Variant("named 'x'", {"name": "x"})
+    yield _Variant("with a name of 253 characters", {"name": "r." * 126 + "r"})
     for workspace in ("bound", "pending", "lost", "unknown", "missing"):
-        yield f"whose workspace is {workspace}", {"workspace": workspace}
+        yield _Variant(f"whose workspace is {workspace}", {"workspace": workspace})
     web = matching(app="web")
     no_app = LabelSelector([Requirement("app", Operator.DOES_NOT_EXIST)])
-    yield "with required affinity", {"affinity": make_affinity(required=[web])}
-    yield "with required anti-affinity", {"affinity": make_affinity(required_anti=[web, no_app])}
-    yield (
+    yield _Variant("with required affinity", {"affinity": make_affinity(required=[web])})
+    yield _Variant("with required anti-affinity", {"affinity": make_affinity(required_anti=[web, no_app])})
+    yield _Variant(
         "with 33 preferred terms",
         {"affinity": make_affinity(preferred=[(100, web)] * 32, preferred_anti=[(1, no_app)])},
     )
-    yield "with a timeout of 30 s", {"timeout": 30}
-    yield "with a timeout of 292 years", {"timeout": 292 * 365 * 86_400}
-    yield "with a timeout and 3 attempts", {"timeout": 30, "max_attempts": 3}
-    yield "that is a function with a timeout", {"timeout": 30, "function": True}
+    yield _Variant("with a timeout of 30 s", {"timeout": 30})
+    yield _Variant("with a timeout of 292 years", {"timeout": 292 * 365 * 86_400})
+    yield _Variant("with a timeout and 3 attempts", {"timeout": 30, "max_attempts": 3})
+    yield _Variant("that is a function with a timeout", {"timeout": 30, "function": True})
 
 
 def _pod_variants(vocabulary: Vocabulary) -> Iterator[_Variant]:
+    """Yield the plain Pod, and then the odd ones. Each odd Run is tried with the first four."""
     resources = list(dict.fromkeys(("runs", "cpu", *vocabulary.resources)))
-    yield "that is idle, with only the label runtime", {}
-    yield (
+    yield _Variant("that is idle, with only the label runtime", {})
+    yield _Variant(
         "with 1 of 8 of each resource in use",
         {
             "capacity": dict.fromkeys(resources, 8),
@@ -312,26 +392,32 @@ def _pod_variants(vocabulary: Vocabulary) -> Iterator[_Variant]:
             "node": "node-2",
         },
     )
-    yield "with 2**63-1 of each resource", {"capacity": dict.fromkeys(resources, _LARGEST)}
-    yield "with 2.5 of each resource", {"capacity": dict.fromkeys(resources, Fraction(5, 2))}
-    yield from (_busy_variant(*load) for load in ((0, 1), (1, 3), (2, 2), (3, 2), (150, 1000)))
-    yield (
+    yield _Variant("with 2**63-1 of each resource", {"capacity": dict.fromkeys(resources, _LARGEST_AMOUNT)})
+    yield _Variant("with 2.5 of each resource", {"capacity": dict.fromkeys(resources, Fraction(5, 2))})
+    for runs, slots in ((0, 1), (1, 3), (2, 2), (3, 2), (150, 1000)):
+        yield _busy_variant(runs, slots)
+    yield _Variant(
         "that uses a resource that it no longer advertises",
         {"usage": {"runs": 1, "gone": 1}, "targets": [{}]},
     )
-    yield "named 'py-7d9f8b-x2k4q'", {"name": "py-7d9f8b-x2k4q"}
-    yield from ((f"that is unavailable ({why})", {"unavailable": why}) for why in Unavailability)
-    yield "that has no node yet", {"node": None, "unavailable": Unavailability.NOT_RUNNING}
+    yield _Variant("named 'py-7d9f8b-x2k4q'", {"name": "py-7d9f8b-x2k4q"})
+    for why in Unavailability:
+        yield _Variant(f"that is unavailable ({why})", {"unavailable": why})
+    yield _Variant("that has no node yet", {"node": None, "unavailable": Unavailability.NOT_RUNNING})
+    # These have the labels and annotations that a Pod has in a real cluster.
     samples = pod_samples()
-    for about, runs in (("that is ready", 0), ("that is retired", 0), ("that is retired", 1)):
-        metadata = samples[f"a Runtime Pod {about}"]["metadata"]
-        load, fields = _busy_variant(runs, 4)
-        yield f"{about}, {load}", fields | {name: metadata[name] for name in ("labels", "annotations")}
-    yield "that is ten years old", {"created": NOW - OLD_AGE}
-    yield "created by a clock that is ahead", {"created": NOW + timedelta(minutes=1)}
-    yield "without a creation time", {"created": None}
+    for state, runs in (("that is ready", 0), ("that is retired", 0), ("that is retired", 1)):
+        sample = samples[f"a Runtime Pod {state}"]["metadata"]
+        metadata = {"labels": sample["labels"], "annotations": sample["annotations"]}
+        load = _busy_variant(runs, slots=4)
+        yield _Variant(f"{state}, {load.description}", load.arguments | metadata)
+    yield _Variant("that is ten years old", {"created": NOW - OLD_AGE})
+    yield _Variant("created by a clock that is ahead", {"created": NOW + timedelta(minutes=1)})
+    yield _Variant("without a creation time", {"created": None})
 
 
 def _busy_variant(runs: int, slots: int) -> _Variant:
-    fields = {"capacity": {"runs": slots}, "usage": {"runs": runs} if runs else {}, "targets": [{}] * runs}
-    return f"with {runs} of {counted(slots, 'Run')}", fields
+    """Return the variant of a Pod that has `runs` active Runs, and a capacity of `slots`."""
+    usage = {"runs": runs} if runs else {}
+    arguments = {"capacity": {"runs": slots}, "usage": usage, "targets": [{}] * runs}
+    return _Variant(f"with {runs} of {counted(slots, 'Run')}", arguments)

@@ -1,7 +1,8 @@
 """Checks that equal arguments give equal results.
 
-The cases are played again on new instances: first in reverse order, and then on two threads at once. The
-results are compared with those of the first instance.
+The scheduler reuses the results of hooks, and calls the instances of different profiles at the same time.
+So the calls of all cases are repeated on new instances of the plugin: first in reverse order, and then on two
+threads at once. Each result must equal the one that the first instance gave.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import partial
 from types import FrameType
-from typing import Any
+from typing import Any, NamedTuple
 
 from kruntimes_core.framework.profile import CurrentCall
 from kruntimes_core.framework.runtime.state_equality import share_key
@@ -28,11 +29,22 @@ from kruntimes_core.testing.conformance.report import Check
 from kruntimes_core.testing.conformance.trial import NO_RESULT, CaseResults, Trial, brief
 
 _FORCED_SWITCHES = 500
+"""How often each thread pauses for the other. After that, it runs at full speed."""
 _ADVICE = {
     Check.DETERMINISM: "the scheduler reuses results: compute them from the arguments alone, pass data on"
     " as the state of prefilter, and compare with == instead of `is`; or declare stateful = True",
     Check.THREADS: "each profile calls its instance on its own thread: use local variables or `self`",
 }
+
+
+class _RepeatedCall(NamedTuple):
+    """The two results of a hook that was called twice with equal arguments."""
+
+    hook: str
+    first: object
+    second: object
+    example: str
+    """A description of the arguments, for a finding."""
 
 
 def _copy(value: Any) -> Any:
@@ -41,48 +53,69 @@ def _copy(value: Any) -> Any:
 
 
 def _copied_case(case: Case) -> Case:
-    # A `Usage` cannot be pickled, so the copy shares it.
-    copy: Case = _copy(replace(case, snapshot=replace(case.snapshot, usage=NO_USAGE)))
-    return replace(copy, run=_copy(case.run), snapshot=replace(copy.snapshot, usage=case.snapshot.usage))
+    """Return an equal case of new objects, for which a hook that compares with `is` gives other results."""
+    # A `Usage` cannot be pickled, so it is taken out before the copy and put back afterwards.
+    without_usage = replace(case, snapshot=replace(case.snapshot, usage=NO_USAGE))
+    copy: Case = _copy(without_usage)
+    snapshot = replace(copy.snapshot, usage=case.snapshot.usage)
+    # The Run is copied by itself, so that it shares no string with the Pods either.
+    return replace(copy, run=_copy(case.run), snapshot=snapshot)
 
 
 def check_determinism(trial: Trial, expected: Sequence[CaseResults]) -> None:
-    """Repeat the calls on copies, in reverse order, sharing equal states as the result cache does."""
-    # The Run is copied by itself, so that it shares no text with the Pods either.
+    """Repeat the calls on copies of the cases, in reverse order, and report a result that differs.
+
+    trial: a new instance of the plugin.
+    expected: the results of the first instance.
+    """
     cases = [_copied_case(results.case) for results in reversed(expected)]
+    # All calls of `prefilter` come first. That exposes a plugin that passes data to later hooks in `self`.
     states = [trial.call("prefilter", case) for case in cases]
-    shared: dict[Hashable, Any] = {}
-    again = [
-        trial.decide(case, shared.setdefault(share_key(state), state), reversed(case.pods))
-        for case, state in zip(cases, states, strict=True)
-    ]
-    _compare(trial, Check.DETERMINISM, expected, again[::-1])
+    first_states: dict[Hashable, Any] = {}
+    repeated = []
+    for case, state in zip(cases, states, strict=True):
+        # The scheduler takes equal states for the same, so a case gets the first state that equals its own.
+        equal_state = first_states.setdefault(share_key(state), state)
+        repeated.append(trial.decide(case, equal_state, reversed(case.pods)))
+    repeated.reverse()
+    _report_first_difference(trial, Check.DETERMINISM, expected, repeated)
 
 
 def check_threads(new_trial: Callable[[CurrentCall], Trial], expected: Sequence[CaseResults]) -> None:
-    """Build and call two instances at once, each on a thread of its own, as two profiles do."""
+    """Build and call two instances at once, each on a thread of its own, as two profiles do.
+
+    One instance gets the cases in their order, and the other in reverse order.
+    """
     with ExitStack() as stack:
         jobs = []
-        for order in (expected, expected[::-1]):
+        for ordered in (expected, expected[::-1]):
             current = CurrentCall()
             thread = stack.enter_context(closing(AttendedCalls(current)))
-            trial = replace(thread.call(partial(new_trial, current)), blamed=Check.THREADS)
+            trial = thread.call(partial(new_trial, current))
+            # If a hook raises now, that is a finding of this check.
+            trial = replace(trial, blamed=Check.THREADS)
             # Python 3.11 refuses `sys.settrace` while any other thread is in it (gh-98257). So the threads
-            # get their trace functions one after the other, before either plays, and keep them to their end.
+            # get their trace functions one after the other, before either repeats a call, and keep them.
             thread.call(partial(_switch_threads_often, trial.own))
-            jobs.append(partial(thread.call, partial(_play_beside_another, trial, order)))
-        # Only one more thread starts, because under coverage.py each new thread calls `sys.settrace` too.
-        first = stack.enter_context(ThreadPoolExecutor(1)).submit(jobs[0])
-        jobs[1]()
-        first.result()
+            repeat = partial(_repeat_beside_another_thread, trial, ordered)
+            jobs.append(partial(thread.call, repeat))
+        # A job waits for its thread. This thread does one job itself, so that only one more thread starts:
+        # under coverage.py each new thread calls `sys.settrace` too.
+        other_job, own_job = jobs
+        executor = stack.enter_context(ThreadPoolExecutor(1))
+        other = executor.submit(other_job)
+        own_job()
+        other.result()
 
 
-def _play_beside_another(trial: Trial, expected: Sequence[CaseResults]) -> None:
-    """Play the cases while another thread does so too, and report a result that differs."""
-    check_queue_keys(trial, [results.case for results in expected])
-    again = trial.play(results.case for results in expected)
+def _repeat_beside_another_thread(trial: Trial, expected: Sequence[CaseResults]) -> None:
+    """Repeat the calls while another thread does so too, and report a result that differs."""
+    cases = [results.case for results in expected]
+    check_queue_keys(trial, cases)
+    repeated = trial.play(cases)
+    # A stateful plugin may give other results. After a failed call, a difference would say nothing new.
     if not trial.plugin.stateful and trial.report.passes(Check.THREADS):
-        _compare(trial, Check.THREADS, expected, again)
+        _report_first_difference(trial, Check.THREADS, expected, repeated)
 
 
 def _switch_threads_often(own: OwnCode) -> None:
@@ -100,28 +133,33 @@ def _switch_threads_often(own: OwnCode) -> None:
     sys.settrace(trace)
 
 
-def _compare(
-    trial: Trial, check: Check, expected: Sequence[CaseResults], again: Sequence[CaseResults]
+def _report_first_difference(
+    trial: Trial, check: Check, expected: Sequence[CaseResults], repeated: Sequence[CaseResults]
 ) -> None:
-    """Report the first difference. States are compared only by the results that follow from them."""
-    for first, second in zip(expected, again, strict=True):
-        for hook, result, repeated, example in _result_pairs(first, second):
-            if result != repeated:
-                problem = f"{hook} returns {brief(result)}, then {brief(repeated)}, for equal arguments"
-                trial.report.fail(check, trial.location(hook), problem, _ADVICE[check], example)
+    """Let the check fail for the first call whose two results differ, if there is one."""
+    for first, second in zip(expected, repeated, strict=True):
+        for call in _repeated_calls(first, second):
+            if call.first != call.second:
+                results = f"{brief(call.first)}, then {brief(call.second)}"
+                problem = f"{call.hook} returns {results}, for equal arguments"
+                trial.report.fail(check, trial.location(call.hook), problem, _ADVICE[check], call.example)
                 return
 
 
-def _result_pairs(first: CaseResults, second: CaseResults) -> Iterator[tuple[str, object, object, str]]:
-    """Yield the hook, its two results and the example for each call to compare in two plays of a case."""
+def _repeated_calls(first: CaseResults, second: CaseResults) -> Iterator[_RepeatedCall]:
+    """Pair the first and the second result of each call in one case."""
     case = first.case
+    # Two states are compared only by the results of the later hooks. So `prefilter` itself differs only if
+    # it gave a state in one of the two calls and none in the other.
     if (first.state is NO_RESULT) != (second.state is NO_RESULT):
-        yield "prefilter", first.state, second.state, case.example()
+        yield _RepeatedCall("prefilter", first.state, second.state, case.example())
     for hook, results in first.in_situations.items():
-        for about, result in results.items():
-            again = second.in_situations.get(hook, {}).get(about, NO_RESULT)
-            yield hook, result, again, f"{case.example()}; {about}"
+        second_results = second.in_situations.get(hook, {})
+        for situation, result in results.items():
+            second_result = second_results.get(situation, NO_RESULT)
+            yield _RepeatedCall(hook, result, second_result, f"{case.example()}; {situation}")
     for pod in case.pods:
-        yield "filter", first.verdicts.get(pod.name), second.verdicts.get(pod.name), case.example(pod)
-        yield "score", first.scores.get(pod.name), second.scores.get(pod.name), case.example(pod)
-    yield "normalize", first.normalized, second.normalized, case.example()
+        example = case.example(pod)
+        yield _RepeatedCall("filter", first.verdicts.get(pod.name), second.verdicts.get(pod.name), example)
+        yield _RepeatedCall("score", first.scores.get(pod.name), second.scores.get(pod.name), example)
+    yield _RepeatedCall("normalize", first.normalized, second.normalized, case.example())
