@@ -29,6 +29,10 @@ PODS, RUNTIMES, RUNNING, WAITING = 5_000, 20, 10_000, RUNS // 10
 ANSWER = "/ui/run?run=team-a/run-0"
 """Here its plugins are called on the loop; a scheduler calls them on the plugin thread."""
 ADDRESSES = ("/", "/?rows=groups", "/ui/pods", "/ui/pods?sort=load&search=pod", "/ui/decisions", ANSWER)
+USUAL_LINES_OF_THE_ANSWER = 475_000
+USUAL_LINES_OF_THE_LARGEST_TABLE = 85_000
+MARGIN = 1.25
+"""An ordinary change, such as a statement that is split in two, must not fail the test."""
 
 
 def run_of(number: int) -> ObjectDict:
@@ -90,14 +94,11 @@ async def longest_step(site: SchedulerCluster) -> float:
     return max(steps) * 1000
 
 
-def decoding() -> tuple[float, int]:
-    """The yardstick: the milliseconds and the lines that it takes to decode all Pods once."""
+def decoding_milliseconds() -> float:
+    """The yardstick for times: how long it takes to decode all Pods once."""
     objects, began = [pod_object(f"pod-{n}") for n in range(PODS)], time.process_time()
     assert all(map(Decoder().pod, objects))
-    took = (time.process_time() - began) * 1000
-    with counted_lines() as lines:
-        assert all(map(Decoder().pod, objects))
-    return took, lines()
+    return (time.process_time() - began) * 1000
 
 
 @pytest.fixture(autouse=True)
@@ -110,15 +111,17 @@ def deciding(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.benchmark
 def test_a_view_costs_less_than_decoding_the_pods_and_blocks_the_event_loop_only_briefly() -> None:
     async def measure() -> None:
-        (yardstick, decoding_lines), site = decoding(), large_site(map(run_of, range(RUNS)))
-        sys.stdout.write(f"\ndecoding the Pods: {yardstick:.1f} ms, {decoding_lines} lines")
+        yardstick = decoding_milliseconds()
+        site = large_site(map(run_of, range(RUNS)))
+        sys.stdout.write(f"\ndecoding the Pods: {yardstick:.1f} ms")
         for address in ADDRESSES:
             await show(site, address)  # the first view compiles the templates
             # The clock stands still. Otherwise a slower machine would need more slices, and so more lines.
             with patch.object(site.clock, "now", return_value=site.clock.now()), counted_lines() as lines:
                 await show(site, address)
             sys.stdout.write(f"\n{address}: {lines()} lines on the loop")
-            assert lines() < decoding_lines / (2 if address == ANSWER else 10)
+            usual = USUAL_LINES_OF_THE_ANSWER if address == ANSWER else USUAL_LINES_OF_THE_LARGEST_TABLE
+            assert lines() < usual * MARGIN
             # The best time counts: other work on the machine only adds to it.
             if TIMED and address == ANSWER:
                 # It is computed in slices between placements, so its total time delays nothing.

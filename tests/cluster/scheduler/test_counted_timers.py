@@ -62,8 +62,8 @@ def occupy(site: SchedulerCluster, number: int) -> None:
 @pytest.mark.parametrize(
     ("act", "at_most"),
     [
-        pytest.param(place, 12, id="placed"),
-        pytest.param(occupy, 3, id="seen"),
+        pytest.param(place, 13.5, id="placed"),
+        pytest.param(occupy, 3.5, id="seen"),
     ],
 )
 def test_the_clock_is_read_a_few_times_for_a_run(

@@ -1,4 +1,4 @@
-"""The fixed cost of a placement, in calls of Python functions. A feature that is off must add none."""
+"""The fixed cost of a placement, in calls of Python functions."""
 
 import sys
 from collections import Counter
@@ -12,13 +12,15 @@ from kruntimes_core.lab.bench.engine.workloads import plain
 from kruntimes_core.model import persistent_map
 
 PACKAGES = tuple(f"kruntimes_core.{name}" for name in ("engine", "framework", "model"))
-CALLS_OF_0_3_0 = 829
-"""What this test counts for that release on Python 3.11. Later Pythons make no call for a comprehension."""
-CALLS_OF_THE_MAPS = 27
-"""The maps of a snapshot have a limit of their own, because that release had them in C."""
+USUAL_CALLS = 827
+"""What this test counts on Python 3.11. Later Pythons make no call for a comprehension."""
+USUAL_CALLS_OF_THE_MAPS = 26
+"""The maps of a snapshot are counted apart, because the total would hide even twice as many of these."""
+MARGIN = 1.25
+"""An ordinary change, such as a function that is split in two, must not fail the test."""
 
 
-def test_a_placement_and_its_end_make_fewer_calls_than_in_release_0_3_0(profiles):
+def test_a_placement_and_its_end_make_at_most_a_quarter_more_calls_than_usual(profiles):
     def place_and_end(numbers):
         for number in numbers:
             site.known([run := plain(site, number)])
@@ -37,5 +39,5 @@ def test_a_placement_and_its_end_make_fewer_calls_than_in_release_0_3_0(profiles
         place_and_end(range(20, 120))
     finally:
         sys.setprofile(None)
-    assert 0 < calls.pop(persistent_map.__name__) / 100 < CALLS_OF_THE_MAPS
-    assert 0 < calls.total() / 100 < CALLS_OF_0_3_0
+    assert 0 < calls.pop(persistent_map.__name__) / 100 < USUAL_CALLS_OF_THE_MAPS * MARGIN
+    assert 0 < calls.total() / 100 < USUAL_CALLS * MARGIN

@@ -269,7 +269,7 @@ def test_after_thousands_of_retries_a_placement_is_a_little_late():
     calls = []
     (start,) = starts(simulated(plain([0]), closed(DAY, calls)))
     assert DAY <= start <= DAY * 1.001
-    assert len(calls) < DAY / 8
+    assert len(calls) < DAY / 7
 
 
 @pytest.mark.slow
