@@ -261,11 +261,6 @@ def internal(message: str) -> ApiError:
     return ApiError(500, "InternalError", f"Internal error occurred: {message}", details)
 
 
-def timeout(message: str) -> ApiError:
-    """Return a 504 error, which leaves open whether the request took effect."""
-    return ApiError(504, "Timeout", f"Timeout: {message}", {})
-
-
 def too_large_version(wanted: int, current: int) -> ApiError:
     """Return a 504 error for a version that the server has not reached yet."""
     message = f"Timeout: Too large resource version: {wanted}, current: {current}"
