@@ -183,10 +183,6 @@ class VirtualTimeDriver(ABC):
         """
         self._set_clocks(self.now.ticks + ticks(seconds), tick)
 
-    def jump(self, seconds: float) -> None:
-        """Set the wall clock forward or back, but not the monotonic clock."""
-        self.now = Now(self.now.wall + timedelta(seconds=seconds), self.now.ticks)
-
     def _set_clocks(self, moment: int, tick: bool) -> None:
         self.now = Now(self.now.wall + timedelta(microseconds=moment - self.now.ticks), moment)
         if tick:

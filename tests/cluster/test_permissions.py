@@ -25,6 +25,7 @@ from kruntimes_core.cluster.permissions import (
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.builders import NOW
+from scraping import scraped
 from tests.cluster.played import scheduler_scene
 
 STATUS = Call(method="PATCH", path=RUNS.path("team-a", "r1", "status"), timeout_seconds=4)
@@ -221,7 +222,7 @@ async def test_a_scheduler_that_may_not_write_or_read_a_run_is_not_ready_until_i
     await site.passes(40)
     right = "get runs.kruntimes.io" if verb == "get" else "patch runs/status.kruntimes.io"
     assert site.why_not_ready() == [f"cannot {right} in team-a: forbidden: grant the verb"]
-    assert 'missing_permissions{resource="' in site.scheduler.metrics.exposition().decode()
+    assert 'missing_permissions{resource="' in scraped(site.scheduler.metrics).decode()
     site.api.faults.clear()
     await site.passes(70)
     assert site.pod_of("r1") == "py-0"

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Callable, Mapping
+from datetime import timedelta
 from typing import Any
 
 from kruntimes_core.engine.api_calls import (
@@ -24,6 +25,7 @@ from kruntimes_core.engine.api_calls import (
     Write,
     WriteResponse,
 )
+from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.plugin_work import BatchRetryWork, Work, WorkResult
 from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
@@ -51,6 +53,10 @@ class SteppedScheduler(VirtualScheduler):
         self.works: Counter[str] = Counter()
         """How often each kind of work was done."""
         super().__init__(profiles, **options)
+
+    def jump(self, seconds: float) -> None:
+        """Set the wall clock forward or back, but not the monotonic clock."""
+        self.now = Now(self.now.wall + timedelta(seconds=seconds), self.now.ticks)
 
     def observe(self) -> None:
         """Deliver all changes of the kinds that are not paused, without doing any work."""

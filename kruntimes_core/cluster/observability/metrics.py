@@ -153,10 +153,6 @@ class Metrics(Collector):
         """Add memory, processor time and open files of this process, if it runs only one scheduler."""
         self._sources.append(ProcessCollector(registry=None).collect)
 
-    def exposition(self) -> bytes:
-        """Return all metrics in Prometheus' text format."""
-        return generate_latest(self._registry)
-
     def negotiated(self, accept: str) -> tuple[bytes, str]:
         """Return all metrics in the format that an `Accept` header asks for, and their media type."""
         encode, content_type = encoder_for(accept)

@@ -28,6 +28,7 @@ from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.server.debug_pages import REPORT_PATH, report_lines, report_page
 from kruntimes_core.testing.builders import NOW, make_run
+from scraping import scraped
 from tests.cluster.dry_run.scene import Beside, play_dry_run
 from tests.cluster.played import dry_run_scene
 
@@ -35,7 +36,7 @@ HOSTILE = "waiting\x1b[31m for\n2026 ERROR fake"
 
 
 def samples(site: SchedulerCluster) -> dict[str, float]:
-    lines = site.scheduler.metrics.exposition().decode().splitlines()
+    lines = scraped(site.scheduler.metrics).decode().splitlines()
     parted = (line.rpartition(" ") for line in lines if line.startswith("kruntimes_scheduler_dry_run"))
     return {
         name.removeprefix("kruntimes_scheduler_dry_run_"): float(value)

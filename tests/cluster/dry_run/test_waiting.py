@@ -13,13 +13,14 @@ from kruntimes_core.framework.hookspecs import Reject
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.objects import time_text
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+from scraping import scraped
 from tests.cluster.dry_run.scene import PATIENCE_SECONDS, Beside, play_dry_run
 from tests.cluster.played import dry_run_scene
 
 
 def cycles(site: SchedulerCluster) -> int:
     """How many plans there were."""
-    shown = site.scheduler.metrics.exposition().decode()
+    shown = scraped(site.scheduler.metrics).decode()
     (number,) = re.findall(r"^kruntimes_scheduler_sync_duration_seconds_count (\S+)$", shown, re.MULTILINE)
     return int(float(number))
 

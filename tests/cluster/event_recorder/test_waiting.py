@@ -7,6 +7,7 @@ from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.event_recorder.event import CONTROLLER, Lane
 from kruntimes_core.testing.objects import affinity_object, term_object
+from scraping import scraped
 from tests.cluster.event_recorder.scene import AFTER, REPEAT, EventWay, recorder_of
 from tests.cluster.played import event_scene
 
@@ -183,4 +184,4 @@ async def test_with_events_disabled_none_is_sent_and_their_metric_is_absent(
     site.run("r1")
     await site.passes(2 * AFTER)
     assert way.calls == []
-    assert "kruntimes_scheduler_events_total" not in site.scheduler.metrics.exposition().decode()
+    assert "kruntimes_scheduler_events_total" not in scraped(site.scheduler.metrics).decode()

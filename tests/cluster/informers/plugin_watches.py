@@ -8,6 +8,7 @@ from kruntimes_core.cluster.client.transport import Call
 from kruntimes_core.cluster.observability.endpoints import probe_text
 from kruntimes_core.framework.profile import Profile, Profiles
 from kruntimes_core.testing.plugins import supplied_plugins
+from scraping import scraped
 
 FOLLOWING = 'plugin_watch_following{plugin="Gate"}'
 
@@ -31,6 +32,6 @@ def note(site, names=False):
 
 
 def metric(site, series):
-    lines = site.scheduler.metrics.exposition().decode().splitlines()
+    lines = scraped(site.scheduler.metrics).decode().splitlines()
     (line,) = (line for line in lines if line.startswith(f"kruntimes_scheduler_{series} "))
     return float(line.split()[-1])

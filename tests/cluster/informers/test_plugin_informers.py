@@ -12,6 +12,7 @@ from kruntimes_core.cluster.dry_run.comparer import DryRunSettings
 from kruntimes_core.cluster.leader_election.protocol import AlwaysLeading
 from kruntimes_core.model.watch import PackedObject
 from kruntimes_core.testing.plugins import fake_plugin
+from scraping import scraped
 from tests.cluster.dry_run.scene import Beside
 from tests.cluster.informers.plugin_watches import FOLLOWING, gated, metric, note, send
 
@@ -122,7 +123,7 @@ def test_an_unreadable_resource_blocks_only_its_profile_until_it_is_readable(ver
         assert metric(site, f'waiting_runs{{plugin="Gate",reason="{reason}",tier="error"}}') == 1
         assert metric(site, MISSING) == (reason == "WatchForbidden")
         assert metric(site, FOLLOWING) == 0
-        assert "team-a" not in site.scheduler.metrics.exposition().decode()
+        assert "team-a" not in scraped(site.scheduler.metrics).decode()
         site.api.faults.clear()
         await site.passes(5.1)
         assert site.pod_of("r") == "py-0"

@@ -8,6 +8,7 @@ import pytest
 from virtual.calls import always, cut, line, one_by_one, status
 from virtual.scheduler_cluster import SchedulerCluster
 
+from scraping import scraped
 from tests.cluster.informers.scene import started
 from tests.cluster.played import scheduler_scene
 
@@ -35,7 +36,7 @@ async def test_the_age_of_the_last_watch_event_is_visible(site: SchedulerCluster
     for stream in site.api.streams:
         stream.silence()
     await site.passes(30)
-    shown = site.scheduler.metrics.exposition().decode()
+    shown = scraped(site.scheduler.metrics).decode()
     ages = re.findall(r'watch_event_age_seconds{resource="(\w+)"} ([0-9.]+)', shown)
     assert {resource for resource, _ in ages} == {"runs", "pods", "persistentworkspaces"}
     assert all(float(age) > 25 for _, age in ages)

@@ -10,6 +10,7 @@ import pytest
 from virtual.calls import status, target
 
 from kruntimes_core.cluster.client.transport import Call, Response
+from scraping import scraped
 from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 from tests.cluster.leader_election.wire import LEASE_NAMESPACE
 from tests.cluster.played import election_scene
@@ -233,7 +234,7 @@ async def test_probes_say_who_leads(site: ReplicatedCluster) -> None:
 
     assert note(first) == ["leading"]
     assert note(second) == ["standby; held by 'first'"]
-    shown = [one.scheduler.metrics.exposition().decode() for one in (first, second)]
+    shown = [scraped(one.scheduler.metrics).decode() for one in (first, second)]
     assert ["kruntimes_scheduler_leading 1.0" in text for text in shown] == [True, False]
 
 

@@ -4,6 +4,7 @@ import pytest
 from virtual.calls import always, one_by_one, status, target, without_role
 from virtual.transport import Stream
 
+from scraping import scraped
 from tests.cluster.played import election_scene
 
 FEW = 5
@@ -194,7 +195,7 @@ async def test_a_former_leader_is_ready_again_after_a_refused_write(site):
     await site.passes(1)
     assert first.why_not_ready() == []
     missing = 'missing_permissions{resource="runs/status.kruntimes.io",verb="patch"} 0.0'
-    assert missing in first.scheduler.metrics.exposition().decode()
+    assert missing in scraped(first.scheduler.metrics).decode()
 
 
 async def refuse_renewal(call, holder):

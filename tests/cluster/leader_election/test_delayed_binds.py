@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from scraping import scraped
 from tests.cluster.leader_election.replica import Replica
 from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 from tests.cluster.played import election_scene
@@ -48,7 +49,7 @@ async def test_a_delayed_bind_that_overcommits_a_pod_is_counted_and_logged(site:
     assert site.pod_of("late") == "py-0"
     assert third.scheduler.oversold_pods.count == 1
     assert "a pod is over its capacity pod=team-a/py-0 resources=runs" in third.log
-    assert "kruntimes_scheduler_oversold_pods_total 1.0" in third.scheduler.metrics.exposition().decode()
+    assert "kruntimes_scheduler_oversold_pods_total 1.0" in scraped(third.scheduler.metrics).decode()
     (broken,) = site.traffic.broken
     assert "pod py-0 is overcommitted: runs=2 of 1" in broken
     # It is one event, however often the Runs are seen; and it can come again.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from scraping import scraped
 from tests.cluster.leader_election.replica import Replica
 from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 from tests.cluster.leader_election.wire import LEASE_NAMESPACE
@@ -69,6 +70,6 @@ async def test_a_replica_that_finds_the_lease_free_logs_no_standby_line(site: Re
 @election_scene()
 async def test_the_metrics_show_the_leader_its_terms_and_its_requests(site: ReplicatedCluster) -> None:
     first, _ = await site.pair()
-    shown = first.scheduler.metrics.exposition().decode()
+    shown = scraped(first.scheduler.metrics).decode()
     for line in ("_leading 1.0", "_lease_terms_total 1.0", '{outcome="done",verb="create"} 1.0'):
         assert f"{line}\n" in shown

@@ -9,6 +9,7 @@ import pytest
 from virtual.calls import status, target
 
 from kruntimes_core.cluster.client.transport import Call, Response
+from scraping import scraped
 from tests.cluster.leader_election.replica import Replica
 from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 from tests.cluster.played import election_scene
@@ -66,7 +67,7 @@ async def test_a_new_leader_counts_the_last_binds_of_the_previous_leader(
     assert site.pod_of("r2") is None
     # Not one bind was even tried in vain.
     assert 'kruntimes_scheduler_reservation_conflicts_total{stage="bind"} 0.0' in (
-        second.scheduler.metrics.exposition().decode()
+        scraped(second.scheduler.metrics).decode()
     )
 
 
@@ -85,7 +86,7 @@ async def test_decisions_wait_for_lists_that_began_after_the_lease_was_taken(sit
     assert second.why_not_ready() == []
     await site.passes(1)
     assert site.pod_of("r2") == "py-0"
-    shown = second.scheduler.metrics.exposition().decode()
+    shown = scraped(second.scheduler.metrics).decode()
     assert "kruntimes_scheduler_catch_up_seconds 5.0" in shown
 
 

@@ -10,6 +10,7 @@ from virtual.calls import status, target
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError, Response
 from kruntimes_core.cluster.leader_election.elector import LeaseDurations
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
+from scraping import scraped
 from tests.cluster.leader_election.replica import Replica
 from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 from tests.cluster.played import election_scene
@@ -100,11 +101,11 @@ async def test_the_lease_is_released_once_the_outcome_of_a_write_is_known(site: 
     first.wire.before.append(_lost)
     site.more_runs(1)
     await site.passes(0.05)
-    assert "kruntimes_scheduler_writes_outcome_unknown 1.0" in first.scheduler.metrics.exposition().decode()
+    assert "kruntimes_scheduler_writes_outcome_unknown 1.0" in scraped(first.scheduler.metrics).decode()
     first.wire.before.clear()
     await site.passes(5)
     assert site.pod_of("r0001") == "py-0"
-    assert "kruntimes_scheduler_writes_outcome_unknown 0.0" in first.scheduler.metrics.exposition().decode()
+    assert "kruntimes_scheduler_writes_outcome_unknown 0.0" in scraped(first.scheduler.metrics).decode()
     await first.stop()
     assert site.leases.holder == ""
 

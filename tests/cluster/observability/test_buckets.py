@@ -8,6 +8,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from kruntimes_core.cluster.observability.metrics import PREFIX, Metrics
 from kruntimes_core.engine.counters import Counters
 from kruntimes_core.framework.profile import Profile, Profiles
+from scraping import scraped
 
 RELEASED = {
     "run_queue_duration_seconds": "0.005 0.01 0.025 0.05 0.1 0.25 0.5 1 2.5 5 10 30 60 300 1800",
@@ -18,7 +19,7 @@ RELEASED = {
 
 
 def bounds(name):
-    page = Metrics(Counters(), Profiles((Profile(),))).exposition().decode()
+    page = scraped(Metrics(Counters(), Profiles((Profile(),)))).decode()
     samples = [one for family in text_string_to_metric_families(page) for one in family.samples]
     return [float(one.labels["le"]) for one in samples if one.name == f"{PREFIX}{name}_bucket"][:-1]
 

@@ -38,6 +38,7 @@ from kruntimes_core.engine.counters import Counters, SyncResult
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+from scraping import scraped
 from tests.cluster.event_recorder.scene import EventWay
 from tests.cluster.played import scheduler_scene
 from tests.docs.pages import page
@@ -59,7 +60,7 @@ CONTRACT = [
 
 def series(metrics: Metrics) -> int:
     """How many series are shown."""
-    return sum(not line.startswith("#") for line in metrics.exposition().decode().splitlines())
+    return sum(not line.startswith("#") for line in scraped(metrics).decode().splitlines())
 
 
 # Metrics
@@ -67,7 +68,7 @@ def series(metrics: Metrics) -> int:
 
 @pytest.mark.parametrize("name", CONTRACT)
 def test_every_metric_of_the_contract_exists_from_the_start(profiles: Profiles, name: str) -> None:
-    assert name in Metrics(Counters(), profiles).exposition().decode()
+    assert name in scraped(Metrics(Counters(), profiles)).decode()
 
 
 def elector_of(site: SchedulerCluster) -> LeaderElector:
@@ -105,7 +106,7 @@ def test_the_reference_page_lists_all_metrics_of_a_scheduler(profiles: Profiles)
         dry_run = comparer_of(site)
         register_dry_run_metrics(site.scheduler.metrics, dry_run.report, lambda: dry_run.unsent)
         site.scheduler.metrics.register_process()
-        shown = site.scheduler.metrics.exposition().decode()
+        shown = scraped(site.scheduler.metrics).decode()
         families = re.findall(r"^# HELP (\S+) (?!Deprecated)", shown, re.MULTILINE)
         assert sorted(set(re.findall(r"`((?:kruntimes_scheduler|process)_\w+)`", text))) == sorted(families)
 
@@ -158,7 +159,7 @@ def test_the_metrics_format_follows_the_accept_header(
 
 def test_plugin_info_shows_the_distribution_and_version_of_each_active_plugin(profiles: Profiles) -> None:
     def shown(metrics: Metrics) -> list[dict[str, str]]:
-        families = text_format(metrics.exposition().decode())
+        families = text_format(scraped(metrics).decode())
         return [one.labels for family in families for one in family.samples if "plugin_info" in one.name]
 
     def described(profiles: Profiles) -> list[dict[str, str]]:
@@ -178,8 +179,8 @@ def test_two_schedulers_in_one_process_share_no_metrics(profiles: Profiles) -> N
     one.syncs[SyncResult.SCHEDULED] += 3
     shown[0].bound(1_000_000, 1)
     wanted = 'sync_total{result="scheduled"}'
-    assert [f"{wanted} 3.0" in metrics.exposition().decode() for metrics in shown] == [True, False]
-    assert "run_queue_duration_seconds_sum 0.0" in shown[1].exposition().decode()
+    assert [f"{wanted} 3.0" in scraped(metrics).decode() for metrics in shown] == [True, False]
+    assert "run_queue_duration_seconds_sum 0.0" in scraped(shown[1]).decode()
 
 
 def test_a_metric_that_raises_does_not_break_the_scrape(profiles: Profiles) -> None:
@@ -188,7 +189,7 @@ def test_a_metric_that_raises_does_not_break_the_scrape(profiles: Profiles) -> N
 
     metrics = Metrics(Counters(), profiles)
     metrics.counter("unreadable", "Raises.", (), raising)
-    text = metrics.exposition().decode()
+    text = scraped(metrics).decode()
     assert "kruntimes_scheduler_no_pods_total 0.0" in text
     assert "kruntimes_scheduler_metrics_errors_total 1.0" in text
 
@@ -204,10 +205,10 @@ def test_concurrent_scrapes_lose_no_observation(profiles: Profiles) -> None:
     for worker in workers:
         worker.start()
     while any(worker.is_alive() for worker in workers):
-        assert metrics.exposition()
+        assert scraped(metrics)
     for worker in workers:
         worker.join()
-    assert "run_queue_duration_seconds_count 4000.0" in metrics.exposition().decode()
+    assert "run_queue_duration_seconds_count 4000.0" in scraped(metrics).decode()
 
 
 @pytest.mark.slow
@@ -223,7 +224,7 @@ async def test_the_number_of_series_does_not_grow_with_runs_and_runtimes(site: S
         await site.passes(2)
         counts.append(series(site.scheduler.metrics))
     assert counts[0] == counts[1]
-    assert "rt-r" not in site.scheduler.metrics.exposition().decode()
+    assert "rt-r" not in scraped(site.scheduler.metrics).decode()
 
 
 def test_the_text_of_a_plugin_error_never_becomes_a_label() -> None:
@@ -242,7 +243,7 @@ def test_the_text_of_a_plugin_error_never_becomes_a_label() -> None:
         for number in range(20):
             site.run(f"r{number}")
         await site.passes(5)
-        text = site.scheduler.metrics.exposition().decode()
+        text = scraped(site.scheduler.metrics).decode()
         assert "never the same" not in text
         assert 'plugin_errors_total{hook="score",plugin="Fickle"}' in text
         assert series(site.scheduler.metrics) == before
@@ -262,7 +263,7 @@ async def test_durations_are_never_negative(site: SchedulerCluster) -> None:
     site.pod("py-1", runs=2, probed_at=site.clock.now().wall)
     site.run("r2")
     await site.passes(6)
-    text = site.scheduler.metrics.exposition().decode()
+    text = scraped(site.scheduler.metrics).decode()
     assert "run_queue_duration_seconds_count 2.0" in text
     assert "run_queue_duration_seconds_sum 0.0" in text
 

@@ -16,6 +16,7 @@ from kruntimes_core.cluster.permissions import REQUIRED
 from kruntimes_core.testing.builders import NAMESPACE, NOW
 from kruntimes_core.testing.harness import PODS, WORKSPACES
 from kruntimes_core.testing.objects import affinity_object, term_object, time_text
+from scraping import scraped
 from tests.cluster.played import scheduler_scene
 from tests.docs.pages import page, rows
 
@@ -32,7 +33,7 @@ async def start(site: SchedulerCluster, seconds: float = 1) -> None:
 
 
 def series(site: SchedulerCluster) -> list[tuple[str, dict[str, str], float]]:
-    families = text_string_to_metric_families(site.scheduler.metrics.exposition().decode())
+    families = text_string_to_metric_families(scraped(site.scheduler.metrics).decode())
     return [
         (one.name.removeprefix(PREFIX), one.labels, one.value)
         for family in families

@@ -9,6 +9,7 @@ from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core import Reject, RuntimePod, Snapshot
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+from scraping import scraped
 
 TOO_SOON = "a plugin asks to be called again too soon"
 
@@ -29,7 +30,7 @@ PROFILES = profiles_of(
 
 def retries(site: SchedulerCluster, plugin: str) -> float:
     series = f'kruntimes_scheduler_plugin_early_retries_total{{plugin="{plugin}"}} '
-    lines = site.scheduler.metrics.exposition().decode().splitlines()
+    lines = scraped(site.scheduler.metrics).decode().splitlines()
     return float(next(line for line in lines if line.startswith(series)).removeprefix(series))
 
 

@@ -13,6 +13,7 @@ from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.testing.harness import PODS, RUNS
+from scraping import scraped
 from tests.cluster.played import scheduler_scene
 
 
@@ -155,7 +156,7 @@ async def test_heartbeats_that_change_nothing_cost_no_cycle(site: SchedulerClust
 
 
 def _count(site: SchedulerCluster) -> int:
-    text = site.scheduler.metrics.exposition().decode()
+    text = scraped(site.scheduler.metrics).decode()
     (line,) = (
         one for one in text.splitlines() if one.startswith("kruntimes_scheduler_sync_duration_seconds_count")
     )

@@ -27,6 +27,7 @@ from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.testing.harness import RUNS
 from kruntimes_core.testing.plugins import fake_plugin
+from scraping import scraped
 from tests.cluster.played import scheduler_scene
 
 EXAMPLE = Path(__file__).parents[3] / "docs" / "examples" / "first-plan.yaml"
@@ -35,7 +36,7 @@ SCHEDULED = 'kruntimes_scheduler_sync_total{result="scheduled"}'
 
 def shown(site: SchedulerCluster) -> dict[str, float]:
     """Every series of a scheduler with its value."""
-    lines = site.scheduler.metrics.exposition().decode().splitlines()
+    lines = scraped(site.scheduler.metrics).decode().splitlines()
     pairs = (line.rsplit(" ", 1) for line in lines if not line.startswith("#"))
     return {name: float(value) for name, value in pairs}
 
@@ -68,12 +69,12 @@ async def test_the_plan_command_does_not_change_the_metrics_of_a_scheduler_in_it
     site.run("r1")
     site.start()
     await site.passes(2)
-    before = site.scheduler.metrics.exposition()
+    before = scraped(site.scheduler.metrics)
     for _ in range(2):
         with contextlib.redirect_stdout(io.StringIO()) as out, contextlib.redirect_stderr(io.StringIO()):
             assert main(["plan", "-f", str(EXAMPLE)]) == 1
         assert "Scheduled" in out.getvalue()
-    assert site.scheduler.metrics.exposition() == before
+    assert scraped(site.scheduler.metrics) == before
     assert shown(site)[SCHEDULED] == 1
 
 
@@ -168,15 +169,15 @@ from kruntimes_core.framework.profile import Profile
 
 metrics = Metrics(Counters(), Profiles((Profile(),)))
 metrics.bound(1_000_000, 1)
-before = metrics.exposition()
+before = metrics.negotiated("")
 child = os.fork()
 if child == 0:
     metrics.bound(1_000_000, 1)
-    own = b"run_queue_duration_seconds_count 2.0" in metrics.exposition()
+    own = b"run_queue_duration_seconds_count 2.0" in metrics.negotiated("")[0]
     Metrics(Counters(), Profiles((Profile(),)))
     os._exit(0 if own else 1)
 assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0
-assert metrics.exposition() == before
+assert metrics.negotiated("") == before
 print("alike")
 """
 
@@ -228,7 +229,7 @@ def test_as_many_series_after_400_runs_as_after_20(profiles: Profiles, options: 
             site.server.delete(RUNS, namespace, name)
         await site.passes(5)
         assert set(shown(site)) == after_20
-        text = site.scheduler.metrics.exposition().decode()
+        text = scraped(site.scheduler.metrics).decode()
         assert not [word for word in ("rt-", "r-1", "ns-", "team-", "NoRoom", "cannot score") if word in text]
 
     play(met, scene, **options)

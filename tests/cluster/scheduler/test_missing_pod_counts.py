@@ -15,12 +15,13 @@ from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.model.watch import Source
 from kruntimes_core.server.debug_pages import queue_page
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin, profiles_of
+from scraping import scraped
 
 GAUGE = "kruntimes_scheduler_missing_pods{"
 
 
-def scraped(site: SchedulerCluster) -> list[str]:
-    lines = site.scheduler.metrics.exposition().decode().splitlines()
+def counts_shown(site: SchedulerCluster) -> list[str]:
+    lines = scraped(site.scheduler.metrics).decode().splitlines()
     return [line.removeprefix(GAUGE) for line in lines if line.startswith(GAUGE)]
 
 
@@ -49,9 +50,9 @@ def test_missing_pods_are_counted_only_if_the_count_is_read_and_the_cluster_chan
         site.start()
         await site.passes(5)
         assert not invented
-        scraped(site)
+        counts_shown(site)
         await site.passes(1)
-        assert scraped(site) == ['runtime="py"} 3.0']
+        assert counts_shown(site) == ['runtime="py"} 3.0']
         once = counts()
         await site.passes(10)
         assert counts() == once
@@ -59,7 +60,7 @@ def test_missing_pods_are_counted_only_if_the_count_is_read_and_the_cluster_chan
             site.run(f"s{number}")
             await site.passes(0.1)
         await site.passes(1)
-        assert scraped(site) == ['runtime="py"} 13.0']
+        assert counts_shown(site) == ['runtime="py"} 13.0']
         assert counts() <= 4 * once
         await site.passes(125)
         invented.clear()
@@ -101,7 +102,7 @@ def test_there_is_no_missing_pods_gauge_without_the_runtime_label(profiles: Prof
         site.start()
         await site.passes(1)
         assert await in_queue(site)
-        assert b"missing_pods" not in site.scheduler.metrics.exposition()
+        assert b"missing_pods" not in scraped(site.scheduler.metrics)
 
     play(profiles, scene)
 

@@ -13,6 +13,7 @@ from kruntimes_core import Reject
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+from scraping import scraped
 from tests.cluster.played import scheduler_scene
 
 
@@ -43,7 +44,7 @@ def test_waiting_runs_are_retried_after_a_reload() -> None:
         site.scheduler.reload(profiles_of(fake_plugin("Open", filter=lambda pod: None, reasons=["Full"])))
         await site.passes(1)
         assert site.pod_of("r") == "py-0"
-        shown = site.scheduler.metrics.exposition().decode()
+        shown = scraped(site.scheduler.metrics).decode()
         assert 'pending_run_wakeups_total{source="reload"} 1.0' in shown
         assert 'filter_rejections_total{plugin="Open",reason="Full"} 0.0' in shown
         assert 'filter_rejections_total{plugin="Shut",reason="Closed"} 1.0' in shown

@@ -21,6 +21,7 @@ from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles
 from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.plugins import fake_plugin
+from scraping import scraped
 from tests.cluster.scheduler.slow_worker import ALMOST_THE_LIMIT, SlowWorker
 
 HOOKS = ["prefilter", "filter", "score", "normalize", "reserve", "unreserve"]
@@ -276,7 +277,7 @@ def test_a_slow_call_is_named_in_the_probe_the_metrics_and_the_log(profiles: Pro
     series = 'kruntimes_scheduler_plugin_slow_calls_total{hook="score",plugin="Trouble"}'
 
     async def scene(site: SchedulerCluster) -> None:
-        assert f"{series} 0.0" in site.scheduler.metrics.exposition().decode()
+        assert f"{series} 0.0" in scraped(site.scheduler.metrics).decode()
         add_bad_runs(site, 1)
         await until(
             lambda: "score of Trouble in profile bad" in probe_text(site.scheduler.ready(), verbose=True)
@@ -284,7 +285,7 @@ def test_a_slow_call_is_named_in_the_probe_the_metrics_and_the_log(profiles: Pro
         trouble.over.set()
         await until(lambda: site.pod_of("b0"))
         assert site.why_not_ready() == []
-        assert f"{series} 1.0" in site.scheduler.metrics.exposition().decode()
+        assert f"{series} 1.0" in scraped(site.scheduler.metrics).decode()
 
     logged = on_threads(with_bad(profiles, plugin_with("score", trouble)), scene, limit=3)
     assert "a call is slow plugin=Trouble" in logged

@@ -13,6 +13,7 @@ from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS
+from scraping import scraped
 from tests.cluster.dry_run.scene import PATIENCE_SECONDS, Beside, play_dry_run
 from tests.cluster.event_recorder.scene import EventWay, play_announced
 
@@ -33,7 +34,7 @@ def lookups(site: SchedulerCluster) -> list[Call]:
 
 
 def counted(site: SchedulerCluster) -> float:
-    lines = site.scheduler.metrics.exposition().decode().splitlines()
+    lines = scraped(site.scheduler.metrics).decode().splitlines()
     (line,) = [one for one in lines if one.startswith("kruntimes_scheduler_stranded_runs_total ")]
     return float(line.split()[1])
 

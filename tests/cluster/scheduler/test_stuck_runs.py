@@ -8,6 +8,7 @@ from virtual.time import InlinePlanner, run_virtual
 from kruntimes_core.engine.plugin_work import PluginWork
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.plugin_execution.worker_and_watchdog import Done
+from scraping import scraped
 
 
 class Forgetful(InlinePlanner):
@@ -31,6 +32,6 @@ def test_a_stuck_run_is_named_in_the_log_and_counted(profiles: Profiles) -> None
         await site.end_scheduler()
         assert site.pod_of("r1") == "py-0"
         assert site.log.count("a run was stuck and is read again run=team-a/r1 stage=scheduling") == 1
-        assert b'stuck_runs_total{stage="scheduling"} 1.0' in site.scheduler.metrics.exposition()
+        assert b'stuck_runs_total{stage="scheduling"} 1.0' in scraped(site.scheduler.metrics)
 
     run_virtual(main())

@@ -16,6 +16,7 @@ from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS, RUNS
 from kruntimes_core.testing.objects import time_text
 from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_plugins
+from scraping import scraped
 from tests.cluster.played import scheduler_scene
 from tests.cluster.scheduler.scrapes import shown
 
@@ -57,7 +58,7 @@ async def test_listed_tenants_have_series_and_all_other_runs_share_one(site: Sch
     await site.passes(10)
     assert shown(site, "tenant_slots_in_use") == {"ci": 3, "research": 0, "_other": 1}
     assert shown(site, "tenant_waiting_runs") == {"ci": 0, "research": 2, "_other": 1}
-    assert b"made-up" not in site.scheduler.metrics.exposition()
+    assert b"made-up" not in scraped(site.scheduler.metrics)
 
     site.end("large")
     await site.passes(1)
@@ -172,7 +173,7 @@ async def test_a_scrape_does_not_visit_each_run(site: SchedulerCluster) -> None:
         await site.passes(2)
         assert shown(site, "tenant_waiting_runs")["ci"] == numbers.stop
         with counted_lines() as lines:
-            site.scheduler.metrics.exposition()
+            scraped(site.scheduler.metrics)
         steps.append(lines())
     assert 0 < steps[1] < steps[0] + 38  # visiting the 38 added Runs of either kind takes a step for each
 

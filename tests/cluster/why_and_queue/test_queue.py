@@ -16,6 +16,7 @@ from kruntimes_core.cli.main import main
 from kruntimes_core.cli.queue import cluster_queue
 from kruntimes_core.cli.queue.output import queue_lines
 from kruntimes_core.output.screen import Screen
+from scraping import scraped
 from tests.cli.workstation import Workstation, here
 from tests.cluster.played import scheduler_scene
 from tests.cluster.why_and_queue.terminal import Terminal
@@ -109,7 +110,7 @@ async def test_an_unwatched_namespace_or_a_stopped_scheduler_gives_an_error_not_
     assert await status_of(terminal, "/queue?namespace=team-b") == 404
     await site.end_scheduler()
     assert await status_of(terminal, "/queue") == 503
-    metrics = site.scheduler.metrics.exposition().decode()
+    metrics = scraped(site.scheduler.metrics).decode()
     assert [name for name in ("pending_runs", "waiting_runs", "oldest_waiting") if name in metrics] == []
 
 

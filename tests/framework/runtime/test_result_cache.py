@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import tracemalloc
 from collections import Counter
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -30,7 +31,8 @@ class Asked(Counter[int]):
 
 def runner_with(asked: Asked, hook: str, **arguments: Any) -> Runner:
     plugin = fake_plugin(prefilter=lambda request: request.get("size", 0), **{hook: getattr(asked, hook)})
-    return Runner(Profile(plugins=(plugin,)), **arguments)
+    # The acceptances of a supplied plugin are not confirmed, so each call shows that a result was missing.
+    return Runner(Profile(plugins=(replace(plugin, supplied=True),)), **arguments)
 
 
 def plan(runner: Runner, snapshot: Any, state: int) -> None:
