@@ -16,8 +16,6 @@ from tests.engine.busy.scenes import (
     until_a_scan_begins,
 )
 
-pytestmark = pytest.mark.heavy
-
 QUIET = {"namespace": "quiet", "labels": {"pool": "n"}}
 
 
@@ -116,6 +114,7 @@ def test_a_time_as_a_standby_does_not_count_against_the_head():
     assert scheduler.plans["head"] >= scheduler.plans.total() // 2 > 0
 
 
+@pytest.mark.heavy
 @pytest.mark.parametrize("queued", ["a new Run", "a woken class"])
 def test_a_paused_namespace_does_not_keep_a_scan_from_ending(queued):
     scheduler = BusyScheduler(with_supplied(pools(), active_plugin("PrioritySort")))
@@ -267,6 +266,26 @@ def test_a_busy_profile_is_scanned_only_if_much_of_its_time_is_in_vain(cost, ove
 
     assert any(seen) is overloaded
     assert not scans(scheduler)
+
+
+@pytest.mark.parametrize(("plans_per_retry", "overloaded"), [(4, False), (2, True)])
+def test_a_batch_is_in_vain_only_for_the_part_of_its_plans_that_found_no_pod(plans_per_retry, overloaded):
+    scheduler = BusyScheduler(with_supplied(pools()), plan_seconds=0.0625)
+    scheduler.pool("b", runs=99, runtime="js")
+    add_stuck_runs(scheduler, 1)
+    for number in range(12):
+        scheduler.submit(f"fresh-{number}", runtime="js", labels={"pool": "b"})
+    scheduler.advance(scheduler.plan_seconds / 2)
+
+    seen = []
+    for number in range(4):
+        # A new Pod wakes the stuck Run, whose retry shares a batch with the plan of the next fresh Run.
+        scheduler.pool(f"new-{number}")
+        scheduler.advance(plans_per_retry * scheduler.plan_seconds)
+        seen.append(scans(scheduler))
+
+    assert scheduler.plans["stuck-py-0"] >= 4
+    assert any(seen) is overloaded
 
 
 def test_short_bursts_of_retries_do_not_add_up_to_an_overload():
