@@ -39,6 +39,7 @@ EXAMPLES = {
 SUPPLIED_NAMES = [
     path.name.removeprefix("kruntimes-").title().replace("-", "") for path in sorted(ROOT.glob("plugins/*/"))
 ]
+FAST_NAMES = ("Backfill", "FairShare", "reads one key", "keeps targets")
 
 
 def plugin_named(name):
@@ -72,8 +73,13 @@ def churn(cluster, name, runtime):
     cluster.delete_pod(name)
 
 
-@pytest.mark.heavy
-@pytest.mark.parametrize("name", [*SUPPLIED_NAMES, "ZoneSpread", *EXAMPLES, *HABITS])
+@pytest.mark.parametrize(
+    "name",
+    [
+        pytest.param(name, marks=() if name in FAST_NAMES else pytest.mark.heavy)
+        for name in (*SUPPLIED_NAMES, "ZoneSpread", *EXAMPLES, *HABITS)
+    ],
+)
 def test_no_cache_or_record_keeps_them(name, monkeypatch):
     # The timers and the journal keep a fixed number of old entries.
     monkeypatch.setattr(clock, "_CLEANED_EVERY", 5)

@@ -53,8 +53,9 @@ def test_the_journal_keeps_the_latest_decisions_within_its_bound() -> None:
 KINDS = {"waits": 0, "is placed by anti-affinity": 1, "is placed by preference": 2, "is placed by NotIn": 3}
 
 
-@pytest.mark.heavy
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(
+    "kind", [pytest.param(kind, marks=pytest.mark.heavy if KINDS[kind] > 1 else ()) for kind in KINDS]
+)
 def test_of_one_large_run_that_is_gone_nothing_is_kept_but_its_decision(kind: str) -> None:
     scheduler = BareEngine(pods=3)
     for turn in range(2):  # the first time more is made: tables, results about the Pods
@@ -70,7 +71,6 @@ def test_of_one_large_run_that_is_gone_nothing_is_kept_but_its_decision(kind: st
     assert megabytes(scheduler) - before < 0.03
 
 
-@pytest.mark.heavy
 def test_a_large_affinity_is_forgotten_while_its_run_is_active() -> None:
     scheduler = BareEngine(pods=3)
     before = megabytes(scheduler)

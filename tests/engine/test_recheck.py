@@ -771,7 +771,6 @@ def test_a_long_round_is_not_begun_again(no_sweep):
 # The release
 
 
-@pytest.mark.heavy
 def test_all_waiting_runs_get_new_snapshots_in_steps():
     scheduler = quiet()
     names = [f"r{number}" for number in range(260)]
@@ -789,7 +788,6 @@ def test_all_waiting_runs_get_new_snapshots_in_steps():
     assert renewed() == 260
 
 
-@pytest.mark.heavy
 def test_a_run_that_is_placed_between_the_steps_keeps_the_snapshot_of_its_decision():
     scheduler = quiet()
     for number in range(257):

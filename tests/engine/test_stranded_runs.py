@@ -464,8 +464,7 @@ def test_a_lagging_watch_causes_no_second_patch(bound: LookingScheduler) -> None
     assert (len(bound.take_backs()), bound.engine.find(NAMESPACE, "r").observation.phase) == (1, "Pending")
 
 
-@pytest.mark.heavy
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.heavy) for seed in range(1, 20))])
 def test_after_any_rollout_every_run_is_on_a_living_pod(profiles: Profiles, seed: int) -> None:
     """The server's checker fails the test at a take-back from a living Pod, or an overcommitted Pod."""
     random = Random(seed)

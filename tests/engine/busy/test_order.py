@@ -17,7 +17,6 @@ EARLY = {"pool": "b", "priority": "1", "tenant": "early"}
 LATE = {"pool": "b", "priority": "5", "tenant": "late"}
 
 
-@pytest.mark.heavy
 @pytest.mark.parametrize(
     ("orders", "signature", "early"),
     [
@@ -44,7 +43,6 @@ def test_the_slots_of_a_new_pod_go_by_the_order_of_the_queue(orders, signature, 
     assert len(scheduler.started("late")) == 10 - early
 
 
-@pytest.mark.heavy
 @pytest.mark.parametrize("low_arrives_at", [0, 4.01], ids=["the oldest", "a newcomer"])
 def test_a_low_priority_does_not_take_the_only_slot_during_a_long_pass(low_arrives_at):
     scheduler = BusyScheduler(with_supplied(pools(), active_plugin("PrioritySort")))
@@ -79,7 +77,6 @@ def test_urgent_runs_behind_stuck_ones_go_before_newcomers():
     assert len(scheduler.started("low")) <= high // 10
 
 
-@pytest.mark.heavy
 @pytest.mark.parametrize(("order", "early"), [("PrioritySort", 0), ("FairShare", 12)])
 def test_a_backlog_at_the_start_goes_by_the_order_of_the_queue(order, early):
     plugins = with_supplied(pools(BY_NAME), active_plugin(order))

@@ -11,7 +11,6 @@ from tests.engine.busy.rules import BY_NAME, backfill, pools
 from tests.engine.busy.scenes import add_changing_pool, add_stuck_runs
 
 
-@pytest.mark.heavy
 @pytest.mark.parametrize("holds", [False, True])
 def test_the_retries_end_with_the_changes(holds):
     scheduler = overloaded_for_two_seconds(holds)
@@ -23,7 +22,6 @@ def test_the_retries_end_with_the_changes(holds):
     assert not scheduler.plans
 
 
-@pytest.mark.heavy
 @pytest.mark.parametrize("holds", [False, True])
 def test_runs_that_are_deleted_during_an_overload_leave_the_queue_empty(holds):
     scheduler = overloaded_for_two_seconds(holds)
@@ -46,8 +44,7 @@ def overloaded_for_two_seconds(holds):
     return scheduler
 
 
-@pytest.mark.heavy
-@pytest.mark.parametrize("competing", [False, True])
+@pytest.mark.parametrize("competing", [False, pytest.param(True, marks=pytest.mark.heavy)])
 def test_reloads_lost_leases_and_pauses_during_an_overload_lose_no_run(competing):
     def profiles():
         if competing:
@@ -97,7 +94,6 @@ def test_a_validating_prefilter_fails_a_run_behind_an_equal_one_at_the_next_chan
     assert scheduler.status("patient")["phase"] == "Pending"
 
 
-@pytest.mark.heavy
 @pytest.mark.parametrize("stuck", [0, 15])
 def test_the_sweep_and_the_correction_of_messages_go_on(stuck):
     def admit(state):

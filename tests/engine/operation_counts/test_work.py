@@ -238,10 +238,10 @@ def fill(crowd: Crowd, waiting: int) -> None:
     crowd.make_runs(waiting, "r")
 
 
-@pytest.fixture
-def full(crowd: Crowd) -> Crowd:
-    """A scheduler with full Pods that has written the messages of many waiting Runs."""
-    fill(crowd, MANY)
+@pytest.fixture(params=[20, pytest.param(MANY, marks=pytest.mark.heavy)])
+def full(crowd: Crowd, request: pytest.FixtureRequest) -> Crowd:
+    """A scheduler with full Pods that has written the messages of its waiting Runs."""
+    fill(crowd, request.param)
     crowd.settle()
     return crowd
 
@@ -254,7 +254,7 @@ def test_each_waiting_run_costs_one_message_write(crowd: Crowd) -> None:
     assert done.asked["score"] == 0
 
 
-@pytest.mark.parametrize("waiting", [1, 10, 10_000])
+@pytest.mark.parametrize("waiting", [1, 10, pytest.param(10_000, marks=pytest.mark.heavy)])
 def test_a_freed_slot_is_one_decision_and_one_patch(crowd: Crowd, waiting: int) -> None:
     fill(crowd, waiting)
     crowd.settle()
@@ -267,7 +267,6 @@ def test_a_freed_slot_is_one_decision_and_one_patch(crowd: Crowd, waiting: int) 
     assert done.asked["filter"] <= 2 * FILTERS
 
 
-@pytest.mark.heavy
 def test_an_enlarged_pod_costs_one_bind_per_new_slot_and_one_extra_cycle(full: Crowd) -> None:
     done = full.count(lambda: full.see_pod("py-0004", runs=9))
     assert done.kinds == {WriteKind.BIND: 8}
@@ -275,7 +274,6 @@ def test_an_enlarged_pod_costs_one_bind_per_new_slot_and_one_extra_cycle(full: C
     assert done.pods == {"py-0004"}
 
 
-@pytest.mark.heavy
 def test_a_new_pod_with_one_slot_costs_one_bind_and_two_cycles(full: Crowd) -> None:
     done = full.count(lambda: full.see_pod("py-0010", runs=1))
     assert done.kinds == {WriteKind.BIND: 1}
@@ -283,7 +281,6 @@ def test_a_new_pod_with_one_slot_costs_one_bind_and_two_cycles(full: Crowd) -> N
     assert done.pods == {"py-0010"}
 
 
-@pytest.mark.heavy
 def test_a_change_of_a_pod_that_stays_full_costs_one_cycle(full: Crowd) -> None:
     done = full.count(lambda: full.see_pod("py-0004", runs=1, annotations={"a": "b"}))
     assert done.writes == ()
@@ -291,30 +288,26 @@ def test_a_change_of_a_pod_that_stays_full_costs_one_cycle(full: Crowd) -> None:
     assert done.asked["filter"] <= FILTERS
 
 
-@pytest.mark.heavy
 def test_one_more_run_that_waits_is_one_cycle_and_one_message(full: Crowd) -> None:
     done = full.count(lambda: full.see_run("late"))
     assert (done.cycles, done.kinds) == (1, {WriteKind.MESSAGE: 1})
     assert done.asked == {}
 
 
-@pytest.mark.heavy
 def test_relabelling_a_waiting_run_costs_one_cycle_and_no_write(full: Crowd) -> None:
-    message = full.runs["team-a", "r-00777"].message
-    done = full.count(lambda: full.see_run("r-00777", labels={"a": "b"}, message=message))
+    message = full.runs["team-a", "r-00017"].message
+    done = full.count(lambda: full.see_run("r-00017", labels={"a": "b"}, message=message))
     assert (done.cycles, done.writes) == (1, ())
     assert done.asked["filter"] == 0
 
 
-@pytest.mark.heavy
 def test_relabelling_an_active_run_on_a_full_pod_costs_no_cycle(full: Crowd) -> None:
     done = full.count(lambda: full.see_run("x-4", pod="py-0004", labels={"a": "b"}))
     assert (done.writes, done.reads, done.cycles) == ((), 0, 0)
 
 
-@pytest.mark.heavy
 def test_deleting_a_waiting_run_costs_no_work(full: Crowd) -> None:
-    assert full.count(lambda: full.forget("r-00777")).nothing
+    assert full.count(lambda: full.forget("r-00017")).nothing
 
 
 def freed_here(crowd: Crowd) -> None:

@@ -2,8 +2,6 @@
 
 import gc
 
-import pytest
-
 from kruntimes_core.engine.clock import EngineClock, Now
 from kruntimes_core.engine.scheduling_queue.pace import Pace, Paces
 from kruntimes_core.testing.builders import NOW
@@ -14,7 +12,6 @@ def paces_in_memory():
     return sum(type(one) is Pace for one in gc.get_objects())
 
 
-@pytest.mark.heavy
 def test_pace_records_of_dropped_classes_are_bounded_and_the_latest_are_kept():
     before, paces = paces_in_memory(), Paces(EngineClock(Now(NOW, 0)))
     for key in range(10_000):

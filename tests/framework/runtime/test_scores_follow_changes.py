@@ -21,8 +21,9 @@ def other(pod: RuntimePod) -> int:
     return int(pod.annotations["other"])
 
 
-@pytest.mark.heavy
-@pytest.mark.parametrize("levels", [2, 5, 100])
+@pytest.mark.parametrize(
+    "levels", [pytest.param(2, marks=pytest.mark.heavy), 5, pytest.param(100, marks=pytest.mark.heavy)]
+)
 @pytest.mark.parametrize("scorers", [1, 2])
 def test_the_pod_with_the_highest_current_score_is_chosen(scorers: int, levels: int) -> None:
     """Few Pods and many levels, many Pods and few levels, and Pods that take the place of others."""

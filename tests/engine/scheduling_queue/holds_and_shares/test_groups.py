@@ -18,7 +18,6 @@ from tests.engine.scheduling_queue.holds_and_shares.schedulers import (
 )
 
 
-@pytest.mark.heavy
 def test_priorities_apply_only_within_a_tenant():
     scheduler = scheduler_with(fair_share(), active_plugin("FairQueue"))
     submit(scheduler, "on", 2, pod="py-0", tenant="a")

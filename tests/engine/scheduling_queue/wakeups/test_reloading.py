@@ -165,7 +165,6 @@ def test_a_pod_that_reserve_rejected_before_a_reload_is_tried_again_at_once() ->
     assert scheduler.pod_of("r") == "py-0"
 
 
-@pytest.mark.heavy
 def test_a_reloaded_profile_of_the_same_name_gets_its_own_wakeup_conditions() -> None:
     """A new profile may reuse the memory address of an old one, so nothing may be cached by `id`."""
 
