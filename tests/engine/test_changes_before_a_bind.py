@@ -3,6 +3,7 @@
 import pytest
 
 from harness import SteppedScheduler, defer_request, defer_response, lose_request
+from kruntimes_core import Reject
 from kruntimes_core.engine.counters import SyncResult
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS, RUNS, apply
@@ -109,3 +110,47 @@ def test_an_assignment_to_another_pod_is_not_counted_as_a_bind(scheduler, pod, u
         scheduler.usage(),
         scheduler.writes("r"),
     ) == (0, {}, [])
+
+
+@pytest.mark.parametrize("hook", ["admit", "filter"])
+@pytest.mark.parametrize("fails", [False, True], ids=["rejects", "raises"])
+def test_a_run_is_not_bound_if_a_plugin_no_longer_accepts_it_in_the_check_of_its_pod(hook, fails):
+    closed = []
+
+    def decide():
+        if closed and fails:
+            raise RuntimeError("closed")
+        return Reject("Closed") if closed else None
+
+    scheduler = SteppedScheduler(profiles_of(fake_plugin(reasons=["Closed"], **{hook: decide})))
+    scheduler.pod("py-0", runs=2)
+    scheduler.run("r")
+    scheduler.observe()
+    plan = scheduler.take()
+    scheduler.run("other", pod="py-0")
+    scheduler.observe()
+    scheduler.finish(plan)
+    closed.append(True)
+    scheduler.work()
+
+    assert (scheduler.works["CheckWork"], scheduler.usage()) == (1, {"runs": 1})
+    (group,) = scheduler.engine.pending.groups(scheduler.now)
+    assert group.tier == ("error" if fails else "now")
+
+
+@pytest.mark.parametrize("queued", ["a new Run", "a woken class"])
+def test_a_run_that_is_queued_when_its_namespace_is_paused_is_planned_only_after_the_pause(scheduler, queued):
+    scheduler.run("r")
+    if queued == "a woken class":
+        scheduler.settle()
+    scheduler.pod("py-0")
+    scheduler.observe()
+    scheduler.engine.queue.unschedulable.flush_changes()
+    scheduler.engine.pause(NAMESPACE, scheduler.now)
+    plans = scheduler.cycles
+    scheduler.settle()
+    assert (scheduler.pod_of("r"), scheduler.cycles) == (None, plans)
+
+    scheduler.engine.resume(NAMESPACE, scheduler.now)
+    scheduler.settle()
+    assert scheduler.pod_of("r") == "py-0"

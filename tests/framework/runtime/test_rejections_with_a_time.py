@@ -111,3 +111,11 @@ def test_a_rejection_without_retry_at_gives_the_same_result_later() -> None:
     assert one == other
     assert isinstance(other, Unschedulable)
     assert other.retry_at is None
+
+
+@pytest.mark.parametrize(("now", "expected"), [(9, (at(10), "Gate")), (10, (None, None))])
+def test_the_retry_at_of_admit_counts_only_while_it_is_in_the_future(now: float, expected: object) -> None:
+    gate = fake_plugin("Gate", admit=lambda: Reject("Closed", retry_at=at(10)), reasons=["Closed"])
+    outcome = Runner(Profile(plugins=(gate,))).plan(RUN, make_snapshot(*pods("py-0"), now=at(now)))
+    assert isinstance(outcome, Unschedulable)
+    assert (outcome.retry_at, outcome.retry_by) == expected

@@ -1,0 +1,42 @@
+"""Dropping the entries of deleted Runs from the queue's heaps loses no other Run, and keeps their order."""
+
+import pytest
+
+from harness import SteppedScheduler
+from kruntimes_core.engine.scheduling_queue import active_queue, equivalence_class
+from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_plugins
+
+
+@pytest.mark.parametrize(
+    "plugins", [["PrioritySort"], ["PrioritySort", "FairShare"]], ids=["alone", "in groups"]
+)
+@pytest.mark.parametrize("stage", ["queued", "waiting"])
+def test_the_remaining_runs_start_in_their_order(stage, plugins, monkeypatch):
+    for module in (active_queue, equivalence_class):
+        monkeypatch.setattr(module, "_CLEANED_EVERY", 2)
+    scheduler = SteppedScheduler(profiles_of(*supplied_plugins(), *map(active_plugin, plugins)))
+    remaining = {"low": 1, "high": 8, "middle": 4}
+    deleted = {f"deleted-{priority}": priority for priority in (0, 2, 3, 5, 6, 7, 9)}
+
+    def submit(priorities, tenant):
+        for name, priority in priorities.items():
+            scheduler.run(name, labels={"priority": str(priority), "tenant": tenant})
+            scheduler.observe()
+            if stage == "waiting":
+                scheduler.work()
+            else:
+                scheduler.finish(scheduler.take())  # only its queue key
+
+    submit(deleted, tenant="a")
+    submit(remaining, tenant="a")
+    for name in deleted:
+        scheduler.delete(name)
+    # The active queue is cleaned when Runs enter it.
+    for number in range(12):
+        submit({f"brief-{number}": 9}, tenant="b")
+        scheduler.delete(f"brief-{number}")
+    scheduler.pod("py-0", runs=9)
+    scheduler.settle()
+
+    binds = [write.name for write in scheduler.requests if write.kind.value == "bind"]
+    assert binds == ["high", "middle", "low"]
