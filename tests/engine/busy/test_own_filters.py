@@ -57,6 +57,7 @@ def test_no_run_goes_to_a_pod_that_was_closed_after_its_acceptance_and_the_log_s
         scheduler.submit("third")
         scheduler.advance(1)
         assert list(scheduler.bound_at) == ["first"]
+        assert len(caplog.records) == 1
         # The recheck finds the opened Pod, and has nothing new to say.
         rule.closed.remove("a-2")
         scheduler.advance(301)
