@@ -1,5 +1,7 @@
 """Dropping the entries of deleted Runs from the queue's heaps loses no other Run, and keeps their order."""
 
+from random import Random
+
 import pytest
 
 from harness import SteppedScheduler
@@ -40,3 +42,22 @@ def test_the_remaining_runs_start_in_their_order(stage, plugins, monkeypatch):
 
     binds = [write.name for write in scheduler.requests if write.kind.value == "bind"]
     assert binds == ["high", "middle", "low"]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_a_class_keeps_its_order_whichever_runs_are_deleted(seed, monkeypatch):
+    monkeypatch.setattr(equivalence_class, "_CLEANED_EVERY", 0)
+    scheduler = SteppedScheduler(profiles_of(*supplied_plugins(), active_plugin("PrioritySort")))
+    random = Random(seed)
+    priorities = random.sample(range(21), 21)
+    for priority in priorities:
+        scheduler.run(f"r{priority}", labels={"priority": str(priority)})
+        scheduler.settle()
+    deleted = random.sample(priorities, 11)
+    for priority in deleted:
+        scheduler.delete(f"r{priority}")
+    scheduler.pod("py-0", runs=99)
+    scheduler.settle()
+
+    binds = [write.name for write in scheduler.requests if write.kind.value == "bind"]
+    assert binds == [f"r{priority}" for priority in reversed(range(21)) if priority not in deleted]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from enum import IntEnum
@@ -138,3 +139,23 @@ def test_normalize_may_return_a_numpy_array_of_integers() -> None:
     ):
         with pytest.raises(PluginError, match="ints"):
             scores(score=lambda pod: 8, normalize=(lambda result: lambda scores: result)(wrong))
+
+
+def test_normalize_may_return_an_array_that_is_no_sequence() -> None:
+    class Array:
+        """Like a NumPy array with one dimension."""
+
+        ndim = 1
+
+        def __array__(self) -> None: ...
+
+        def __len__(self) -> int:
+            return 2
+
+        def __iter__(self) -> Iterator[int]:
+            return iter([0, 100])
+
+    plugin = fake_plugin(score=lambda pod: 0, normalize=lambda scores: Array())
+    outcome = Runner(Profile(plugins=(plugin,))).plan(make_run(), make_snapshot(make_pod("a"), make_pod("b")))
+    assert isinstance(outcome, ScheduleResult)
+    assert outcome.pod.name == "b"
