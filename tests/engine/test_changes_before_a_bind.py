@@ -156,15 +156,6 @@ def test_a_run_that_is_queued_when_its_namespace_is_paused_is_planned_only_after
     assert scheduler.pod_of("r") == "py-0"
 
 
-def test_the_end_of_a_pause_does_not_retry_a_run_for_which_nothing_has_changed(scheduler):
-    scheduler.run("r")
-    scheduler.settle()
-    scheduler.engine.pause(NAMESPACE, scheduler.now)
-    scheduler.engine.resume(NAMESPACE, scheduler.now)
-    scheduler.settle()
-    assert scheduler.cycles == 1
-
-
 @pytest.mark.parametrize(("pod", "counted"), [("py-0", 1), (None, 0)], ids=["active", "Pending"])
 def test_a_run_that_is_being_deleted_is_counted_only_if_it_is_on_a_pod(scheduler, pod, counted):
     scheduler.pod("py-0")

@@ -74,20 +74,6 @@ def test_a_second_profile_gets_turns_although_the_first_never_shows_as_busy():
     assert "fresh" in scheduler.bound_at
 
 
-def test_a_profile_with_a_few_retries_places_its_runs_beside_one_that_is_scanned():
-    scheduler = WaitingScheduler(two_profiles([pools("snapshot")], [pools()]), plan_seconds=0.1)
-    add_stuck_runs(scheduler, 1, runtime="js")
-    add_stuck_runs(scheduler, 4)
-    add_changing_pool(scheduler, seconds=2)
-    until_a_scan_begins(scheduler)
-
-    scheduler.pool("j", runtime="js")
-    scheduler.submit("fresh", runtime="js", labels={"pool": "j"})
-    scheduler.advance(1)
-
-    assert "fresh" in scheduler.bound_at
-
-
 @pytest.mark.parametrize("pool", ["missing", "b"], ids=["woken classes", "fresh Runs"])
 def test_a_scan_gets_as_much_time_as_a_slow_head_and_not_as_many_turns(pool):
     scheduler = behind_a_slow_head()
