@@ -28,7 +28,7 @@ jobs:
         with:
           python-version: ${{ matrix.python }}
       - run: python3 -m venv .venv && .venv/bin/pip install tox && .venv/bin/tox
-      # The second line runs these on only two Pythons.
+      # The second line runs most of these on only one Python.
       - run: .venv/bin/tox -e heavy
 
   second-line:

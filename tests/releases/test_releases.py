@@ -49,10 +49,14 @@ def served(tmp_path_factory):
     return set(freeze.served_surface(tmp_path_factory.mktemp("served")))
 
 
+@pytest.fixture(scope="module")
+def offered():
+    return {*freeze.python_surface(), *freeze.command_surface(), *freeze.chart_surface(HERE.parents[1])}
+
+
 @each_release
-def test_names_flags_and_chart_values_are_kept(release):
-    today = {*freeze.python_surface(), *freeze.command_surface(), *freeze.chart_surface(HERE.parents[1])}
-    assert frozen(release, "python", "command", "value", "alert") - today == set()
+def test_names_flags_and_chart_values_are_kept(release, offered):
+    assert frozen(release, "python", "command", "value", "alert") - offered == set()
 
 
 @pytest.mark.slow

@@ -53,8 +53,9 @@ def test_the_first_line_met_no_deprecation(cache):
 def outcomes(project, environment):
     """Run the kinds of tests that an environment of tox has, and return the outcome of each by its name."""
     (kinds,) = re.findall(r"KRUNTIMES_TESTS = (.*)", TOX[f"testenv:{environment}"]["set_env"])
+    plugins = re.findall(r"-p (near_python)", TOX[f"testenv:{environment}"]["commands"])
     printed = subprocess.run(
-        [sys.executable, "-m", "pytest", "-rA", "--tb=no", "tests"],
+        [sys.executable, "-m", "pytest", "-rA", "--tb=no", "tests", *(f"-p{name}" for name in plugins)],
         cwd=project,
         env=os.environ | {"KRUNTIMES_TESTS": kinds, "COLUMNS": "200"} | BEHIND_A_PROXY,
         capture_output=True,
@@ -66,7 +67,7 @@ def outcomes(project, environment):
 
 
 def test_each_test_has_its_line_and_a_deprecation_fails_only_the_second(tmp_path):
-    for name in ("conftest.py", "pyproject.toml", "tests/support/lines.py"):
+    for name in ("conftest.py", "pyproject.toml", "tests/support/lines.py", "tests/support/near_python.py"):
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, tmp_path / name)
     (tmp_path / "tests/test_sample.py").write_text(SAMPLE)
@@ -75,8 +76,12 @@ def test_each_test_has_its_line_and_a_deprecation_fails_only_the_second(tmp_path
     (tmp_path / "tests/deploy/test_check.py").write_text(
         f"def test_warnings(cache): assert not cache.get({TOLERATED!r}, None)"
     )
-    fast, heavy = ("new", "deprecated", "property"), ("heavy", "sized[small]")
-    assert outcomes(tmp_path, "newest") == dict.fromkeys((*fast, *heavy), "PASSED")
+    (tmp_path / "tests/plugin_execution").mkdir()
+    (tmp_path / "tests/plugin_execution/test_threads.py").write_text(
+        "import pytest\n@pytest.mark.heavy\ndef test_near_python(): pass"
+    )
+    fast, heavy = ("new", "deprecated", "property"), ("heavy", "sized[small]", "near_python")
+    assert outcomes(tmp_path, "newest") == dict.fromkeys((*fast, "near_python"), "PASSED")
     assert outcomes(tmp_path, "tests") == dict.fromkeys(fast, "PASSED")
     assert outcomes(tmp_path, "heavy") == dict.fromkeys(heavy, "PASSED")
     assert outcomes(tmp_path, "slow-tests") == {

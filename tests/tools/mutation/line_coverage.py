@@ -41,7 +41,8 @@ def measure(session, sources, also):
     measured = {}
     for path, items in by_file.items():
         kept = folder / _digest(str([item.nodeid for item in items]).encode() + path.read_bytes())
-        if not kept.exists() or any(_load(kept)[0].get(file) != versions[file] for file in sources):
+        known_versions, results = _load(kept) if kept.exists() else ({}, {})
+        if any(known_versions.get(file) != versions[file] for file in sources):
             # In a fork, so that no cache of the product is filled before a mutant runs.
             if (child := os.fork()) == 0:
                 try:
@@ -49,7 +50,8 @@ def measure(session, sources, also):
                 finally:
                     os._exit(0)
             os.waitpid(child, 0)
-        measured |= _load(kept)[1]
+            _, results = _load(kept)
+        measured |= results
     return measured
 
 

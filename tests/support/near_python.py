@@ -1,0 +1,26 @@
+"""A pytest plugin for `newest`, which leaves out the heavy tests that have no reason to run a second time.
+
+`slow-tests` runs all heavy tests. Most of them are large cases of logic whose small cases are fast tests.
+"""
+
+import pytest
+
+# These depend on the interpreter's internals, or on the terminal, the time zone or the path of Python.
+_REPEATED = (
+    "tests/cli/",
+    "tests/cluster/client/",
+    "tests/framework/plugin_registry/",
+    "tests/plugin_execution/",
+    "tests/server/",
+    "tests/testing/",
+)
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Deselect the heavy tests of all other folders."""
+    config.hook.pytest_deselected(items=[item for item in items if not _is_repeated(item)])
+    items[:] = filter(_is_repeated, items)
+
+
+def _is_repeated(item: pytest.Item) -> bool:
+    return item.get_closest_marker("heavy") is None or item.nodeid.startswith(_REPEATED)
