@@ -41,6 +41,7 @@ from tests.deploy.reader import (
     follow,
     make_wheels,
 )
+from tests.deploy.reader import GUARD as GUARDING
 from tests.docs.pages import Page, blocks_of
 
 pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(600)]
@@ -244,7 +245,7 @@ def test_the_guides_to_switch_monitor_add_a_plugin_upgrade_and_go_back_work_in_o
 
         walk.follow("Change the values", INSTALL)
         walk.follow("Set up monitoring", MONITOR)
-        walk.change_the_values("Turn on the guard")
+        walk.change_the_values("Turn on the guard", GUARDING)
         walk.change_the_values("In a namespace with policies")
         walk.change_the_values("Installation when a Pod starts", SHIPPING)
         walk.change_the_values("A volume with installed packages", SHIPPING)
@@ -278,6 +279,7 @@ def test_the_guides_to_switch_monitor_add_a_plugin_upgrade_and_go_back_work_in_o
         # A later upgrade with the same values must not start this scheduler again.
         walk.follow("Roll out, and roll back", UPGRADE)
         assert walk.replicas() == [2, 0]
+        walk.follow("Turn off the guard", GUARDING)
         walk.follow("Uninstall", INSTALL)
         assert walk.installed(HOST).objects == []
         assert walk.installed(GO).pod["spec"]["containers"][0]["image"] == "go:2"
