@@ -156,9 +156,9 @@ def test_the_process_exits_even_if_a_hook_never_returns(
     command = [sys.executable, "-c", IMPATIENT, "plan", "-f", file]
     shown = subprocess.run(command, capture_output=True, text=True, check=False, timeout=50)
     assert (shown.returncode, shown.stdout) == (2, "")
-    assert shown.stderr == LINE.replace("Hanger (fake-hanger 1.0)", "Sleeper (acme-sleeper 1.2)").format(
-        "filter"
-    )
+    # With so short a limit, a busy machine makes the imports of other plugins count as slow.
+    said = [line for line in shown.stderr.splitlines(keepends=True) if not line.startswith("waiting up to")]
+    assert said == [LINE.replace("Hanger (fake-hanger 1.0)", "Sleeper (acme-sleeper 1.2)").format("filter")]
 
 
 @pytest.mark.parametrize("first", [signal.SIGTERM, signal.SIGINT])

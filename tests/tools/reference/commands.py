@@ -46,7 +46,7 @@ def command(*words: str) -> str:
     own = _options(context)
     references = []
     for link, explained in _explained_elsewhere(words).items():
-        names = [option.split()[0].rstrip(",") for option, text in own if (option, text) in explained]
+        names = [_long_name(option) for option, text in own if (option, text) in explained]
         own = [one for one in own if one not in explained]
         if names:
             references.append(f"{link}: {code(names)}.")
@@ -63,6 +63,11 @@ def command(*words: str) -> str:
 def common_options() -> str:
     """The options that many commands have, which `command` lists only by name."""
     return _option_table(_common_options())
+
+
+def _long_name(option: str) -> str:
+    """`--output` for `-o, --output FORMAT`."""
+    return next(word for word in option.split() if word.startswith("--")).rstrip(",")
 
 
 def _context(words: tuple[str, ...]) -> click.Context:
