@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import socket
 import ssl
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -19,6 +20,7 @@ from urllib.parse import urlencode, urlsplit
 Object = dict[str, Any]
 Query = Mapping[str, str | int]
 JSON = "application/json"
+_LONGEST_IDLE_SECONDS = 60
 
 PATCHES = {
     "merge": "application/merge-patch+json",
@@ -269,12 +271,17 @@ class KeptClient(Client):
     def __init__(self, client: Client) -> None:
         self.__dict__.update(client.__dict__)
         self._kept = self._connection(self._timeout_seconds)
+        self._used_at = time.monotonic()
 
     def close(self) -> None:
         """Close the connection; the next request opens it again."""
         self._kept.close()
 
     def _begin(self) -> HTTPConnection:
+        # An API server closes a connection that has been idle for 90 seconds, as during a long build.
+        if time.monotonic() - self._used_at > _LONGEST_IDLE_SECONDS:
+            self.close()
+        self._used_at = time.monotonic()
         return self._kept
 
     def _done(self, connection: HTTPConnection) -> None:
