@@ -8,7 +8,7 @@ from kruntimes_core import Watch
 from kruntimes_core.cluster.client.resources import LEASES
 from kruntimes_core.testing.plugins import fake_plugin
 from tests.cluster.informers.plugin_watches import gated, note, send
-from tests.cluster.leader_election import replicated_cluster
+from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 
 FORBIDDEN = status(403, "Forbidden", 'User "u" cannot list resource "nodes" at the cluster scope')
 
@@ -201,7 +201,7 @@ def test_a_standby_calls_keep_and_so_becomes_ready():
         await site.passes(2)
         assert (site.leaders(), failing(standby)) == (["first"], [])
 
-    replicated_cluster.play(keeping(lambda lease: 1), scene)
+    play(keeping(lambda lease: 1), scene, on=ReplicatedCluster)
 
 
 @pytest.mark.parametrize("end", ["stop", "crash"])
@@ -227,4 +227,4 @@ def test_a_free_lease_goes_to_a_healthy_replica_first_and_otherwise_to_the_unrea
         assert site.leaders() == ["unready"]
         assert "a watch of a plugin has never worked here" in unready.log
 
-    replicated_cluster.play(gated(), scene)
+    play(gated(), scene, on=ReplicatedCluster)
