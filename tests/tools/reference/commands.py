@@ -46,7 +46,7 @@ def command(*words: str) -> str:
     own = _options(context)
     references = []
     for link, explained in _explained_elsewhere(words).items():
-        names = [_long_name(option) for option, text in own if (option, text) in explained]
+        names = [_spellings(option) for option, text in own if (option, text) in explained]
         own = [one for one in own if one not in explained]
         if names:
             references.append(f"{link}: {code(names)}.")
@@ -65,9 +65,9 @@ def common_options() -> str:
     return _option_table(_common_options())
 
 
-def _long_name(option: str) -> str:
-    """`--output` for `-o, --output FORMAT`."""
-    return next(word for word in option.split() if word.startswith("--")).rstrip(",")
+def _spellings(option: str) -> str:
+    """`-o, --output` for `-o, --output FORMAT`."""
+    return ", ".join(word.rstrip(",") for word in option.split() if word.startswith("-"))
 
 
 def _context(words: tuple[str, ...]) -> click.Context:
