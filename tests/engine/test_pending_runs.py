@@ -126,6 +126,17 @@ def test_runs_in_backoff_are_listed_last_each_with_its_own_time(scheduler: Stepp
     assert waits == [("c", None), ("b", 10), ("a", 20)]
 
 
+def test_a_run_that_fails_again_is_listed_with_the_end_of_its_new_backoff() -> None:
+    scheduler = SteppedScheduler(profiles_of(fake_plugin("Broken", prefilter=lambda run: 1 / 0)))
+    scheduler.pod("py-0")
+    scheduler.run("r")
+    scheduler.advance(20)
+    listing = scheduler.engine.pending.listing(scheduler.now)
+    list(listing.find_first(1))
+    (run,) = listing.runs
+    assert run.next_try > scheduler.now.wall
+
+
 def test_a_listing_shows_one_moment_although_the_engine_goes_on(scheduler: SteppedScheduler) -> None:
     for name in "abc":
         scheduler.run(name)

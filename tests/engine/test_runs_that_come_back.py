@@ -4,7 +4,7 @@ import pytest
 
 from harness import SteppedScheduler, defer_response
 from kruntimes_core.engine.counters import WakeupSource
-from kruntimes_core.testing import condition_object
+from kruntimes_core.testing import affinity_object, condition_object, term_object
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import RUNS
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
@@ -87,3 +87,21 @@ def test_a_reservation_ends_as_bound_only_if_the_run_was_seen_on_its_pod(leave, 
     scheduler.relist(RUNS)
     scheduler.settle()
     assert ends == [bound]
+
+
+def test_a_run_keeps_a_large_affinity_if_it_is_pending_again_before_it_was_seen_active(scheduler):
+    """Only a Run that is not Pending may lose its affinity to save memory."""
+    apart = term_object({"app": "noisy"})
+    others = [term_object({"app": f"other-{number}" + "x" * 50}) for number in range(30)]
+    scheduler.pod("py-0", runs=2)
+    scheduler.run("r", affinity=affinity_object(required_anti=[apart, *others]))
+    scheduler.observe()
+    scheduler.watches.pause(RUNS)
+    scheduler.settle()
+    assert scheduler.pod_of("r") == "py-0"
+
+    scheduler.change("r", status=PENDING)
+    scheduler.run("noisy", labels={"app": "noisy"}, pod="py-0")
+    scheduler.relist(RUNS)
+    scheduler.settle()
+    assert scheduler.pod_of("r") is None

@@ -281,6 +281,15 @@ def test_a_slow_lookup_does_not_take_back_runs_that_were_bound_after_it_began(
     assert scheduler.writes("r") == scheduler.writes("later") == []
 
 
+def test_a_run_with_a_pod_uid_is_taken_back_although_it_changes_during_each_lookup(bound) -> None:
+    bound.lookup_seconds = 2
+    bound.delete("py-0", kind=PODS)
+    for second in range(5):
+        bound.change("r", metadata={"annotations": {"seen": str(second)}})
+        bound.advance(1)
+    assert (bound.phase(), bound.lookups) == ("Pending", ["py-0"])
+
+
 def test_a_pod_that_appears_before_the_patch_is_sent_keeps_the_run(scheduler: LookingScheduler) -> None:
     scheduler.scheduled("r", "py-0", None)
     while not scheduler.reads("r"):

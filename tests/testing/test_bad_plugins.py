@@ -316,6 +316,12 @@ BAD = {
         hook queue_key(self, durations): return 1 / durations[-1] if durations else 0  # here
         """,
     ),
+    "a key that fails once a Run was placed": (
+        "failed (objects): queue_key raises TypeError",
+        """
+        hook queue_key(self, last): return (0,) if last is None else (last + 1,)  # here
+        """,
+    ),
     "a timeout for each Run on a Pod": (
         "failed (objects): postfilter raises TypeError",
         """

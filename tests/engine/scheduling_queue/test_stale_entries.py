@@ -61,3 +61,15 @@ def test_a_class_keeps_its_order_whichever_runs_are_deleted(seed, monkeypatch):
 
     binds = [write.name for write in scheduler.requests if write.kind.value == "bind"]
     assert binds == [f"r{priority}" for priority in reversed(range(21)) if priority not in deleted]
+
+
+def test_a_run_that_left_its_class_and_came_back_is_in_it_once(scheduler):
+    scheduler.run("stays")
+    scheduler.run("returns")
+    scheduler.settle()
+    for phase in ("Failed", "Pending"):
+        scheduler.change("returns", status={"phase": phase})
+        scheduler.settle()
+
+    (waiting,) = scheduler.engine.queue.unschedulable.classes()
+    assert sorted(entry.run.name for entry in waiting.members()) == ["returns", "stays"]

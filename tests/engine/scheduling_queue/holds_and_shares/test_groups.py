@@ -26,6 +26,15 @@ def test_priorities_apply_only_within_a_tenant():
     assert placed(scheduler) == ["b-1", "a-3", "b-0"]
 
 
+def test_the_runs_of_a_group_keep_their_order_across_two_runtimes():
+    scheduler = scheduler_with(replace(fake_plugin(group_key=lambda group: 0), group_label="tenant"))
+    scheduler.pod("go-0", runs=100, capacity={"cpu": "8"}, runtime="go")
+    names = ["py-a", "go-b", "py-c", "go-d"]
+    for name in names:
+        submit(scheduler, name, 1, tenant="a", runtime=name[:2])
+    assert placed(scheduler) == names
+
+
 def test_the_plugin_sees_the_available_capacity_and_is_asked_only_when_an_argument_changed():
     profiles, calls = watched(with_plugins(fair_share()))
     scheduler = SteppedScheduler(profiles)
