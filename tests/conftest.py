@@ -16,12 +16,12 @@ from kruntimes_core.model import declared_secrets
 @pytest.fixture(autouse=True)
 def _usual_import_path(tmp_path_factory):
     """Loading a plugin file puts its folder on `sys.path`, where later tests would find its modules."""
-    path, modules = list(sys.path), set(sys.modules)
+    path, modules = list(sys.path), list(sys.modules)
     yield
     temporary = tmp_path_factory.getbasetemp()
     for folder in [one for one in sys.path if one not in path and Path(one).is_relative_to(temporary)]:
         sys.path.remove(folder)
-        forget_modules(set(sys.modules) - modules, Path(folder))
+        forget_modules(sys.modules.keys() - modules, Path(folder))
 
 
 @pytest.fixture(autouse=True)

@@ -41,6 +41,8 @@ def pytest_runtestloop(session):
         mutants = [mutant for mutant in mutants if mutant.name in wanted]
     if option.sample:
         mutants = random.Random(option.sample_seed).sample(mutants, option.sample)
+    # Otherwise the collector of each fork would touch, and so copy, all memory of this process.
+    gc.freeze()
     search = _Search(session.items, measure(session, files, also=source_files(PARTS)), option.seconds)
     terminal = session.config.pluginmanager.get_plugin("terminalreporter")
     gc.freeze()
