@@ -219,17 +219,25 @@ def test_many_runs_that_wait_for_the_same_reason_share_an_event(
     assert {one["regarding"]["name"] for one in listed} == {"waits-00"}
 
 
-def test_an_overcommitted_pod_is_reported(work: Workload, announcing: StartAnnouncing) -> None:
+def test_an_overcommitted_pod_is_reported(
+    work: Workload, announcing: StartAnnouncing, proxy: FaultProxy
+) -> None:
     """What it advertises is lowered below what it uses, as by a new version of its Runtime."""
-    scheduler = announcing()
+    scheduler = announcing(proxy)
     work.pod("py-0", runs=2)
     for name in ("one", "other"):
         work.run(name)
         work.wait_for(name, placed)
     lowered = {"metadata": {"annotations": {"kruntimes.io/capacity.runs": "1"}}}
+    pods = proxy.streams("pods")
+    pods.hold()
     assert work.client.patch(PODS, "py-0", lowered, work.namespace).status == 200
-    # It counts once both watches have reached its version: this Run brings that of Runs there.
+    # It counts once both watches have reached the newest version that either had when the change was seen.
+    # Here the watch of Runs is ahead, and a later change of a Pod brings the other one there.
     work.run("later")
+    work.wait_for("later", lambda status: "message" in status)
+    work.pod("py-1")
+    pods.release()
     scheduler.wait_until(lambda: said(work, "py-0", EventReason.RUNTIME_POD_OVERSOLD.value))
     (event,) = events_of(work, "py-0")
     pod = work.client.get(PODS, "py-0", work.namespace).body
