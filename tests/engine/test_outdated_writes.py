@@ -8,7 +8,7 @@ from kruntimes_core.engine.api_calls import Applied
 from kruntimes_core.engine.runs import Stage
 from kruntimes_core.testing import condition_object, run_object
 from kruntimes_core.testing.builders import NAMESPACE
-from kruntimes_core.testing.harness import RUNS
+from kruntimes_core.testing.harness import PODS, RUNS
 
 
 def queue_write(scheduler, **fields):
@@ -25,6 +25,22 @@ def test_a_queued_write_is_dropped_when_another_client_places_or_ends_the_run(sc
     scheduler.change("r", status=status)
     scheduler.settle()
     assert (scheduler.writes("r"), entry.stage, entry.prefilter_state) == ([], Stage.IDLE, None)
+
+
+def test_a_message_is_written_back_if_it_is_true_again_while_another_is_in_flight(scheduler):
+    scheduler.pod("py-0", runs=2)
+    scheduler.run("busy", pod="py-0")
+    scheduler.run("r", requests={"runs": "2"})
+    scheduler.settle()
+    scheduler.disturb("r", defer_request)
+    for capacity in ("1", "2"):
+        annotations = {"kruntimes.io/capacity.runs": capacity}
+        scheduler.server.change(PODS, NAMESPACE, "py-0", {"metadata": {"annotations": annotations}})
+        scheduler.settle()
+    scheduler.release("r")
+    scheduler.settle()
+    full, too_small, full_again = scheduler.texts("r")
+    assert full == full_again != too_small
 
 
 def test_a_deleted_run_leaves_no_call_and_no_decision(scheduler):

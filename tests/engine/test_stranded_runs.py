@@ -410,6 +410,23 @@ def test_a_take_back_is_repeated_if_need_be_and_counted_once(
     assert (bound.pod_of("r"), len(bound.take_backs()), bound.counted) == ("py-1", patches, 1)
 
 
+def test_a_take_back_is_counted_if_its_connection_breaks_after_the_watch_has_shown_it(bound) -> None:
+    bound.disturb("r", defer_response)
+    bound.delete("py-0", kind=PODS)
+    bound.settle()
+    bound.release("r", OutcomeUnknown())
+    assert (bound.phase(), bound.counted) == ("Pending", 1)
+
+
+def test_a_take_back_with_an_unknown_outcome_is_not_counted_if_the_run_starts(bound) -> None:
+    bound.disturb("r", lose_request)
+    bound.delete("py-0", kind=PODS)
+    bound.settle()
+    bound.change("r", status={"phase": "Running"})
+    bound.advance(30)
+    assert (len(bound.take_backs()), bound.counted) == (1, 0)
+
+
 def test_a_take_back_that_is_always_refused_backs_off(bound: LookingScheduler) -> None:
     bound.transport = refuse(422)
     bound.delete("py-0", kind=PODS)

@@ -105,7 +105,6 @@ def test_jobs_that_each_wait_for_their_own_affinity_starve_nobody(idle_profile):
     assert not scheduler.started("queue")
 
 
-@pytest.mark.heavy
 def test_a_tenant_at_its_limit_starves_nobody():
     scheduler = BusyScheduler(with_supplied(active_plugin("FairShare", {"limits": {"big": {"runs": 8}}})))
     scheduler.pool("a", runs=99)
@@ -148,7 +147,6 @@ def test_a_few_stuck_runs_with_a_slow_filter_starve_nobody(idle_profile):
     assert play_with_neighbour(scheduler) <= LONGEST_WAIT_SECONDS
 
 
-@pytest.mark.heavy
 @pytest.mark.parametrize("signature", [BY_STATE, "snapshot"])
 def test_a_run_whose_filter_is_slower_than_the_changes_starves_nobody(signature):
     scheduler = BusyScheduler(with_supplied(pools(signature, slow_pool_seconds=0.2)))
@@ -159,7 +157,6 @@ def test_a_run_whose_filter_is_slower_than_the_changes_starves_nobody(signature)
     assert play_with_neighbour(scheduler) <= LONGEST_WAIT_SECONDS
 
 
-@pytest.mark.heavy
 def test_keys_of_groups_that_are_always_due_starve_nobody():
     scheduler = BusyScheduler(with_supplied(active_plugin("FairShare")), key_seconds=0.15)
     add_changing_pool(scheduler, per_second=15)
@@ -169,7 +166,6 @@ def test_keys_of_groups_that_are_always_due_starve_nobody():
     assert scheduler.busy_seconds > 0.9 * SECONDS
 
 
-@pytest.mark.heavy
 def test_a_run_of_a_slow_profile_gets_its_queue_key_from_an_overloaded_one():
     quick = [pools("snapshot"), active_plugin("PrioritySort")]
     slow = [pools("snapshot", seconds=0.008), active_plugin("PrioritySort")]

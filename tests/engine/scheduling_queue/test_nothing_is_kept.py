@@ -56,6 +56,7 @@ READERS = {
     "all targets": {"prefilter": lambda targets: len(targets)},
     "workspace": {"prefilter": lambda workspace: workspace is None},
     "snapshot": {"prefilter": lambda snapshot: 0},
+    "snapshot in filter": {"filter": lambda snapshot: closed()},
     "usage": {"admit": lambda usage: closed(usage.of("tenant", "a"), usage.of("tenant", "b"))},
     "watched by prefilter": {"prefilter": lambda watched: "n0" in watched["nodes"]},
     "watched by filter": {"filter": lambda watched: closed("n0" in watched["nodes"])},

@@ -7,6 +7,7 @@ import pytest
 
 from harness import SteppedScheduler
 from kruntimes_core.framework.profile import InterruptedCallError
+from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.plugins import fake_plugin
 from tests.engine.scheduling_queue.holds_and_shares.schedulers import (
     placed,
@@ -148,6 +149,18 @@ def test_a_call_with_last_that_runs_out_of_time_is_not_repeated_at_once():
 
     one_after_another(scheduler_with(fake_plugin(queue_key=queue_key)), "a", "slow")
     assert calls == ["a", "slow"]
+
+
+def test_a_call_that_also_fails_without_last_is_reported_with_its_first_error():
+    def queue_key(run, last):
+        if run.name == "odd":
+            raise ValueError(f"after {last}")
+        return 1
+
+    scheduler = scheduler_with(fake_plugin(queue_key=queue_key))
+    one_after_another(scheduler, "a", "odd", "b")
+    assert placed(scheduler) == ["a", "b"]
+    assert "after 1" in str(scheduler.engine.find(NAMESPACE, "odd").decision.error)
 
 
 def test_a_group_on_which_the_plugin_runs_out_of_time_blocks_no_other_group():

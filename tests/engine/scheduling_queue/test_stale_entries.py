@@ -73,3 +73,13 @@ def test_a_run_that_left_its_class_and_came_back_is_in_it_once(scheduler):
 
     (waiting,) = scheduler.engine.queue.unschedulable.classes()
     assert sorted(entry.run.name for entry in waiting.members()) == ["returns", "stays"]
+
+
+def test_the_active_queue_does_not_grow_with_runs_that_are_deleted_before_their_turn(profiles, monkeypatch):
+    monkeypatch.setattr(active_queue, "_CLEANED_EVERY", 4)
+    scheduler = SteppedScheduler(profiles)
+    for number in range(20):
+        scheduler.run(f"r{number}")
+        scheduler.observe()
+        scheduler.delete(f"r{number}")
+    assert len(scheduler.engine.queue.active) <= 5
