@@ -42,7 +42,8 @@ def test_pip_install_adds_the_plugin_and_its_dependencies(command: str, image: I
     assert "OneAtATime" in names(build(image, tmp_path, command))
 
 
-@pytest.mark.parametrize("command", ["pip install", "pip3 install", "python -m pip install"])
+# `pip` and `pip3` are the same script, and a conflict is found by the `python -m pip` that it starts.
+@pytest.mark.parametrize("command", ["pip install", "python -m pip install"])
 def test_a_conflict_with_a_version_of_the_image_fails_the_build(
     command: str, image: Image, tmp_path: Path
 ) -> None:

@@ -149,10 +149,11 @@ def test_a_rollback_after_kubectl_scale_restores_the_good_rule(
     assert deployed_rule() == (ROOT / RULE).read_text()
 
 
-@pytest.mark.parametrize("helm", [HELM_3, HELM], ids=["Helm 3", "Helm 4"])
 def test_after_refused_writes_the_repair_makes_the_same_replicas_ready(
-    helm: Program, untouched: Cluster, kubectl: str, tmp_path: Path
+    untouched: Cluster, kubectl: str, tmp_path: Path
 ) -> None:
+    """One Helm is enough, because `test_upgrades_undo_changes_by_kubectl` shows that each restores a role."""
+
     def refused() -> bool:
         """Create Runs until one is refused, because the API server takes a moment to notice the edit."""
         if not waiting or placed(work.get(waiting[-1]).get("status", {})):
@@ -165,7 +166,7 @@ def test_after_refused_writes_the_repair_makes_the_same_replicas_ready(
     with ExitStack() as running:
         running.callback(controller_manager(untouched, tmp_path, CONTROLLERS).stop)
         site = running.enter_context(rule_site(untouched, tmp_path))
-        site.install(helm, replicas=2, alone=True)
+        site.install(HELM, replicas=2, alone=True)
         work, pods, replicas = site.work, site.rolled_out(), site.kubelet.running.values()
         site.until(lambda: any(one.said("deciding") for one in replicas), "leader")
         (leader,) = (one for one in replicas if one.said("deciding"))
@@ -176,6 +177,6 @@ def test_after_refused_writes_the_repair_makes_the_same_replicas_ready(
         remove_verb(admin, f"role/{HOST}-leader-election", "leases", "update", site.namespace)
         site.until(lambda: leader.metric("leading") == 0, "end of the term")
 
-        site.run(f"{REPAIR} --wait {FORCE if helm is HELM else ''}")
+        site.run(f"{REPAIR} --wait {FORCE}")
         assert site.rolled_out() == pods
         site.until(lambda: placed(work.get(waiting[-1]).get("status", {})), "placement")

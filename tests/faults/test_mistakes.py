@@ -8,6 +8,7 @@ from itertools import islice
 
 import pytest
 
+from tests.faults.fixed_seeds import FIXED
 from tests.faults.mistakes import MISTAKES
 from tests.faults.record import Result
 from tests.faults.scenario import RUNTIMES, Choices, Scenario, draw, draw_rules
@@ -158,8 +159,10 @@ def test_a_mistake_is_found(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     seed, (_, promising, known) = first_failure(name).scenario.seed, SEARCHES[name]
     simulated = sum(promising(draw(one)) for one in range(known, seed + 1))
     print(f"{name}: seed {seed}, found by simulation {simulated}")  # noqa: T201 - for SEARCHES
-    monkeypatch.undo()
-    assert run(seed).violations == []
+    # test_seeds.py already shows that the fixed seeds pass without a mistake.
+    if seed not in FIXED:
+        monkeypatch.undo()
+        assert run(seed).violations == []
 
 
 @pytest.mark.parametrize("name", SCRIPTED)

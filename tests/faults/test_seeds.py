@@ -10,12 +10,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.faults.fixed_seeds import FIXED
 from tests.faults.scenario import FAMILIES, ODDITIES, draw
 from tests.faults.simulation import report, run
 
-FIXED = (*range(150), 275, 34347, 1000018, 1000019, 2000020, 2000021, 2000087)
-"""In 275 and 34347, a Run with a smaller queue key and a tied Run pass a hold, which few seeds reach. In the
-others, a namespace fails, and in the last three a new leader catches up by a watch."""
 FAST = range(8)
 FAILED_ONCE = {
     70: "engine/scheduling_queue/wakeups/test_sweep.py::test_a_change_during_the_sweeps_plan_is_no_rescue",
