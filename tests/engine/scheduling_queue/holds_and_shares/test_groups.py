@@ -95,6 +95,21 @@ def test_a_run_is_placed_although_an_active_run_changes_during_each_step_of_work
     assert scheduler.engine.find("team-a", "waits").assumption is not None
 
 
+def test_the_keys_of_groups_go_first_again_after_they_have_given_way_to_one_run():
+    scheduler = scheduler_with(fair_share())
+    for name in ("first", "second"):
+        submit(scheduler, name, 1, tenant="a")
+    kinds = []
+    for turn in range(5):
+        # The usage of the group changes, so its key is always due.
+        submit(scheduler, f"on-{turn}", 1, pod="py-0", tenant="a")
+        scheduler.observe()
+        work = scheduler.take()
+        scheduler.finish(work)
+        kinds.append(type(work).__name__)
+    assert kinds == ["GroupWork"] * 3 + ["PlanWork", "GroupWork"]
+
+
 def test_two_plans_on_one_snapshot_do_not_exceed_a_limit():
     def one_at_a_time(usage):
         return Reject("Quota") if usage.of("tenant", "a") else None
