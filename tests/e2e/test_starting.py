@@ -30,7 +30,12 @@ def refusal() -> Starting:
 
     def start(*arguments: str) -> str:
         scheduler = SchedulerProcess(arguments)
-        assert scheduler.wait() == 2
+        try:
+            # This waits longer than `wait`, whose time a start on a busy machine can use up.
+            scheduler.says_like("^error: ")
+            assert scheduler.wait() == 2
+        finally:
+            scheduler.kill()
         (line,) = (one["message"] for one in scheduler.all_lines() if one["message"].startswith("error: "))
         return str(line)
 
