@@ -1,21 +1,11 @@
 """Marks for tests that need what some systems lack. Each probes for it, and gives the reason."""
 
 import fcntl
-import os
 import socket
 from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
-
-
-def _has_pidfd() -> bool:
-    # A container may forbid the call although Python has it.
-    try:
-        os.close(os.pidfd_open(os.getpid()))
-    except (AttributeError, OSError):
-        return False
-    return True
 
 
 def _listens_on(address: str) -> bool:
@@ -32,8 +22,6 @@ def _needs(what: str, present: bool) -> pytest.MarkDecorator:
 
 CEL = _needs("a wheel of common-expression-language", find_spec("cel") is not None)
 DEV_FULL = _needs("/dev/full", Path("/dev/full").is_char_device())
-PIDFD = _needs("pidfd_open", _has_pidfd())
 PIPE_SIZE = _needs("F_SETPIPE_SZ", hasattr(fcntl, "F_SETPIPE_SZ"))
 PROC = _needs("the /proc of Linux", Path("/proc/self/statm").exists())
-PROC_CHILDREN = _needs("the lists of children in /proc", Path("/proc/thread-self/children").exists())
 SECOND_LOOPBACK = _needs("the address 127.0.0.2", _listens_on("127.0.0.2"))

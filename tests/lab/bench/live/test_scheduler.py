@@ -5,10 +5,11 @@ from __future__ import annotations
 import asyncio
 import json
 import os
-import select
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
+from typing import BinaryIO
 
 import pytest
 
@@ -108,55 +109,54 @@ def test_a_kubeconfig_variable_with_several_files_is_refused(tmp_path: Path) -> 
         kubeconfig_for(None, None, {"KUBECONFIG": "a:b"}, tmp_path)
 
 
-def children_of(process: int) -> list[int]:
-    """The numbers of the processes that it has started."""
-    listed = Path(f"/proc/{process}/task/{process}/children").read_text()
-    return [int(number) for number in listed.split()]
+@pytest.fixture
+def pipe(tmp_path: Path) -> Iterator[BinaryIO]:
+    """A named pipe for a scheduler's output.
+
+    `read` returns when the scheduler and all its children have ended. If one stays, the test times out.
+    """
+    os.mkfifo(tmp_path / "log")
+    with open(tmp_path / "log", "rb", opener=open_without_writer) as reader:
+        yield reader
 
 
-def has_ended(handle: int) -> bool:
-    """Wait for the end of a process, by its handle."""
-    ends = select.poll()
-    ends.register(handle, select.POLLIN)
-    return bool(ends.poll(20_000))
+def open_without_writer(path: str, flags: int) -> int:
+    descriptor = os.open(path, flags | os.O_NONBLOCK)
+    os.set_blocking(descriptor, True)
+    return descriptor
 
 
-@needs.PIDFD
-@needs.PROC_CHILDREN
 def test_a_scheduler_that_ignores_sigterm_is_killed_with_its_children(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    pipe: BinaryIO, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("kruntimes_core.lab.bench.live.scheduler._STOP_SECONDS", 0.2)
-    command = ["sh", "-c", "trap '' TERM; sleep 600 & wait; sleep 600"]
+    command = ["sh", "-c", "trap '' TERM; sleep 600 & echo started; wait; sleep 600"]
 
-    async def main() -> list[int]:
-        async with running(command, None, tmp_path / "log") as scheduler:
-            number = scheduler._process.pid
-            while not children_of(number):
-                await asyncio.sleep(0.01)
-            return [os.pidfd_open(one) for one in (number, *children_of(number))]
+    async def main() -> None:
+        async with running(command, None, Path(pipe.name)):
+            assert pipe.readline() == b"started\n"
 
-    assert all(map(has_ended, asyncio.run(main())))
+    asyncio.run(main())
+    assert pipe.read() == b""
 
 
 BENCH = """
 import asyncio, pathlib, sys
 from kruntimes_core.lab.bench.live.scheduler import running
 async def main():
-    async with running(["sleep", "600"], None, pathlib.Path(sys.argv[1])) as scheduler:
-        print(scheduler._process.pid, flush=True)
+    async with running(["sleep", "600"], None, pathlib.Path(sys.argv[1])):
+        print("started", flush=True)
         await asyncio.sleep(600)
 asyncio.run(main())
 """
 
 
 @pytest.mark.slow
-@needs.PIDFD
-def test_a_scheduler_ends_with_a_bench_that_is_killed(tmp_path: Path) -> None:
-    with subprocess.Popen([sys.executable, "-c", BENCH, tmp_path / "log"], stdout=subprocess.PIPE) as bench:
-        handle = os.pidfd_open(int(bench.stdout.readline()))
+def test_a_scheduler_ends_with_a_bench_that_is_killed(pipe: BinaryIO) -> None:
+    with subprocess.Popen([sys.executable, "-c", BENCH, pipe.name], stdout=subprocess.PIPE) as bench:
+        assert bench.stdout.readline() == b"started\n"
         bench.kill()
-    assert has_ended(handle)
+    assert pipe.read() == b""
 
 
 CHILD = "import sys; x = bytearray(30_000_000); print('done', flush=True); sys.stdin.read()"
