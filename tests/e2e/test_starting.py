@@ -31,8 +31,6 @@ def refusal() -> Starting:
     def start(*arguments: str) -> str:
         scheduler = SchedulerProcess(arguments)
         try:
-            # This waits longer than `wait`, whose time a start on a busy machine can use up.
-            scheduler.says_like("^error: ")
             assert scheduler.wait() == 2
         finally:
             scheduler.kill()

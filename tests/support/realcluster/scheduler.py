@@ -120,11 +120,11 @@ class SchedulerProcess:
     def stop(self) -> int:
         """Ask it to stop, and give its exit code."""
         self._process.send_signal(signal.SIGTERM)
-        return self.wait()
+        return self.wait(30)
 
-    def wait(self) -> int:
-        """Its exit code, when it has ended."""
-        return self._process.wait(timeout=30)
+    def wait(self, seconds: float = 90) -> int:
+        """Wait until it has ended, and return its exit code. The default covers a start on a busy machine."""
+        return self._process.wait(seconds)
 
     def kill(self) -> None:
         """End it at once, if it still runs."""
