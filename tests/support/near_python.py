@@ -28,6 +28,8 @@ _REPEATED = (
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Deselect the heavy tests of all other files."""
+    for path in _REPEATED:
+        assert (config.rootpath / path).exists(), f"{path} is gone: correct the list in near_python.py"
     config.hook.pytest_deselected(items=[item for item in items if not _is_repeated(item)])
     items[:] = filter(_is_repeated, items)
 
