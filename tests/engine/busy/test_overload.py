@@ -288,6 +288,20 @@ def test_a_batch_is_in_vain_only_for_the_part_of_its_plans_that_found_no_pod(pla
     assert any(seen) is overloaded
 
 
+def test_first_plans_that_find_no_pod_are_no_overload_but_first_retries_are():
+    scheduler = BusyScheduler(with_supplied(pools("snapshot")), plan_seconds=0.2)
+    scheduler.pool("a")
+    add_stuck_runs(scheduler, 8)
+    scheduler.advance(1.1)
+    assert not scans(scheduler)
+    scheduler.until_idle()
+
+    scheduler.pool("b")
+    scheduler.advance(1.1)
+
+    assert scans(scheduler)
+
+
 def test_short_bursts_of_retries_do_not_add_up_to_an_overload():
     scheduler = BusyScheduler(with_supplied(pools("snapshot")), plan_seconds=0.04)
     add_stuck_runs(scheduler, 5)

@@ -27,7 +27,7 @@ def test_priorities_apply_only_within_a_tenant():
 
 
 def test_the_runs_of_a_group_keep_their_order_across_two_runtimes():
-    scheduler = scheduler_with(replace(fake_plugin(group_key=lambda group: 0), group_label="tenant"))
+    scheduler = scheduler_with(fake_plugin(group_key=lambda group: 0, group_label="tenant"))
     scheduler.pod("go-0", runs=100, capacity={"cpu": "8"}, runtime="go")
     names = ["py-a", "go-b", "py-c", "go-d"]
     for name in names:
