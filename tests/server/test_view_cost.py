@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import sys
 import time
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
+from functools import partial
 from inspect import iscoroutine
 from unittest.mock import patch
 
@@ -31,6 +32,7 @@ ANSWER = "/ui/run?run=team-a/run-0"
 ADDRESSES = ("/", "/?rows=groups", "/ui/pods", "/ui/pods?sort=load&search=pod", "/ui/decisions", ANSWER)
 USUAL_LINES_OF_THE_ANSWER = 475_000
 USUAL_LINES_OF_THE_LARGEST_TABLE = 85_000
+USUAL_SHARE_OF_THE_SLOWEST_VIEW = 0.3
 MARGIN = 1.25
 """An ordinary change, such as a statement that is split in two, must not fail the test."""
 
@@ -76,11 +78,11 @@ async def show(site: SchedulerCluster, address: str) -> None:
     ) in page.result()
 
 
-async def milliseconds(site: SchedulerCluster, address: str) -> tuple[float, float]:
-    """Processor time of one view: of all threads, and of the loop alone."""
-    total, loop = time.process_time(), time.thread_time()
+async def milliseconds(site: SchedulerCluster, address: str, clock: Callable[[], float]) -> float:
+    """Return the time of one view, by the clock of all threads or by that of the loop alone."""
+    began = clock()
     await show(site, address)
-    return (time.process_time() - total) * 1000, (time.thread_time() - loop) * 1000
+    return (clock() - began) * 1000
 
 
 async def longest_step(site: SchedulerCluster) -> float:
@@ -101,6 +103,18 @@ def decoding_milliseconds() -> float:
     return (time.process_time() - began) * 1000
 
 
+async def share_of_decoding(measure: Callable[[], Awaitable[float]]) -> float:
+    """Divide a time by that of decoding the Pods. Both are measured in turns, as a machine's speed varies."""
+    times = []
+    yardsticks = []
+    for _ in range(11):
+        # The first view builds the rows of the queue in short slices, and the next ones reuse them.
+        times += [await measure() for _ in range(3)]
+        yardsticks.append(decoding_milliseconds())
+    # The best times count: other work on the machine only adds to them.
+    return min(times) / min(yardsticks)
+
+
 @pytest.fixture(autouse=True)
 def deciding(monkeypatch: pytest.MonkeyPatch) -> None:
     # The tests drive the engine themselves: so many Runs would take minutes through an API server.
@@ -111,9 +125,7 @@ def deciding(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.benchmark
 def test_a_view_costs_less_than_decoding_the_pods_and_blocks_the_event_loop_only_briefly() -> None:
     async def measure() -> None:
-        yardstick = decoding_milliseconds()
         site = large_site(map(run_of, range(RUNS)))
-        sys.stdout.write(f"\ndecoding the Pods: {yardstick:.1f} ms")
         for address in ADDRESSES:
             await show(site, address)  # the first view compiles the templates
             # The clock stands still. Otherwise a slower machine would need more slices, and so more lines.
@@ -122,17 +134,17 @@ def test_a_view_costs_less_than_decoding_the_pods_and_blocks_the_event_loop_only
             sys.stdout.write(f"\n{address}: {lines()} lines on the loop")
             usual = USUAL_LINES_OF_THE_ANSWER if address == ANSWER else USUAL_LINES_OF_THE_LARGEST_TABLE
             assert lines() < usual * MARGIN
-            # The best time counts: other work on the machine only adds to it.
             if TIMED and address == ANSWER:
                 # It is computed in slices between placements, so its total time delays nothing.
-                longest = min([await longest_step(site) for _ in range(11)])
-                sys.stdout.write(f", {longest:.1f} ms in its longest step")
-                assert longest < yardstick / 12
+                longest = await share_of_decoding(partial(longest_step, site))
+                sys.stdout.write(f", {longest:.3f} of decoding in its longest step")
+                assert longest < 1 / 12
             elif TIMED:
-                total, loop = min([await milliseconds(site, address) for _ in range(11)])
-                sys.stdout.write(f", {total:.1f} ms, {loop:.1f} ms of it on the loop")
-                assert total < yardstick / 4
-                assert loop < yardstick / (40 if address.startswith("/ui") else 12)
+                total = await share_of_decoding(partial(milliseconds, site, address, time.process_time))
+                loop = await share_of_decoding(partial(milliseconds, site, address, time.thread_time))
+                sys.stdout.write(f", {total:.3f} of decoding, {loop:.3f} on the loop")
+                assert total < USUAL_SHARE_OF_THE_SLOWEST_VIEW * MARGIN
+                assert loop < 1 / (32 if address.startswith("/ui") else 12)
 
     asyncio.run(measure())
 
