@@ -94,7 +94,7 @@ class SlowNamespaces:
     """The namespaces in which a request has lately taken half of its time limit or more.
 
     A namespace's writes can hang while its watches work, for example behind a webhook, so it is not paused.
-    Its requests would then soon be the only ones in flight.
+    Its requests would then soon be the only ones in flight. It counts as slow for three times that limit.
     """
 
     def __init__(self, timeout_seconds: float, log: Log, clock: Clock) -> None:

@@ -44,7 +44,10 @@ class Refusal(NamedTuple):
 
 
 class DeletionReviewer:
-    """Allows or refuses deletions and evictions. It writes nothing for a Pod that is already retired."""
+    """Allows or refuses deletions and evictions. It writes nothing for a Pod that is already retired.
+
+    It reads a Pod's Runs from the cache, so a refusal for a busy Pod is quick however many Runs are stored.
+    """
 
     def __init__(self, api: PodApi, cache: GuardCache, log: Log, namespaces: Collection[str | None]) -> None:
         """Create a reviewer for the `namespaces` that the cache covers. An empty collection means all."""

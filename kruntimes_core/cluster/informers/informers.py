@@ -62,7 +62,10 @@ class Informers:
 
     @property
     def too_large_to_list(self) -> set[Reflector]:
-        """The reflectors of Runs that `refresh` avoids listing: all but the smallest."""
+        """The reflectors of Runs that `refresh` avoids listing.
+
+        With `namespaces`, it lists the smallest namespaces, up to `few_runs` Runs in total.
+        """
         of_runs = (reflector for reflector in self.reflectors if reflector.handler.resource is RUNS)
         by_size = sorted(of_runs, key=lambda reflector: reflector.size)
         totals = accumulate(reflector.size for reflector in by_size)
@@ -84,7 +87,8 @@ class Informers:
         """Get all that the server has stored by this moment. `synced` is false until that has arrived.
 
         The watches end first, so nothing newer than a list is known when it is applied. Ended Runs pile up,
-        so many Runs are listed only if a watch cannot prove that they are current.
+        so many Runs are listed only if a watch cannot prove that they are current. That also holds for a
+        replica that has just started, which therefore normally lists them only once.
         """
         if not self._tasks:
             return

@@ -4,6 +4,8 @@ A wait is long if the Run has not started ten minutes after the question. A warn
 Run may wait for a long time, or an expected start that is more than ten minutes away. The questions come at
 random moments, each about a random waiting Run. Runs that are larger than every Pod or than their limit are
 left out, because a warning about them would always be right.
+
+Other seeds, chosen with `--first`, can give figures that differ by several percentage points.
 """
 
 from __future__ import annotations
