@@ -8,7 +8,7 @@ There are three exceptions:
 
 - If no Pod has a fresh heartbeat, a new Pod would probably have none either, so the count is 0.
 - If the Runtime has no Pod to copy, the size of its Pods is unknown, so only one Pod is added.
-- If the queue is too long for the budget of a replay, the count is an estimate.
+- A replay has a budget of plans. If the queue needs more, the count is an estimate.
 
 A function that returns `Pausing[T]` is a generator whose result is a `T`. Each `yield` lets the scheduler
 place Runs in between.
@@ -105,7 +105,7 @@ class _Placements(NamedTuple):
     runs: list[Allocation]
     """The waiting Runs that got a Pod, in the order in which they got it."""
     complete: bool
-    """Whether Pods were added until one placed no Run. Otherwise further Pods might place more Runs."""
+    """Whether one replay added Pods until one placed no Run. Otherwise the count is not exact."""
 
 
 def count_missing_pods(
@@ -225,7 +225,7 @@ def _examples_of_placed_runs(backlog: Backlog, placed: Sequence[Allocation]) -> 
 def _first_unequal(
     surveyor: Surveyor, snapshot: Snapshot, without: frozenset[str], runs: Iterable[Run], like: str
 ) -> Pausing[UnequalPods | None]:
-    """Return how the Pods differ for the first of these Runs for which they do, or else None."""
+    """Find the first Run for which it matters which Pod is copied. Return how the Pods differ, or None."""
     for run in runs:
         unequal = yield from unequal_pods(surveyor, Situation(run, snapshot, without), like)
         if unequal:

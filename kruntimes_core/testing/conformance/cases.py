@@ -58,7 +58,7 @@ _RANDOM_COMBINATIONS = 12
 _RANDOM_PODS = 3
 """How many Pods, chosen at random, a case gets in addition to those that it is about."""
 _KINDS_OF_ACTIVE_RUNS = ((None, False), (timedelta(hours=1), False), (None, True))
-"""The Runs on a Pod take these in turn: a timeout, and whether the Run is a function."""
+"""Each pair has a timeout, and whether the Run is a function. A Pod's Runs get the pairs in rotation."""
 
 
 class _Variant(NamedTuple):
@@ -283,7 +283,7 @@ def _build_case(number: int, draft: _Draft) -> Case:
     pods = []
     about_pods = {}
     for index, (description, original) in enumerate(draft.pods):
-        # Names and UIDs repeat from case to case, as those of Pods that change do. Each Pod keeps its age.
+        # Cases reuse names and UIDs, so the plugin sees the same Pod with other values. It keeps its age.
         pod = replace(
             original,
             name=original.name.replace("py-0", f"py-{index}"),
@@ -309,7 +309,7 @@ def _build_snapshot(run: Run, pods: Sequence[RuntimePod], now: datetime) -> Snap
     usage = snapshot.usage
     for pod in pods:
         if pod.targets:
-            # All Runs on one of these Pods have the same labels, so all that it uses counts for those.
+            # All Runs on one of these Pods have the same labels, so its whole usage counts under them.
             labels = next(iter(pod.targets))
             usage = usage.changed_by(labels, pod.usage, 1)
     return replace(snapshot, usage=usage)

@@ -74,7 +74,7 @@ def check_determinism(trial: Trial, expected: Sequence[CaseResults]) -> None:
     first_states: dict[Hashable, Any] = {}
     repeated = []
     for case, state in zip(cases, states, strict=True):
-        # The scheduler takes equal states for the same, so a case gets the first state that equals its own.
+        # The scheduler may replace a state by an equal one, so a case gets the first that equals its own.
         equal_state = first_states.setdefault(share_key(state), state)
         repeated.append(trial.decide(case, equal_state, reversed(case.pods)))
     repeated.reverse()
@@ -94,13 +94,13 @@ def check_threads(new_trial: Callable[[CurrentCall], Trial], expected: Sequence[
             trial = thread.call(partial(new_trial, current))
             # If a hook raises now, that is a finding of this check.
             trial = replace(trial, blamed=Check.THREADS)
-            # Python 3.11 refuses `sys.settrace` while any other thread is in it (gh-98257). So the threads
-            # get their trace functions one after the other, before either repeats a call, and keep them.
+            # Python 3.11 refuses `sys.settrace` while another thread is calling it (gh-98257). So set both
+            # trace functions first, one at a time, and never remove them.
             thread.call(partial(_switch_threads_often, trial.own))
             repeat = partial(_repeat_beside_another_thread, trial, ordered)
             jobs.append(partial(thread.call, repeat))
-        # A job waits for its thread. This thread does one job itself, so that only one more thread starts:
-        # under coverage.py each new thread calls `sys.settrace` too.
+        # Each job blocks until its plugin thread has finished. The calling thread runs one of the jobs, so
+        # that only one more thread starts: under coverage.py each new thread calls `sys.settrace` too.
         other_job, own_job = jobs
         executor = stack.enter_context(ThreadPoolExecutor(1))
         other = executor.submit(other_job)
