@@ -214,7 +214,15 @@ class Recovery:
         turned_down = "Ledger" in rules.plugins and rules.closed_zone
         if self._record.scenario.stream and rules.backfill and not turned_down:
             self._delete_runs()
+            # A silent watch that has hidden only heartbeats passes `_catch_up`, and may outlast the stream.
+            await self._until_none("cache", self._silent_watches)
             await large_run_starts(self._record, self._cluster, rules)
+
+    def _silent_watches(self) -> Iterator[str]:
+        for replica in self._deployment.living:
+            for watch in replica.network.streams:
+                if watch.silent:
+                    yield f"{replica.name}: has not replaced its silent watch of {watch.plural}"
 
     def _delete_runs(self) -> None:
         for run in self._runs():

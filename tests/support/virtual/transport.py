@@ -25,7 +25,7 @@ class Stream:
         self._lag_seconds = lag_seconds
         self._due: deque[tuple[float, bytes]] = deque()
         """What is on its way, with the time at which it arrives."""
-        self._cut = self._silent = self._ended = False
+        self._cut = self.silent = self._ended = False
         self._changed = asyncio.Event()
 
     def put(self, chunk: bytes) -> None:
@@ -50,7 +50,7 @@ class Stream:
 
     def silence(self, silent: bool = True) -> None:
         """Let nothing through any more, while the client notices nothing; or go on."""
-        self._silent = silent
+        self.silent = silent
         self._changed.set()
 
     def reverse(self) -> None:
@@ -60,7 +60,7 @@ class Stream:
 
     async def chunks(self) -> AsyncGenerator[bytes, None]:
         """What arrives, until the server has ended it."""
-        while not (self._ended and not self._due and not self._silent):
+        while not (self._ended and not self._due and not self.silent):
             self._changed.clear()
             for chunk in self._arrived():
                 yield chunk
@@ -70,14 +70,14 @@ class Stream:
                 await self._rest()
 
     def _arrived(self) -> Iterator[bytes]:
-        while self._due and self._due[0][0] <= _now() and not (self._silent or self._cut):
+        while self._due and self._due[0][0] <= _now() and not (self.silent or self._cut):
             yield self._due.popleft()[1]
 
     async def _rest(self) -> None:
         """Wait for a change, or until the next chunk arrives."""
-        if self._ended and not self._due and not self._silent:
+        if self._ended and not self._due and not self.silent:
             return
-        seconds = self._due[0][0] - _now() if self._due and not self._silent else None
+        seconds = self._due[0][0] - _now() if self._due and not self.silent else None
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self._changed.wait()
