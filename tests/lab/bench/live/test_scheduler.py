@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import select
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -111,33 +112,32 @@ def test_a_kubeconfig_variable_with_several_files_is_refused(tmp_path: Path) -> 
 
 @pytest.fixture
 def pipe(tmp_path: Path) -> Iterator[BinaryIO]:
-    """A named pipe for a scheduler's output.
-
-    `read` returns when the scheduler and all its children have ended. If one stays, the test times out.
-    """
+    """The named pipe `log`, for a scheduler's output. It ends with the scheduler and all its children."""
     os.mkfifo(tmp_path / "log")
-    with open(tmp_path / "log", "rb", opener=open_without_writer) as reader:
+    with open(os.open(tmp_path / "log", os.O_RDONLY | os.O_NONBLOCK), "rb") as reader:
         yield reader
 
 
-def open_without_writer(path: str, flags: int) -> int:
-    descriptor = os.open(path, flags | os.O_NONBLOCK)
-    os.set_blocking(descriptor, True)
-    return descriptor
+def next_output(pipe: BinaryIO) -> bytes:
+    """Wait for output and return it. At the end of the pipe, it is empty."""
+    events = select.poll()
+    events.register(pipe, select.POLLIN)
+    assert events.poll(20_000), "a process still runs, and writes nothing"
+    return pipe.read()
 
 
 def test_a_scheduler_that_ignores_sigterm_is_killed_with_its_children(
-    pipe: BinaryIO, monkeypatch: pytest.MonkeyPatch
+    pipe: BinaryIO, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("kruntimes_core.lab.bench.live.scheduler._STOP_SECONDS", 0.2)
     command = ["sh", "-c", "trap '' TERM; sleep 600 & echo started; wait; sleep 600"]
 
     async def main() -> None:
-        async with running(command, None, Path(pipe.name)):
-            assert pipe.readline() == b"started\n"
+        async with running(command, None, tmp_path / "log"):
+            assert next_output(pipe) == b"started\n"
 
     asyncio.run(main())
-    assert pipe.read() == b""
+    assert next_output(pipe) == b""
 
 
 BENCH = """
@@ -152,11 +152,11 @@ asyncio.run(main())
 
 
 @pytest.mark.slow
-def test_a_scheduler_ends_with_a_bench_that_is_killed(pipe: BinaryIO) -> None:
-    with subprocess.Popen([sys.executable, "-c", BENCH, pipe.name], stdout=subprocess.PIPE) as bench:
+def test_a_scheduler_ends_with_a_bench_that_is_killed(pipe: BinaryIO, tmp_path: Path) -> None:
+    with subprocess.Popen([sys.executable, "-c", BENCH, tmp_path / "log"], stdout=subprocess.PIPE) as bench:
         assert bench.stdout.readline() == b"started\n"
         bench.kill()
-    assert pipe.read() == b""
+    assert next_output(pipe) == b""
 
 
 CHILD = "import sys; x = bytearray(30_000_000); print('done', flush=True); sys.stdin.read()"
