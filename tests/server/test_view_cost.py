@@ -32,7 +32,7 @@ ANSWER = "/ui/run?run=team-a/run-0"
 ADDRESSES = ("/", "/?rows=groups", "/ui/pods", "/ui/pods?sort=load&search=pod", "/ui/decisions", ANSWER)
 USUAL_LINES_OF_THE_ANSWER = 475_000
 USUAL_LINES_OF_THE_LARGEST_TABLE = 85_000
-USUAL_SHARE_OF_THE_SLOWEST_VIEW = 0.3
+USUAL_SHARE_OF_THE_SLOWEST_VIEW = 0.25
 MARGIN = 1.25
 """An ordinary change, such as a statement that is split in two, must not fail the test."""
 
