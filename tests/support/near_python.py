@@ -6,7 +6,7 @@
 import pytest
 
 # These depend on the interpreter's internals, or on the terminal, the time zone or the path of Python.
-_REPEATED = (
+REPEATED = (
     "tests/cli/plugins/",
     "tests/cli/simulate/test_start_time.py",
     "tests/cli/test_bad_input.py",
@@ -28,11 +28,9 @@ _REPEATED = (
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Deselect the heavy tests of all other files."""
-    for path in _REPEATED:
-        assert (config.rootpath / path).exists(), f"{path} is gone: correct the list in near_python.py"
     config.hook.pytest_deselected(items=[item for item in items if not _is_repeated(item)])
     items[:] = filter(_is_repeated, items)
 
 
 def _is_repeated(item: pytest.Item) -> bool:
-    return item.get_closest_marker("heavy") is None or item.nodeid.startswith(_REPEATED)
+    return item.get_closest_marker("heavy") is None or item.nodeid.startswith(REPEATED)

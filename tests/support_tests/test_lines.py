@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from lines import TOLERATED
+from near_python import REPEATED
 
 pytestmark = pytest.mark.slow
 
@@ -50,19 +51,25 @@ def test_the_first_line_met_no_deprecation(cache):
     assert tolerated == []
 
 
+def test_the_files_to_repeat_on_the_newest_python_exist():
+    """After a move, their heavy tests would otherwise be left out unnoticed."""
+    assert [path for path in REPEATED if not (ROOT / path).exists()] == []
+
+
 def outcomes(project, environment):
     """Run the kinds of tests that an environment of tox has, and return the outcome of each by its name."""
     (kinds,) = re.findall(r"KRUNTIMES_TESTS = (.*)", TOX[f"testenv:{environment}"]["set_env"])
     plugins = re.findall(r"-p (near_python)", TOX[f"testenv:{environment}"]["commands"])
-    printed = subprocess.run(
+    done = subprocess.run(
         [sys.executable, "-m", "pytest", "-rA", "--tb=no", "tests", *(f"-p{name}" for name in plugins)],
         cwd=project,
         env=os.environ | {"KRUNTIMES_TESTS": kinds, "COLUMNS": "200"} | BEHIND_A_PROXY,
         capture_output=True,
         text=True,
         check=False,
-    ).stdout
-    rows = [row.split() for row in printed.splitlines() if row.startswith(("PASSED", "FAILED", "ERROR"))]
+    )
+    assert done.returncode in (pytest.ExitCode.OK, pytest.ExitCode.TESTS_FAILED), done.stdout + done.stderr
+    rows = [row.split() for row in done.stdout.splitlines() if row.startswith(("PASSED", "FAILED", "ERROR"))]
     return {row[1].partition("::test_")[2]: row[0] for row in rows}
 
 
