@@ -80,6 +80,12 @@ def test_a_failure_of_reserve_concerns_only_the_chosen_pod():
         assert [(one["pod"], one["total"]) for one in candidates if one["reason"]] == [("py-0", None)]
 
 
+def test_after_a_failure_of_admit_no_pod_is_a_candidate():
+    decision = decided(admit=lambda usage: fail()).engine.journal.latest[-1]
+    assert decision.error.hook == "admit"
+    assert candidates_document(decision, Explainer) == []
+
+
 def test_a_failure_after_the_placement_concerns_only_that_pod():
     bad = set()
     scheduler = decided(**RULES["filter raises"](bad))

@@ -74,6 +74,23 @@ def test_a_second_profile_gets_turns_although_the_first_never_shows_as_busy():
     assert "fresh" in scheduler.bound_at
 
 
+def test_a_second_profile_with_a_few_retries_goes_on_beside_a_scan_of_the_first():
+    scheduler = WaitingScheduler(two_profiles([pools("snapshot")], [pools("snapshot")]), plan_seconds=0.009)
+    scheduler.submit("retried", runtime="js", namespace="quiet", labels={"pool": "missing"})
+    scheduler.until_idle()
+    add_changing_pool(scheduler, seconds=5)
+    add_stuck_runs(scheduler, 25)
+    until_a_scan_begins(scheduler)
+    scheduler.pool("n", runtime="js", namespace="quiet")
+    scheduler.advance(0.2)
+    assert scheduler.plans["retried"] == 2
+
+    scheduler.submit("fresh", runtime="js", **QUIET)
+    scheduler.advance(0.2)
+
+    assert "fresh" in scheduler.bound_at
+
+
 @pytest.mark.parametrize("pool", ["missing", "b"], ids=["woken classes", "fresh Runs"])
 def test_a_scan_gets_as_much_time_as_a_slow_head_and_not_as_many_turns(pool):
     scheduler = behind_a_slow_head()

@@ -6,7 +6,7 @@ import pytest
 
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import Runner, result_cache, runner
-from kruntimes_core.testing import make_pod, make_run, make_snapshot
+from kruntimes_core.testing import make_pod, make_run, make_snapshot, matching
 from kruntimes_core.testing.plugins import fake_plugin
 
 
@@ -46,3 +46,19 @@ def test_of_too_many_runtimes_the_oldest_is_dropped(was_cached, monkeypatch):
     monkeypatch.setattr(runner, "KEPT_POD_SETS", 2)
     assert [was_cached(runtime=name) for name in ("py", "js", "py")] == [False, False, True]
     assert [was_cached(runtime=name) for name in ("go", "js", "py")] == [False, True, False]
+
+
+@pytest.mark.parametrize(
+    "read", [list, lambda targets: targets.count(matching(app="a"))], ids=["all targets", "one count"]
+)
+def test_a_release_keeps_the_result_of_a_prefilter_that_has_read_the_current_targets(read):
+    calls = []
+    plugin = fake_plugin(prefilter=lambda targets: calls.append(read(targets)))
+    planner = Runner(Profile(plugins=(replace(plugin, supplied=True),)))
+    snapshot = make_snapshot(make_pod("a"), elsewhere=[{"app": "a"}])
+    planner.plan(make_run(), snapshot)
+
+    planner.release({(snapshot.namespace, snapshot.runtime): snapshot}, snapshot.watched)
+    planner.plan(make_run(), snapshot)
+
+    assert len(calls) == 1
