@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from dataclasses import astuple, replace
 from itertools import count
+from math import inf
 
 from kruntimes_core.lab.invariants import PodVersion, pod_version
 from kruntimes_core.testing.harness import PODS, RUNS
@@ -12,7 +13,7 @@ from tests.faults.cluster import FaultCluster
 from tests.faults.loop import now
 from tests.faults.oracle import ACTIVE
 from tests.faults.record import Record
-from tests.faults.scenario import NAMESPACES, RUNTIMES, Rules
+from tests.faults.scenario import NAMESPACES, RUNTIMES, Rules, RunSpec
 
 MOST_STEPS = 80
 """The large Run may wait so long. In each step one or two Runs end; the Pods have 9 slots at most."""
@@ -35,29 +36,43 @@ def _rivals(rules: Rules) -> tuple[str, str]:
     return lightest[0], heaviest[0]
 
 
-def _cost(cluster: FaultCluster, tenant: str, rules: Rules, pods: list[PodVersion]) -> float:
+def _cost(runs: list[RunSpec], tenant: str, rules: Rules, pods: list[PodVersion]) -> float:
     """The tenant's dominant share, divided by its weight."""
-    active = (run["metadata"] for run in cluster.objects(RUNS) if run["status"]["phase"] in ACTIVE)
-    runs = [cluster.specs[meta["uid"]] for meta in active if meta["labels"].get("tenant", "") == tenant]
-    used = {"runs": len(runs), "cpu": sum(run.cpu for run in runs)}
+    own = [run for run in runs if run.labels.get("tenant", "") == tenant]
+    used = {"runs": len(own), "cpu": sum(run.cpu for run in own)}
     share = max(amount / sum(pod.capacity[name] for pod in pods) for name, amount in used.items())
     return share / dict(rules.fair_share.weights).get(tenant, 1)
 
 
 class _Charges:
-    """Adds up the tenants' costs at each write, because many Runs begin and end within one step."""
+    """Adds up the tenants' costs at each write, because many Runs begin and end within one step.
 
-    def __init__(self, cluster, tenants, rules, pods):
+    A Run counts until a scheduler can see its end, which is `lag_seconds` after that end.
+    """
+
+    def __init__(self, cluster, tenants, rules, pods, lag_seconds):
         self.totals, self.costs = dict.fromkeys(tenants, 0.0), dict.fromkeys(tenants, 0.0)
-        self._cost = lambda tenant: _cost(cluster, tenant, rules, pods) if rules.fair_share else 0.0
+        self._cost = lambda runs, tenant: _cost(runs, tenant, rules, pods) if rules.fair_share else 0.0
+        self._cluster, self._lag_seconds = cluster, lag_seconds
+        self._counts_until = {}
         self._updated_at = now()
         cluster.server.api.observers.append(lambda write: self.update())
 
     def update(self):
+        runs = self._counted_runs()
         for tenant in self.totals:
             self.totals[tenant] += self.costs[tenant] * (now() - self._updated_at)
-            self.costs[tenant] = self._cost(tenant)
+            self.costs[tenant] = self._cost(runs, tenant)
         self._updated_at = now()
+
+    def _counted_runs(self):
+        seen_at = now() + self._lag_seconds
+        until = {uid: min(time, seen_at) for uid, time in self._counts_until.items()}
+        for run in self._cluster.objects(RUNS):
+            if run["status"]["phase"] in ACTIVE:
+                until[run["metadata"]["uid"]] = inf
+        self._counts_until = {uid: time for uid, time in until.items() if time > now()}
+        return [self._cluster.specs[uid] for uid in self._counts_until]
 
 
 async def large_run_starts(record: Record, cluster: FaultCluster, rules: Rules) -> None:
@@ -78,7 +93,7 @@ async def large_run_starts(record: Record, cluster: FaultCluster, rules: Rules) 
         add(f"stream-{next(numbers)}", random.choice(tenants), 1)
     add("large", tenants[0], largest)
     record.plugin_seconds, steps = record.scenario.plugin_seconds, 0
-    charges, second_in_line = _Charges(cluster, tenants, rules, pods), 0
+    charges, second_in_line = _Charges(cluster, tenants, rules, pods, record.scenario.runs_lag_seconds), 0
     while cluster.server.get(RUNS, namespace, "large")["status"]["phase"] == "Pending":
         charges.update()
         own, rival = charges.totals.values()

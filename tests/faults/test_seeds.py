@@ -126,8 +126,12 @@ def test_a_403_keeps_no_replica_unready_for_longer_than_the_manual_allows(seed, 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "seed",
-    [493876620, 493876554, 377393121],
-    ids=["a list soon after a restore", "Runs shorter than a step", "a watch that hides only heartbeats"],
+    [
+        pytest.param(493876620, id="a list soon after a restore"),
+        pytest.param(493876554, id="Runs shorter than a step"),
+        pytest.param(377393121, id="a watch that hides only heartbeats"),
+        pytest.param(530110314, id="Runs shorter than the lag of their watch"),
+    ],
 )
 def test_the_checks_accept_a_correct_history_that_is_rare(seed):
     result = run(seed)
