@@ -41,6 +41,17 @@ def test_a_run_goes_to_the_held_pod_if_its_workspace_is_there():
     assert call(cluster, workspace="files").pod == "py-0"
 
 
+def test_a_run_gets_capacity_that_becomes_free_on_the_held_pod_with_its_workspace():
+    cluster = holding()
+    cluster.workspace("files", pod="py-0")
+    cluster.running("gap", on="py-0", request={"cpu": 7}, timeout=10)
+    # The search for the next holder ends at this Run, so only the offer of capacity can wake the call.
+    cluster.place("next-to-hold", request={"cpu": 8})
+    assert call(cluster, workspace="files").pod is None
+    cluster.end("gap")
+    assert "call" in cluster.placed
+
+
 def test_a_run_with_an_unbound_workspace_does_not_pass_a_hold():
     cluster = holding(unbound="place")
     cluster.workspace("files")
