@@ -42,6 +42,8 @@ FAILED_ONCE = {
     "test_a_namespace_with_very_slow_lists_delays_a_start_only_briefly_and_is_served_later",
     41279936: "engine/test_batch_retry.py::"
     "test_a_former_leader_ends_a_cycle_whose_next_work_was_still_queued",
+    965424928: "cluster/leader_election/test_catching_up.py::"
+    "test_the_runs_are_listed_after_a_restore_between_two_pages_of_the_last_list",
 }
 """Each with the scripted test of its fault: any change to a delay gives a seed another history."""
 AT_A_LIMIT = {

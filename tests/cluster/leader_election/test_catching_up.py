@@ -1,9 +1,15 @@
 """A new leader with many Runs proves that its cache is current, and lists them only if it cannot."""
 
+import asyncio
+from dataclasses import replace
+from itertools import cycle
+
 import pytest
-from virtual.calls import always, one_by_one, status, target, without_role
+from virtual.calls import always, cut, one_by_one, status, target, without_role
 from virtual.transport import Stream
 
+from kruntimes_core.cluster.client.resources import RUNS
+from kruntimes_core.cluster.informers import reflector
 from scraping import scraped
 from tests.cluster.played import election_scene
 
@@ -27,8 +33,27 @@ async def pair(site, stored=FEW + 1):
     return first, second
 
 
+def is_later_page(call):
+    return target(call).kind == ("list", "runs") and "continue" in dict(call.query)
+
+
 def lists(site, namespace=None):
-    return sum(what.kind == ("list", "runs") and what.namespace == namespace for _, what, _ in site.api.calls)
+    """Return how many lists of Runs were begun."""
+    return sum(
+        what.kind == ("list", "runs") and what.namespace == namespace and not is_later_page(call)
+        for _, what, call in site.api.calls
+    )
+
+
+def interrupt_every_list(site):
+    """Give lists two pages, of which the second fails once."""
+    site.api.page_size = FEW
+    fates = cycle([status(429), None])
+
+    async def fault(call):
+        return next(fates) if is_later_page(call) else None
+
+    site.api.faults.append(fault)
 
 
 async def take_over(site, first, second):
@@ -130,6 +155,89 @@ async def test_the_runs_are_listed_after_a_restore_that_the_versions_do_not_show
     site.run("new")
     await site.passes(5)
     assert site.pod_of("new") is None
+
+
+@election_scene()
+async def test_the_runs_are_listed_after_a_restore_between_two_pages_of_the_last_list(site):
+    async def restore_before_the_second_page(call):
+        if not is_later_page(call):
+            return
+        site.api.faults.clear()
+        reached = site.server.api.store.version
+        site.restore(backup, bump=False)
+        while site.server.api.store.version < reached:
+            site.beat_all()
+        raise cut()
+
+    site.api.page_size = FEW
+    site.pod("py-0", runs=1)
+    first, second = await pair(site)
+    await second.stop()
+    site.run("active", pod="py-0")
+    backup = site.backup()
+    site.end("active")
+    site.api.faults.append(restore_before_the_second_page)
+    third = start(site, "third")
+    await site.passes(3)
+    assert not third.scheduler.engine.find("team-a", "active").observation.active
+    assert await take_over(site, first, third) == 1
+    site.run("new")
+    await site.passes(5)
+    assert site.pod_of("new") is None
+
+
+@election_scene()
+async def test_a_list_of_several_pages_is_not_repeated_if_none_of_them_failed(site):
+    site.api.page_size = FEW
+    first, second = await pair(site)
+    assert await take_over(site, first, second) == 0
+
+
+@election_scene()
+async def test_a_new_leader_decides_although_its_own_list_is_interrupted_too(site):
+    interrupt_every_list(site)
+    first, second = await pair(site)
+    await site.passes(2)
+    assert await take_over(site, first, second) == 1
+
+
+@election_scene()
+async def test_the_runs_are_listed_if_the_lease_is_taken_while_a_list_hangs(site):
+    async def hang_once(call):
+        if target(call).kind == ("list", "runs"):
+            site.api.faults.clear()
+            await asyncio.sleep(50)
+
+    first, second = await pair(site)
+    (runs,) = (one for one in second.scheduler._informers.reflectors if one.handler.resource is RUNS)
+    runs.handler = replace(runs.handler, behind=lambda: True)  # a list follows a watch that did not break
+    site.api.faults.append(hang_once)
+    await site.until(lambda: not site.api.faults, 45)
+    assert await take_over(site, first, second) == 1
+
+
+@election_scene()
+async def test_a_standby_lists_more_and_more_rarely_while_every_list_is_interrupted(site, monkeypatch):
+    async def watches_until_a_list():
+        before = lists(site)
+        for watches in range(1, 10):
+            await site.passes(reflector.STREAM_SECONDS)
+            if lists(site) > before:
+                return watches
+        return None
+
+    monkeypatch.setattr(reflector, "_STANDBY_LIST_SECONDS", 15.0)
+    monkeypatch.setattr(reflector, "_LONGEST_STANDBY_LIST_SECONDS", 70.0)
+    interrupt_every_list(site)
+    await pair(site)
+    await site.passes(10)
+    assert [await watches_until_a_list() for _ in range(2)] == [1, 2]
+    site.api.faults.clear()
+    assert await watches_until_a_list() == 2
+    for stream in site.api.streams:
+        stream.cut()
+    await site.passes(5)
+    assert await watches_until_a_list() == 1
 
 
 @pytest.mark.heavy
