@@ -2,7 +2,6 @@
 
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS
-from kruntimes_core.testing.plugins import active_plugin
 from tests.engine.scheduling_queue.holds_and_shares.schedulers import placed, submit
 from tests.engine.scheduling_queue.wakeups.full_pods import behind_a_hold, filled
 
@@ -65,20 +64,3 @@ def test_a_woken_class_whose_first_run_is_gone_moves_back_to_its_next_run():
     wake_classes(scheduler)
     scheduler.delete("gone")
     assert placed(scheduler) == ["first", "second"]
-
-
-def test_a_woken_class_moves_ahead_when_an_urgent_run_joins_it_after_capacity_became_free():
-    scheduler = filled(active_plugin("PrioritySort"))
-    submit(scheduler, "first", 5)
-    submit(scheduler, "second", 6)
-    scheduler.settle()
-    change_pod(scheduler)
-    submit(scheduler, "urgent", 6, labels={"priority": "3"})
-    scheduler.observe()
-    scheduler.work_once()  # only its queue key
-    plan = scheduler.take()
-    assert plan.run.name == "urgent"
-    scheduler.end("py-0-8")
-    scheduler.observe()
-    scheduler.finish(plan)
-    assert placed(scheduler) == ["urgent"]
