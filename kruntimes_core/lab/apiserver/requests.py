@@ -165,7 +165,8 @@ class DeleteOptions:
 def _check_delete_options(options: Mapping[str, Any]) -> None:
     """Raise `ApiError` (400) for an option of a wrong type, also within `preconditions`.
 
-    A kube-apiserver responds with 500, which would look like a fault of this server.
+    kube-apiserver 1.37 also responds to `gracePeriodSeconds: "1"` with 400. Older ones, such as 1.34, respond
+    with 500, which would look like a fault of this server.
     """
     for name, value in options.items():
         if value is None or name not in _DELETE_OPTION_TYPES:
