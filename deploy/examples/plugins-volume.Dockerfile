@@ -2,7 +2,7 @@
 # deploy/Dockerfile made: its Python decides which wheels fit.
 #
 # The build context is a folder with the plugins' wheels in `wheels`, and a `requirements.txt` that lists each with its hash.
-# "Pin plugins by hash" in docs/operate/ship-plugins.md has the commands.
+# "Pin plugins by hash" in docs/reference/scheduler.md has the commands.
 
 ARG HOST_IMAGE
 

@@ -1,7 +1,7 @@
 # Plugins in an image of your own, pinned by hash. HOST_IMAGE is the image that deploy/Dockerfile made, by tag and digest.
 #
 # The build context is a folder with the plugins' wheels in `wheels`, and a `requirements.txt` that lists each with its hash.
-# "Pin plugins by hash" in docs/operate/ship-plugins.md has the commands.
+# "Pin plugins by hash" in docs/reference/scheduler.md has the commands.
 
 ARG HOST_IMAGE
 

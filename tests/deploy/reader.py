@@ -26,6 +26,7 @@ INSTALL, MONITOR, UPGRADE = (page(f"docs/operate/{name}.md") for name in ("insta
 GUARD = page("docs/operate/guard.md")
 CHANGELOG = page("CHANGELOG.md")
 SHIPPING = page("docs/operate/ship-plugins.md")
+REFERENCE = page("docs/reference/scheduler.md")
 PLATFORM_CHART = Path(__file__).with_name("data") / "platform-chart"
 RULE = Path("docs/examples/one-at-a-time/one_at_a_time.py")
 """The README's plugin. The reader's checkout has a copy, which a test may change."""
@@ -61,7 +62,7 @@ def make_wheels(checkout: Path, image: Image, plugin: Path = ROOT / "docs/exampl
     """Run the script of "Pin plugins by hash" in the image, and return the folder that it fills."""
     shutil.copytree(plugin, checkout / "my-plugin")
     *_, shell, _, flags, script = shlex.split(
-        blocks_of(SHIPPING.section("Pin plugins by hash"))[0].text.replace("\\\n", "")
+        blocks_of(REFERENCE.section("Pin plugins by hash"))[0].text.replace("\\\n", "")
     )
     image.shell(shlex.join([shell, flags, script]), {}, checkout)
     return checkout / "extra"
@@ -69,7 +70,8 @@ def make_wheels(checkout: Path, image: Image, plugin: Path = ROOT / "docs/exampl
 
 def build_with_plugins(checkout: Path, base: Image, root: Path) -> tuple[str, Image]:
     """Carry out the manual's `docker build` without a container engine; gives the tag and the image."""
-    build, push = blocks_of(SHIPPING.section("An image of your own"))[0].text.replace("\\\n", "").splitlines()
+    (commands,) = blocks_of(REFERENCE.section("An image of your own"))
+    build, push = commands.text.replace("\\\n", "").splitlines()
     _, _, *words, context = shlex.split(build)
     options = dict(zip(words[::2], words[1::2], strict=True))
     assert push == f"docker push {options['--tag']}"

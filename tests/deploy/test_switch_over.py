@@ -35,6 +35,7 @@ from tests.deploy.reader import (
     INSTALL,
     MONITOR,
     PLATFORM_CHART,
+    REFERENCE,
     SHIPPING,
     UPGRADE,
     build_with_plugins,
@@ -247,8 +248,8 @@ def test_the_guides_to_switch_monitor_add_a_plugin_upgrade_and_go_back_work_in_o
         walk.follow("Set up monitoring", MONITOR)
         walk.change_the_values("Turn on the guard", GUARDING)
         walk.change_the_values("In a namespace with policies")
-        walk.change_the_values("Installation when a Pod starts", SHIPPING)
-        walk.change_the_values("A volume with installed packages", SHIPPING)
+        walk.change_the_values("Installation when a Pod starts", REFERENCE)
+        walk.change_the_values("A volume with installed packages", REFERENCE)
 
         make_wheels(walk.checkout, image)
         tag, derived = build_with_plugins(walk.checkout, image, tmp_path / "root")

@@ -1,8 +1,10 @@
-"""The examples for `normalize` and `reserve` do what the page on writing says."""
+"""The examples for `normalize`, `reserve` and `targets` do what the page on writing says."""
 
+import re
 from fractions import Fraction
 from types import SimpleNamespace
 
+from kruntimes_core import LabelSelector, hookimpl
 from kruntimes_core.testing import Cluster
 from tests.docs.pages import page
 
@@ -43,3 +45,21 @@ def test_slow_start_releases_the_pod_after_a_successful_bind() -> None:
     cluster.enable(example("SlowStart"))
     cluster.pods("py-0", runs=2)
     assert [cluster.place(name).pod for name in "ab"] == ["py-0", "py-0"]
+
+
+def test_the_selector_counts_the_runs_with_its_label() -> None:
+    (shown,) = re.findall(r"`(targets\.count\(.+?)`", page("docs/plugins/writing.md").prose)
+    counts = []
+
+    class Counting:
+        @hookimpl
+        def prefilter(self, targets):
+            counts.append(eval(shown, {"LabelSelector": LabelSelector, "targets": targets}))  # noqa: S307
+
+    cluster = Cluster()
+    cluster.pods("py-0", runs=4)
+    cluster.running("a", "b", on="py-0", labels={"repo": "web"})
+    cluster.running("c", on="py-0", labels={"repo": "db"})
+    cluster.enable(Counting)
+    cluster.place("new")
+    assert counts[0] == 2
