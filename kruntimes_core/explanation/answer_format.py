@@ -219,7 +219,7 @@ class AnswerDocument(DecisionDocument):
     """
     ahead: int | None
     """How many Runs with the same [needs](#a-group) are tried before this one. If a plugin orders tenants,
-    only the same tenant's Runs count.
+    only the same tenant's Runs count. It is null if the number is not known.
     """
     expectedStartSeconds: float | None
     """The estimated seconds until the Run starts; null if waiting does not help, if other Runs are likely to

@@ -1,6 +1,7 @@
 """`python -m tests.faults`: simulates new seeds until it is interrupted, or replays one.
 
-Each seed is a history with faults, and a comparison of explanations with what the scheduler does.
+Each seed is a history with faults, and a comparison of explanations with what the scheduler does. One
+seed in four also checks the order of the queue.
 `--long-queue` first plays the scenes of `growth.py`.
 """
 
@@ -22,6 +23,7 @@ sys.path.insert(0, str(Path(__file__).parents[1] / "support"))
 
 from tests.faults.comparison import disagreements
 from tests.faults.growth import SCENES, problems_of
+from tests.faults.order import wrong_orders
 from tests.faults.simulation import report, run
 
 _BATCH = 50
@@ -48,7 +50,7 @@ def _say(*lines: object) -> None:
 
 
 def _replay(seed: int, only: list[int] | None) -> bool:
-    result, differences = run(seed, only), disagreements(seed)
+    result, differences = run(seed, only), disagreements(seed) + wrong_orders(seed)
     _say(result.scenario, *result.history, *result.violations, *differences)
     return not (result.violations or differences)
 
@@ -61,7 +63,7 @@ def _prepare_process() -> None:
 
 def _try(seed: int) -> tuple[Counter[str], float, str]:
     result = run(seed)
-    failures = [*([report(result)] if result.violations else []), *disagreements(seed)]
+    failures = [*([report(result)] if result.violations else []), *disagreements(seed), *wrong_orders(seed)]
     return result.counters, result.recovery_seconds, "\n".join(failures)
 
 

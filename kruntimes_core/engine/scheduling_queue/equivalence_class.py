@@ -42,6 +42,7 @@ from kruntimes_core.engine.scheduling_queue.pace import Pace
 from kruntimes_core.engine.scheduling_queue.queue_sort import Flow, key_of
 from kruntimes_core.framework.runtime import Unschedulable, WaitingMessage
 from kruntimes_core.framework.runtime.admission import UsageReads
+from kruntimes_core.framework.runtime.run_reads import RunKey
 from kruntimes_core.framework.runtime.watch_reads import ReadKey
 from kruntimes_core.model.need import Need
 from kruntimes_core.model.run import Request
@@ -60,7 +61,7 @@ class ClassKey(NamedTuple):
     profile: str
     states: Hashable
     """The key of the states that the prefilters returned."""
-    run_key: Hashable
+    run_key: RunKey
     """The parts of Runs that the filters had read when the class began (`framework/runtime/run_reads.py`)."""
     group: str | None
     request: Request

@@ -23,7 +23,7 @@ Where plans take no time, as in a simulation, no profile is ever overloaded.
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Set
 from dataclasses import dataclass, field
 from math import inf
@@ -82,7 +82,7 @@ class _Scan:
     closed_at: float = inf
     """When `earlier_runs` became empty. Later arrivals stay out, or they could keep the scan from ending."""
     skipped: set[int] = field(default_factory=set)
-    excused: set[int] = field(default_factory=set)
+    excused: Counter[int] = field(default_factory=Counter)
     credit_ticks: float = 0
     """The time that the head has spent in vain, less what the scan has paid for its turns."""
     head_tries: int = 0
@@ -111,13 +111,10 @@ class _Scan:
             self.closed_at = min(self.closed_at, now)
         return self.queue.pop()
 
-    def skip(self, entry: RunEntry, lacks_capacity: bool) -> None:
-        """Leave a Run out from now on. A Run that only lacks capacity is excused once.
-
-        Its next wakeup usually means that a slot is free for it, which a later Run would otherwise take.
-        """
-        if lacks_capacity and entry.arrival not in self.excused:
-            self.excused.add(entry.arrival)
+    def skip(self, entry: RunEntry, excuses: int) -> None:
+        """Leave a Run out from now on, unless it has been excused fewer than `excuses` times."""
+        if self.excused[entry.arrival] < excuses:
+            self.excused[entry.arrival] += 1
         else:
             self.skipped.add(entry.arrival)
 
@@ -209,11 +206,14 @@ class Overload:
             if load.scan is not None:
                 load.scan.queue.rerank(group)
 
-    def retried_in_vain(self, entry: RunEntry, outcome: Unschedulable | None, plans: int = 1) -> None:
+    def retried_in_vain(
+        self, entry: RunEntry, outcome: Unschedulable | None, plans: int = 1, excuses: int = 0
+    ) -> None:
         """Record that a retry has not placed its Run. Call this before the Run or its class is queued again.
 
         outcome: the result of its plan, or None if its results were outdated.
         plans: the number of plans that shared the turn in a batch.
+        excuses: how many such retries of the Run a scan allows before it skips the Run.
         """
         run = entry.run
         profile = self._profiles.of(run)
@@ -235,7 +235,10 @@ class Overload:
         if load.scan is None:
             return
         self._report(load, load.scan)
-        load.scan.skip(entry, lacks_capacity=plugin in self._profiles.dependencies(profile).capacity_plugins)
+        if plugin in self._profiles.dependencies(profile).capacity_plugins:
+            # Its next wakeup usually means that a slot is free for it, which a later Run would take.
+            excuses = 1
+        load.scan.skip(entry, excuses)
         if not load.turn.of_scan:
             load.scan.head_tries = max(load.scan.head_tries - 1, 0)
 

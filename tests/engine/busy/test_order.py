@@ -103,3 +103,18 @@ def test_a_large_run_gets_a_hold_and_then_its_pod(stuck, plan_seconds):
 
     assert "large" in scheduler.bound_at
     assert scheduler.longest_wait("small") <= SECONDS / 2
+
+
+def test_new_runs_do_not_pass_the_queue_of_a_tenant_whose_runs_end_during_their_plans():
+    limit = active_plugin("FairShare", {"limits": {"big": {"runs": 8}}})
+    scheduler = BusyScheduler(with_supplied(limit), plan_seconds=0.02)
+    scheduler.pool("a", runs=99)
+    for number in range(30):
+        scheduler.submit(f"old-{number}", labels={"tenant": "big"}, lasts=1)
+    scheduler.stream("new", per_second=10, seconds=3, labels={"tenant": "big"}, lasts=1)
+
+    scheduler.until(3)
+
+    started = scheduler.started("")
+    assert len(started) >= 16
+    assert started == list(scheduler.submitted_at)[: len(started)]

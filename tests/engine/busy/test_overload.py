@@ -11,6 +11,7 @@ from tests.engine.busy.rules import backfill, pools
 from tests.engine.busy.scenes import (
     add_changing_pool,
     add_stuck_runs,
+    play_until_bound,
     scans,
     two_profiles,
     until_a_scan_begins,
@@ -385,3 +386,30 @@ def test_a_cycle_does_not_give_way_because_reserve_refuses_many_pods():
 
     assert len(asked) == 8
     assert scheduler.pod_of("picky") == asked[-1]
+
+
+@pytest.mark.parametrize(("outdated", "in_one_scan"), [(3, True), (4, False)])
+def test_a_scan_gives_a_run_four_plans_if_they_are_outdated(outdated, in_one_scan):
+    plans = []
+
+    def admit(state, usage):
+        if state:
+            usage.of("tenant", "a")
+            plans.append(scheduler.engine.queue.overload.loads["default"].scan)
+            if len(plans) <= outdated:
+                scheduler.end(f"old-{len(plans)}")
+
+    rule = fake_plugin(prefilter=lambda labels: "tenant" in labels, admit=admit)
+    scheduler = BusyScheduler(with_supplied(pools("snapshot"), rule), plan_seconds=0.04)
+    add_changing_pool(scheduler, per_second=20, seconds=4)
+    for number in range(1, 5):
+        scheduler.run(f"old-{number}", pod="b-0", pod_uid="", labels={"tenant": "a"})
+    add_stuck_runs(scheduler, 8)
+    scheduler.pool("free")
+    until_a_scan_begins(scheduler)
+    scheduler.submit("slow", labels={"tenant": "a", "pool": "free"})
+
+    play_until_bound(scheduler, "slow", 5)
+
+    assert len(plans) > outdated
+    assert (plans[outdated] is plans[0]) is in_one_scan

@@ -1,0 +1,66 @@
+"""Notices when equal Runs may wait in different classes, so that explanations do not trust their order.
+
+When the filters read more of a Run, new Runs get another `run_key`. The older Runs stay in their class until
+a plan depends on the difference (`EquivalenceClass.shares`), which may be never. Such a *split* lasts until
+all classes have keys with the same parts again. Meanwhile neither class knows which Runs of the other are
+ahead, or how quickly its own would start. No decision depends on this file.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+
+from kruntimes_core.engine.clock import EngineClock
+from kruntimes_core.engine.scheduling_queue.equivalence_class import ClassKey, EquivalenceClass
+
+_Parts = frozenset[Hashable]
+"""The parts of Runs that the filters had read when a class began."""
+
+
+class Splits:
+    """The classes of the profiles whose filters take `run`, by what the filters had read."""
+
+    def __init__(self, clock: EngineClock) -> None:
+        self._clock = clock
+        self._classes: dict[Hashable, dict[_Parts, set[EquivalenceClass]]] = {}
+
+    def add(self, waiting: EquivalenceClass) -> None:
+        """Record a new class."""
+        if waiting.dependencies.filters_take_run:
+            by_parts = self._classes.setdefault(_needs(waiting.key), {})
+            by_parts.setdefault(_parts(waiting.key), set()).add(waiting)
+
+    def remove(self, waiting: EquivalenceClass) -> None:
+        """Record that a class is gone. If it was the last from before a read, restart the later paces."""
+        if not waiting.dependencies.filters_take_run:
+            return
+        needs = _needs(waiting.key)
+        parts = _parts(waiting.key)
+        by_parts = self._classes[needs]
+        by_parts[parts].remove(waiting)
+        if by_parts[parts]:
+            return
+        del by_parts[parts]
+        if not by_parts:
+            del self._classes[needs]
+        # Their stopwatches ran while the older Runs started, which would count as one very slow placement.
+        for later_parts, classes in by_parts.items():
+            if later_parts > parts:
+                for later in classes:
+                    later.pace.restart(self._clock.now.ticks)
+
+    def concerns(self, waiting: EquivalenceClass) -> bool:
+        """Return whether Runs that are equal to those of a class may wait under a key with other parts."""
+        if not self._classes:
+            return False
+        parts = _parts(waiting.key)
+        return any(other != parts for other in self._classes.get(_needs(waiting.key), ()))
+
+
+def _needs(key: ClassKey) -> Hashable:
+    """Return what the classes of equal Runs have in common, whatever the filters have read."""
+    return key.namespace, key.runtime, key.states, key.group, key.request
+
+
+def _parts(key: ClassKey) -> _Parts:
+    return frozenset([part for part, _ in key.run_key])

@@ -1,0 +1,23 @@
+"""Gives new seeds to the property of `tests/engine/test_order_properties.py`."""
+
+from __future__ import annotations
+
+import traceback
+
+from harness import installed_profiles
+from tests.engine.random_histories.checked import OrderCheckedScheduler
+from tests.engine.random_histories.crowded import draw_full_history, draw_history
+from tests.faults.scenario import Choices
+
+
+def wrong_orders(seed: int) -> list[str]:
+    """Check one history for about a quarter of the seeds. It takes as long as the seed's faults."""
+    choices = Choices(seed).of("order")
+    if not choices.chance("checked", 0.25):
+        return []
+    draw = choices.one("history", [draw_full_history, draw_history])
+    try:
+        OrderCheckedScheduler.after(installed_profiles(), draw(seed))
+    except Exception:  # noqa: BLE001 - a crash fails this seed, and the search goes on
+        return [f"seed {seed} fails the check of the order with {draw.__name__}:\n{traceback.format_exc()}"]
+    return []
