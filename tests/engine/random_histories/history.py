@@ -8,11 +8,12 @@ from harness import SteppedScheduler
 from kruntimes_core.testing import condition_object
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS, RUNS
+from tests.engine.random_histories.indexes import check_indexes
 from tests.engine.random_histories.steps import Step
 
 
 class History:
-    """Plays steps on a scheduler, skipping those that make no sense at the moment."""
+    """Plays steps on a scheduler, unless they make no sense now, and checks its indexes after each."""
 
     def __init__(self, scheduler: SteppedScheduler) -> None:
         self.scheduler = scheduler
@@ -21,6 +22,7 @@ class History:
     def play(self, step: Step) -> None:
         name, *arguments = step
         getattr(self, name)(*arguments)
+        check_indexes(self.scheduler.engine)
 
     def run_exists(self, name: str, *phases: str) -> bool:
         exists = self.scheduler.server.exists(RUNS, NAMESPACE, name)

@@ -1,0 +1,101 @@
+"""Checks the invariants in the docstring of `UnschedulableRuns`, by building its indexes anew."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from kruntimes_core.engine.engine import Engine
+from kruntimes_core.engine.runs import Stage
+from kruntimes_core.engine.scheduling_queue import Splits
+from kruntimes_core.engine.scheduling_queue.dependency_index import DependencyIndex
+from kruntimes_core.engine.scheduling_queue.equivalence_class import WakesAt
+
+
+def check_indexes(engine: Engine) -> None:
+    """Fail if an index of the unschedulable Runs is out of step. This changes no decision."""
+    waiting_runs = engine.queue.unschedulable
+    classes = set(waiting_runs.classes())
+    entries = {entry for entry in engine.runs if entry.stage is Stage.UNSCHEDULABLE}
+    _check_members(classes, entries)
+    _check_dependencies(waiting_runs._dependencies, entries)
+    _check_runtimes(waiting_runs, classes)
+    _check_wakeups(waiting_runs, classes)
+    _check_estimates(waiting_runs, classes)
+    heaps = engine.queue.active._all_heaps()
+    queued = {target for heap in heaps for _, _, target, token in heap if token == target.token}
+    assert {one for one in classes if one.awake and not one.in_cycle} <= queued, (
+        "an awake class is not queued"
+    )
+
+
+def _check_members(classes, entries):
+    for waiting in classes:
+        assert waiting.size == len(waiting.members())
+        assert waiting.size or waiting.in_cycle, "an empty class was kept"
+    assert Counter(entry for waiting in classes for entry in waiting.members()) == Counter(entries)
+
+
+def _check_dependencies(index, entries):
+    rebuilt = DependencyIndex()
+    for entry in entries:
+        rebuilt.add(entry, entry.prefilter_state)
+    assert _contents(index) == _contents(rebuilt), "the index of the prefilters' reads is out of step"
+
+
+def _contents(index):
+    by_selector = [
+        {
+            (namespace, one): readers.entries(one)
+            for namespace, readers in rows.items()
+            for one in readers.rows
+        }
+        for rows in (index._by_any, index._by_count)
+    ]
+    return by_selector, index._by_all_targets, index._by_workspace, index._by_watched
+
+
+def _check_runtimes(waiting_runs, classes):
+    runtimes = waiting_runs._runtimes
+    assert runtimes.keys() == {waiting.key.runtime_key for waiting in classes}
+    assert set(waiting_runs._changed_runtimes) <= set(runtimes.values())
+    for key, runtime in runtimes.items():
+        own = {waiting for waiting in classes if waiting.key.runtime_key == key}
+        assert set(runtime.classes) == own
+        assert set(runtime.woken_by_any_change) == {one for one in own if one.wakes_at is WakesAt.ANY_CHANGE}
+        order = runtime.order
+        assert order._positions.keys() | order._moved.keys() <= own, "the order has a dropped class"
+        for waiting in own - order._moved.keys():
+            first = waiting.first() if waiting.wakes_at is not WakesAt.POD_ITSELF else None
+            position = order._positions.get(waiting)
+            assert (position and position.order) == (first and first.order), "a class is at a wrong position"
+
+
+def _check_wakeups(waiting_runs, classes):
+    for index in (waiting_runs._any_change, waiting_runs._reading_watched):
+        assert all(row and row.keys() <= classes for row in index.values()), "an index has a dropped class"
+    usage = _usage_rows(waiting_runs._reading_usage)
+    for waiting in classes:
+        assert not waiting.watch_reads or waiting in waiting_runs._reading_watched[waiting.key.profile]
+        own = {(waiting.key.namespace, label, value, waiting) for label, value in waiting.usage_reads or ()}
+        assert waiting.awake or own <= usage, "a change of usage would not wake a class"
+        usage -= own
+    assert not usage, "the index of usage has an outdated row"
+
+
+def _usage_rows(index):
+    return {
+        (namespace, label, value, waiting)
+        for namespace, labels in index._classes.items()
+        for label, values in labels.items()
+        for value, row in values.items()
+        for waiting in row
+    }
+
+
+def _check_estimates(waiting_runs, classes):
+    sharing = Counter(waiting.pace for waiting in classes)
+    assert sharing == {pace: pace.classes for pace in waiting_runs.paces._waiting.values()}
+    rebuilt = Splits(waiting_runs._clock)
+    for waiting in classes:
+        rebuilt.add(waiting)
+    assert waiting_runs.splits._classes == rebuilt._classes
