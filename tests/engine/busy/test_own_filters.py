@@ -9,29 +9,15 @@ from kruntimes_core import InvalidRun, Reject
 from kruntimes_core.engine.clock import ticks
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.explanation import Answer, AnswerOptions, BasisSource, Questions
-from kruntimes_core.framework.profile import Profile
-from kruntimes_core.framework.runtime import Runner
-from kruntimes_core.testing.builders import make_pod, make_run, make_snapshot, matching
+from kruntimes_core.testing.builders import matching
 from kruntimes_core.testing.plugins import fake_plugin
 from tests.engine.busy.driver import BusyScheduler, spend, with_supplied
 from tests.engine.busy.rules import BY_NAME, BY_STATE, backfill, pools
+from tests.framework.runtime.closed_pods import ClosedPods
 
 
 def scheduler_with(*plugins):
     return BusyScheduler(with_supplied(*plugins), plan_seconds=0)
-
-
-class ClosedPods:
-    """A filter that reads outside data: the names in `closed`."""
-
-    def __init__(self):
-        self.closed = set()
-        self.calls = []
-        self.plugin = fake_plugin("Closing", reasons=["Closed"], filter=self.filter)
-
-    def filter(self, pod):
-        self.calls.append(pod.name)
-        return Reject("Closed") if pod.name in self.closed else None
 
 
 @pytest.fixture
@@ -93,36 +79,6 @@ def test_only_an_earlier_acceptance_by_a_filter_that_is_not_supplied_is_confirme
 
     assert rule.calls == calls
     assert not caplog.records
-
-
-def test_many_closed_pods_are_not_scored_again_for_each(rule):
-    scored = []
-
-    def normalize(scores):
-        scored.extend(scores)
-        return scores
-
-    scorer = fake_plugin("Scorer", score=lambda pod: int(pod.name), normalize=normalize)
-    runner = Runner(Profile(plugins=(rule.plugin, scorer)))
-    snapshot = make_snapshot(*[make_pod(str(number)) for number in range(50)])
-    runner.plan(make_run("first"), snapshot)
-    rule.closed.update(map(str, range(10, 50)))
-    rule.calls.clear()
-    scored.clear()
-
-    assert runner.plan(make_run("second"), snapshot).pod.name == "9"
-    assert len(rule.calls) == 41
-    assert len(scored) <= 3 * 50
-
-
-def test_the_check_before_a_bind_does_not_rely_on_a_cached_acceptance(rule):
-    runner = Runner(Profile(plugins=(rule.plugin,)))
-    snapshot = make_snapshot(make_pod("a"))
-    assert runner.check(make_run("r"), snapshot, "a") is not None
-
-    rule.closed.add("a")
-
-    assert runner.check(make_run("r"), snapshot, "a") is None
 
 
 def plans_for_a_run_of_another_pool(signature):
