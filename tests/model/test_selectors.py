@@ -9,9 +9,19 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kruntimes_core.framework.runtime.prefilter import ReadTargets
+from kruntimes_core.framework.runtime.run_reads import RunReads
 from kruntimes_core.model.decode import Decoder
-from kruntimes_core.model.selectors import LabelSelector, LabelSet, Operator, Requirement, compile_selector
-from kruntimes_core.testing import matching, run_object
+from kruntimes_core.model.selectors import (
+    AffinityTerm,
+    LabelSelector,
+    LabelSet,
+    Operator,
+    Requirement,
+    compile_selector,
+)
+from kruntimes_core.model.targets import Targets
+from kruntimes_core.testing import make_run, matching, run_object
 
 Expression = tuple[str, str, tuple[str, ...]]
 
@@ -175,3 +185,43 @@ def test_a_selector_built_from_labels_equals_the_parsed_one() -> None:
 def test_a_comparison_gets_advice_in_kubectls_notation() -> None:
     with pytest.raises(ValueError, match="cannot compare numbers: list the values"):
         LabelSelector.parse("a>1")
+
+
+ADVICE = 'write LabelSelector.of({"app": "db"}) or LabelSelector.parse("app=db")'
+NO_SELECTORS = [{"app": "db"}, "app=db"]
+
+
+def refusal(function, argument):
+    with pytest.raises(TypeError) as raised:
+        function(argument)
+    return str(raised.value)
+
+
+def labels_in_a_filter():
+    return RunReads().view(make_run(labels={"app": "db"}), "Rule").labels
+
+
+@pytest.mark.parametrize("wrong", NO_SELECTORS)
+@pytest.mark.parametrize("method", ["any", "count", "matching"])
+@pytest.mark.parametrize("label_sets", [0, 1, 20])
+def test_targets_say_how_to_make_a_selector_however_many_there_are(label_sets, method, wrong):
+    targets = Targets({LabelSet({"n": str(n)}): 1 for n in range(label_sets)})
+    for given_to_a_hook in (targets, ReadTargets(targets)):
+        message = refusal(getattr(given_to_a_hook, method), wrong)
+        assert message == f"Targets.{method} takes no {type(wrong).__name__}: {ADVICE}"
+
+
+@pytest.mark.parametrize("wrong", NO_SELECTORS)
+def test_labels_and_constructors_say_how_to_make_a_selector(wrong):
+    other_kind = LabelSelector.of if isinstance(wrong, str) else LabelSelector.parse
+    takers = LabelSet().satisfies, labels_in_a_filter().satisfies, AffinityTerm, LabelSelector, other_kind
+    for function in takers:
+        assert refusal(function, wrong).endswith(f" takes no {type(wrong).__name__}: {ADVICE}")
+
+
+def test_a_subclass_is_a_selector_and_a_filter_may_give_a_single_requirement():
+    class Own(LabelSelector):
+        pass
+
+    assert Targets({LabelSet({"app": "db"}): 1}).count(Own.of({"app": "db"})) == 1
+    assert labels_in_a_filter().satisfies(Requirement("app", Operator.EXISTS))

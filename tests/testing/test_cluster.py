@@ -1,6 +1,7 @@
 """The fixtures of the kit, used as a plugin author uses them."""
 
 from datetime import timedelta
+from decimal import Decimal
 from typing import ClassVar
 
 import pytest
@@ -216,3 +217,13 @@ def test_the_api_server_keeps_objects_and_refuses_what_the_crd_refuses(api_serve
     assert api_server.url in api_server.kubeconfig.read_text()
     with pytest.raises(ValueError, match=r"422: .*spec\.runtime"):
         api_server.create(run_object("b", runtime="not a label"))
+
+
+def test_advance_takes_any_kind_of_number_and_says_so_for_anything_else(cluster: Cluster) -> None:
+    began = cluster.now
+    for wrong in (timedelta(seconds=90), "90s", None):
+        with pytest.raises(TypeError, match=rf"takes no {type(wrong).__name__}: give seconds, as in advance"):
+            cluster.advance(wrong)
+    for seconds in (90, 0.5, Decimal("1.5")):
+        cluster.advance(seconds)
+    assert cluster.now - began == timedelta(seconds=92)
