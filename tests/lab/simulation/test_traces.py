@@ -3,6 +3,7 @@
 import csv
 import gzip
 import io
+import shlex
 import sys
 from itertools import count
 
@@ -233,6 +234,45 @@ def test_a_mapped_title_gives_its_unit_or_a_warning(read, title, seconds, warns)
     assert trace.arrivals(None)[0].duration == seconds
     advice = f"is ignored: give its unit, as in --column 'duration (s)={title}'"
     assert any(note.endswith(advice) for note in trace.notes) == warns
+
+
+def advised(message):
+    """Return the mapping of the `--column` option with which a message ends."""
+    (option,) = shlex.split(str(message).rpartition("--column")[2])
+    return dict([option.split("=")])
+
+
+@pytest.mark.parametrize(("word", "cpus"), [("vCPU", 2000), ("m", 2), ("max", 2000), ("M", 2000)])
+def test_the_advice_for_a_column_of_cpus_reads_it_rightly(read, word, cpus):
+    mapped = f"arrival,duration,cpu ({word})\n0,1,2000\n"
+    (warning,) = read(mapped, **{"request.cpu": f"cpu ({word})"}).notes
+    titled = f"arrival,duration,request.cpu ({word})\n0,1,2000\n"
+    with pytest.raises(InputError) as refusal:
+        read(titled)
+    for content, message in ((mapped, warning), (titled, refusal.value)):
+        assert "cores or milli" in str(message)
+        trace = read(content, **advised(message))
+        assert trace.arrivals(None) == [Arrival(0, 1, "1", template(cpu=cpus))]
+        assert not [note for note in trace.notes if "warning" in note]
+
+
+def test_another_resource_is_not_said_to_need_a_unit(read):
+    (warning,) = read("arrival,gpus (A100)\n0,2\n", **{"request.gpu": "gpus (A100)"}).notes
+    assert "'A100' is ignored: if that is a unit, give it" in warning
+
+
+def test_the_refusal_of_a_word_that_is_no_unit_names_the_option_that_reads_the_column(read):
+    content = (
+        "Arrival (UTC),Duration (hh:mm:ss)\n2026-01-31 10:00:00,00:01:30\n2026-01-31 10:00:05,01:00:00\n"
+    )
+    columns = {}
+    for word in ("UTC", "hh:mm:ss"):
+        with pytest.raises(InputError, match=f"unknown unit '{word}'.*if that is no unit, add") as refusal:
+            read(content, **columns)
+        columns |= advised(refusal.value)
+    trace = read(content, **columns)
+    assert [(run.at, run.duration) for run in trace.arrivals(None)] == [(0, 90), (5, 3600)]
+    assert trace.notes == []
 
 
 def test_no_unit_is_asked_for_if_it_is_given_or_not_needed(read):
