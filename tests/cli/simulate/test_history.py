@@ -19,6 +19,7 @@ BEGAN = datetime(2026, 3, 2, tzinfo=UTC)
 HOUR = 3600
 FUNCTION = {"mode": {"function": {}}}
 REPLAY = "simulate --trace t.csv -f pods.json --start-latency 0"
+LIVE = "simulate --live --kubeconfig config --config defaults.yaml"
 
 
 def at(seconds):
@@ -221,17 +222,15 @@ def test_a_pod_that_is_now_unavailable_accepts_simulated_runs_until_its_last_rea
     assert "team-a/py is unknown from 2026-03-02T00:01:00Z" in notes
 
 
-@pytest.mark.slow
-def test_live_reads_the_history_and_saves_it(command):
+@pytest.fixture
+def api(command):
+    """A cluster with two Pods, which the file `config` gives access to."""
     api = new_api()
     for name in ("old", "new"):
         given = pod_object(name, capacity={"runs": 1})
         metadata = {key: given["metadata"][key] for key in ("name", "labels", "annotations")}
         api.create(api.resources.named("pods"), "team-a", given | {"metadata": metadata})
         ResourceClient(api, "pods").merge(name, {"status": given["status"]}, "status")
-    api.create(api.resources.named("runs"), "team-a", run_body("a"))
-    status = {"phase": "Running", "assignedPod": "gone", "startTime": "2020-01-01T00:00:00Z"}
-    ResourceClient(api, "runs").merge("a", {"status": status}, "status")
     with serving(api) as server:
         Path("config").write_text(
             "current-context: c\n"
@@ -239,8 +238,47 @@ def test_live_reads_the_history_and_saves_it(command):
             f"clusters: [{{name: c, cluster: {{server: '{server.url}'}}}}]\n"
             "users: [{name: u, user: {}}]\n"
         )
-        out, notes = command("simulate --live --kubeconfig config --config defaults.yaml --save s -o json")
+        yield api
+
+
+@pytest.mark.slow
+def test_live_reads_the_history_and_saves_it(command, api):
+    api.create(api.resources.named("runs"), "team-a", run_body("a"))
+    status = {"phase": "Running", "assignedPod": "gone", "startTime": "2020-01-01T00:00:00Z"}
+    ResourceClient(api, "runs").merge("a", {"status": status}, "status")
+    out, notes = command(f"{LIVE} --save s -o json")
     assert "the size of the Runtime team-a/py is unknown" in notes
     # The Run has been running until now, although the cluster's last timestamp may be much older.
     assert float(rows("s/runs.csv")["a"]["duration"]) > 5 * 365 * 24 * HOUR
     assert command(notes.partition("run: kruntimes ")[2].splitlines()[0] + " -o json")[0] == out
+
+
+APPROVAL = """
+from kruntimes_core import Reject, hookimpl
+
+class Approval:
+    reasons = {"NotApproved": "an approval"}
+
+    @hookimpl
+    def filter(self, run, pod):
+        return Reject("NotApproved") if run.annotations.get("approved") == "no" else None
+"""
+
+
+@pytest.mark.parametrize("options", ["", "--save s"])
+def test_a_live_replay_has_the_annotations_of_runs_and_save_says_that_it_lacks_them(command, api, options):
+    Path("approval.py").write_text(APPROVAL)
+    for name, annotations in {"a": {"approved": "yes"}, "b": {"approved": "no"}, "c": {}}.items():
+        api.create(api.resources.named("runs"), "team-a", run_body(name, annotations=annotations))
+    _, notes = command(f"{LIVE} --plugin approval.py --runs-out out.csv {options}", 1)
+    assert {name for name, row in rows("out.csv").items() if not row["pod"]} == {"b"}
+    assert ("a trace cannot record the annotations of 2 Runs" in notes) == ("--save" in options)
+
+
+def test_a_trace_notes_only_the_annotations_that_a_hook_would_get(record):
+    applied = {"kubectl.kubernetes.io/last-applied-configuration": "{}"}
+    runs = [run_object(name, metadata={"annotations": applied, "creationTimestamp": at(0)}) for name in "abc"]
+    assert "annotations" not in record(runs, [])
+    runs[2]["metadata"]["annotations"] = applied | {"approved": "no"}
+    notes = record(runs, [])
+    assert "cannot record the annotations of 1 Run, so only --live has them (first: team-a/c)" in notes
