@@ -332,7 +332,7 @@ def tier_of(decision: Decision) -> Tier | None:
 def capacities_of(pods: Pods) -> frozenset[Capacity]:
     """Return the distinct capacities of a Runtime's Pods, ready or not.
 
-    Only the Pods of `typical_pods` count, because the size of a drained Pod is about to disappear.
+    Only the Pods of `typical_pods` count, because the size of the others is about to disappear.
     """
     return frozenset([pod.capacity for pod in typical_pods(pods.values())])
 

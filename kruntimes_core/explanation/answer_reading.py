@@ -50,6 +50,17 @@ def awaited_time(suggestion: SuggestionDocument | None) -> str | None:
     return max((change["time"] for change in changes if change["kind"] == "WaitUntil"), default=None)
 
 
+def blocking_plugin(answer: AnswerDocument) -> str | None:
+    """Return the plugin whose rule the Run must meet. The first to reject it may only find the Pods full."""
+    first = answer["plugin"]
+    changes = [change for suggestion in answer["help"]["suggestions"][:1] for change in suggestion["changes"]]
+    blocking = [change["plugin"] for change in changes if change["kind"] == "WithoutPlugin"]
+    if not blocking and lacks_capacity(answer) and not waiting_helps(answer):
+        others = [step for step in answer["funnel"] if step["plugin"] != first]
+        blocking = [step["plugin"] for step in others if step["alone"] == 0]
+    return first if first in blocking or not blocking else blocking[0]
+
+
 def lacks_capacity(answer: AnswerDocument) -> bool:
     """Return whether the Run waits because the Pods are full, or their free capacity is held."""
     return answer["reason"] in (INSUFFICIENT_CAPACITY, ROOM_HELD)

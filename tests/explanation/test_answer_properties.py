@@ -27,9 +27,11 @@ from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 from tests.engine.random_histories.history import History
 from tests.engine.random_histories.steps import Step, histories
 from tests.explanation.asking import ask
+from tests.explanation.untidy import check_advice, check_count, check_leftovers
 
 Change = dict[str, Any]
 WORLDS = 60
+UNTIDY_WORLDS = 60
 SEEDS_ELSEWHERE = 186
 """A rare world: one Pod becomes idle, and the Run then fits on another, larger one."""
 # A scheduler needs a plugin that provides capacity, so no change helps where this one says no.
@@ -185,6 +187,20 @@ def test_brute_force_finds_no_smaller_change_than_the_suggestions_and_none_that_
         for size in range(2, fewest or len(list(world.every_change())) + 1):
             assert world.brute_force(size, disabling) == [], world.seed
     assert sizes.keys() >= {0, 1, 2, 3}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("check", "expected"),
+    [
+        (check_leftovers, {"InsufficientCapacity", "PodTooSmall", "Young", "Unapproved", "Closed"}),
+        (check_count, {"none", "some", "some with a warm-up", "some beside a young Pod"}),
+        (check_advice, {"scale", "scale with a warm-up", "raise", "Approval", "Policy", "full Pods"}),
+    ],
+)
+def test_answers_stay_true_in_an_untidy_cluster(check, expected, profiles: Profiles) -> None:
+    seen = {case for seed in range(UNTIDY_WORLDS) for case in check(seed, profiles)}
+    assert seen >= expected
 
 
 def comparable(answer: AnswerDocument, same_order: bool) -> AnswerDocument:

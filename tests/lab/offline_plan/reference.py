@@ -169,9 +169,11 @@ class ReferencePlanner:
         ]
         feasible = [pod for pod, rejection in zip(pods, rejections, strict=True) if rejection is None]
         if not feasible:
-            answer.outcome, answer.reason = "Waiting", _headline([one for one in rejections if one])
+            answer.outcome, answer.reason = "Waiting", _headline(pods, rejections)
             answer.reasons = {answer.reason}
-            answer.never = bool(pods) and not any(_fits(asked, {}, capacity(pod)) for pod in pods)
+            living = [pod for pod in pods if not _has_ended(pod)]
+            models = [pod for pod in living if not _leaves(pod)] or living or pods
+            answer.never = bool(pods) and not any(_fits(asked, {}, capacity(pod)) for pod in models)
             return
         chosen = self._best(feasible, asked, liked, disliked)
         answer.outcome, answer.reason, answer.pod = "Scheduled", "Assigned", chosen["metadata"]["name"]
@@ -272,11 +274,21 @@ def _not_there(pod: Object, workspace: Object) -> str | None:
     return None if status["boundPod"] == pod["metadata"]["name"] else "WorkspaceOnOtherPod"
 
 
-def _headline(rejections: list[tuple[int, str]]) -> str:
-    """The reason of the Pods that got furthest; those that the Run is not tied to, only if all are."""
+def _has_ended(pod: Object) -> bool:
+    return (pod.get("status") or {}).get("phase") in ("Failed", "Succeeded")
+
+
+def _leaves(pod: Object) -> bool:
+    return _has_ended(pod) or bool(pod["metadata"].get("deletionTimestamp"))
+
+
+def _headline(pods: list[Object], rejections: list[tuple[int, str]]) -> str:
+    """The reason of the Pods that got furthest. Leaving Pods count late, those without its workspace last."""
     if not rejections:
         return "NoRuntimePods"
-    here = [one for one in rejections if one[1] != "WorkspaceOnOtherPod"] or rejections
+    pairs = list(zip(pods, rejections, strict=True))
+    pairs = [(pod, one) for pod, one in pairs if one[1] != "WorkspaceOnOtherPod"] or pairs
+    here = [one for pod, one in pairs if not _leaves(pod)] or [one for _, one in pairs]
     furthest = max(place for place, _ in here)
     given = [reason for place, reason in here if place == furthest]
     order = _FILTERS[furthest] if furthest < len(_FILTERS) else given

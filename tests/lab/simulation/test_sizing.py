@@ -12,9 +12,11 @@ from kruntimes_core.lab.simulation.results import simulation_document, waits_of
 from kruntimes_core.lab.simulation.simulator import Simulator
 from kruntimes_core.lab.simulation.sizing import parse_target, size_runtimes
 from kruntimes_core.lab.simulation.workload import Arrival, RunTemplate, Workload, WorkloadPod, equal_pods
+from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.model.run import Request
+from kruntimes_core.testing import pod_object
 
 
 def simulate(workload, _=""):
@@ -121,6 +123,14 @@ def test_a_drained_pod_is_copied_only_if_there_is_no_other_and_its_copies_are_no
     drained = changed(pods(runs=3)[0], name="old", uid="old", annotations={UNSCHEDULABLE: "true"})
     for others, needed in (([], 2), (pods(), 6)):
         *_, (answer,) = sized(Workload(pods=[drained, *others], arrivals=burst(6)), "waitSeconds.max<=0")
+        assert answer["pods"] == needed
+
+
+def test_an_evicted_pod_is_copied_only_if_there_is_no_other():
+    evicted = pod_object("old", namespace="default", capacity={"runs": 3}, phase="Failed")
+    old = WorkloadPod(Decoder().pod(evicted).pod)
+    for others, needed in (([], 2), (pods(), 6)):
+        *_, (answer,) = sized(Workload(pods=[old, *others], arrivals=burst(6)), "waitSeconds.max<=0")
         assert answer["pods"] == needed
 
 
