@@ -15,17 +15,17 @@ import sys
 import traceback
 from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Hashable, Iterable, Iterator
-from contextlib import suppress
 from datetime import date, timedelta
 from functools import cached_property
 from itertools import count
 from numbers import Number
 from pathlib import Path
 from threading import Thread
-from types import CodeType, FunctionType, MemberDescriptorType, MethodType, ModuleType, SimpleNamespace
+from types import CodeType, MemberDescriptorType, ModuleType, SimpleNamespace
 from typing import Any
 
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
+from kruntimes_core.framework.plugin_registry.sources import own_modules, syntax_tree
 from kruntimes_core.plugin_execution.code_owners import CORE_PACKAGE
 from kruntimes_core.plugin_execution.gc_pause import current_frames
 
@@ -68,23 +68,17 @@ class OwnCode:
 
     def trees(self) -> Iterator[tuple[str, ast.Module]]:
         """Parse the plugin's Python files, and yield each file with its syntax tree."""
-        return _trees(self._modules)
+        return ((file, syntax_tree(module)) for file, module in self._modules.items())
 
     def used_trees(self) -> Iterator[tuple[ModuleType, str, ast.Module]]:
         """Yield the module, file and syntax tree of the files that define the plugin or that they import.
 
         The other files are left out, because a plugin may be a small part of a large package.
         """
-        files = {module.__name__: file for file, module in self._modules.items()}
-        used: dict[str, ModuleType] = {}
-        values = list(self._definitions)
-        while values:
-            name = _module_name(values.pop())
-            if name in files and files[name] not in used and _package(name) != CORE_PACKAGE:
-                module = self._modules[files[name]]
-                used[files[name]] = module
-                values += vars(module).values()
-        return ((used[file], file, tree) for file, tree in _trees(used))
+        used = own_modules(self._definitions)
+        for file, module in self._modules.items():
+            if module in used and _package(module.__name__) != CORE_PACKAGE:
+                yield module, file, syntax_tree(module)
 
     def location(self, file: str, line: int | None) -> str:
         """Format a location as `FILE:LINE`, relative to site-packages or the working directory if inside."""
@@ -190,23 +184,6 @@ def texts_in(value: object) -> Iterator[str]:
         parts = value.items() if isinstance(value, dict) else value
         for part in parts:
             yield from texts_in(part)
-
-
-def _trees(files: Iterable[str]) -> Iterator[tuple[str, ast.Module]]:
-    for file in files:
-        linecache.checkcache(file)
-        # An extension has no source, and a file may have been edited since its import.
-        with suppress(SyntaxError, ValueError):
-            yield file, ast.parse("".join(linecache.getlines(file)))
-
-
-def _module_name(value: object) -> str:
-    """Return the name of a module, or of the module that defines a function, class or object's class."""
-    if type(value) is ModuleType:
-        return value.__name__
-    # `isinstance` would ask a lazy object for its class.
-    defines = issubclass(type(value), type | FunctionType | MethodType)
-    return str((value if defines else type(value)).__module__)
 
 
 def _package(module: object) -> str:

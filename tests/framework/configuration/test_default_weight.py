@@ -87,6 +87,7 @@ def test_an_invalid_weight_is_refused(environment, value):
         (["default_weight = 3", "@property", "def own(self): return self.default_weight"], 1),
         (["default_weight = 3", "@classmethod", "def own(cls): return cls.default_weight"], 1),
         (["default_weight = 3", "@functools.cache", "def own(self): return self.default_weight"], 1),
+        (["default_weight = 3", "def own(self): return getattr(self, 'default_weight', 0)"], 1),
         (["default_weight = 0.5", "def own(self): return self.default_weight"], 1),
         (["@property", "def default_weight(self): raise KeyError", "def own(self): self.default_weight"], 1),
         (["def __init__(self): self.default_weight = {}"], 1),
