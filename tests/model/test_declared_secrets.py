@@ -45,6 +45,21 @@ def test_the_limit_on_a_line_leaves_no_start_of_a_secret():
     assert "zq" not in describe(ValueError(f"{'.' * 480}zq{LONG}"))
 
 
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [
+        ("laqwzx qwzx2 \\nlaqwzx", "laqwzx qwzx2 \\nlaqwzx"),
+        ("qwzx, key_qwzx=qwzx", "*, key_*=*"),
+        (r"\nqwzx \x00qwzx \u00e4qwzx \U0001f60aqwzx %3Dqwzx", r"\n* \x00* \u00e4* \U0001f60a* %3D*"),
+        ("\x1b[1;31mqwzx", "\x1b[1;31m*"),
+        ("aqwzy4711b", "a*b"),
+    ],
+)
+def test_a_short_secret_is_masked_only_as_a_whole_word(text, shown):
+    declare_secrets(["qwzx", "qwzy4711"])
+    assert without_secrets(text) == shown.replace("*", MASK)
+
+
 def test_an_empty_or_very_short_secret_garbles_no_message():
     declare_secrets(["", "\n", "the"])
     assert without_secrets("the line\n") == "the line\n"
