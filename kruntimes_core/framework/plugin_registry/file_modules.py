@@ -82,7 +82,8 @@ class FileModules:
     def find_spec(self, name: str, path: Sequence[str] | None, target: object = None) -> ModuleSpec | None:
         """Return a spec if the import leads to one of the files or to a package around one, or else None."""
         found = None
-        for package in self._packages.values():
+        for outer in reversed(self._packages.values()):  # Of two with one name, the first keeps it.
+            package = outer.inner or outer
             if package.name == name and not package.is_namespace:
                 found = spec_from_file_location(name, package.folder / INIT)
         files = [file for file in self._files if name in self._import_names(file)]
@@ -109,8 +110,10 @@ class FileModules:
         return self._packages[file].name_of(file) if file in self._packages else None
 
     def _import_names(self, file: PluginFile) -> set[str]:
-        """Return the names by which an import can refer to the file: alone, and within its package."""
-        return {file.path.stem, self._name_in_package(file) or file.path.stem}
+        """Return the names by which an import can refer to the file: alone, and within its packages."""
+        outer = self._packages.get(file)
+        packages = filter(None, (outer, outer and outer.inner))
+        return {file.path.stem, *(package.name_of(file) for package in packages)}
 
     def _spec_of(self, file: PluginFile) -> ModuleSpec:
         spec = spec_from_file_location(self._name_in_package(file) or file.module_name, file.path)
@@ -132,6 +135,8 @@ class FileModules:
     def _run_after_package(self, file: PluginFile) -> None:
         """Run the file. A package that it uses runs first, because that may import the file in turn."""
         package = self._packages.get(file)
+        if package is not None and package.is_namespace:
+            import_module(package.name)  # This runs no code, and makes a reload choose the same package.
         if package is not None and (file.path.name == INIT or imports_package(file, package.folder)):
             try:
                 import_module(package.name_of(file))

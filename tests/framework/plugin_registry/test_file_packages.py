@@ -103,6 +103,55 @@ def test_a_package_keeps_its_name_below_a_folder_that_python_could_import(line, 
     assert rule("src/split/rule.py") is import_module("split.rule").Rule
 
 
+@pytest.mark.parametrize("importer", ["__init__", "limits"])
+def test_each_module_runs_once_if_another_than_the_file_uses_the_name_of_the_package(
+    importer, tmp_path, capsys
+):
+    sources = {"__init__": "", "limits": "", "rule": RELATIVE}
+    sources[importer] = "import split.rule\n"
+    sources["limits"] += "LIMIT = 3"
+    write("src/split", unfinished="def", **sources)
+    sys.path.append(str(tmp_path))
+    assert rule("src/split/rule.py") is import_module("split.rule").Rule
+    assert sorted(capsys.readouterr().out.split()) == sorted(sources)
+
+
+@pytest.mark.parametrize(
+    ("limits", "line"),
+    [
+        ("from split.base import LIMIT", "from .. import common"),
+        ("from split.base import LIMIT", "import src.common"),
+        ("LIMIT = __import__('split.base').base.LIMIT", ""),
+    ],
+)
+def test_a_package_below_a_namespace_may_be_imported_by_both_names(limits, line, tmp_path, capsys):
+    write("src", common="")
+    write("src/split", __init__="", base="LIMIT = 3", limits=limits)
+    sys.path.append(str(tmp_path))
+    for limit in (3, 4):
+        write("src/split", rule=f"{line}\n{IMPORTS[0]}; LIMIT = {limit}{RULE}")
+        loaded = rule("src/split/rule.py")
+        assert loaded.limit == limit
+        assert loaded is import_module("split.rule").Rule is import_module("src.split.rule").Rule
+    assert capsys.readouterr().out.split().count("rule") == 2
+
+
+def test_an_edit_may_add_the_first_import_from_the_namespace(tmp_path):
+    write("acme", limits="LIMIT = 3")
+    write("acme/split", __init__="", rule=f"LIMIT = 1{RULE}")
+    sys.path.append(str(tmp_path))
+    assert rule("acme/split/rule.py").limit == 1
+    write("acme/split", rule=f"from ..limits import LIMIT{RULE}")
+    assert rule("acme/split/rule.py").limit == 3
+
+
+def test_a_package_in_a_namespace_does_not_hide_the_library_of_its_name(tmp_path):
+    write("acme/colorsys", __init__="", limits="from colorsys import ONE_THIRD as LIMIT", rule=RELATIVE)
+    sys.path.append(str(tmp_path))
+    assert rule("acme/colorsys/rule.py").limit == 1 / 3
+    assert "acme.colorsys.limits" in sys.modules
+
+
 def test_a_file_gets_the_edit_of_another_that_it_imports():
     for limit in (1, 2):
         write(__init__="", limits=f"LIMIT = {limit}", rule=IMPORTS[1] + RULE)
