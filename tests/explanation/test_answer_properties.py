@@ -31,7 +31,7 @@ from tests.explanation.untidy import check_advice, check_count, check_leftovers
 
 Change = dict[str, Any]
 WORLDS = 60
-UNTIDY_WORLDS = 60
+UNTIDY_WORLDS = 90
 SEEDS_ELSEWHERE = 186
 """A rare world: one Pod becomes idle, and the Run then fits on another, larger one."""
 # A scheduler needs a plugin that provides capacity, so no change helps where this one says no.
