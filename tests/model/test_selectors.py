@@ -225,3 +225,7 @@ def test_a_subclass_is_a_selector_and_a_filter_may_give_a_single_requirement():
 
     assert Targets({LabelSet({"app": "db"}): 1}).count(Own.of({"app": "db"})) == 1
     assert labels_in_a_filter().satisfies(Requirement("app", Operator.EXISTS))
+
+
+def test_the_kit_says_how_to_make_a_selector_from_a_text():
+    assert refusal(matching, "app=db") == f"matching takes no str: {ADVICE}"
