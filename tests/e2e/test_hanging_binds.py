@@ -1,6 +1,7 @@
 """While a webhook lets some binds hang, the others go on, on the CPU that the chart requests.
 
-The baseline is a scheduler that distrusts no connection. `tests/cluster/client` counts connections.
+The baseline is a scheduler that distrusts no connection. Distrust costs time only through new connections,
+so the test compares their numbers. The rates of two equal throttled schedulers can differ by a third.
 """
 
 import sys
@@ -8,6 +9,7 @@ import threading
 import time
 from contextlib import ExitStack, closing
 from dataclasses import replace
+from statistics import median
 
 import pytest
 
@@ -24,8 +26,11 @@ from timed import TIMED
 
 pytestmark = [pytest.mark.benchmark, pytest.mark.timeout(600), needs.PROC]
 
-SECONDS = 60
+ROUNDS = 6
+ROUND_SECONDS = 10
 """Hung binds time out together every ten seconds, so a shorter count depends on where it begins."""
+IN_FLIGHT = 32
+"""The connections of so many requests may be replaced just before or just after the count."""
 TRUSTING = """
 from kruntimes_core.cli.start import start
 from kruntimes_core.cluster.client.connection_pool import ConnectionPool
@@ -91,6 +96,12 @@ def keep_full(trials, seconds):
         time.sleep(0.5)
 
 
+def placed_in_a_round(trials):
+    before = [trial.placed() for trial in trials]
+    keep_full(trials, ROUND_SECONDS)
+    return [trial.placed() - runs for trial, runs in zip(trials, before, strict=True)]
+
+
 if TIMED:
 
     @pytest.mark.parametrize(
@@ -98,7 +109,9 @@ if TIMED:
         [(False, 0), (True, 0), (True, 0.15)],
         ids=["2 % of the binds", "one namespace", "one namespace, far away"],
     )
-    def test_healthy_runs_are_placed_nearly_as_fast(cluster, tmp_path_factory, whole_namespace, round_trip):
+    def test_healthy_runs_go_on_with_few_new_connections(
+        cluster, tmp_path_factory, whole_namespace, round_trip
+    ):
         """Both schedulers run at the same time, so that they get the same machine."""
         with ExitStack() as stack:
             trials = [
@@ -111,13 +124,15 @@ if TIMED:
                 leader.says("deciding")
                 stack.enter_context(tenth_of_a_core(leader))
             keep_full(trials, 15)  # until the first binds have timed out
-            before = [(trial.placed(), trial.balancer.accepted) for trial in trials]
-            keep_full(trials, SECONDS)
-            (ours, connections), (theirs, their_connections) = (
-                (trial.placed() - runs, trial.balancer.accepted - accepted)
-                for trial, (runs, accepted) in zip(trials, before, strict=True)
+            before = [trial.balancer.accepted for trial in trials]
+            rounds = [placed_in_a_round(trials) for _ in range(ROUNDS)]
+            ours, theirs = map(median, zip(*rounds, strict=True))
+            connections, their_connections = (
+                trial.balancer.accepted - accepted for trial, accepted in zip(trials, before, strict=True)
             )
             lost = [leader.said("not leading any more") for leader in leaders]
-            print(f"placed {ours} / {theirs}, connections {connections} / {their_connections}, {lost=}")  # noqa: T201
+            print(f"placed {rounds}, connections {connections} / {their_connections}, {lost=}")  # noqa: T201
             assert not lost[0]
-            assert ours >= 0.8 * theirs > 0
+            # A hung bind costs the baseline one connection, and us at most two.
+            assert connections <= 2 * their_connections + IN_FLIGHT
+            assert ours >= theirs / 2 > 0
