@@ -7,8 +7,8 @@ Start reading at `scheduling_cycle.py`, which leads one Run from its snapshot to
 `schedule_one.py`, which picks the next Run, and `scheduling_queue/scheduling_queue.py`, where the others
 wait. `engine.py` creates all parts, and is what a driver calls.
 
-Only one thread may call it at a time, and all its state changes inside such a call. A driver may read that
-state between calls. Snapshots, decisions and the values of `model` never change once they are handed out, so
-any thread may read them without a lock. Only `engine.py` advances the clock, and only it knows whether this
-scheduler leads.
+Only one thread may call the engine at a time, and all its state changes inside such a call. A driver may read
+that state between calls. Snapshots, decisions and the values of `model` never change once they are handed
+out, so any thread may read them without a lock. Only `engine.py` takes the time from the driver, and only it
+knows whether this scheduler leads.
 """

@@ -143,7 +143,7 @@ def test_the_advertised_resources_are_named_before_the_advice_to_add_one(schedul
     scheduler.settle()
     assert ask(scheduler)["explanation"]["sentences"][1] == (
         f"The Pods do not advertise {name}, only gpu, memory, runs."
-        " If you meant one of these, use that name: with two names, a Pod gives it out twice."
+        " If you meant one of these, request it in a new Run: a second name would overcommit it."
     )
 
 
