@@ -51,8 +51,6 @@ class Splits:
 
     def concerns(self, waiting: EquivalenceClass) -> bool:
         """Return whether Runs that are equal to those of a class may wait under a key with other parts."""
-        if not self._classes:
-            return False
         parts = _parts(waiting.key)
         return any(other != parts for other in self._classes.get(_needs(waiting.key), ()))
 
