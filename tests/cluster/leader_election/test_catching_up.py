@@ -64,6 +64,15 @@ async def take_over(site, first, second):
     return lists(site) - before
 
 
+async def assert_a_takeover_finds_the_restored_run(site, leader, standby, name):
+    """The standby believes that this Run has ended. As the leader it must list, and leave its slot alone."""
+    assert not standby.scheduler.engine.find("team-a", name).observation.active
+    assert await take_over(site, leader, standby) == 1
+    site.run("new")
+    await site.passes(5)
+    assert site.pod_of("new") is None
+
+
 @pytest.mark.parametrize(("stored", "expected"), [(FEW, (3, 1)), (FEW + 1, (2, 0))])
 @election_scene()
 async def test_a_cold_start_and_a_takeover_list_again_only_if_the_runs_are_few(site, stored, expected):
@@ -150,11 +159,7 @@ async def test_the_runs_are_listed_after_a_restore_that_the_versions_do_not_show
         site.beat_all()
         site.leases.write(leaseTransitions=site.server.api.store.version)
     await site.passes(3)
-    assert not second.scheduler.engine.find("team-a", "old").observation.active
-    assert await take_over(site, first, second) == 1
-    site.run("new")
-    await site.passes(5)
-    assert site.pod_of("new") is None
+    await assert_a_takeover_finds_the_restored_run(site, first, second, "old")
 
 
 @election_scene()
@@ -179,11 +184,7 @@ async def test_the_runs_are_listed_after_a_restore_between_two_pages_of_the_last
     site.api.faults.append(restore_before_the_second_page)
     third = start(site, "third")
     await site.passes(3)
-    assert not third.scheduler.engine.find("team-a", "active").observation.active
-    assert await take_over(site, first, third) == 1
-    site.run("new")
-    await site.passes(5)
-    assert site.pod_of("new") is None
+    await assert_a_takeover_finds_the_restored_run(site, first, third, "active")
 
 
 @election_scene()
