@@ -2,7 +2,11 @@
 
 Two schedulers take turns on one API server. One has the crowd in its namespace, and the other has not. Each
 is suspended outside its turns, so that no messages are written during the other's. Short turns expose both to
-the same noise of the machine, and to the same periodic work of the API server.
+the same noise of the machine.
+
+Every five minutes the API server decodes all Runs to check its watch cache. With the full crowd on two cores,
+that takes several turns, which then hold most of the slowest 1 % of placements. So the p99 can miss its
+target on a slow machine. In that case, look at whether the slow placements also occur between those checks.
 
 As a benchmark it checks the targets that are set below. Its short form shows that all is placed and
 written. In which order is counted in tests/cluster/api_dispatcher/test_request_shares.py.
