@@ -66,6 +66,7 @@ nav:
   - Write plugins:
       - plugins/first-plugin.md
       - plugins/writing.md
+      - plugins/quotas-time-and-order.md
       - plugins/reading-the-cluster.md
       - plugins/testing.md
       - plugins/packaging.md

@@ -24,7 +24,6 @@ ROLE = "on a cluster"
 GUIDE = page("docs/operate/replace-the-go-scheduler.md")
 INSTALL, MONITOR, UPGRADE = (page(f"docs/operate/{name}.md") for name in ("install", "monitor", "upgrade"))
 GUARD = page("docs/operate/guard.md")
-CHANGELOG = page("CHANGELOG.md")
 SHIPPING = page("docs/operate/ship-plugins.md")
 REFERENCE = page("docs/reference/scheduler.md")
 PLATFORM_CHART = Path(__file__).with_name("data") / "platform-chart"

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.deploy.reader import CHANGELOG, GUARD, GUIDE, INSTALL, MONITOR, ROLE, SHIPPING, UPGRADE, follow
+from tests.deploy.reader import GUARD, GUIDE, INSTALL, MONITOR, REFERENCE, ROLE, SHIPPING, UPGRADE, follow
 from tests.docs.pages import Block, Page, all_pages, blocks_of
 
 pytestmark = pytest.mark.xdist_group("documented")
@@ -18,8 +18,8 @@ PAGES = [
     # Runbooks share a cluster: test_runbooks.py. The other three are one story: test_switch_over.py.
     # The README's commands are those of other pages: test_rollouts.py.
     if page.name not in ("README.md", "docs/runbooks.md", GUIDE.name, MONITOR.name, UPGRADE.name)
-    # test_switch_over.py also has the changelog's commands, and `steps` has those of the other two.
-    and page.name not in (CHANGELOG.name, GUARD.name, SHIPPING.name)
+    # `steps` has the commands of these two.
+    and page.name not in (GUARD.name, SHIPPING.name)
     and any(block.role == ROLE for block in page.blocks)
 ]
 LISTED_NAMESPACES = {INSTALL.name: ["team-a"], "docs/operate/sizing.md": ["team-b", "team-c"]}
@@ -32,7 +32,8 @@ def steps(page: Page) -> list[Block]:
         return page.blocks
     installing, uninstalling = page.text.split("\n## Uninstall\n")
     turning_on, turning_off = GUARD.text.split("\n## Turn off the guard\n")
-    parts = (installing, turning_on, SHIPPING.text, turning_off, uninstalling)
+    policies = REFERENCE.section("In a namespace with policies")
+    parts = (installing, policies, turning_on, SHIPPING.text, turning_off, uninstalling)
     return [block for part in parts for block in blocks_of(part)]
 
 

@@ -10,7 +10,7 @@ from changes.stage import Outcome, running_controllers, selected
 
 from programs import HELM, HELM_3
 from realcluster.client import PODS
-from tests.deploy.reader import INSTALL, ROLE, SHIPPING, UPGRADE
+from tests.deploy.reader import INSTALL, REFERENCE, ROLE, SHIPPING, UPGRADE
 from tests.docs.pages import page
 
 pytestmark = [pytest.mark.xdist_group("rollouts"), pytest.mark.timeout(600)]
@@ -27,8 +27,8 @@ def test_the_manual_installs_and_ships_a_rule_by_the_commands_of_the_readme() ->
 def test_the_sequences_follow_the_manual() -> None:
     assert f"{rule_site.UPGRADE} {ROLLBACK}" in SHIPPING.section("Ship a plugin file")
     assert rule_site.GET_VALUES in SHIPPING.section("Remove a rule")
-    for command in (rule_site.ROLL_BACK, rule_site.UNDO):
-        assert command in SHIPPING.section("Go back to an earlier rule")
+    assert rule_site.ROLL_BACK in SHIPPING.section("Go back to an earlier rule")
+    assert rule_site.UNDO in REFERENCE.section("Rollouts of the chart")
     for text in (rule_site.CONFLICT, rule_site.FORCE):
         assert text in UPGRADE.section("If Helm reports a conflict")
     # This error needs Pods of a release before 0.9.0, so the advice is among that release's steps.
@@ -84,12 +84,41 @@ def a_grant_repairs_a_rollout_that_has_exceeded_its_deadline(site: RuleSite) -> 
     site.decides_by(site.files)
 
 
+def ship_a_misspelt_label(site: RuleSite) -> list[str]:
+    """Ship a rule that rejects all Pods, check that the scheduler names it, and return the stalled Runs."""
+    site.write_rule()
+    site.files[RULE] = site.files[RULE].replace("if pod.usage", 'if "runtme" not in pod.labels')
+    site.upgrade(ROLLBACK)
+    site.rolled_out()
+    runs = [f"stalled-{site.revision()}-{number}" for number in range(2)]
+    for run in runs:
+        site.work.run(run)
+    (leader,) = site.newest()
+    assert leader.says("an added plugin is active")["plugin"] == "OneAtATime"
+    site.until(lambda: all("status" in site.work.get(run) for run in runs), "waiting messages")
+    assert leader.metric("stalled_runs", plugin="OneAtATime") == 2
+    return runs
+
+
+def both_ways_of_the_runbook_end_a_stall(site: RuleSite) -> None:
+    site.install(HELM)
+    site.rolled_out()
+    for way_back in (lambda: site.roll_back(1), lambda: site.disable(RULE)):
+        runs = ship_a_misspelt_label(site)
+        way_back()
+        for run in runs:
+            site.until_placed(run)
+        site.work.end(runs)
+        site.rolled_out()
+
+
 SEQUENCES = {
     steps.__name__: steps
     for steps in (
         a_rule_is_shipped_after_an_undo_and_outlasts_a_failed_upgrade,
         an_undo_takes_back_the_first_rule,
         a_grant_repairs_a_rollout_that_has_exceeded_its_deadline,
+        both_ways_of_the_runbook_end_a_stall,
     )
 }
 

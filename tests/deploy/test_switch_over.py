@@ -29,21 +29,21 @@ from realcluster.workload import Workload, placed, workload_in
 from tests.contract import platform_objects as platform
 from tests.deploy.admin_kubectl import AdminKubectl
 from tests.deploy.image import Image
+from tests.deploy.reader import GUARD as GUARDING
 from tests.deploy.reader import (
-    CHANGELOG,
     GUIDE,
     INSTALL,
     MONITOR,
     PLATFORM_CHART,
     REFERENCE,
+    ROLE,
     SHIPPING,
     UPGRADE,
     build_with_plugins,
     follow,
     make_wheels,
 )
-from tests.deploy.reader import GUARD as GUARDING
-from tests.docs.pages import Page, blocks_of
+from tests.docs.pages import Block, Page, blocks_of
 
 pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(600)]
 
@@ -57,6 +57,13 @@ IN_THE_POD_LEADER = (
 )
 """`kruntimes` with the hostname of a Pod. The name of this machine may be none that a Pod can have."""
 NEVER_BOUND = {"phase": "Pending", "conditions": [platform.condition("Bound", "False", "NotImplemented")]}
+REPLACE_NEXT = """
+helm upgrade --install kruntimes-scheduler deploy/chart --namespace kruntimes-system --values values.yaml \\
+  --set debug.port=8082
+kubectl --namespace kruntimes-system wait --for=condition=Available deployment --timeout=5m \\
+  --selector app.kubernetes.io/instance=kruntimes-scheduler
+helm uninstall next --namespace kruntimes-system
+"""
 
 
 class Walk:
@@ -78,6 +85,10 @@ class Walk:
         blocks = blocks_of(page.section(title))
         assert blocks, title
         follow(blocks, self._environment, self._folder)
+
+    def run(self, commands: str) -> None:
+        """Type commands that are on no page."""
+        follow([Block("bash", commands, ROLE, "")], self._environment, self._folder)
 
     def change_the_values(self, title: str, page: Page = INSTALL) -> None:
         """Set the values of a section, and upgrade as the page of the installation says."""
@@ -319,7 +330,7 @@ def test_the_release_next_is_replaced_while_its_guard_waits_for_a_run(walk: Walk
         }
         assert walk.client.patch(PODS, "retired", {"metadata": marks}, "team-a").status == 200
 
-        typing = reader.submit(walk.follow, "If your release is named next", CHANGELOG)
+        typing = reader.submit(walk.run, REPLACE_NEXT)
         walk.site.cluster.server.wait_until(
             lambda: typing.done() or GUARD in walk.names("deployments"), 60, "release"
         )

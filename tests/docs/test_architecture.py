@@ -84,7 +84,7 @@ def test_the_files_of_the_diagram_exist() -> None:
 
 
 def test_the_files_that_a_new_python_can_break_and_their_tests_exist() -> None:
-    table = list(rows(page("CONTRIBUTING.md").section("What a new Python, aiohttp or pluggy can break")))
+    table = list(rows(page("CONTRIBUTING.md").section("What a new Python or library can break")))
     assert table
     for files, *_, test in table:
         first, *beside = files.split(", ")

@@ -13,7 +13,6 @@ from kruntimes_core.testing.conformance import Check
 from tests.docs.pages import ROOT, first_column, page
 
 KIT = page("docs/reference/testing-kit.md")
-HOW_TO = page("docs/plugins/testing.md")
 
 
 def as_shown(owner: object, name: str) -> str:
@@ -43,7 +42,7 @@ def test_functions_strategies_and_checks_are_listed() -> None:
     assert set(first_column(KIT.section("Strategies"))) == {
         as_shown(strategies, name) for name in strategies.__all__
     }
-    assert first_column(HOW_TO.section("The checks").partition("\n###")[0]) == list(Check)
+    assert first_column(KIT.section("The checks")) == list(Check)
 
 
 @pytest.mark.parametrize("package", sorted(ROOT.glob("plugins/*/")), ids=lambda package: package.name)

@@ -70,16 +70,9 @@ def avoid_failing(cluster, plugin, fuller, emptier):
     cluster.end("first", "second", phase="Failed")
 
 
-def avoid_old(cluster, plugin, fuller, emptier):
-    cluster.enable(plugin)
-    cluster.delete_pod(emptier)
-    cluster.pods(f"{emptier}-old", runs=4, age=2 * 86_400)
-
-
 LABELS = {"app": "web", "repo": "web", "dataset": "sales"}
 SCENES = {
     "Pack": pack,
-    "AvoidOld": avoid_old,
     "SameRepo": same_label,
     "ScoreTemplate": same_label,
     "ZoneSpread": zone_spread,

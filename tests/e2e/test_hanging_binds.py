@@ -2,6 +2,10 @@
 
 The baseline is a scheduler that distrusts no connection. Distrust costs time only through new connections,
 so the test compares their numbers. The rates are compared only roughly, because they vary widely.
+
+The likely cause is in "Slow namespaces" of docs/reference/scheduler.md. Beside a healthy backlog, the hanging
+namespace gets no turn, stops counting as slow, and takes all requests again, about every 20 seconds. One
+response of 2 seconds also makes the healthy namespace count as slow.
 """
 
 import sys

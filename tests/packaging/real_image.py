@@ -32,7 +32,9 @@ BASE = re.findall(r"^ARG BASE_IMAGE=(.+)$", (ROOT / "deploy/Dockerfile").read_te
 IMAGE, DERIVED = f"registry.example.com/kruntimes-scheduler:{__version__}", "localhost/with-plugin"
 SHIPPING = page("docs/operate/ship-plugins.md")
 (DOCKERFILE,) = (block.text for block in SHIPPING.blocks if block.target == "Dockerfile")
-WITH_SECRET, UV_WITH_SECRET = (block.text for block in SHIPPING.blocks if "type=secret" in block.text)
+REFERENCE = page("docs/reference/scheduler.md")
+(WITH_SECRET,) = (block.text for block in SHIPPING.blocks if "type=secret" in block.text)
+(UV_WITH_SECRET,) = (block.text for block in REFERENCE.blocks if "type=secret" in block.text)
 PYTHON = "python3,python3-venv,python3-pip,python-is-python3,ca-certificates"
 CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"
 Command = Callable[..., str]
