@@ -178,6 +178,7 @@ def plan(
     if outage:
         print_notes(stale)
     print_notes(f"warning: {problem}" for problem in reading.refused)
+    print_notes(plan_output.platform_problems(reading, namespace))
     if not live:
         print_notes(plan_output.absent(reading.world, namespace))
     # With other plugins or a what-if, the user expects other decisions than the scheduler's.

@@ -17,7 +17,7 @@ from kruntimes_core.explanation.queue_format import StandingsDocument
 from kruntimes_core.explanation.waiting_words import FITS
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates
-from kruntimes_core.lab.offline_plan.manifest_reader import Unreadable
+from kruntimes_core.lab.offline_plan.manifest_reader import Reading, Unreadable
 from kruntimes_core.lab.offline_plan.plan_format import ExplainedDecision, PlanDocument, PlanHead
 from kruntimes_core.lab.offline_plan.planner import PlanInput
 from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND
@@ -222,6 +222,22 @@ def guessed_usage(unreadable: Iterable[Unreadable], namespace: str | None) -> It
         guessed = observation.active and invalid and invalid.reason == _INVALID_RESOURCES
         if guessed and namespace in (None, observation.run.namespace):
             yield f"warning: {entry}; of its requests, only what can be read counts as in use"
+
+
+def platform_problems(reading: Reading, namespace: str | None) -> Iterator[str]:
+    """Yield a warning for each Run that the platform cannot read. It changes no decision of the plan."""
+    for observation, where in reading.platform_problems:
+        run = observation.run
+        problem = observation.platform_problem
+        if problem is None or namespace not in (None, run.namespace):
+            continue
+        remedy = problem.remedy(deleting=observation.deleting)
+        if run.uid in reading.world.invented_uids:
+            remedy = "correct the value before you apply the file"
+        effect = (
+            f"the platform cannot read Run {run.namespace}/{run.name}, and so starts none in its namespace"
+        )
+        yield f"warning: {where}: {effect}: {problem}: {remedy}"
 
 
 def broken_plugins(errors: Iterable[PluginError]) -> Iterator[str]:

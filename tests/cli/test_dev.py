@@ -117,6 +117,12 @@ def test_only_the_latest_notice_wraps() -> None:
     assert (older[-1], latest) == ("…", [said, path])
 
 
+def test_a_long_warning_keeps_its_remedy_on_a_small_terminal() -> None:
+    lines = drawn(overview(9, 20), height=24, notices=("word " * 55 + "remedy",) * 3)
+    assert lines[-1].endswith("remedy")
+    assert len(lines) < 24
+
+
 def test_pods_that_do_not_fit_on_the_screen_are_counted() -> None:
     lines = drawn(overview(100), height=24)
     shown = [line for line in lines if line.startswith("py-")]

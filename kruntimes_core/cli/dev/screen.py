@@ -198,9 +198,9 @@ class Picture:
         # Show errors separately: a decision's line is truncated before the error's location.
         errors = [Text(printable(decision.error), "red") for decision in overview.decisions[-1:]]
         footer = [line for text in (self._announced, *errors) if text for line in text.wrap(console, width)]
-        # The latest notice may wrap: its end can be the path of a dump.
+        # The latest notice may wrap: its end can be the path of a dump, or a remedy.
         notices = [shortened(printable(notice), width) for notice in self._notices[:-1]]
-        notices += [shortened(printable(notice), 2 * width) for notice in self._notices[-1:]]
+        notices += [shortened(printable(notice), 4 * width) for notice in self._notices[-1:]]
         footer += [line for notice in notices for line in Text(notice, "yellow").wrap(console, width)]
         # The address is a part of the picture, because the picture pushes earlier lines off a small terminal.
         address_text = Text(f"live page: {overview.live_page}")

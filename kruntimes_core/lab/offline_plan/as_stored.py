@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any
 
 from kruntimes_core.lab.offline_plan.field_lines import Location, name_location
@@ -34,7 +34,7 @@ _SHAPES: dict[str, dict[str, Any]] = {
     # The decoder itself reports what else is wrong in a Run, and the plan goes on with the other Runs.
     RUN: {
         "metadata": _TIMES,
-        "spec": {"cancelRequested": bool, "retryPolicy": {"backoff": str}},
+        "spec": {"cancelRequested": bool, "timeout": timedelta, "retryPolicy": {"backoff": timedelta}},
         "status": {
             **dict.fromkeys(("phase", "assignedPod", "assignedPodUID"), str),
             "attempt": int,
@@ -59,6 +59,8 @@ _WANTED = {
     bool: "true or false: write one of them without quotes",
     int: "a whole number: write one without quotes",
     datetime: "a time: write it as 2026-01-02T03:04:05Z",
+    # A number in quotes would pass the API server, and the platform could not read it.
+    timedelta: "a duration: write it with a unit, as in 90s",
     dict: "a mapping: write keys with values",
     list: "a list: write a dash before each entry",
 }
@@ -173,6 +175,8 @@ def _type_mismatches(value: Any, shape: Any, path: tuple[Step, ...]) -> Iterator
     """Yield the path, the value and the expected type of each field that does not match the shape."""
     wanted: Any = shape if isinstance(shape, type) else type(shape)
     if value is None or (wanted is datetime and parse_time(value)):
+        return
+    if wanted is timedelta and isinstance(value, str):
         return
     if type(value) is not wanted:
         yield path, value, wanted

@@ -62,6 +62,9 @@ async def read_live(transport: Transport, namespace: str | None, clock: Clock) -
             for observation in runs
             if observation.invalid and observation.invalid.unreadable
         ),
+        platform_problems=tuple(
+            (observation, "the cluster") for observation in runs if observation.platform_problem
+        ),
         skipped=Counter(),
         namespaces=frozenset(
             {observation.run.namespace for observation in runs}

@@ -1,0 +1,59 @@
+"""`plan` warns of a Run that the platform cannot read, and decides as it would without the warning."""
+
+import pytest
+import yaml
+
+from kruntimes_core.cli.main import main
+from kruntimes_core.testing import pod_object
+from tests.cli.workstation import here
+from tests.model.platform_values import BACKOFF, PATHS, REQUEST, TIMEOUT, cases, run_with
+
+__all__ = ["here"]
+WORDS = "the platform cannot read Run team-a/r"
+
+
+@pytest.fixture
+def plan(tmp_path, capsys):
+    def planned(run, *arguments):
+        run["metadata"]["namespace"] = "team-a"
+        file = tmp_path / "given.yaml"
+        file.write_text(yaml.safe_dump_all([run, pod_object("py-0", namespace="team-a")]))
+        code = main(["plan", "-f", str(file), *arguments])
+        return code, capsys.readouterr().err
+
+    return planned
+
+
+@pytest.mark.parametrize("path", PATHS)
+def test_the_warning_has_the_field_and_its_line(plan, tmp_path, path):
+    value = next(value for value, readable in cases(path) if not readable)
+    code, notes = plan(run_with(path, value))
+    lines = (tmp_path / "given.yaml").read_text().splitlines()
+    number = max(number for number, line in enumerate(lines, 1) if line.endswith(f": {value}"))
+    (warning,) = (note for note in notes.splitlines() if WORDS in note)
+    assert f"given.yaml:{number}: " in warning
+    assert path in warning
+    assert warning.endswith("correct the value before you apply the file")
+    assert code == (2 if path == REQUEST else 0)
+
+
+def test_an_ended_run_of_a_cluster_is_reported_unless_another_namespace_is_planned(plan):
+    run = run_with(TIMEOUT, "1d", uid="1") | {"status": {"phase": "Failed"}}
+    assert "delete the Run" in plan(run, "-n", "team-a")[1]
+    assert WORDS not in plan(run, "-n", "default")[1]
+
+
+@pytest.mark.parametrize("path", [TIMEOUT, BACKOFF])
+def test_the_advice_for_a_bare_number_is_a_unit_and_not_quotes(plan, path):
+    assert f"{path}: 5 is not a duration: write it with a unit" in plan(run_with(path, 5))[1]
+    assert "warning" not in plan(run_with(path, "5s"))[1]
+
+
+@pytest.mark.parametrize("arguments", [[], ["--explain", "r"]])
+def test_a_live_plan_warns_too(here, capsys, arguments):
+    here.runtime_pod()
+    here.create("runs", "team-a", run_with(TIMEOUT, "1d"))
+    assert main(["plan", "--live", *arguments]) == 0
+    notes = capsys.readouterr().err
+    assert f"warning: the cluster: {WORDS}" in notes
+    assert "delete the Run" in notes
