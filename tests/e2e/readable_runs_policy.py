@@ -1,0 +1,48 @@
+"""Applies the admission policy that refuses the Runs that the platform cannot read."""
+
+from contextlib import contextmanager
+from pathlib import Path
+
+import yaml
+
+from realcluster.client import RUNS, Resource
+from tests.model.platform_values import TIMEOUT, run_with
+
+_POLICY = Path(__file__).parents[2] / "deploy/examples/readable-runs-policy.yaml"
+_RESOURCES = [
+    Resource("admissionregistration.k8s.io", "v1", plural)
+    for plural in ("validatingadmissionpolicies", "validatingadmissionpolicybindings")
+]
+
+
+def try_to_create(client, run):
+    """Return the response to a dry run."""
+    return client.request("POST", RUNS.path("default"), body=run, query={"dryRun": "All"})
+
+
+def is_accepted(response):
+    """Return whether a write passed. Only the policy, or a newer server's check of int32, may refuse it."""
+    if response.status in (200, 201):
+        return True
+    assert "kruntimes-readable-runs" in response.message or "int32" in response.message, response.message
+    return False
+
+
+@contextmanager
+def policy_in_force(cluster):
+    client = cluster.client()
+
+    def accepts_a_bad_run():
+        return is_accepted(try_to_create(client, run_with(TIMEOUT, "1d")))
+
+    objects = list(zip(_RESOURCES, yaml.safe_load_all(_POLICY.read_text()), strict=True))
+    for resource, obj in objects:
+        created = client.create(resource, obj)
+        assert created.status == 201, created.message
+    try:
+        cluster.server.wait_until(lambda: not accepts_a_bad_run(), 60, "the policy in force")
+        yield
+    finally:
+        for resource, obj in reversed(objects):
+            client.delete(resource, obj["metadata"]["name"])
+        cluster.server.wait_until(accepts_a_bad_run, 60, "the end of the policy")
