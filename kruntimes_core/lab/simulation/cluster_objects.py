@@ -13,6 +13,7 @@ from itertools import cycle
 from kruntimes_core.lab.offline_plan.manifest_reader import Reader
 from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND, read_sources
 from kruntimes_core.lab.offline_plan.watched_input import WatchedInput
+from kruntimes_core.lab.simulation.model_pods import model_pods
 from kruntimes_core.lab.simulation.workload import (
     DEFAULT_NAMESPACE,
     DEFAULT_RUNTIME,
@@ -24,7 +25,7 @@ from kruntimes_core.lab.simulation.workload import (
 )
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.messages import InputError, counted, plural, similar_object
-from kruntimes_core.model.pod import DEFAULT_RUNS, RuntimePod, typical_pods
+from kruntimes_core.model.pod import DEFAULT_RUNS, RuntimePod
 from kruntimes_core.model.quantity import capacity_amount
 from kruntimes_core.model.workspace import Workspace
 
@@ -113,7 +114,7 @@ class ClusterObjects:
                 note(f"--capacity names no runs, so each Pod takes {counted(DEFAULT_RUNS, 'Run')} at a time")
         pods: list[WorkloadPod] = []
         for pool in pools:
-            known = typical_pods([pod for pod in present[pool] if pod.available] or present[pool])
+            known = model_pods([pod for pod in present[pool] if pod.available] or present[pool])
             if not given and len({pod.capacity for pod in known}) > 1:
                 note(f"the Pods of {'/'.join(pool)} differ, so all are simulated like {known[0].name}")
             offered = given or (known[0].capacity if known else _DEFAULT_CAPACITY)

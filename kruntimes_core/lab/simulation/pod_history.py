@@ -16,9 +16,10 @@ from math import inf
 from typing import NamedTuple
 
 from kruntimes_core.lab.simulation.cluster_objects import ClusterObjects, Note
+from kruntimes_core.lab.simulation.model_pods import model_pods
 from kruntimes_core.lab.simulation.workload import Arrival, Pool, WorkloadPod
 from kruntimes_core.model.messages import counted
-from kruntimes_core.model.pod import RuntimePod, offers_capacity, typical_pods, undrained
+from kruntimes_core.model.pod import RuntimePod, offers_capacity, undrained
 from kruntimes_core.model.times import format_time
 
 _RESOLUTION_SECONDS = 1
@@ -104,7 +105,7 @@ def _deleted_pods(existing: Sequence[RuntimePod], uses: Mapping[str, _Use]) -> l
             use.first_start,
             use.last_end + _RESOLUTION_SECONDS,
         )
-        for (name, use), model in zip(uses.items(), cycle(typical_pods(existing)))
+        for (name, use), model in zip(uses.items(), cycle(model_pods(existing)))
     ]
 
 

@@ -151,3 +151,14 @@ def test_the_result_does_not_depend_on_which_pod_comes_first():
         *_, (answer,) = sized(Workload(pods=given, arrivals=burst(3)), "waitSeconds.max<=0")
         found.add(answer["pods"])
     assert len(found) == 1
+
+
+@pytest.mark.parametrize(("old", "needed"), [({}, 8), ({UNSCHEDULABLE: "true"}, 4)], ids=["open", "drained"])
+def test_no_copy_is_without_a_node_while_a_pod_has_one(old, needed):
+    objects = [
+        pod_object("old", namespace="default", capacity={"runs": 1}, node="a", annotations=old),
+        pod_object("new", namespace="default", capacity={"runs": 2}, node=None, phase="Pending", ready=False),
+    ]
+    given = [WorkloadPod(Decoder().pod(found).pod) for found in objects]
+    workload, _, _ = sized(Workload(pods=given, arrivals=burst(8)), "waitSeconds.max<=0")
+    assert [copy.pod.node for copy in workload.pods] == ["a"] * needed
