@@ -23,7 +23,7 @@ class MissingPodsDocument(InRuntime):
     at: str
     """The time of the count."""
     pods: int
-    """How many more Pods are needed."""
+    """How many more Pods are needed, besides those that are starting."""
     like: str | None
     """The copied Pod, which has the Runtime's most common capacity; null if there is no Pod."""
     runs: int

@@ -27,7 +27,13 @@ from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 from tests.engine.random_histories.history import History
 from tests.engine.random_histories.steps import Step, histories
 from tests.explanation.asking import ask
-from tests.explanation.untidy import check_advice, check_count, check_leftovers
+from tests.explanation.untidy import (
+    check_advice,
+    check_asking_twice,
+    check_count,
+    check_leftovers,
+    check_stateful,
+)
 
 Change = dict[str, Any]
 WORLDS = 60
@@ -196,6 +202,8 @@ def test_brute_force_finds_no_smaller_change_than_the_suggestions_and_none_that_
         (check_leftovers, {"InsufficientCapacity", "PodTooSmall", "Young", "Unapproved", "Closed"}),
         (check_count, {"none", "some", "some with a warm-up", "some beside a young Pod"}),
         (check_advice, {"scale", "scale with a warm-up", "raise", "Approval", "Policy", "full Pods"}),
+        (check_asking_twice, {"wait", "add the rest", "all are starting", "some are starting"}),
+        (check_stateful, {"filter", "reserve"}),
     ],
 )
 def test_answers_stay_true_in_an_untidy_cluster(check, expected, profiles: Profiles) -> None:

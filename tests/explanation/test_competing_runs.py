@@ -218,7 +218,7 @@ def test_runs_that_a_broken_plugin_blocks_compete_once_it_is_disabled(profiles: 
 def test_no_pod_is_counted_for_runs_that_a_stateful_plugin_blocks(profiles: Profiles) -> None:
     quota = fake_plugin("Quota", reasons=["No"], stateful=True, filter=lambda pod: Reject("No"))
     scheduler = behind_small_runs(SteppedScheduler(profiles_of(*profiles.all[0].plugins, quota)), 9)
-    assert [ask(scheduler)["missingPods"][key] for key in ("pods", "notHelped")] == [0, 14]
+    assert [ask(scheduler)["missingPods"][key] for key in ("pods", "notHelped")] == [0, None]
 
 
 @pytest.mark.heavy

@@ -18,9 +18,10 @@ from kruntimes_core.engine.events import ObjectsListed
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.model.times import format_time
 from kruntimes_core.model.watch import Source
-from kruntimes_core.testing.builders import NOW
+from kruntimes_core.testing.builders import NAMESPACE, NOW
+from kruntimes_core.testing.harness import PODS
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
-from tests.explanation.asking import ask
+from tests.explanation.asking import ask, run_for
 
 WARM_UP_SECONDS = 20
 POLL_SECONDS = 5
@@ -54,6 +55,17 @@ POLICY = replace(
 )
 
 
+def used_up(hook: str = "filter"):
+    """A stateful plugin that rejects the Pod `py-used`, in `filter` or in `reserve`."""
+    hooks = {hook: lambda pod: Reject("UsedUp") if pod.name == "py-used" else None}
+    return fake_plugin("Recycle", reasons=["UsedUp"], stateful=True, **hooks)
+
+
+def advised_pods(answer) -> int:
+    """Return how many Pods the answer's command adds, or 0 if it has no such command."""
+    return sum(map(int, re.findall(r"scale py --add (\d+)", str(answer["explanation"]["actions"]))))
+
+
 def set_policy(scheduler: SteppedScheduler, state: str | None) -> None:
     """List the ConfigMap that `POLICY` looks up, or no ConfigMap if `state` is None."""
     found = {"metadata": {"namespace": "ops", "name": "policy"}, "data": {"state": state}}
@@ -72,15 +84,16 @@ def add_pod(scheduler: SteppedScheduler, name: str, age: int = 0, state: str = "
 class UntidyWorld:
     """A scheduler that has decided. The last Run of its queue is `r`, and all of them request the same."""
 
-    def __init__(self, seed: int, profiles: Profiles, leftovers: bool = True) -> None:
+    def __init__(self, seed: int, profiles: Profiles, leftovers: bool = True, rules=()) -> None:
         pick = Random(seed).choice
-        self.rules = [*pick([[], [warm_up()], [warm_up(polls=True)]])]
+        self.rules = [*pick([[], [warm_up()], [warm_up(polls=True)]]), *rules]
         self.rules += [rule for rule in (APPROVAL, POLICY) if pick([True, False])]
         self.scheduler = scheduler = SteppedScheduler(profiles_of(*profiles.all[0].plugins, *self.rules))
         self.policy = pick(["open", "open", "closed", None])
         set_policy(scheduler, self.policy)
         self.template = {"runs": pick([1, 2, 3]), "cpu": pick([2, 4, 4])}
         self.added = 0
+        self.starting: list[str] = []
         for number in range(pick([1, 2])):
             self.start_pod(f"py-{number}", age=3600)
             for slot in range(self.template["runs"] - pick([0, 0, 0, 1])):
@@ -99,8 +112,22 @@ class UntidyWorld:
             scheduler.run(name, requests=requests, metadata={"annotations": annotations})
         scheduler.settle()
 
-    def start_pod(self, name: str, age: int = 0) -> None:
-        add_pod(self.scheduler, name, age, capacity=self.template, annotations={"image": "v2"})
+    def start_pod(self, name: str, age: int = 0, state: str = "Running") -> None:
+        add_pod(self.scheduler, name, age, state, capacity=self.template, annotations={"image": "v2"})
+
+    def order(self, pods: int) -> UntidyWorld:
+        """Add Pods of the present template that are not running yet."""
+        for _ in range(pods):
+            self.starting.append(f"py-starting-{len(self.starting)}")
+            self.start_pod(self.starting[-1], state="Pending")
+        self.scheduler.settle()
+        return self
+
+    def finish_starts(self) -> UntidyWorld:
+        for name in self.starting:
+            self.scheduler.server.change(PODS, NAMESPACE, name, {"status": {"phase": "Running"}})
+            self.scheduler.ready(name, True)
+        return self.scale(0)
 
     def scale(self, pods: int, seconds: int = WARM_UP_SECONDS) -> UntidyWorld:
         """Add Pods of the present template, and let time pass."""
@@ -186,3 +213,50 @@ def check_advice(seed: int, profiles: Profiles) -> Iterator[str]:
         yield plugin
         if answer["reason"] == "InsufficientCapacity":
             yield "full Pods"
+
+
+def check_asking_twice(seed: int, profiles: Profiles) -> Iterator[str]:
+    """Following `why` or the count twice, while the Pods start, adds no more Pods than are needed."""
+
+    def after_a_minute() -> UntidyWorld:
+        world = UntidyWorld(seed, profiles).scale(0)
+        run_for(world.scheduler, 60)  # Before that, `why` only advises to wait.
+        return world
+
+    world = after_a_minute()
+    first = ask(world.scheduler)
+    advised = advised_pods(first)
+    if not advised:
+        return
+    begun = Random(seed).randint(1, advised)
+    rest = advised_pods(ask(world.order(begun).scheduler))
+    assert begun + rest == advised, seed
+    last = ask(world.order(rest).scheduler)
+    assert not advised_pods(last), seed
+    assert f"ait for {advised} starting Pod" in str(last["explanation"]), seed
+    assert "r" in after_a_minute().scale(advised - 1).waiting, seed
+    yield "add the rest" if rest else "wait"
+
+    missing = last["missingPods"]
+    assert advised + missing["pods"] == first["missingPods"]["pods"], seed
+    assert "does not help" not in missing["text"], seed
+    assert len(world.order(missing["pods"]).finish_starts().waiting) == missing["notHelped"], seed
+    yield "some are starting" if missing["pods"] else "all are starting"
+
+
+def check_stateful(seed: int, profiles: Profiles) -> Iterator[str]:
+    """If new Pods start Runs that a stateful plugin keeps from an idle Pod, no text has denied that."""
+    hook = "reserve" if seed % 2 else "filter"
+    world = UntidyWorld(seed, profiles, rules=[used_up(hook)])
+    world.start_pod("py-used", age=3600)
+    before = world.scale(0).waiting
+    if "r" not in before:
+        return
+    missing = ask(world.scheduler)["missingPods"]
+    with_counted_pods = world.scale(missing["pods"]).waiting
+    if world.scale(len(before)).waiting != with_counted_pods:
+        said = (seed, missing["text"])
+        assert not re.search("not help|no more Pods|something else", missing["text"]), said
+        assert "plugin Recycle" in missing["text"], said
+        assert (missing["complete"], missing["notHelped"]) == (False, None), said
+        yield hook
