@@ -245,9 +245,9 @@ def check_asking_twice(seed: int, profiles: Profiles) -> Iterator[str]:
 
 
 def check_stateful(seed: int, profiles: Profiles) -> Iterator[str]:
-    """If new Pods start Runs that a stateful plugin keeps from an idle Pod, no text has denied that."""
+    """If new Pods start Runs that a stateful filter or `reserve` blocks, no text has denied that."""
     hook = "reserve" if seed % 2 else "filter"
-    world = UntidyWorld(seed, profiles, rules=[used_up(hook)])
+    world = UntidyWorld(seed, profiles, rules=[replace(used_up(hook), stateful=hook == "filter")])
     world.start_pod("py-used", age=3600)
     before = world.scale(0).waiting
     if "r" not in before:
