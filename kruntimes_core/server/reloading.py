@@ -143,6 +143,7 @@ class Reloading:
         restart_needed: str | None,
     ) -> None:
         """Switch the scheduler to the new profiles, and log which changes still need a restart."""
+        _, _, former = self.in_force
         self._reload(profiles)
         self.in_force = (configuration, registry, profiles)
         unapplied_fields = ",".join(
@@ -162,12 +163,31 @@ class Reloading:
             message,
             profiles=len(profiles.all),
             plugins=plugins,
+            enabled=_gained_plugins(former, profiles),
+            disabled=_gained_plugins(profiles, former),
             not_before_a_restart=unapplied_fields or None,
             restart_needed_for=restart_needed,
         )
 
     def _log_refusal(self, why: str, restart_needed: str | None = None) -> None:
         self._log.warning("the configuration was not reloaded", why=why, restart_needed_for=restart_needed)
+
+
+def _gained_plugins(before: Profiles, after: Profiles) -> str | None:
+    """List the plugins that some Runtime has in `after` but not in `before`, or else return None.
+
+    Profiles are paired by their Runtimes, because a reload can rename a profile or move a Runtime to another.
+    """
+    runtimes = {runtime for profile in (*before.all, *after.all) for runtime in profile.runtimes or ()}
+    pairs = {(before.of(runtime), after.of(runtime)) for runtime in runtimes}
+    pairs.add((before.all[0], after.all[0]))
+    gained: set[str] = set()
+    for old, new in pairs:
+        old_names = {plugin.name for plugin in old.plugins}
+        gained.update(
+            f"{plugin.name} ({plugin.origin})" for plugin in new.plugins if plugin.name not in old_names
+        )
+    return ", ".join(sorted(gained)) or None
 
 
 def _describe_error(error: BaseException) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import signal
 import threading
 from collections.abc import Callable
@@ -42,7 +43,20 @@ def test_a_reload_applies_plugins_and_profiles_at_once(tmp_path: Path) -> None:
     assert (default.name, second.name) == ("default", "other")
     assert {one.name for one in default.plugins} - {one.name for one in second.plugins} == {"LeastLoaded"}
     number = len(default.plugins) + len(second.plugins)
-    assert line.endswith(f"INFO    the configuration was reloaded profiles=2 plugins={number}")
+    lost = f'disabled="LeastLoaded ({default.plugins[4].origin})"'
+    assert line.endswith(f"INFO    the configuration was reloaded profiles=2 plugins={number} {lost}")
+
+
+def test_a_reload_says_which_plugins_came_and_went_since_the_last_one(tmp_path):
+    reloader = Reloader(written(tmp_path, ""))
+
+    def changes(text):
+        written(tmp_path, text)
+        return re.findall(r' (enabled|disabled)="(\w+) \(kruntimes-[\w-]+ [\d.]+\)"', reloader.reload())
+
+    packing = "plugins: {disabled: [LeastLoaded], enabled: [MostLoaded]}"
+    assert changes(packing) == [("enabled", "MostLoaded"), ("disabled", "LeastLoaded")]
+    assert changes(f"{packing}\nprofiles: [{{name: same, runtimes: [go], {packing}}}]") == []
 
 
 def test_settings_that_need_a_restart_are_reported(tmp_path: Path) -> None:

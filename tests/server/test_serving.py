@@ -74,7 +74,19 @@ def test_a_plugin_file_decides_and_the_log_names_it(given, tmp_path, capfd, monk
     serve(tmp_path, "", f"--plugin={rule}")
     (profile,) = given[0]["profiles"].all
     assert [one.version for one in profile.plugins if one.name == name] == [digest]
-    assert f"{said} plugin={name} file={rule} digest={digest}" in capfd.readouterr().err
+    log = capfd.readouterr().err
+    assert f"{said} plugin={name} file={rule} digest={digest}" in log
+    assert f"an added plugin is active plugin={name} " in log
+
+
+def test_the_log_of_a_start_names_each_added_plugin_once(given, tmp_path, capfd):
+    plugins = "plugins: {enabled: [MostLoaded]}"
+    serve(
+        tmp_path, f"profiles: [{{name: a, runtimes: [a], {plugins}}}, {{name: b, runtimes: [b], {plugins}}}]"
+    )
+    (line,) = [line for line in capfd.readouterr().err.splitlines() if "an added plugin is active" in line]
+    added = given[0]["profiles"].of("a").plugins[-1]
+    assert line.endswith(f" plugin=MostLoaded distribution=kruntimes-most-loaded version={added.version}")
 
 
 def serve(tmp_path: Path, text: str = "", *more: str) -> None:
