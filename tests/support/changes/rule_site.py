@@ -116,6 +116,14 @@ class RuleSite:
         self.note(f"the values lose {key}")
         self.run_as_advised(UPGRADE)
 
+    def disable(self, key: str) -> None:
+        """Disable a rule as the runbooks say. Its file stays."""
+        values = yaml.safe_load(self.run(GET_VALUES))
+        values["config"]["plugins"]["enabled"].remove(_PLUGINS[key])
+        values["config"]["plugins"]["disabled"] = [_PLUGINS[key]]
+        (self._folder / "values.yaml").write_text(yaml.safe_dump(values))
+        self.run_as_advised(f"{UPGRADE} {ROLLBACK}")
+
     def roll_back(self, revision: int) -> None:
         self.run_as_advised(ROLL_BACK.replace("REVISION", str(revision)))
         self._read_values()
@@ -273,18 +281,18 @@ class RuleSite:
         version = _version(files.get(RULE, ""))
         first, second = (f"run-{self.succeeded + number}" for number in range(2))
         self.work.run(first)
-        self._until_placed(first)
+        self.until_placed(first)
         self.work.run(second)
         self.until(lambda: "status" in self.work.get(second), f"decision on {second}")
         status = self.work.get(second)["status"]
         assert (placed(status), _version(status.get("message", ""))) == (not version, version), status
         self.work.end([first])
-        self._until_placed(second)
+        self.until_placed(second)
         self.work.end([second])
         self.succeeded += 2
         self.note(f"  {version or 'no rule'} decides")
 
-    def _until_placed(self, run: str) -> None:
+    def until_placed(self, run: str) -> None:
         self.until(lambda: placed(self.work.get(run).get("status", {})), f"placement of {run}")
 
 
