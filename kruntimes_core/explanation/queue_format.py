@@ -23,7 +23,7 @@ class MissingPodsDocument(InRuntime):
     at: str
     """The time of the count."""
     pods: int
-    """How many more Pods are needed, besides those that are starting."""
+    """How many more Pods are needed. Starting Pods are not subtracted."""
     like: str | None
     """The copied Pod, which has the Runtime's most common capacity; null if there is no Pod."""
     runs: int
@@ -33,7 +33,7 @@ class MissingPodsDocument(InRuntime):
     complete: bool
     """False if `pods` is only an estimate or a lower bound."""
     text: str
-    """The result in words."""
+    """The result in words. Unlike the numbers, it allows for starting Pods."""
 
 
 class HoldDocument(InRuntime):

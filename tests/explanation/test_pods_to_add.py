@@ -6,11 +6,11 @@ import pytest
 
 from harness import SteppedScheduler
 from kruntimes_core import Reject
-from kruntimes_core.explanation import replay, starting_pods
+from kruntimes_core.explanation import missing_pods, replay, starting_pods
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
 from tests.explanation.asking import ask, helps, run_for
-from tests.explanation.untidy import add_pod, advised_pods, check_asking_twice, used_up
+from tests.explanation.untidy import add_pod, advised_pods, check_asking_twice, counted_pods, used_up
 
 GOOD_NODE = fake_plugin(
     "Node", reasons=["No"], filter=lambda pod: None if pod.node == "good" else Reject("No")
@@ -69,14 +69,16 @@ def test_the_advice_is_to_wait_if_enough_pods_are_starting(pods, waiting):
 )
 def test_a_pod_counts_for_the_runs_that_it_will_take(pod, needed):
     answer = ask_while_starting(full_pods(GOOD_NODE), **pod)
-    assert (advised_pods(answer), answer["missingPods"]["pods"]) == (needed, needed)
+    assert (advised_pods(answer), counted_pods(answer)) == (needed, needed)
+    # Scripts subtract the starting Pods themselves.
+    assert [answer["missingPods"][key] for key in ("pods", "runs", "notHelped")] == [3, 3, 0]
     assert ("starting" in str(answer["explanation"])) == (needed < 3)
 
 
 def test_a_pod_that_starts_on_a_rejected_node_is_not_subtracted():
     answer = ask_while_starting(full_pods(GOOD_NODE), node="bad")
     assert "add 3 Pods like py-0 besides" in str(answer["explanation"])
-    assert answer["missingPods"]["pods"] == 3
+    assert counted_pods(answer) == 3
 
 
 def test_an_unready_pod_with_runs_is_not_starting():
@@ -96,9 +98,11 @@ def test_a_runtime_is_not_doubled_again_while_its_pods_start(starting, advised):
 @pytest.mark.heavy
 def test_starting_pods_are_subtracted_beside_a_queue_that_is_too_long_to_replay(monkeypatch):
     monkeypatch.setattr(replay, "MOST_PLANS", 1)
-    answer = ask_while_starting(full_pods(waiting=150), runs=150)
+    monkeypatch.setattr(replay, "_FREE_PLANS", 10)
+    monkeypatch.delattr(missing_pods, "after_start")  # A second replay would be given up too.
+    answer = ask_while_starting(full_pods(pods=20, waiting=150), 2)
     assert answer["help"]["queueTooLong"]
-    assert "wait for 1 starting Pod" in str(answer["explanation"])
+    assert advised_pods(answer) == counted_pods(answer) == answer["missingPods"]["pods"] - 2 > 0
 
 
 def test_a_pod_that_waits_for_a_node_is_not_copied():
@@ -151,7 +155,7 @@ def test_the_plugin_that_was_not_called_need_not_give_the_runs_reason():
 
 def test_a_stateful_plugin_that_blocks_no_run_leaves_the_count_exact():
     missing = ask_while_starting(full_pods(used_up()))["missingPods"]
-    assert (missing["pods"], missing["complete"]) == (2, True)
+    assert (missing["pods"], missing["complete"]) == (3, True)
 
 
 def test_an_unreadable_run_is_mentioned_before_the_advice_to_replace_a_pod(scheduler):

@@ -66,6 +66,11 @@ def advised_pods(answer) -> int:
     return sum(map(int, re.findall(r"scale py --add (\d+)", str(answer["explanation"]["actions"]))))
 
 
+def counted_pods(answer) -> int:
+    """Return how many more Pods the text of the answer's count asks for."""
+    return sum(map(int, re.findall(r"(\d+) more Pod", answer["missingPods"]["text"])))
+
+
 def set_policy(scheduler: SteppedScheduler, state: str | None) -> None:
     """List the ConfigMap that `POLICY` looks up, or no ConfigMap if `state` is None."""
     found = {"metadata": {"namespace": "ops", "name": "policy"}, "data": {"state": state}}
@@ -238,10 +243,13 @@ def check_asking_twice(seed: int, profiles: Profiles) -> Iterator[str]:
     yield "add the rest" if rest else "wait"
 
     missing = last["missingPods"]
-    assert advised + missing["pods"] == first["missingPods"]["pods"], seed
+    for key in ("pods", "runs", "notHelped"):
+        assert missing[key] == first["missingPods"][key], seed
+    to_add = counted_pods(last)
+    assert advised + to_add == missing["pods"], seed
     assert "does not help" not in missing["text"], seed
-    assert len(world.order(missing["pods"]).finish_starts().waiting) == missing["notHelped"], seed
-    yield "some are starting" if missing["pods"] else "all are starting"
+    assert len(world.order(to_add).finish_starts().waiting) == missing["notHelped"], seed
+    yield "some are starting" if to_add else "all are starting"
 
 
 def check_stateful(seed: int, profiles: Profiles) -> Iterator[str]:

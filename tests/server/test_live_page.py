@@ -178,6 +178,16 @@ def test_a_name_that_a_view_does_not_have_leads_to_the_view_that_has_it() -> Non
     in_cluster(scene)
 
 
+def test_the_missing_pods_are_shown_only_in_words_because_these_allow_for_starting_pods() -> None:
+    async def scene(site: SchedulerCluster) -> None:
+        await site.scheduler.missing_pods.refresh(await site.scheduler.read_pending_groups())
+        table = (await view(site, "/")).partition('id="missing-pods"')[2].partition("</table>")[0]
+        assert "like py-10 would" in table
+        assert not re.search(r">\d+\+?<", table)
+
+    in_cluster(scene)
+
+
 def test_a_search_keeps_the_missing_pods_of_what_it_finds() -> None:
     async def scene(site: SchedulerCluster) -> None:
         await site.scheduler.missing_pods.refresh(await site.scheduler.read_pending_groups())

@@ -73,6 +73,8 @@ class PlanInput:
     time: DumpTime = field(default_factory=DumpTime)
     invented_uids: frozenset[str] = frozenset()
     """UIDs that replace a missing `metadata.uid`, as in files written by hand. They must never be shown."""
+    blocked: tuple[Run, ...] = ()
+    """The Runs that the scheduler blocks for a reason that a plan may miss. `runs` need not have them."""
     watched: WatchedInput = field(default_factory=WatchedInput, compare=False)
     history: DumpedHistory = field(default_factory=DumpedHistory, compare=False)
 
@@ -191,7 +193,11 @@ class Planner:
         ]
         questions = Questions(self._driver.engine)
         now = self._now
-        counts = (questions.missing_pods(*runtime, now) for runtime in waiting_runtimes(groups))
+        partial = self._partial_runtimes()
+        counts = (
+            replace(questions.missing_pods(*runtime, now), partial=runtime in partial)
+            for runtime in waiting_runtimes(groups)
+        )
         missing = [self._compute(count, count.profile) for count in counts]
         standings = Competition(self._driver.engine).standings()
         listed = list(listing.runs)
@@ -250,7 +256,17 @@ class Planner:
             raise InputError(
                 f"the Run {run.name} is not Pending, so a plan's what-if options do not apply to it"
             )
+        question = replace(question, partial=(run.namespace, run.runtime) in self._partial_runtimes())
         return self._compute(Answer(question, options, self._shown_uid, assumed), question.profile)
+
+    def _partial_runtimes(self) -> set[tuple[str, str]]:
+        """Return the Runtimes in which the scheduler blocks a Run that this plan lacks or has placed."""
+        runtimes = set()
+        for run in self._world.blocked:
+            decision = self._decisions.get((run.namespace, run.uid))
+            if decision is None or decision.pod is not None:
+                runtimes.add((run.namespace, run.runtime))
+        return runtimes
 
     def _compute(self, answer: Sliced[_Document], profile: Profile) -> _Document:
         document = None

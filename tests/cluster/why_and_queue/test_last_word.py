@@ -18,6 +18,7 @@ from kruntimes_core.cluster.event_recorder.event import (
     reference_to_run,
     shared_note,
 )
+from kruntimes_core.framework.runtime import waiting_text
 from kruntimes_core.model.status_patches import condition
 from tests.cli.plugin_folder import PluginFolder
 from tests.cli.workstation import here
@@ -28,6 +29,7 @@ FULL = 'waiting for available runtime pods for runtime "py"'
 LIMIT = "waiting for other runs of its tenant to end: the tenant's limit is reached"
 LICENCE = "waiting for a free licence"
 BROKEN = "plugin Acme (acme 1.0) fails in filter: the scheduler's log says how"
+UNKNOWN = "it is unknown whether more Pods help the Runs that the scheduler blocks for other reasons"
 
 
 class Developer:
@@ -322,3 +324,33 @@ def test_a_paused_namespace_is_the_cause_and_the_only_advice(developer, monkeypa
     assert (code, out.startswith("team-a/r is Pending: the namespace team-a is paused")) == (1, True)
     (action,) = developer.json("why r")["explanation"]["actions"]
     assert action["text"].startswith("Ask an operator to run helm upgrade")
+
+
+def test_the_count_claims_nothing_about_runs_that_the_plan_leaves_out(developer):
+    developer.run("large", resources={"requests": {"runs": "3"}})
+    developer.run("other", LICENCE, runtime="go")
+    assert "does not help" in developer.json("queue --live")["missingPods"][0]["text"]
+    developer.run("blocked", LICENCE)
+    (of_queue,) = developer.json("queue --live")["missingPods"]
+    of_why = developer.json("why large --live")["missingPods"]
+    assert (of_queue["text"], of_why["text"]) == (UNKNOWN, UNKNOWN)
+    assert (of_queue["pods"], of_queue["complete"]) == (0, False)
+
+
+@pytest.mark.parametrize(("hook", "stateful"), [("filter", True), ("reserve", False)])
+def test_the_count_claims_nothing_about_runs_that_only_the_plan_places(developer, tmp_path, hook, stateful):
+    (plugin := tmp_path / "licences.py").write_text(f"""
+from kruntimes_core import hookimpl
+
+class Licences:
+    stateful = {stateful}
+    reasons = {{"NoLicence": "with a licence"}}
+
+    @hookimpl
+    def {hook}(self):
+        return None
+""")
+    developer.run("large", resources={"requests": {"runs": "3"}})
+    developer.run("blocked", waiting_text("with a licence", "py"))
+    assert developer.json(f"queue --live --plugin {plugin}")["missingPods"][0]["text"] == UNKNOWN
+    assert developer.json(f"why large --live --plugin {plugin}")["missingPods"]["text"] == UNKNOWN
