@@ -11,8 +11,6 @@ from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-import yaml
-
 from programs import HELM
 from realcluster.access import install_crds
 from realcluster.assets import KUBECTL, require
@@ -74,8 +72,7 @@ def running_platform(release: Release, folder: Path) -> Iterator[Platform]:
     require_loopback_only()
     with ExitStack() as running:
         cluster = running.enter_context(running_cluster(folder))
-        crds = sorted((release.chart / "crds").glob("*.yaml"))
-        install_crds(cluster, [yaml.safe_load(path.read_text()) for path in crds])
+        install_crds(cluster, release.crds)
         running.callback(controller_manager(cluster, folder, "deployment,replicaset,garbagecollector").stop)
         kubelet = running.enter_context(closing(Kubelet(cluster, release, folder / "pods")))
         platform = Platform(release, cluster, kubelet, folder)

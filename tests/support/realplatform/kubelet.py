@@ -41,6 +41,11 @@ class Kubelet:
             self._loop.result()
         return list(self._pods.values())
 
+    def log(self, pod: Object, container: str) -> str:
+        """Return what `kubectl logs` would print, which is nothing before the container has started."""
+        path = self._folder / pod["metadata"]["name"] / f"{container}.log"
+        return path.read_text() if path.exists() else ""
+
     def terminate(self, pod_uid: str, container: str) -> None:
         """Do what `kill 1` does in a container."""
         self._running[pod_uid].containers[container].terminate()

@@ -7,7 +7,11 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-_NEEDED = ("controller", "runtimed", "bash-runtime", "e2e.test")
+import yaml
+
+from realcluster.client import Object
+
+_NEEDED = ("controller", "runtimed", "bash-runtime", "krt", "e2e.test")
 _PROGRAMS, _CHECKOUT = "KRUNTIMES_PLATFORM_PROGRAMS", "KRUNTIMES_PLATFORM_CHECKOUT"
 
 
@@ -28,6 +32,10 @@ class Release:
     @property
     def chart(self) -> Path:
         return self.checkout / "charts" / "kruntimes"
+
+    @property
+    def crds(self) -> list[Object]:
+        return [yaml.safe_load(path.read_text()) for path in sorted(self.chart.glob("crds/*.yaml"))]
 
     @property
     def tests(self) -> list[str]:
