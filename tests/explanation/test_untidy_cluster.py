@@ -135,6 +135,28 @@ def test_a_rejection_that_no_age_lifts_is_no_warm_up(until):
     assert missing["text"] == "adding Pods like py-0 does not help the waiting Runs"
 
 
+def with_greatest_age(other_rule):
+    def reject(pod, snapshot):
+        return Reject("Old") if snapshot.now - pod.created >= timedelta(days=1) else other_rule(pod, snapshot)
+
+    return fake_plugin("Rule", reasons=["Old", "Young", "Window"], filter=reject)
+
+
+@pytest.mark.parametrize("others", [[], [warm_up()]])
+@pytest.mark.parametrize("hours", [1, 48])
+def test_an_age_at_which_the_filter_still_rejects_the_pod_is_no_warm_up(hours, others):
+    rule = with_greatest_age(lambda *_: Reject("Window", retry_at=NOW + timedelta(hours=hours)))
+    scheduler = full_pod(rule, *others)
+    scheduler.advance(60)
+    assert "warm-up" not in str(ask(scheduler))
+
+
+@pytest.mark.parametrize("polls", [False, True])
+def test_a_filter_may_have_both_a_warm_up_and_a_greatest_age(polls):
+    scheduler = full_pod(with_greatest_age(warm_up(polls).hooks["filter"].function))
+    assert ask(scheduler)["missingPods"]["text"].endswith("(with a warm-up of 20s)")
+
+
 @pytest.mark.parametrize("name", ["GPU", "gpus", "mem"])
 def test_the_advertised_resources_are_named_before_the_advice_to_add_one(scheduler, name):
     scheduler.pod(capacity={"gpu": 1, "memory": 8})
@@ -162,7 +184,7 @@ def test_the_advice_names_the_filter_that_rejects_full_or_small_pods_anyway(prov
 
 
 @pytest.mark.parametrize("full", [False, True])
-def test_a_lookup_that_found_no_object_is_reported(full):
+def test_a_lookup_that_got_no_value_is_reported(full):
     scheduler = full_pod(POLICY)
     if not full:
         scheduler.end("busy")
@@ -171,4 +193,4 @@ def test_a_lookup_that_found_no_object_is_reported(full):
         scheduler.settle()
         summary = ask(scheduler)["summary"]
         assert "The plugin Policy decides by configmaps (ops/policy)" in summary
-        assert ("Its lookup of ops/policy found no object" in summary) == (state is None)
+        assert ("It got no value for ops/policy" in summary) == (state is None)

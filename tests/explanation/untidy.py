@@ -211,7 +211,7 @@ def check_advice(seed: int, profiles: Profiles) -> Iterator[str]:
         assert "raise spec.capacity" in str(answer["explanation"]), said
         yield "raise"
     for plugin in re.findall(r"meet the rule of the plugin (\w+)", answer["summary"]):
-        assert ("found no object" in answer["summary"]) == (plugin == "Policy" and not world.policy), said
+        assert ("got no value" in answer["summary"]) == (plugin == "Policy" and not world.policy), said
         world.meet_rule(plugin)
         world.scheduler.settle()
         assert f"plugin {plugin}" not in ask(world.scheduler)["summary"], said
