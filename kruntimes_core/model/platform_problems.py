@@ -74,7 +74,8 @@ def requests_problem(requests: Mapping[str, object]) -> PlatformProblem | None:
 
 def _duration_problem(path: str, value: object) -> PlatformProblem | None:
     if isinstance(value, str) and is_bad_duration(value):
-        return PlatformProblem(path, f"{quoted(value)} is not a duration such as 90s or 24h, up to 2562047h")
+        cause = f"{quoted(value)} is not a duration such as 90s or 24h (the longest is 2562047h)"
+        return PlatformProblem(path, cause)
     return None
 
 

@@ -168,3 +168,19 @@ def test_an_unreadable_run_is_mentioned_before_the_advice_to_replace_a_pod(sched
         first, second, *_ = ask(scheduler, name)["explanation"]["actions"]
         assert "search the scheduler's log for `the platform cannot read`" in first["text"]
         assert second["text"].startswith("Or replace ")
+
+
+@pytest.mark.parametrize("pods", [0, 1])
+def test_an_unreadable_run_gets_its_own_remedy_instead_of_advice_about_pods(scheduler, pods):
+    if pods:
+        scheduler.pod()
+    scheduler.run("r", spec={"timeout": "1d"}, metadata={"finalizers": ["example.com/keep"]})
+    scheduler.settle()
+    scheduler.advance(60)
+    explanation = ask(scheduler)["explanation"]
+    assert "cannot read this Run's spec.timeout: '1d'" in explanation["sentences"][-1]
+    (action,) = explanation["actions"]
+    assert action["text"].startswith("Delete the Run, and create a corrected one.")
+    scheduler.change("r", metadata={"deletionTimestamp": "2026-01-02T03:05:00Z"})
+    scheduler.settle()
+    assert "What to do: Remove its finalizers" in ask(scheduler)["summary"]
