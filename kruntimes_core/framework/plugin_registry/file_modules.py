@@ -20,6 +20,8 @@ from kruntimes_core.framework.plugin_registry.file_packages import (
     Package,
     imports_package,
     is_from_plugin_file,
+    is_importable,
+    needs_package,
     packages_of,
 )
 from kruntimes_core.framework.plugin_registry.plugin_file import PluginFile
@@ -76,6 +78,20 @@ class FileModules:
             for name in self._import_names(file):
                 if is_from_plugin_file(sys.modules.get(name)):
                     self._former[name] = _withdraw(name)
+        self._import_needed_namespaces()
+
+    def _import_needed_namespaces(self) -> None:
+        """Import a namespace package that a file needs, before a script of its name can run in its place.
+
+        `billing/billing.py` hides the package `billing` once that folder is on the path. A file that does not
+        need the package may import the script by this name.
+        """
+        for file, package in self._packages.items():
+            beside = PathFinder.find_spec(package.name, [str(file.path.parent)])
+            if not package.is_namespace or beside is None or beside.submodule_search_locations is not None:
+                continue
+            if needs_package(file, package.name) and is_importable(package.folder):
+                import_module(package.name)
 
     # Python's import system calls the next three methods.
 
@@ -135,7 +151,8 @@ class FileModules:
     def _run_after_package(self, file: PluginFile) -> None:
         """Run the file. A package that it uses runs first, because that may import the file in turn."""
         package = self._packages.get(file)
-        if package is not None and package.is_namespace:
+        # The file's folder is on the path by now, so a module in it may hide the package.
+        if package is not None and package.is_namespace and is_importable(package.folder):
             import_module(package.name)  # This runs no code, and makes a reload choose the same package.
         if package is not None and (file.path.name == INIT or imports_package(file, package.folder)):
             try:

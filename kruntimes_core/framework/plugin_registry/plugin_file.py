@@ -26,6 +26,7 @@ from kruntimes_core.framework.host_api import NEWER_HOOKS
 from kruntimes_core.framework.plugin_registry.collectors import replacing_collectors
 from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
 from kruntimes_core.framework.plugin_registry.lost_hooks import classes_with_hooks, without_prefix
+from kruntimes_core.framework.plugin_registry.parsing import parse_quietly
 from kruntimes_core.framework.plugin_registry.wrong_group import plugin_name
 from kruntimes_core.model.messages import InputError, did_you_mean
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, read_file
@@ -66,7 +67,7 @@ class PluginFile:
             source = read_file(path, SETTINGS_BYTES)
             if b"\0" in source:  # Python's error for it differs between releases
                 raise InputError(f"{file} has null bytes: name a file of Python source, saved as UTF-8")
-            tree = ast.parse(source, file)
+            tree = parse_quietly(source)
             attribute = parts["attribute"] or _only_plugin(tree, file)
         except OSError as error:
             raise InputError(f"{file}: {str(error.strerror).lower()}: name a readable file") from error
@@ -118,7 +119,7 @@ class PluginFile:
         if self.attribute is None:
             return module
         if self.attribute not in vars(module):
-            hint = did_you_mean(self.attribute, _plugin_classes(ast.parse(self.source)))
+            hint = did_you_mean(self.attribute, _plugin_classes(parse_quietly(self.source)))
             raise InvalidPlugin(f"the file defines no {self.attribute}{hint}")
         return vars(module)[self.attribute]
 

@@ -9,6 +9,8 @@ import sys
 from collections.abc import Iterable
 from types import FunctionType, MethodType, ModuleType
 
+from kruntimes_core.framework.plugin_registry.parsing import parse_quietly
+
 
 def own_modules(definitions: Iterable[object]) -> set[ModuleType]:
     """Return the modules that define these objects, and those that they import from a package or folder.
@@ -41,7 +43,7 @@ def syntax_tree(module: ModuleType | None) -> ast.Module:
     file = attributes.get("__file__") or ""
     linecache.checkcache(file)
     try:
-        return ast.parse("".join(linecache.getlines(file, attributes)), file)
+        return parse_quietly("".join(linecache.getlines(file, attributes)))
     except (SyntaxError, ValueError):  # it is compiled, or was edited since its import
         return ast.parse("")
 

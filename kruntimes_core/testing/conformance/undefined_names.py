@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator, Set
 from types import CodeType
 
+from kruntimes_core.framework.plugin_registry.parsing import compile_quietly
 from kruntimes_core.testing.conformance.own_code import OwnCode
 from kruntimes_core.testing.conformance.report import Check, ConformanceReport
 
@@ -32,7 +33,7 @@ def undefined_names(tree: ast.Module, present: Set[str]) -> dict[str, int]:
     if any(map(_may_define_any_name, ast.walk(tree))):
         return {}
     # The compiler knows the scope of each name. With this flag it emits no code for annotations.
-    module = compile(tree, "<plugin>", "exec", __future__.annotations.compiler_flag, dont_inherit=True)
+    module = compile_quietly(tree, __future__.annotations.compiler_flag)
     by_code = {code: list(dis.get_instructions(code)) for code in _with_nested(module)}
     defined = {*present, *vars(builtins), *_names(by_code[module], "STORE_NAME")}
     defined.update(name for instructions in by_code.values() for name in _names(instructions, "STORE_GLOBAL"))

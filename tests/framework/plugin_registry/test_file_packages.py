@@ -2,6 +2,7 @@
 
 import json
 import sys
+import warnings
 from importlib import import_module, invalidate_caches
 from importlib.metadata import Distribution
 from pathlib import Path
@@ -84,6 +85,7 @@ def test_an_import_may_go_up(inner):
 def test_a_file_in_a_namespace_package_runs_once_and_an_edit_is_loaded(line, inner, tmp_path, capsys):
     sources = {"limits": "LIMIT = 3", "rule": line + RULE, **inner}
     write("src/acme/rules", **sources)
+    write("src/acme/rules", acme="", rules="")  # scripts that nothing imports
     write("other/acme", portion="")
     sys.path += [str(tmp_path), str(tmp_path / "other"), str(tmp_path / "src")]
     assert rule("src/acme/rules/rule.py") is import_module("acme.rules.rule").Rule
@@ -134,6 +136,43 @@ def test_a_package_below_a_namespace_may_be_imported_by_both_names(limits, line,
         assert loaded.limit == limit
         assert loaded is import_module("split.rule").Rule is import_module("src.split.rule").Rule
     assert capsys.readouterr().out.split().count("rule") == 2
+
+
+@pytest.mark.parametrize("line", ["LIMIT = 3", *IMPORTS])
+@pytest.mark.parametrize("others", [[], ["other"]])
+def test_a_script_with_the_name_of_its_folder_does_not_run(line, others, tmp_path, capsys):
+    write(split="", limits="LIMIT = 3", other="LIMIT = 1" + RULE.replace("Rule", "Other"))
+    sys.path.append(str(tmp_path))
+    for added in (0, 1):
+        write(rule=f"{line}; LIMIT += {added}{RULE}")
+        plugins = registry(*(f"split/{name}.py" for name in [*others, "rule"]))
+        limits = [plugins.load(name.title()).value.limit for name in [*others, "rule"]]
+        assert limits[-1] == 3 + added
+    assert "split" not in capsys.readouterr().out.split()
+
+
+@pytest.mark.parametrize("line", ["", "if False: from . import limits"])
+def test_a_file_may_import_the_script_with_the_name_of_its_folder(line, tmp_path):
+    write(split="LIMIT = 3", rule=f"{line}\nfrom split import LIMIT{RULE}")
+    sys.path.append(str(tmp_path))
+    assert rule("split/rule.py").limit == 3
+
+
+def test_a_file_may_import_a_package_beside_it_with_the_name_of_its_folder(tmp_path):
+    write(rule=IMPORTS[2] + RULE)
+    write("split/split", __init__="", limits="LIMIT = 3")
+    sys.path.append(str(tmp_path))
+    assert rule("split/rule.py").limit == 3
+
+
+@pytest.mark.parametrize("action", ["always", "error"])
+def test_a_file_that_is_only_read_causes_no_warning(action, tmp_path, recwarn):
+    write("src/split", __init__="", limits="LIMIT = 3", rule=RELATIVE, unused=r"import split; '\d'")
+    sys.path.append(str(tmp_path))
+    warnings.simplefilter(action)
+    assert rule("src/split/rule.py").limit == 3
+    assert "split.limits" in sys.modules
+    assert not recwarn.list
 
 
 def test_an_edit_may_add_the_first_import_from_the_namespace(tmp_path):

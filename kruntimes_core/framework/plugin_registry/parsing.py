@@ -1,0 +1,34 @@
+"""Parses and compiles a source that is only read, without Python's warnings about it.
+
+Such a warning would be printed for a file that never runs, and `-W error` would make it a `SyntaxError`.
+"""
+
+from __future__ import annotations
+
+import ast
+import warnings
+from types import CodeType
+
+_FILE_NAME = "<source that kruntimes reads>"
+
+
+def parse_quietly(source: str | bytes) -> ast.Module:
+    """Return the syntax tree of a source. Raises what `ast.parse` raises."""
+    _ignore_warnings()
+    return ast.parse(source, _FILE_NAME)
+
+
+def compile_quietly(tree: ast.Module, flags: int) -> CodeType:
+    """Return the code of a module, compiled with only these flags."""
+    _ignore_warnings()
+    code: CodeType = compile(tree, _FILE_NAME, "exec", flags, dont_inherit=True)
+    return code
+
+
+def _ignore_warnings() -> None:
+    """Put a filter for the warnings about `_FILE_NAME` before all others, or move it there.
+
+    It matches nothing else, so it can stay. `catch_warnings` would hide the warnings of other threads, and
+    undo their changes to the filters.
+    """
+    warnings.filterwarnings("ignore", module=_FILE_NAME)
