@@ -136,7 +136,7 @@ def _entry(
     if defaults and model is not None:
         with registry.current.load(plugin.name, f"{loaded.distribution} {loaded.version}", "constructor"):
             given = with_defaults(model, given or {}) or None
-    arguments = masked(model, given)
+    arguments = masked(model, given, loaded.secrets)
     return ActiveEntry(
         profile=profile.name,
         runtimes=None if profile.runtimes is None else tuple(sorted(profile.runtimes)),

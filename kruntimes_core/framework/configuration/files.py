@@ -131,6 +131,7 @@ def worded(message: str, value: object, kind: str = "", *, hidden: bool = False)
     kind: pydantic's name for the error. Our own errors show the value already, so it is not added again.
     hidden: the value may be secret. It is not added then, and a message that quotes it is replaced.
     """
+    hidden = hidden or (isinstance(value, str) and without_secrets(value) != value)
     if hidden and isinstance(value, str | bytes | int | float) and _quotes(message, value):
         message = "is not valid"
     # A plugin's validator may quote a secret from another field.

@@ -22,6 +22,7 @@ from pydantic.alias_generators import to_camel
 from pydantic_core import PydanticCustomError
 
 from kruntimes_core.framework.profile import MAX_PLUGIN_WEIGHT
+from kruntimes_core.model.declared_secrets import without_secrets
 from kruntimes_core.model.line_search import locate
 from kruntimes_core.model.messages import InputError, dotted, quoted
 
@@ -54,7 +55,9 @@ class Origin:
 
     def error(self, path: Path, problem: str) -> ConfigurationError:
         """Return, without raising it, the error `FILE:LINE: path: problem` for the field at `path`."""
-        error = ConfigurationError(": ".join(filter(None, (self.location(path), dotted(path), problem))))
+        # A key among a plugin's arguments may be a secret.
+        shown = tuple(without_secrets(step) if isinstance(step, str) else step for step in path)
+        error = ConfigurationError(": ".join(filter(None, (self.location(path), dotted(shown), problem))))
         error.path = path
         error.problem = problem
         return error
