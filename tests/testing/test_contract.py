@@ -4,7 +4,7 @@ import time
 from typing import Any
 
 import pytest
-from pydantic import BaseModel, SecretStr
+from pydantic import BaseModel, Field, SecretStr
 
 from kruntimes_core import RuntimePod, hookimpl
 from kruntimes_core.testing import InputError, PluginContract
@@ -73,3 +73,25 @@ class Guarded:
 def test_arguments_become_values_of_labels_unless_they_are_secret() -> None:
     failed = failures(plugin=Guarded, arguments={"token": "hunter2", "zone": "west"})
     assert "a Pod with the labels {'zone': 'west'}" in failed["test_answers"]
+
+
+@pytest.mark.heavy
+def test_a_default_is_plain_or_secret_by_its_field_and_not_by_an_equal_alias():
+    seen = set()
+
+    class Swapped:
+        class Arguments(BaseModel):
+            # These are computed, because the checks also try the literals of the source.
+            token: SecretStr = Field("SWAPPED-TOKEN".lower(), alias="zone")
+            zone: str = Field("SWAPPED-ZONE".lower(), alias="token")
+
+        def __init__(self, arguments):
+            pass
+
+        @hookimpl
+        def score(self, pod):
+            seen.add(pod.labels.get("zone"))
+            return 0
+
+    failures(plugin=Swapped)
+    assert ("swapped-zone" in seen, "swapped-token" in seen) == (True, False)
