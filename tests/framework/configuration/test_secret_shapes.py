@@ -13,6 +13,7 @@ from typing_extensions import TypedDict
 from kruntimes_core import hookimpl
 from kruntimes_core.cli import own_requirements
 from kruntimes_core.cli.main import main
+from kruntimes_core.framework.configuration.arguments import masked
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model import declared_secrets
 from kruntimes_core.model.declared_secrets import MASK
@@ -156,6 +157,28 @@ LOGIN = {"label": LABEL, "token": VALUE}
 )
 def test_a_secret_is_masked_and_its_neighbour_is_not(output, kind, given):
     check_outputs(output, create_model("Arguments", login=kind), {"login": given}, [VALUE], [LABEL])
+
+
+@pytest.mark.parametrize(("kind", "given"), [(Pair, [LABEL, VALUE]), (Entry, LOGIN), (Record, LOGIN)])
+def test_config_show_keeps_the_plain_field_of_a_record(output, kind, given):
+    shown = output("config show", create_model("Arguments", login=kind), {"login": given})
+    assert json.dumps(given).replace(VALUE, MASK) in shown
+
+
+def test_a_tuple_with_an_unknown_type_is_masked_as_a_whole():
+    class Partial(NamedTuple):
+        first: "Local"  # noqa: F821
+        label: str
+        token: SecretStr | None = None
+
+    assert masked(Partial, [VALUE, LABEL]) == [MASK, MASK]
+
+
+def test_the_name_of_a_field_stays_readable_if_a_secret_equals_it(output):
+    model = create_model("Arguments", token=SecretStr, priority=int)
+    assert f'"token": "{MASK}", "priority": 3' in output(
+        "config show", model, {"token": "priority", "priority": 3}
+    )
 
 
 @pytest.mark.parametrize(("given", "secret"), [(f"Bearer {VALUE}", VALUE), ("qxzv", "qxzv")])
