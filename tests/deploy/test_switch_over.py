@@ -258,7 +258,7 @@ def test_the_guides_to_switch_monitor_add_a_plugin_upgrade_and_go_back_work_in_o
         walk.follow("Change the values", INSTALL)
         walk.follow("Set up monitoring", MONITOR)
         walk.change_the_values("Turn on the guard", GUARDING)
-        walk.change_the_values("In a namespace with policies")
+        walk.change_the_values("In a namespace with policies", REFERENCE)
         walk.change_the_values("Installation when a Pod starts", REFERENCE)
         walk.change_the_values("A volume with installed packages", REFERENCE)
 

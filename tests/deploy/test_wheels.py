@@ -11,7 +11,7 @@ from uv import find_uv_bin
 from deployment.chart import DEPLOY
 from tests.docs.pages import page
 
-PAGES = ["README.md", "docs/getting-started.md", "docs/operate/install.md"]
+PAGES = ["README.md", "docs/getting-started.md", "docs/reference/scheduler.md"]
 PLATFORMS = ["x86_64-manylinux_2_28", "aarch64-manylinux_2_28"]
 """The lock file is for the image. tests/packaging/test_no_compiler.py checks a plain `pip install`."""
 
