@@ -12,9 +12,9 @@ extraObjects: []
 image:
   # Where the image is. No image is published: build one from deploy/Dockerfile, push it, and name it here.
   repository: registry.example.com/kruntimes-scheduler
-  # Its tag. Empty: the chart's appVersion.
+  # Its tag, which may end in a digest, as in `v1@sha256:...`. Empty: the chart's appVersion.
   tag: ""
-  # Its digest, `sha256:...`; the kubelet then pulls exactly that image.
+  # Its digest, `sha256:...`, unless the tag has one; the kubelet then pulls exactly that image.
   digest: ""
   # When the kubelet pulls it.
   pullPolicy: IfNotPresent

@@ -9,7 +9,7 @@ import yaml
 
 from deploy_files.readme import README, readme
 from deploy_files.schema import complete_schema, documented_values, paths_of, written_schema
-from deployment.chart import CHART, ChartError, lint, render
+from deployment.chart import CHART, ChartError, Object, lint, render
 from kruntimes_core.cluster.leader_election.elector import LeaseDurations
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.times import parse_duration
@@ -55,6 +55,8 @@ def test_helm_lint_passes(values: dict[str, Any]) -> None:
         ({"replicas": "two"}, r"at '/replicas': got string, want integer"),
         ({"replicas": -1}, r"at '/replicas': minimum"),
         ({"image": {"digest": "sha256:abc"}}, r"at '/image/digest'"),
+        ({"image": {"tag": "v1@sha256:abc"}}, r"at '/image/tag'"),
+        ({"image": {"tag": f"@{DIGEST}"}}, r"at '/image/tag'"),
         ({"image": {"repository": f"registry.example.com/x@{DIGEST}"}}, r"at '/image/repository'"),
         ({"namespaces": ["Team"]}, r"at '/namespaces/0'"),
         ({"rbac": {"pluginWatches": [{"resource": "*"}]}}, r"at '/rbac/pluginWatches/0/resource'"),
@@ -104,6 +106,10 @@ def test_a_wrong_value_is_reported_with_its_path(wrong: dict[str, Any], where: s
         (
             {"plugins": {"requirements": "a==1", "volume": {"emptyDir": {}}}},
             "plugins.volume: not together with plugins.requirements",
+        ),
+        (
+            {"image": {"tag": f"v1@{DIGEST}", "digest": DIGEST}},
+            "image.digest: image.tag already has a digest: remove one of the two",
         ),
         ({"enabled": False}, "enabled: false works only as the condition of a dependency"),
         ({"podLabels": {"runtime": "py"}}, "podLabels: the label runtime marks a Runtime Pod"),
@@ -214,6 +220,19 @@ def test_a_value_may_be_set_to_null() -> None:
     kept = render({"config": None, "resources": None, "affinity": None, "plugins": {"volume": None}})
     assert kept.files == render().files
     assert "resources" not in kept.pod["spec"]["containers"][0]
+
+
+def test_a_digest_in_the_tag_gives_the_same_pods_as_image_digest(values: dict[str, Any]) -> None:
+    def with_image(tag: str, digest: str) -> list[Object]:
+        rendered = render({**values, "image": {"tag": tag, "digest": digest}})
+        return [one for one in rendered.objects if one["kind"] in ("Deployment", "Pod")]
+
+    assert with_image(f"v1@{DIGEST}", "") == with_image("v1", DIGEST)
+
+
+def test_a_digest_needs_no_tag() -> None:
+    (container,) = render({"image": {"tag": None, "digest": DIGEST}}).pod["spec"]["containers"]
+    assert container["image"] == f"{render().pod['spec']['containers'][0]['image']}@{DIGEST}"
 
 
 def test_the_app_version_is_the_version_of_the_scheduler() -> None:

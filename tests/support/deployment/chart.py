@@ -16,7 +16,7 @@ from typing import Any
 import yaml
 
 from kruntimes_core.model.yaml_files import load_documents
-from programs import HELM
+from programs import HELM, Program
 
 Values = Mapping[str, Any]
 Object = dict[str, Any]
@@ -102,10 +102,10 @@ def _files_in(volume: Object, pod: Object, find: Find) -> Mapping[str, str]:
     return dict(find("ConfigMap", volume["configMap"]["name"])["data"])
 
 
-def helm(*arguments: str | Path, values: str = "{}") -> str:
+def helm(*arguments: str | Path, values: str = "{}", program: Program = HELM) -> str:
     """What the real `helm` prints; values: JSON, for `--values=-`. Raises `ChartError`."""
     done = subprocess.run(
-        [HELM.need(), *arguments], input=values, capture_output=True, text=True, check=False
+        [program.need(), *arguments], input=values, capture_output=True, text=True, check=False
     )
     if done.returncode:
         raise ChartError(done.stdout + done.stderr)
@@ -113,15 +113,22 @@ def helm(*arguments: str | Path, values: str = "{}") -> str:
 
 
 def render(
-    values: Values | None = None, *, release: str = RELEASE, namespace: str = NAMESPACE, chart: Path = CHART
+    values: Values | None = None,
+    *,
+    release: str = RELEASE,
+    namespace: str = NAMESPACE,
+    chart: Path = CHART,
+    program: Program = HELM,
 ) -> Rendered:
     """What `helm template` gives for these values. Raises `ChartError`."""
-    return _template(json.dumps(values or {}), release, namespace, chart)
+    return _template(json.dumps(values or {}), release, namespace, chart, program)
 
 
 @cache
-def _template(values: str, release: str, namespace: str, chart: Path) -> Rendered:
-    printed = helm("template", release, chart, f"--namespace={namespace}", "--values=-", values=values)
+def _template(values: str, release: str, namespace: str, chart: Path, program: Program) -> Rendered:
+    printed = helm(
+        "template", release, chart, f"--namespace={namespace}", "--values=-", values=values, program=program
+    )
     _, *parts = _SOURCE.split(printed)
     documents = defaultdict(list)
     for name, text in zip(parts[::2], parts[1::2], strict=True):
