@@ -31,6 +31,7 @@ from tests.explanation.untidy import (
     check_advice,
     check_asking_twice,
     check_count,
+    check_crashes,
     check_leftovers,
     check_stateful,
 )
@@ -203,6 +204,7 @@ def test_brute_force_finds_no_smaller_change_than_the_suggestions_and_none_that_
         (check_count, {"none", "some", "some with a warm-up", "some beside a young Pod"}),
         (check_advice, {"scale", "scale with a warm-up", "raise", "Approval", "Policy", "full Pods"}),
         (check_asking_twice, {"wait", "add the rest", "all are starting", "some are starting"}),
+        (check_crashes, {"crashed", "new Pods do not start"}),
         (check_stateful, {"filter", "reserve"}),
     ],
 )

@@ -105,6 +105,34 @@ def test_starting_pods_are_subtracted_beside_a_queue_that_is_too_long_to_replay(
     assert advised_pods(answer) == counted_pods(answer) == answer["missingPods"]["pods"] - 2 > 0
 
 
+def ask_beside_crashed_pods(waiting, age=3600, **requests):
+    scheduler = SteppedScheduler(profiles_of(*supplied_plugins()))
+    for name in ("py-0", "py-1"):
+        add_pod(scheduler, name, age, runs=4)
+        scheduler.ready(name, False)
+    for number in range(waiting - 1):
+        scheduler.run(f"q{number}")
+    scheduler.run("r", requests=requests)
+    scheduler.settle()
+    return ask(scheduler)
+
+
+@pytest.mark.parametrize(("age", "first"), [(3600, "Find out why py-0"), (0, "Wait for 2 starting Pods")])
+def test_the_advice_about_crashed_pods_comes_before_more_pods(age, first):
+    answer = ask_beside_crashed_pods(30, age)
+    assert answer["explanation"]["actions"][0]["text"].startswith(first)
+    assert advised_pods(answer)
+
+
+@pytest.mark.parametrize(("slots", "repair_is_enough"), [(1, True), (5, False)])
+def test_a_repair_comes_first_beside_a_queue_that_is_too_long_to_replay(monkeypatch, slots, repair_is_enough):
+    monkeypatch.setattr(replay, "MOST_PLANS", 1)
+    monkeypatch.setattr(replay, "_FREE_PLANS", 10)
+    answer = ask_beside_crashed_pods(60, runs=slots)
+    assert answer["help"]["queueTooLong"]
+    assert answer["explanation"]["actions"][0]["text"].startswith("Find out why py-0") == repair_is_enough
+
+
 def test_a_pod_that_waits_for_a_node_is_not_copied():
     answer = ask_while_starting(full_pods(pods=1), 2, age=3600)
     assert answer["missingPods"]["like"] == "py-0"

@@ -98,6 +98,7 @@ class UntidyWorld:
         set_policy(scheduler, self.policy)
         self.template = {"runs": pick([1, 2, 3]), "cpu": pick([2, 4, 4])}
         self.added = 0
+        self.started: list[str] = []
         self.starting: list[str] = []
         for number in range(pick([1, 2])):
             self.start_pod(f"py-{number}", age=3600)
@@ -118,6 +119,7 @@ class UntidyWorld:
         scheduler.settle()
 
     def start_pod(self, name: str, age: int = 0, state: str = "Running") -> None:
+        self.started.append(name)
         add_pod(self.scheduler, name, age, state, capacity=self.template, annotations={"image": "v2"})
 
     def order(self, pods: int) -> UntidyWorld:
@@ -250,6 +252,24 @@ def check_asking_twice(seed: int, profiles: Profiles) -> Iterator[str]:
     assert "does not help" not in missing["text"], seed
     assert len(world.order(to_add).finish_starts().waiting) == missing["notHelped"], seed
     yield "some are starting" if to_add else "all are starting"
+
+
+def check_crashes(seed: int, profiles: Profiles) -> Iterator[str]:
+    """If all Pods crash, the first advice is about them, also after more Pods were added and crashed."""
+    world = UntidyWorld(seed, profiles).scale(0)
+    if "r" not in world.waiting:
+        return
+    for name in world.started:
+        world.scheduler.ready(name, False)
+    world.scheduler.settle()
+    for case in ("crashed", "new Pods do not start"):
+        answer = ask(world.scheduler)
+        if not advised_pods(answer):
+            return
+        first = answer["explanation"]["actions"][0]
+        assert re.match(r"Find out why py-\S+ is not|Wait for \d+ starting Pod", first["text"]), (seed, first)
+        yield case
+        world.order(1)
 
 
 def check_stateful(seed: int, profiles: Profiles) -> Iterator[str]:
