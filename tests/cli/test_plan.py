@@ -174,6 +174,19 @@ def test_an_input_with_only_a_run_manifest_gives_an_error_about_missing_pods(pla
     assert plan(run, POD, *explain)[0] == 0
 
 
+def test_the_error_for_times_with_a_space_shows_a_spelling_that_works(plan):
+    def plan_with(time):
+        metadata = {"creationTimestamp": time}
+        return plan(
+            pod_object("py-0", metadata=metadata) | {"status": {}}, run_object("r", metadata=metadata)
+        )
+
+    code, _, notes = plan_with("2026-01-02 03:04:05Z")
+    assert code == 2
+    advised = re.search(r"creationTimestamp as (\S+),", notes)[1]
+    assert plan_with(advised)[0] == 1
+
+
 def test_an_input_without_timestamps_needs_the_now_option(plan: Plan) -> None:
     run = run_object("r", metadata={"creationTimestamp": None})
     pod = pod_object("py-0", metadata={"creationTimestamp": None}) | {"status": {}}
