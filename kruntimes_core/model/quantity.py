@@ -117,12 +117,21 @@ def format_amount(amount: int | Fraction) -> str:
     return str(amount)
 
 
+def format_request(amount: int) -> str:
+    """Write a positive amount as Go does, as `4k` for 4000. The platform cannot update a Run otherwise."""
+    text = format_amount(amount)
+    if not text.endswith("000"):
+        return text
+    suffix = next(suffix for suffix, power in reversed(_DECIMAL.items()) if amount % 10**power == 0)
+    return f"{amount // 10 ** _DECIMAL[suffix]}{suffix}"
+
+
 def _read_text(text: str) -> int | Fraction:
     """Parse the text of a quantity, or raise `QuantityError` if it is malformed or too large."""
     match = _GRAMMAR.fullmatch(text) if len(text) <= _MAX_LENGTH else None
     if match is None:
         raise QuantityError(
-            f"{quoted(text)} is not a Kubernetes quantity: write a number such as 2, 1.5, 500m, 1Ki or 2e3",
+            f"{quoted(text)} is not a Kubernetes quantity: write a number such as '2', 2k, 1Ki or '2e3'",
             unreadable=True,
         )
     sign, whole, fraction, exponent, suffix = match.groups("")

@@ -58,7 +58,7 @@ def spec_with(path, value):
         BACKOFF: {"retryPolicy": {"backoff": value}},
         TTL: {"ttlSecondsAfterFinished": value},
         IDLE: {"mode": {"function": {"handler": "main.handle", "idleTimeoutSeconds": value}}},
-        REQUEST: {"resources": {"requests": {"a": 1, "cpu": value}}},
+        REQUEST: {"resources": {"requests": {"a": "1", "cpu": value}}},
         DIVISOR: {"env": [{"name": "A", "value": "1e1.5"}, {"name": "B", "valueFrom": source}]},
     }[path]
 

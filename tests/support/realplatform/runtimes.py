@@ -33,10 +33,10 @@ class Runtime:
         self._platform = platform
         self._client = platform.cluster.client()
 
-    def create(self, replicas: int) -> None:
+    def create(self, replicas: int, **fields: object) -> None:
         template = {"spec": {"containers": [_CONTAINER]}}
         spec = {"replicas": replicas, "capacity": {"resources": {"runs": 4}}, "template": template}
-        self._create(RUNTIMES, "Runtime", {"name": self.name}, spec)
+        self._create(RUNTIMES, "Runtime", {"name": self.name}, spec | fields)
         self.wait_for_pods(replicas)
 
     def pods(self) -> dict[str, Object]:

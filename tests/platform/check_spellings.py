@@ -1,0 +1,99 @@
+"""The platform can update the Runs that we advise, and the manual frees a Run that it cannot update."""
+
+import json
+import re
+import shlex
+import subprocess
+
+import pytest
+import yaml
+
+from programs import JQ
+from realcluster.access import make_namespace
+from realcluster.assets import require
+from realcluster.client import RUNS, RUNTIMES
+from realplatform.runtimes import Runtime
+from tests.docs.advised_values import SPELLINGS, advised_values, documented_runs
+from tests.docs.pages import blocks_of, rows
+from tests.model.platform_values import TTL, run_with
+
+STORE = {"driver": "filesystem", "filesystem": {"volumeClaimName": "artifacts"}}
+WRITE_ARTIFACT = 'mkdir -p "$KRUNTIME_ARTIFACTS_DIR" && echo done > "$KRUNTIME_ARTIFACTS_DIR/result"'
+CLEANUP = "kruntimes.io/artifact-cleanup"
+
+
+def error_of_krt_cancel(platform, manifest):
+    """Apply a Run's YAML text in a namespace without Pods, cancel it, and return any error."""
+    client = platform.cluster.client()
+    namespace = make_namespace(client)
+    name = yaml.safe_load(manifest)["metadata"]["name"]
+    platform.run("kubectl", "apply", "--namespace", namespace, "--filename=-", stdin=manifest)
+    # `krt cancel` does not retry after a conflict with the scheduler's write.
+    platform.wait_until(lambda: "status" in client.get(RUNS, name, namespace).body, "a waiting message")
+    command = [platform.release.programs / "krt", "cancel", name, "--namespace", namespace]
+    done = subprocess.run(command, env=platform.environment, capture_output=True, text=True, check=False)
+    stored = client.get(RUNS, name, namespace).body
+    assert stored["spec"].get("cancelRequested", False) == (done.returncode == 0)
+    client.delete(RUNS, name, namespace)
+    return done.stderr if done.returncode else ""
+
+
+def test_krt_cancels_a_run_with_each_advised_value(platform, tmp_path):
+    for path, text in advised_values(tmp_path):
+        # kubectl must get the text as a user would copy it, with or without quotes.
+        manifest = yaml.safe_dump(run_with(path, "VALUE")).replace("VALUE", text)
+        assert not error_of_krt_cancel(platform, manifest), (path, text)
+
+
+def test_krt_cancels_each_run_of_the_manual(platform):
+    manifests = documented_runs()
+    assert len(manifests) > 10
+    for manifest in manifests:
+        assert not error_of_krt_cancel(platform, manifest), manifest
+
+
+@pytest.mark.parametrize(("wrong", "right"), list(rows(SPELLINGS)))
+def test_the_table_of_spellings_is_true(platform, wrong, right):
+    def manifest(cell):
+        fields = yaml.safe_load(cell)
+        run = run_with(TTL, 60)
+        run["spec"] |= {"resources": fields} if "requests" in fields else fields
+        return yaml.safe_dump(run)
+
+    assert "immutable" in error_of_krt_cancel(platform, manifest(wrong))
+    assert not error_of_krt_cancel(platform, manifest(right))
+
+
+def test_the_manual_frees_or_cancels_a_run_that_is_stuck_with_an_artifact(platform, runtime):
+    client = platform.cluster.client()
+    storing = Runtime(platform, runtime.namespace, "storing", runtime.ledger)
+    storing.create(replicas=1, artifactStore=STORE)
+    (pod,) = storing.pods().values()
+    words = re.search("runtimed logs `(.*?)`", SPELLINGS)[1]
+    (block,) = blocks_of(SPELLINGS)
+    stuck = ("plain", "kept", "unwanted")
+
+    def has_failed_twice(name):
+        lines = platform.kubelet.log(pod, "runtimed").splitlines()
+        return sum(words in line and json.dumps(name) in line for line in lines) >= 2
+
+    def free(name):
+        command = block.text.replace("RUN", name).replace("NAMESPACE", runtime.namespace)
+        platform.run("bash", "-c", f"PATH={shlex.quote(str(require(JQ).parent))}:$PATH\n{command}")
+        return client.get(RUNS, name, runtime.namespace).body["metadata"]["finalizers"]
+
+    storing.submit("right", WRITE_ARTIFACT, timeout="24h0m0s")
+    for name in stuck:
+        storing.submit(name, WRITE_ARTIFACT, timeout="24h")
+    client.patch(RUNS, "kept", {"metadata": {"finalizers": ["example.com/keep"]}}, runtime.namespace)
+    runtime.ledger.wait_for("right", lambda status: status.get("phase") == "Succeeded")
+    platform.wait_until(lambda: all(map(has_failed_twice, stuck)), "repeated errors of runtimed")
+    assert {runtime.ledger.now[name]["phase"] for name in stuck} == {"Running"}
+
+    assert free("plain") == free("plain") == [CLEANUP]
+    assert free("kept") == ["example.com/keep", CLEANUP]
+    client.patch(RUNS, "unwanted", {"spec": {"cancelRequested": True}}, runtime.namespace)
+
+    assert storing.outcomes() == {"Succeeded": 3, "Cancelled": 1}
+    assert [artifact["name"] for artifact in runtime.ledger.now["kept"]["artifactRefs"]] == ["result"]
+    client.delete(RUNTIMES, storing.name, runtime.namespace)
