@@ -305,6 +305,7 @@ class Scaler:
         The claim may belong to any command. Return a state without such a claim.
         """
         no_surplus_since: dict[str, float] = {}
+        patient_until = loop_time() + SETTLE_SECONDS
         while state.runtime.stage == REMOVING:
             command = state.runtime.claimed_by
             if state.lags or len(state.pods) > state.runtime.replicas:
@@ -313,7 +314,10 @@ class Scaler:
             since = max(no_surplus_since[command], self._api.outages.caught_up_at)
             settled = loop_time() - since >= SETTLE_SECONDS
             if state.claimed and not settled:
-                self._progress.wait_for(f"Kubernetes to delete {some([pod.name for pod in state.claimed])}")
+                deletion = f"Kubernetes to delete {some([pod.name for pod in state.claimed])}"
+                if state.lags and loop_time() >= patient_until:
+                    deletion += " (the Deployment lags behind, so read the log of the platform's controller)"
+                self._progress.wait_for(deletion)
                 await asyncio.sleep(emptying.POLL_SECONDS)
             else:
                 # The Pods were read before the Runtime, so they may be from before this claim's marks.

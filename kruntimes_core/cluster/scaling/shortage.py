@@ -38,5 +38,6 @@ def _reason(state: State, deployment: str) -> str:
     if state.deployment is None:
         return f"and its Deployment {deployment}, which would say why, is missing or cannot be listed"
     if state.lags:
-        return f"because the controllers have not yet updated its Deployment {deployment}"
+        advice = "if that lasts, read the log of the platform's controller"
+        return f"because the controllers have not yet updated its Deployment {deployment} ({advice})"
     return f"and its Deployment {deployment} gives no reason, but the Events of its ReplicaSet may"

@@ -183,7 +183,7 @@ def test_a_retired_pod_is_not_a_replica_but_is_reported_as_using_quota():
     ("seen", "reason"),
     [
         ("forbidden", "runtime-py, which would say why, is missing or cannot be listed"),
-        ("lagging", "the controllers have not yet updated its Deployment runtime-py"),
+        ("lagging", "not yet updated its Deployment runtime-py (if that lasts, read the log of the platform"),
         ("silent", "its Deployment runtime-py gives no reason"),
     ],
 )

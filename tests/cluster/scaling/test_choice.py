@@ -64,7 +64,7 @@ def test_a_rollout_alone_or_refused_pods_alone_do_not_count_as_a_rollout_waiting
 @pytest.mark.parametrize(
     ("found", "message"),
     [
-        (state(A, B, deployment=deployment(3)), "the Deployment lags behind"),
+        (state(A, B, deployment=deployment(3)), "the Deployment lags behind: .* read its log"),
         (state(A, B, C, replicas=2, deployment=deployment(2)), "the number of Pods is 3"),
         (state(A, B, replicas=3), "the number of Pods is 2"),
         (state(A, B, deployment=deployment(rolling=True, refused=True)), "could free a quota"),

@@ -139,6 +139,7 @@ def test_without_a_rollout_it_reopens_after_its_wait_and_says_so(spec, seconds, 
         assert drained(site) == ALL
         await asyncio.wait_for(task, 3)
         assert command.lines[-5].startswith(line)
+        assert ("the log of the platform's controller" in command.lines[-5]) == bool(spec)
         assert_clean(site, 4)
 
     on_four_pods(scene)

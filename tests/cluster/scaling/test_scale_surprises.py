@@ -41,6 +41,25 @@ async def dry_run(site, *goal, **options):
     return command.lines
 
 
+@pytest.mark.parametrize(
+    ("lags", "timeout", "advised"), [(True, 30, True), (True, 10, False), (False, 30, False)]
+)
+def test_a_removal_points_to_the_controllers_log_if_the_deployment_keeps_lagging(lags, timeout, advised):
+    async def scene(site):
+        async def ignore(_):
+            stop_the_controllers(site)
+            deployment.observed = not lags
+
+        deployment = Deployment(site)
+        command = Command(site, 3).seeing(deployment)
+        command.before_write(LOWERING, ignore)
+        with pytest.raises(StoppedError, match="waiting for Kubernetes to delete") as stopped:
+            await command.start(timeout=timeout)
+        assert ("read the log of the platform's controller" in str(stopped.value)) == advised
+
+    on_four_pods(scene)
+
+
 def test_a_dry_run_says_what_becomes_of_the_pods_of_an_earlier_command():
     async def scene(site):
         left_by_a_crash(site, "draining")
