@@ -1,11 +1,12 @@
 """Generates `Arguments` with secrets in many shapes, and an input that they accept."""
 
+import configparser
 import dataclasses
 import itertools
 import random
 from collections import deque
 from collections.abc import Mapping, Sequence
-from typing import Annotated, NamedTuple
+from typing import Annotated, Any, NamedTuple
 
 import pydantic
 from pydantic import (
@@ -18,10 +19,43 @@ from pydantic import (
     Secret,
     SecretBytes,
     SecretStr,
+    model_validator,
 )
 from typing_extensions import TypeAliasType, TypedDict
 
 RECORDS = ["model", "dataclass", "pydantic dataclass", "NamedTuple", "TypedDict"]
+
+
+def ini_file():
+    """Return a parser that raises for its unused value `clock`."""
+    parser = configparser.ConfigParser()
+    parser.read_string("[report]\nlimit = 3\nclock = %H:%M\n")
+    return parser
+
+
+class Unreadable(Mapping):
+    """A mapping that cannot even list its keys, as a closed shelf cannot."""
+
+    def __getitem__(self, *_):
+        raise OSError("closed")
+
+    __iter__ = __len__ = __getitem__
+
+
+def table(rows=50):
+    return [{"id": row, "team": f"team-{row}", "price": row / 7, "open": True} for row in range(rows)]
+
+
+def attaching(model, value, field_type=None):
+    """Return a subclass whose validator attaches a value, in a field of this type or beside the fields."""
+
+    def attach(self):
+        vars(self)["attached"] = value
+        return self
+
+    fields = {"attached": (field_type, None)} if field_type else {}
+    validators = {"attach": model_validator(mode="after")(attach)}
+    return pydantic.create_model("Model", __base__=model, __validators__=validators, **fields)
 
 
 class Shapes:
@@ -116,4 +150,8 @@ class Shapes:
         if self.random.random() < 0.3:
             types["fallback"], default = self.secret()
             body["fallback"] = Field(default, validate_default=True)
-        return type("Model", (BaseModel,), body), given
+        model = type("Model", (BaseModel,), body)
+        if self.random.random() < 0.5:
+            make = self.random.choice([ini_file, Unreadable, table])
+            model = attaching(model, make(), self.random.choice([Any, None]))
+        return model, given

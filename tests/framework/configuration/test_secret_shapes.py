@@ -2,6 +2,7 @@
 
 import json
 import logging
+from collections import OrderedDict
 from copy import deepcopy
 from dataclasses import dataclass
 from typing import Annotated, Any, NamedTuple
@@ -13,12 +14,12 @@ from typing_extensions import TypedDict
 from kruntimes_core import hookimpl
 from kruntimes_core.cli import own_requirements
 from kruntimes_core.cli.main import main
-from kruntimes_core.framework.configuration.arguments import masked
+from kruntimes_core.framework.configuration.arguments import from_environment, masked
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model import declared_secrets
 from kruntimes_core.model.declared_secrets import MASK
 from kruntimes_core.testing import pod_object, run_object
-from tests.framework.configuration.secret_shapes import Shapes
+from tests.framework.configuration.secret_shapes import Shapes, Unreadable, attaching, ini_file
 
 VALUE = "made-up-4711"
 LABEL = "team-payments"
@@ -191,6 +192,32 @@ def test_a_secret_that_only_the_validated_value_shows_is_masked(output, given, s
     model = create_model("Arguments", login=Annotated[Any, AfterValidator(parse)])
     assert f'"login": "{MASK}"' in output("config show", model, {"login": given})
     assert f"raised {MASK}" in output("config show", model, {"login": given}, [secret], "constructor")
+
+
+@pytest.mark.parametrize("mapping", [dict, OrderedDict])
+def test_a_key_that_only_a_validator_makes_secret_is_masked(output, mapping):
+    as_key = AfterValidator(lambda token: mapping({SecretStr(token): 1}))
+    model = create_model("Arguments", login=Annotated[Any, as_key])
+    assert f'"login": "{MASK}"' in output("config show", model, {"login": VALUE})
+    assert f"raised {MASK}" in output("config show", model, {"login": VALUE}, [VALUE], "constructor")
+
+
+@pytest.mark.parametrize(
+    ("make", "kind"),
+    [
+        (ini_file, Any),
+        (Unreadable, None),
+        (Unreadable, dict[str, SecretStr]),
+        (Unreadable, dict[str, Record]),
+    ],
+)
+def test_a_plugin_loads_beside_a_mapping_that_raises(output, make, kind):
+    model = attaching(create_model("Arguments", token=SecretStr), make(), kind)
+    assert f"raised {MASK}" in output("plan -f cluster.json", model, {"token": VALUE}, [VALUE], "hook")
+
+
+def test_a_default_may_be_a_mapping_that_raises():
+    assert not from_environment(Unreadable(), Record)
 
 
 def test_a_default_that_is_written_with_aliases_is_masked(output):
