@@ -14,7 +14,7 @@ from kruntimes_core.cli.cluster_access import ClusterAccess
 from kruntimes_core.cli.commands import with_time_limit
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.explanation import AnswerDocument, AnswerOptions
-from kruntimes_core.explanation.survey import stateful_plugins
+from kruntimes_core.explanation.survey import unreplayed_plugins
 from kruntimes_core.framework.configuration import Configuration, build_profiles, configuration_from
 from kruntimes_core.framework.configuration.active_plugins import configured_plugins
 from kruntimes_core.framework.configuration.models import configured_profiles
@@ -140,8 +140,7 @@ def live_input(
     }
     runs = tuple(observation for observation in world.runs if observation.run.uid not in left_out)
     # Even with the same plugins, a plan lacks their state and may skip their `reserve`.
-    uncertain = {name for profile in profiles.all for name in stateful_plugins(profile)}
-    uncertain.update(plugin.name for profile in profiles.all for plugin in profile.implementing("reserve"))
+    uncertain = {name for profile in profiles.all for name in unreplayed_plugins(profile)}
     blocked = tuple(
         report.run for uid, report in reported.items() if uid in left_out or report.word.plugin in uncertain
     )

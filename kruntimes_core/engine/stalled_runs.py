@@ -33,11 +33,13 @@ class StallCheck(NamedTuple):
     @classmethod
     def of(cls, namespace: str, runtime: str, profile: Profile, cache: Cache) -> StallCheck:
         """Return the check for a Runtime, whose Runs this profile places."""
+        suspects = [plugin for plugin in profile.plugins if plugin.name not in SUPPLIED]
+        if not suspects:
+            return cls(frozenset())
         usable = [pod for pod in cache.pods_of(namespace, runtime).values() if offers_capacity(pod)]
         idle = [pod for pod in usable if not pod.usage]
         if not idle:
             return cls(frozenset())
-        suspects = [plugin for plugin in profile.plugins if plugin.name not in SUPPLIED]
         if cache.targets(namespace):
             suspects = [plugin for plugin in suspects if not _sees_runs_of_other_pods(plugin)]
         return cls(frozenset(plugin.name for plugin in suspects), len(usable), len(idle))

@@ -7,6 +7,7 @@ from virtual.scheduler_cluster import play
 
 from harness import SteppedScheduler
 from kruntimes_core import Reject, Watch
+from kruntimes_core.engine import stalled_runs
 from kruntimes_core.model.pausing import finished
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.objects import affinity_object, term_object
@@ -121,6 +122,18 @@ def test_each_class_of_a_row_is_judged_by_itself_and_no_plugin_is_called():
     calls.clear()
     (row,) = scheduler.engine.pending.groups(scheduler.now)
     assert (row.count, row.stalled, calls) == (3, 2, [])
+
+
+@pytest.mark.parametrize(("added", "visits"), [([], 0), ([POOL_A], 1)])
+def test_the_pods_are_visited_only_for_an_added_plugin(monkeypatch, added, visits):
+    scheduler = SteppedScheduler(profiles_of(*supplied_plugins(), *added))
+    scheduler.pod("a", runs=1)
+    scheduler.run("r", requests={"runs": 2})
+    scheduler.settle()
+    visited = []
+    monkeypatch.setattr(stalled_runs, "offers_capacity", visited.append)
+    (row,) = finished(scheduler.engine.pending.groups_in_steps(scheduler.now))
+    assert (row.stalled, len(visited)) == (0, visits)
 
 
 def test_a_run_may_be_deleted_while_the_rows_are_computed():
