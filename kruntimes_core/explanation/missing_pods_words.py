@@ -30,14 +30,14 @@ def uncounted_text(unasked: Collection[str], partial: bool) -> str | None:
 
 
 def count_clauses(
-    new: AddPod, to_add: Shortage, starting: Shortage, not_helped: int | None, uncounted: str | None
+    new: AddPod, to_add: Shortage, starting: Shortage, unplaced: int | None, uncounted: str | None
 ) -> Iterator[str]:
     """Yield the count in words. For `uncounted`, see `uncounted_text`.
 
     starting: the Pods that are starting already, and how many Runs they would take.
-    not_helped: how many Runs would still wait, or None if the replay did not finish.
+    unplaced: how many Runs would still wait, or None if the replay did not finish.
     """
-    finished = not_helped is not None
+    finished = unplaced is not None
     if new.like is None:
         useless = "a Pod without a Node or own labels would start no Run"
         yield f"it has no Pods, and {'needs at least 1' if to_add.pods or uncounted else useless}"
@@ -51,9 +51,9 @@ def count_clauses(
         yield "this is an estimate, because the queue is very long"
     if uncounted:
         yield f"it is unknown whether more Pods help {uncounted}"
-    elif not_helped and (to_add.pods or starting.runs):
-        yield f"{counted(not_helped, 'other Run')} would still wait for something else"
-    elif not_helped:
+    elif unplaced and (to_add.pods or starting.runs):
+        yield f"{counted(unplaced, 'other Run')} would still wait for something else"
+    elif unplaced:
         yield f"adding Pods like {new.like} does not help the waiting Runs"
     elif finished and not to_add.pods:
         yield "it needs no more Pods"

@@ -183,7 +183,7 @@ def test_the_error_for_times_with_a_space_shows_a_spelling_that_works(plan):
 
     code, _, notes = plan_with("2026-01-02 03:04:05Z")
     assert code == 2
-    advised = re.search(r"creationTimestamp as (\S+),", notes)[1]
+    advised = re.search(r"in the form (\S+),", notes)[1]
     assert plan_with(advised)[0] == 1
 
 
