@@ -168,6 +168,20 @@ def test_the_first_line_reports_a_command_that_drains(mark, command, other_pod):
     assert (first[0][:4], first[1], others) == ("Wait", None, undo if command == "drain" else [])
 
 
+def test_waiting_for_a_drain_comes_before_a_repair_that_also_changes_the_run():
+    scheduler = with_plugins(pods=0)
+    for name in ("py-0", "py-1"):
+        scheduler.pod(name, runs=2, annotations={UNSCHEDULABLE: "true", DRAIN_MARK: "{}"})
+    scheduler.ready("py-1", False)
+    scheduler.run("db", pod="py-0", labels={"app": "db"})
+    scheduler.run("other", pod="py-0")
+    scheduler.run("r", affinity=affinity_object(required=[term_object({"app": "db"})]))
+    run_for(scheduler, 90)
+    first, *_ = ask(scheduler)["explanation"]["actions"]
+    assert first["text"].startswith("Wait for `kruntimes drain`")
+    assert "affinity" not in first["text"]
+
+
 def test_a_pod_that_was_reopened_is_not_reported_as_drained():
     scheduler = with_plugins(pods=0)
     scheduler.pod(capacity={"cpu": 8}, annotations={DRAIN_MARK: "{}"})
