@@ -137,7 +137,8 @@ def test_the_advice_for_a_missing_affinity_target_is_to_start_one(
         "start a Run: a Run with app=db starts on py-0",
         "change the Run: it drops the required runAffinity term app=db",
     ]
-    assert any(note.startswith("to recreate the Run, delete it") for note in answer["help"]["notes"])
+    (note,) = [note for note in answer["help"]["notes"] if note.startswith("to recreate the Run, delete it")]
+    assert "artifacts are deleted with it" in note
 
 
 @pytest.mark.parametrize("text", ["a", "a=b,!c", "a in (b,c),a!=b", "a,a!=", "a in (b,c),a in (c,d),e!=f"])

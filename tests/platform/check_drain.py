@@ -1,8 +1,12 @@
 """`kruntimes drain` ends no Run when the real controller and Deployment replace the Pods."""
 
+import re
+import subprocess
+
 import pytest
 
 from realplatform.rollouts import change, patch_command
+from tests.docs.pages import page
 
 
 @pytest.mark.timeout(1200)
@@ -36,6 +40,33 @@ def test_every_run_succeeds_during_an_upgrade_of_the_platform(platform, runtime)
             platform.run(*drain, "--", *upgrade, f"--set=runtimed.image=kruntimes-runtimed:{tag}")
             assert runtime.pods().keys().isdisjoint(before)
             runtime.wait_for_load()
+
+    assert runtime.outcomes().keys() == {"Succeeded"}
+
+
+def test_the_manual_corrects_a_typo_after_a_scale_down_without_ending_a_run(platform, runtime):
+    def set_dns_policy(value):
+        return patch_command(runtime, {"template": {"spec": {"dnsPolicy": value}}})
+
+    def failure_of(*command):
+        done = subprocess.run(command, env=platform.environment, capture_output=True, text=True, check=False)
+        assert done.returncode == 1, done
+        return done.stdout + done.stderr
+
+    advice = page("docs/reference/cli.md").section("Why drain or scale stops")
+    words = re.search('`scale` has stopped and said "(.*?)"', advice)[1]
+    where = f"--namespace={runtime.namespace}"
+    correct = ["kruntimes", "drain", "py", where, "--", *set_dns_policy("Default")]
+    with runtime.under_load():
+        # The Runtime's CRD accepts this value, but a Deployment does not.
+        platform.run(*set_dns_policy("Defualt"))
+        scaled = failure_of("kruntimes", "scale", "py", where, "--replicas=3", "--timeout=30s")
+        assert "kruntimes scale has drained" in failure_of(*correct)
+
+        named = re.search(rf"{words}.* (\S+)", scaled)[1]
+        platform.run("kubectl", "delete", "pod", named, where)
+        platform.run(*correct)
+        runtime.wait_for_pods(3)
 
     assert runtime.outcomes().keys() == {"Succeeded"}
 

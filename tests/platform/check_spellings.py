@@ -52,12 +52,21 @@ def test_krt_cancels_each_run_of_the_manual(platform):
         assert not error_of_krt_cancel(platform, manifest), manifest
 
 
-@pytest.mark.parametrize(("wrong", "right"), list(rows(SPELLINGS)))
-def test_the_table_of_spellings_is_true(platform, wrong, right):
-    def manifest(cell):
-        fields = yaml.safe_load(cell)
+def spellings():
+    """Yield each key of the table, with its wrong and its right fields. A row may have several keys."""
+    for wrong, right in rows(SPELLINGS):
+        advised = {} if "leave the key out" in right else yaml.safe_load(right)
+        for key, value in yaml.safe_load(f"{{{wrong}}}").items():
+            yield pytest.param(key, {key: value}, advised, id=f"{key}: {value}")
+
+
+@pytest.mark.parametrize(("key", "wrong", "right"), list(spellings()))
+def test_the_table_of_spellings_is_true(platform, key, wrong, right):
+    def manifest(fields):
+        in_task = {"mode": {"task": fields}}
+        nested = {"requests": {"resources": fields}, "args": in_task, "entrypoint": in_task}
         run = run_with(TTL, 60)
-        run["spec"] |= {"resources": fields} if "requests" in fields else fields
+        run["spec"] |= nested.get(key, fields)
         return yaml.safe_dump(run)
 
     assert "immutable" in error_of_krt_cancel(platform, manifest(wrong))

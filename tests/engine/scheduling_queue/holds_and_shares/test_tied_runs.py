@@ -135,3 +135,21 @@ def test_backfill_uses_the_holders_original_start_until_it_is_past_although_a_ti
     assert "longer" in cluster.waiting
     cluster.advance(2)
     assert "longer" in cluster.placed
+
+
+@pytest.mark.parametrize(("parent_timeout", "left"), [(600, 580), (None, 280)])
+@pytest.mark.parametrize("remedy", [None, "pod", "timeout", "affinity"])
+def test_the_manuals_remedies_start_a_child_that_a_hold_keeps_from_its_parent(parent_timeout, left, remedy):
+    """left: the seconds until the parent's expected end, by its timeout or else by `giveUpSeconds`."""
+    cluster = Cluster()
+    cluster.enable("Backfill")
+    cluster.pods("py-0", runs=4)
+    cluster.running("parent", on="py-0", timeout=parent_timeout, labels=SANDBOX)
+    cluster.place("large", request={"runs": 4})
+    cluster.advance(20)
+    assert cluster.holds == {"large": "py-0"}
+    fields = {"affinity": NEAR} if remedy == "affinity" else {}
+    cluster.place("child", timeout=left if remedy == "timeout" else left + 1, **fields)
+    if remedy == "pod":
+        cluster.pods("py-1", runs=4)
+    assert cluster.run("child").reason == ("Assigned" if remedy else "RoomHeld")
