@@ -94,13 +94,16 @@ def test_deleted_runs_in_any_state_are_freed_without_garbage_collection(profiles
 def test_interned_strings_do_not_accumulate():
     """Python 3.12 keeps interned texts for ever."""
     assert interned("".join(["a", "pp"])) is interned("".join(["ap", "p"]))
+    made_here = tracemalloc.Filter(inclusive=True, filename_pattern=__file__)
     tracemalloc.start()
     try:
         sizes = []
         for turn in range(3):
             for number in range(20_000):
                 interned(f"{turn}-{number:0200}")
-            sizes.append(tracemalloc.get_traced_memory()[0])
+            # Only the texts count. Python may rebuild its table of them in any turn, which takes megabytes.
+            texts = tracemalloc.take_snapshot().filter_traces([made_here])
+            sizes.append(sum(trace.size for trace in texts.traces))
     finally:
         tracemalloc.stop()
     assert sizes[2] - sizes[1] < 2_500_000  # a turn's texts take 5 MB
