@@ -24,7 +24,7 @@ from kruntimes_core.cli.port_forward import port_forward
 from kruntimes_core.cluster.client.connection import Connection, connect, connect_by_kubeconfig
 from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.client.http import HttpTransport
-from kruntimes_core.cluster.client.kubeconfig import has_default_kubeconfig
+from kruntimes_core.cluster.client.kubeconfig import existing_files, has_default_kubeconfig, read_context
 from kruntimes_core.cluster.client.retries import RetryingTransport
 from kruntimes_core.cluster.client.transport import ReadOnlyTransport, Transport
 from kruntimes_core.cluster.clock import SystemClock
@@ -83,6 +83,26 @@ class ClusterAccess:
         if self._options.debug_address and not self._has_kubeconfig:
             return "default"
         return self._connection.namespace or "default"
+
+    def context_change(self, *, with_namespace: bool) -> str | None:
+        """Read the kubeconfig again. Return why our options may now lead elsewhere, or None."""
+        before = self._connection.context
+        if before is None:
+            return "a kubeconfig has appeared" if self._has_kubeconfig else None
+        try:
+            files = existing_files(self._options.kubeconfig, self._environment)
+            now = read_context(files, self._options.context)
+        except InputError as error:
+            return f"the kubeconfig can no longer be used ({error})"
+        # The server alone does not tell, because a gateway can serve several clusters at one address.
+        if now.name != before.name:
+            return f"the current context has changed from {before.name} to {now.name}"
+        if now.server != before.server:
+            return f"the context's server has changed from {before.server} to {now.server}"
+        namespace = now.fields.get("namespace", "default")
+        if with_namespace and namespace != self.namespace:
+            return f"the context's namespace has changed from {self.namespace} to {namespace}"
+        return None
 
     def read(self, namespace: str | None) -> Reading:
         """Read the objects of a namespace, or of all for None, as the input of a plan.

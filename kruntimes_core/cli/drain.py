@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import shlex
 import shutil
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 import click
@@ -24,6 +26,7 @@ if TYPE_CHECKING:
     from kruntimes_core.cluster.scaling.progress import Progress
     from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
 
+_WARNING_SECONDS = 10
 _EXAMPLES = examples(
     "kruntimes drain py -- kubectl apply --filename py.yaml",
     "kruntimes drain -A -- helm upgrade --wait platform ./platform-chart",
@@ -97,8 +100,8 @@ def drain(
 
     The command drains the Pods, waits until their Runs have ended, and runs COMMAND. When the rollouts have
     ended, it reopens the Pods. Meanwhile, new Runs wait in the queue unless another Pod can take them.
-    Without COMMAND, the Pods stay drained until you give --undo. COMMAND does not get --context or
-    --kubeconfig, so repeat them there.
+    Without COMMAND, the Pods stay drained until you give --undo. COMMAND does not get --context,
+    --kubeconfig or -n, so repeat them there.
 
     Name every Runtime that COMMAND may change. If Helm installs your Runtimes, pass their current sizes to
     each upgrade.
@@ -112,16 +115,27 @@ def drain(
     _check_selection(runtimes, namespace, all_namespaces, pods, nodes)
     _check_command(command, undo=undo)
     # Imported late: help needs no API client.
+    import asyncio
+
     from kruntimes_core.cli.cluster_access import ClusterAccess
     from kruntimes_core.cli.interruptible import run_interruptibly, say
     from kruntimes_core.cli.printed_commands import undo_of_drain
-    from kruntimes_core.cli.user_command import UserCommand
+    from kruntimes_core.cli.user_command import UserCommand, missing_options
     from kruntimes_core.cluster.scaling.drainer import Drainer, PodSelection
 
     environment = click.get_current_context().meta[USER_ENVIRONMENT]
-    change = UserCommand(command, environment, say) if command else None
+    access = ClusterAccess(cluster)
+    context_change = partial(access.context_change, with_namespace=not (namespace or all_namespaces or nodes))
+    change = UserCommand(command, environment, say, context_change) if command else None
 
     async def work(api: RuntimeApi, progress: Progress) -> None:
+        # This is no error, because the command may reach the right place without these options.
+        if command and (missing := missing_options(command, cluster, namespace)):
+            advice = f"add {shlex.join(missing)} to {command[0]} too"
+            say(f"warning: {advice}, or it may end Runs in another cluster or namespace", err=True)
+            if not dry_run:
+                say(f"going on in {_WARNING_SECONDS} s, unless you press Ctrl-C", err=True)
+                await asyncio.sleep(_WARNING_SECONDS)
         existing = await api.pods() if any("/" in pod for pod in pods) else ()
         # A namespace can be called like a kind, so `pods/x` first means the Pod x in the namespace pods.
         known = {f"{pod.namespace}/{pod.name}" for pod in existing}
@@ -141,7 +155,7 @@ def drain(
         else:
             await drainer.drain(timeout_seconds, change)
 
-    with ClusterAccess(cluster) as access:
+    with access:
         chosen = None if all_namespaces or nodes else namespace or access.namespace
         return run_interruptibly(
             access, chosen, work, may_write=not dry_run, signalled=change.signalled if change else None

@@ -8,10 +8,13 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
+from parsing import options_missing_under_drain
 
 from harness import SteppedScheduler
 from kruntimes_core import Reject
 from kruntimes_core.cli.answer_output import answer_lines
+from kruntimes_core.cli.options import ClusterOptions
+from kruntimes_core.cli.printed_commands import on_cluster
 from kruntimes_core.explanation import Answer, AnswerDocument, AnswerOptions, BasisSource, Questions, WhatIf
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.model.metadata import RETIRED
@@ -191,6 +194,7 @@ def test_advice_to_patch_includes_a_drain_and_mentions_the_guard_and_manifests(p
     assert action["command"].startswith(
         "kruntimes drain py -n team-a -- kubectl patch runtimes.kruntimes.io py "
     )
+    assert options_missing_under_drain(on_cluster(action["command"], ClusterOptions("file", "prod"))) == []
     assert "under a drain. New Runs then wait until the rollout has ended. Check first " in action["text"]
     assert " If the guard is installed, you need only the part of the command after `--`. " in action["text"]
     assert action["text"].endswith("its next apply undoes the patch:")

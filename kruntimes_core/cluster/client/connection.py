@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 import pydantic_core
 
 from kruntimes_core.cluster.client.credentials import KubeconfigCredentials, TokenFile
-from kruntimes_core.cluster.client.kubeconfig import address_problem, existing_files, extension
+from kruntimes_core.cluster.client.kubeconfig import Context, address_problem, existing_files, extension
 from kruntimes_core.cluster.client.tls import RotatingTls, TlsSettings
 from kruntimes_core.cluster.client.transport import Call, Response, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
@@ -67,6 +67,8 @@ class Connection:
     proxy: str | None = None
     origin: str = ""
     """Where these values were read, for errors: a context and its file, or the Pod."""
+    context: Context | None = None
+    """The kubeconfig's context as it was first read, or None for a Pod's ServiceAccount."""
     namespace: str | None = None
     """The namespace of the Pod or of the context."""
     debug_address: str | None = None
@@ -160,6 +162,7 @@ async def connect_by_kubeconfig(
         server_name=configuration.tls_server_name,
         proxy=choose_proxy(configuration.host, environment, chosen.cluster.get("proxy-url")),
         origin=chosen.origin,
+        context=chosen,
         namespace=chosen.fields.get("namespace"),
         debug_address=_debug_address(extension(chosen.fields, DEBUG_EXTENSION)),
     )

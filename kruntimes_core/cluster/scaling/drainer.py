@@ -4,7 +4,7 @@
    with every selected Pod that appears: a Deployment may first add Pods of the old template, and then delete
    them again.
 2. It waits until the Pods are empty.
-3. It runs the command.
+3. It runs the command, unless that might now reach another cluster or namespace.
 4. It waits until the rollouts of the selected Runtimes are over, and until the other selected Pods are gone.
 5. It removes its mark, from each Runtime as soon as its own wait is over. The Pod reopens unless an operator
    or another `drain` has drained it too.
@@ -22,7 +22,7 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from math import inf
 from typing import Protocol
@@ -67,6 +67,9 @@ class PodSelection:
 
 class UserChange(Protocol):
     """The user's command."""
+
+    context_change: Callable[[], str | None]
+    """Returns why the command might now reach another cluster or namespace, or None."""
 
     async def run(self) -> str | None:
         """Run the command to its end. Return how it failed, or None if it succeeded."""
@@ -115,9 +118,9 @@ class Drainer:
         """Drain the Pods and wait until they are empty. If a change is given, make it and reopen them."""
         self._deadline = loop_time() + timeout_seconds
         try:
-            await self._until_empty(timeout_seconds, with_change=change is not None)
-            if change is not None and self._effects is not None:
-                await self._make_change(change, timeout_seconds, self._effects)
+            effects = await self._until_empty(timeout_seconds, with_change=change is not None)
+            if change is not None and effects is not None:
+                await self._make_change(change, timeout_seconds, effects)
         except (Exception, asyncio.CancelledError):
             await undo_until(self._deadline, self._reopen, self._report_drained)
             raise
@@ -244,10 +247,10 @@ class Drainer:
         # The scheduler lets tied Runs onto a retired Pod.
         check_ties(usage, [pod for pod in selected if not pod.retired], self._pods)
 
-    async def _until_empty(self, timeout_seconds: float, *, with_change: bool) -> None:
+    async def _until_empty(self, timeout_seconds: float, *, with_change: bool) -> Effects | None:
         """Drain the Pods and wait until they are empty (steps 1 and 2).
 
-        If a change follows, also record the state of the cluster before it.
+        If a change follows, return the tracker of its effects.
         """
         try:
             async with asyncio.timeout_at(self._deadline):
@@ -258,8 +261,7 @@ class Drainer:
                     self._say("new Runs go to other Pods, or wait in the queue if none can take them")
                 usage = await self._drain_and_wait()
                 await self._check_rollouts()
-                if with_change:
-                    self._effects = await self._before_change(usage)
+                return await self._before_change(usage) if with_change else None
         except TimeoutError as error:
             raise self._progress.timed_out(timeout_seconds) from error
 
@@ -313,6 +315,9 @@ class Drainer:
 
         The first cancellation interrupts only the user's command, and is raised after the wait.
         """
+        if reason := change.context_change():
+            raise StoppedError(f"the command was not started, because {reason}: undo that, and try again")
+        self._effects = effects
         change_task = asyncio.ensure_future(self._change_and_wait(change, timeout_seconds, effects))
         try:
             await asyncio.shield(change_task)

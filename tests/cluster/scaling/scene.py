@@ -144,8 +144,9 @@ class Drain(Client):
 class Change:
     """A command that does something at once, and then takes some time to exit."""
 
-    def __init__(self, act=lambda: None, seconds=0, failure=""):
+    def __init__(self, act=lambda: None, seconds=0, failure="", context_change=lambda: None):
         self.act, self.seconds, self.failure = act, seconds, failure
+        self.context_change = context_change
         self.started = asyncio.Event()
         self.interrupted = False
 

@@ -5,6 +5,7 @@ from contextlib import nullcontext
 
 import pytest
 
+from kruntimes_core.cluster.clock import loop_time
 from kruntimes_core.cluster.scaling.progress import StoppedError
 from tests.cluster.scaling.scene import (
     ALL,
@@ -37,6 +38,30 @@ def test_a_revert_reopens_the_pods_of_a_drain_that_has_given_up():
         stuck = await give_up(site)
         await Drain(site).seeing(stuck).start(Change(lambda: setattr(stuck, "rolling", False)))
         assert_clean(site, 4)
+
+    on_four_pods(scene)
+
+
+def test_the_pods_reopen_at_once_if_the_command_is_not_started():
+    async def scene(site):
+        change = Change(context_change=lambda: "of a switch")
+        began = loop_time()
+        with pytest.raises(StoppedError, match="the command was not started, because of a switch"):
+            await Drain(site).start(change)
+        assert loop_time() - began < 10
+        assert not change.started.is_set()
+        assert_clean(site, 4)
+
+    on_four_pods(scene)
+
+
+@pytest.mark.heavy
+def test_a_revert_that_is_not_started_leaves_the_pods_of_an_abandoned_drain_drained():
+    async def scene(site):
+        stuck = await give_up(site)
+        with pytest.raises(StoppedError, match="not started"):
+            await Drain(site).seeing(stuck).start(Change(context_change=lambda: "of a switch"))
+        assert drained(site) == ALL
 
     on_four_pods(scene)
 

@@ -1,0 +1,180 @@
+"""The command of `drain` does not reach another cluster or namespace in silence."""
+
+import asyncio
+import os
+import shlex
+import signal
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from kruntimes_core.cli import cluster_access, interruptible
+from kruntimes_core.cli.main import main
+from kruntimes_core.cli.options import ClusterOptions
+from kruntimes_core.cli.user_command import missing_options
+from kruntimes_core.cluster.client.connection import connect_by_kubeconfig
+from tests.cli.busy_runtime import busy_runtime
+
+
+@pytest.fixture
+def idle_pod(tmp_path, monkeypatch):
+    """Return a function that reads the metadata of py-1. The contexts `c` and `d` have the same server."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    Path(".kube").mkdir()
+    Path("kubectl").write_text("#!/bin/sh\ntouch started")
+    Path("kubectl").chmod(0o700)
+    with busy_runtime(tmp_path, monkeypatch) as api:
+        api.delete(api.resources.named("runs"), "default", "long")
+        monkeypatch.setenv("KUBECONFIG", "unrelated:config")
+        edit("{cluster: c}}", "{cluster: c, user: u}}, {name: d, context: {cluster: c}}")
+        edit("clusters:", "users: [{name: u, user: {token: old}}]\nclusters:")
+        yield lambda: api.get(api.resources.named("pods"), "default", "py-1")["metadata"]
+
+
+def edit(old, new):
+    text = Path("config").read_text()
+    assert old in text
+    Path("config").write_text(text.replace(old, new))
+
+
+@pytest.fixture
+def drain(idle_pod, monkeypatch, capfd):
+    """Return a function that drains py-1 while the user acts, and gives the standard error."""
+
+    def run(options, act):
+        def say(line):
+            if line.startswith("draining") and line.endswith("py-1"):
+                act()
+
+        monkeypatch.setattr(interruptible, "say", say)
+        code = main(["drain", "--pod=py-1", *options.split(), "--", "touch", "started"])
+        errors = capfd.readouterr().err
+        assert (code, Path("started").exists()) == ((1, False) if errors else (0, True)), errors
+        assert not idle_pod().get("annotations")
+        return errors
+
+    return run
+
+
+ACTS = {
+    "switch": lambda: edit("current-context: c", "current-context: d"),
+    "switch in a new file": lambda: Path("unrelated").write_text("current-context: d"),
+    "server": lambda: edit("127.0.0.1", "localhost"),
+    "namespace": lambda: edit("user: u", "user: u, namespace: prod"),
+    "same namespace": lambda: edit("user: u", "user: u, namespace: default"),
+    "token": lambda: edit("token: old", "token: new"),
+    "unrelated file": lambda: Path("unrelated").write_text("users: [{name: v, user: {}}]"),
+    "break": lambda: edit("contexts: [", "contexts: "),
+}
+
+
+@pytest.mark.parametrize(
+    ("options", "act", "reason"),
+    [
+        ("", "switch", "the current context has changed from c to d"),
+        ("", "switch in a new file", "the current context has changed from c to d"),
+        ("--kubeconfig=config -n default", "switch", "the current context has changed from c to d"),
+        ("--context=c", "server", "the context's server has changed from http://127.0.0.1:"),
+        ("--context=c", "namespace", "the context's namespace has changed from default to prod"),
+        ("", "break", "the kubeconfig can no longer be used"),
+    ],
+)
+def test_the_command_is_not_started_if_the_options_now_lead_elsewhere(drain, options, act, reason):
+    assert drain(options, ACTS[act]).startswith(f"stopped: the command was not started, because {reason}")
+
+
+@pytest.mark.parametrize(
+    ("options", "act"),
+    [
+        ("", "token"),
+        ("", "unrelated file"),
+        ("", "same namespace"),
+        ("--context=c", "switch"),
+        ("--kubeconfig=config", "switch in a new file"),
+        ("-n default", "namespace"),
+        ("-A", "namespace"),
+        ("--node=n1", "namespace"),
+    ],
+)
+def test_the_command_starts_after_a_harmless_change(drain, options, act):
+    assert drain(options, ACTS[act]) == ""
+
+
+def test_the_command_is_not_started_if_the_default_kubeconfig_is_gone(drain, monkeypatch):
+    monkeypatch.delenv("KUBECONFIG")
+    default = Path("config").rename(".kube/config")
+    assert "there is no kubeconfig at ~/.kube/config" in drain("", default.unlink)
+
+
+def test_in_a_pod_the_command_starts_unless_a_kubeconfig_appears(drain, monkeypatch):
+    async def as_in_a_pod(_path, *arguments):
+        # A real Pod's connection needs TLS, which the embedded server lacks.
+        return replace(await connect_by_kubeconfig("config", *arguments), context=None)
+
+    monkeypatch.delenv("KUBECONFIG")
+    monkeypatch.setattr(cluster_access, "connect", as_in_a_pod)
+    assert drain("", lambda: None) == ""
+    Path("started").unlink()
+    assert "a kubeconfig has appeared" in drain("", lambda: Path("config").rename(".kube/config"))
+
+
+@pytest.mark.parametrize(
+    ("command", "missing"),
+    [
+        ("kubectl delete pod py-0", "--kubeconfig=k --context=c --namespace=a"),
+        ("/usr/bin/helm upgrade r .", "--kubeconfig=k --kube-context=c --namespace=a"),
+        ("helm upgrade r . --kubeconfig k --kube-context c --namespace a", ""),
+        ("kubectl --kubeconfig=k --context=c -n a delete pod py-0", ""),
+        ("kubectl --context c -na delete pod py-0", "--kubeconfig=k"),
+        ("kubectl --kubeconfig k delete pods --all -A", "--context=c"),
+        ("kubectl --kubeconfig k delete pods --all --all-namespaces", "--context=c"),
+        ("kubectl --kubeconfig k --context c delete pod py-0 --now", "--namespace=a"),
+        ("kubectl --kubeconfig k --context c exec py-0 -- kill -n 9 1", "--namespace=a"),
+        ("./deploy.sh kubectl", ""),
+    ],
+)
+def test_the_options_that_kubectl_or_helm_lacks_are_found(command, missing):
+    assert missing_options(command.split(), ClusterOptions("k", "c"), "a") == missing.split()
+    assert missing_options(command.split(), ClusterOptions(), None) == []
+
+
+WARNING = (
+    "warning: add --context=c --namespace=default to ./kubectl too,"
+    " or it may end Runs in another cluster or namespace\n"
+)
+PAUSE = "going on in 10 s, unless you press Ctrl-C\n"
+
+
+@pytest.mark.parametrize(
+    ("words", "interrupt", "errors", "starts"),
+    [
+        ("-- ./kubectl", False, WARNING + PAUSE, True),
+        ("-- ./kubectl", True, WARNING + PAUSE, False),
+        ("--dry-run -- ./kubectl", False, WARNING, False),
+        ("-- ./kubectl --context=c --namespace=default", False, "", True),
+    ],
+    ids=["waited", "interrupted", "dry run", "as advised"],
+)
+def test_a_missing_option_gives_a_warning_and_10_s_before_any_write(
+    idle_pod, monkeypatch, capfd, words, interrupt, errors, starts
+):
+    before = idle_pod()
+    at_pauses = []
+    real_sleep = asyncio.sleep
+
+    async def sleep(seconds):
+        if seconds == 10:
+            at_pauses.append(idle_pod())
+            if not interrupt:
+                return
+            os.kill(os.getpid(), signal.SIGTERM)
+        await real_sleep(seconds)
+
+    monkeypatch.setattr(asyncio, "sleep", sleep)
+    code = main(shlex.split(f"drain --pod=py-1 --context=c -n default {words}"))
+    assert (code, capfd.readouterr().err) == (130 if interrupt else 0, errors)
+    assert at_pauses == ([before] if PAUSE in errors else [])
+    assert Path("started").exists() is starts
+    assert (idle_pod() != before) is starts
