@@ -56,7 +56,7 @@ _TLS_KEYS = "SSLKEYLOGFILE"
     },
     context_settings={"help_option_names": ["-h", "--help"]},
     epilog=examples(
-        "kruntimes dev --demo", "kruntimes plan -f dump.yaml --explain", "kruntimes scheduler --leader-elect"
+        "kruntimes dev --demo", "kruntimes plan -f dump.yaml --explain", "kruntimes scheduler --dry-run"
     ),
 )
 @click.version_option(__version__, prog_name=PROGRAM, message="%(prog)s %(version)s")

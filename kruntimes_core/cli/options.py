@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from functools import wraps
 from math import isfinite
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import click
@@ -175,6 +178,23 @@ def timeout_option(about: str) -> Callable[[Command], Command]:
         callback=in_seconds,
         help=with_default(about, "10m"),
     )
+
+
+def html_option(about: str) -> Callable[[Command], Command]:
+    """Create the option `--html`, which refuses to overwrite a file of another kind."""
+
+    def checked(_context: click.Context, _option: click.Parameter, name: str | None) -> str | None:
+        # Like the writers of reports, this ignores a slash at the end of the name.
+        path = Path(name or "")
+        if not os.path.isfile(path) or path.suffix.lower() in (".html", ".htm"):
+            return name
+        doctype = b"<!doctype html>"
+        with suppress(OSError), path.open("rb") as file:
+            if file.read(len(doctype)) in (b"", doctype):
+                return name
+        raise click.BadParameter(f"{name!r} is not a report, and would be overwritten: name another file")
+
+    return click.option("--html", metavar="FILE", callback=checked, help=about)
 
 
 class ClusterOptions(NamedTuple):

@@ -13,6 +13,8 @@ from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddr
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.observability.log_writer import BackgroundWriter
 
+NO_ELECTION = "placing Runs without an election: beside another scheduler, only --dry-run is safe"
+
 
 def log_writer(errors: TextIO) -> BackgroundWriter | TextIO:
     """Return a writer for `errors` that does not block the loop, or `errors` itself if it has no descriptor.

@@ -89,6 +89,15 @@ def test_the_log_of_a_start_names_each_added_plugin_once(given, tmp_path, capfd)
     assert line.endswith(f" plugin=MostLoaded distribution=kruntimes-most-loaded version={added.version}")
 
 
+@pytest.mark.usefixtures("given")
+@pytest.mark.parametrize(
+    ("options", "warnings"), [("", 1), ("--dry-run", 0), ("--leader-elect --lease-namespace=default", 0)]
+)
+def test_the_log_warns_once_without_an_election_or_a_dry_run(tmp_path, capfd, options, warnings):
+    serve(tmp_path, "", *options.split())
+    assert capfd.readouterr().err.count("WARNING placing Runs without an election") == warnings
+
+
 def serve(tmp_path: Path, text: str = "", *more: str) -> None:
     configuration = tmp_path / "scheduler.yaml"
     configuration.write_text(text)

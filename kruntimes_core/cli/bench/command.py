@@ -15,6 +15,7 @@ from kruntimes_core.cli.options import (
     DurationType,
     FiniteRange,
     examples,
+    html_option,
     number_option,
     output_option,
 )
@@ -135,7 +136,7 @@ class StayType(DurationType):
     help="Load an API server even if it is not on this machine.",
 )
 @output_option(TABLE_OR_DOCUMENT, "json: only one document on standard output.")
-@click.option("--html", metavar="FILE", help="Also write a chart, as a self-contained HTML file.")
+@html_option("Also write a chart, as a self-contained HTML file.")
 @click.pass_context
 def bench(ctx: click.Context, /, window: float, form: str, html: str | None, **options: Any) -> Exit | None:
     """Measure how fast a scheduler places Runs on an API server.

@@ -28,6 +28,7 @@ from kruntimes_core.output.screen import Screen, print_lines, print_note, print_
 from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable
 from kruntimes_core.server.process_setup import stop_on_signals
+from kruntimes_core.server.startup import NO_ELECTION
 
 T = TypeVar("T")
 _FIGURES = ("FIGURE", "MEDIAN", "LOWEST", "HIGHEST")
@@ -47,7 +48,8 @@ def measure_and_show(options: Mapping[str, Any], window: float, form: str, html:
         try:
             results = asyncio.run(_measure_until_signal(settings_of(options), Path(folder)))
         except SchedulerEndedError as error:
-            print_notes(f"  {line}" for line in error.lines)
+            # The bench chose to have no election, and that warning would look like the cause of the exit.
+            print_notes(f"  {line}" for line in error.lines if NO_ELECTION not in line)
             raise
         except asyncio.CancelledError:
             return Exit.INTERRUPTED

@@ -19,6 +19,7 @@ from kruntimes_core.lab.bench.live.results import Results
 from kruntimes_core.lab.bench.live.scheduler import SchedulerEndedError
 from kruntimes_core.lab.invariants import Invariant, Violation
 from kruntimes_core.output.screen import Screen
+from kruntimes_core.server.startup import NO_ELECTION
 from tests.cli.bench.sample_results import MEASURED, RESULTS, ROUND
 
 BROKEN = replace(RESULTS, violations=[Violation(rule, f"run ns/{rule.value}: said") for rule in Invariant])
@@ -174,11 +175,11 @@ def test_a_remote_api_server_is_refused_with_a_one_line_error(
     assert "is not on this machine" in line
 
 
-def test_the_last_lines_of_a_scheduler_that_ended_come_before_the_error(
+def test_the_last_lines_of_a_scheduler_that_ended_come_before_the_error_without_the_usual_warning(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     async def measure(*_: object) -> Results:
-        raise SchedulerEndedError("the scheduler ended", ["first", "\x1b[2Jsecond"])
+        raise SchedulerEndedError("the scheduler ended", ["first", f"WARNING {NO_ELECTION}", "\x1b[2Jsecond"])
 
     monkeypatch.setattr(showing, "measure", measure)
     assert main(["bench"]) == 2
@@ -295,6 +296,16 @@ def test_the_html_page_is_written_in_addition_to_the_table(
     assert main(["bench", "--html", str(tmp_path / "page.html")]) == 0
     assert (tmp_path / "page.html").read_text() == page(RESULTS)
     assert "placements a second" in capsys.readouterr().out
+
+
+def test_the_page_replaces_an_earlier_one_but_not_the_kubeconfig(asked, tmp_path, capsys):
+    path = tmp_path / "config"
+    path.write_text("kind: Config\n")
+    assert "would be overwritten" in refused(capsys, f"--kubeconfig={path}", f"--html={path}")
+    assert (path.read_text(), asked) == ("kind: Config\n", [])
+    path.write_text(page(BROKEN))
+    assert main(["bench", f"--html={path}"]) == 0
+    assert path.read_text() == page(RESULTS)
 
 
 def test_a_round_without_a_placement_is_drawn_too() -> None:

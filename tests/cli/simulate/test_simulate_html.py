@@ -63,8 +63,11 @@ def test_a_seed_gives_the_same_bytes(trace):
     assert charts(Path("one").read_text("utf-8")) != charts(Path("other").read_text("utf-8"))
 
 
-@pytest.mark.parametrize(("name", "cause"), [("runs.csv", "is an input"), ("no/page.html", "does not exist")])
+@pytest.mark.parametrize(
+    ("name", "cause"), [("link.html", "is an input"), ("no/page.html", "does not exist")]
+)
 def test_a_file_that_cannot_be_written_is_refused(trace, capsys, name, cause):
+    Path("link.html").symlink_to("runs.csv")
     assert main([*trace, "--html", name]) == 2
     assert cause in capsys.readouterr().err
     assert Path("runs.csv").read_text().startswith("arrival")
@@ -105,3 +108,22 @@ def test_the_file_stays_small_with_many_runs_runtimes_and_tenants():
     assert len(text) < 400_000
     assert "The first 500 of 3,000 rows" in text
     assert "The charts show the 12 most used." in text
+
+
+@pytest.mark.parametrize("content", [b"kind: Scenario\n", b"<<<<<<< HEAD\n", b"<svg/>", b"\xff\xfek\x00"])
+def test_a_file_of_another_kind_is_not_overwritten(trace, capsys, content):
+    Path("scenario.yaml").write_bytes(content)
+    assert main([*trace, "--html", "scenario.yaml"]) == 2
+    (line,) = capsys.readouterr().err.splitlines()
+    assert "'scenario.yaml' is not a report, and would be overwritten" in line
+    assert main([*trace, "--html", "scenario.yaml/"]) == 2
+    assert Path("scenario.yaml").read_bytes() == content
+
+
+@pytest.mark.parametrize(("name", "content"), [("report", ""), ("a.html", "notes"), ("A.HTM", "notes")])
+def test_an_empty_file_a_page_and_an_earlier_report_are_replaced(trace, name, content):
+    Path(name).write_text(content)
+    for duration in ("1s", "2s"):
+        before = Path(name).read_bytes()
+        assert main([*trace, "--duration", duration, "--html", name]) == 0
+        assert Path(name).read_bytes() != before

@@ -1,0 +1,30 @@
+"""The manual's commands do not act on the current context by mistake."""
+
+import re
+import subprocess
+
+from parsing import options_missing_under_drain
+
+from tests.docs.pages import ROOT, all_pages, page
+
+
+def drains_that_warn(text):
+    lines = re.findall(r"kruntimes drain [^`\n]* -- [^`\n]+", text.replace("\\\n", ""))
+    assert lines
+    return [line for line in lines if options_missing_under_drain(line)]
+
+
+def test_each_drain_repeats_its_options_in_its_command():
+    paths = [ROOT / "deploy/chart/templates/NOTES.txt", *(one.path for one in all_pages())]
+    assert drains_that_warn("".join(path.read_text() for path in paths)) == []
+    assert drains_that_warn("Run `kruntimes drain py -n team-a -- kubectl delete pod py-0`.")
+
+
+def test_kubectl_gets_the_kubeconfig_of_the_tutorial_even_if_its_folder_is_missing(tmp_path):
+    (block,) = (one.text for one in page("docs/getting-started.md").blocks if "kubectl patch" in one.text)
+    script = f'kubectl() {{ echo "$KUBECONFIG"; }}\n{block}'
+    variables = {"HOME": str(tmp_path), "KUBECONFIG": "production"}
+    done = subprocess.run(
+        ["/bin/sh", "-c", script], env=variables, capture_output=True, text=True, check=True
+    )
+    assert set(done.stdout.splitlines()) == {f"{tmp_path}/kruntimes-tutorial/dev.kubeconfig"}
