@@ -174,3 +174,71 @@ def test_defaults_of_arguments_are_pinned_unless_secret_computed_or_refused(supp
     }
     assert given.plugins.enabled[0].arguments == {"rules": [{"label": "rack"}]}
     assert effective_document(load(yaml.safe_dump(document)), supplied.registry(), defaults=True) == document
+
+
+WITH_ONE_DEFAULT = """
+import re
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+from uuid import uuid4
+from pydantic import Field
+
+class Array:
+    def __eq__(self, other): raise ValueError("ambiguous")
+
+@dataclass(eq=False)
+class Record:
+    size: int = 1
+    __hash__ = None  # so that each validation gets a copy
+
+def circle():
+    ring = Ring()
+    ring.next = ring
+    return ring
+
+class Ring(BaseModel):
+    next: Any = Field(None, exclude=True)
+
+class Rule(BaseModel):
+    value: %s
+    other: int = 1
+    beside: Any = Field(default_factory=%s)
+
+class {name}:
+    class Arguments(Rule):
+        rules: list[Rule]
+    def __init__(self, arguments): pass
+    @hookimpl
+    def filter(self, pod): pass
+"""
+WITH_A_FLAG = "re.Pattern = re.compile('guest', re.I)"
+
+
+@pytest.mark.parametrize(
+    ("field", "beside", "pinned"),
+    [
+        (WITH_A_FLAG, "int", {}),
+        ("dict = dict([(3, 'closed')])", "int", {}),
+        ("Any = (1, 2)", "int", {}),
+        ("Path = '/srv'", "int", {}),
+        ("str = '**********'", "int", {}),
+        # Only its JSON shows that this default would change.
+        ("Record = Record('2')", "int", {}),
+        ("Record = Record(2)", "int", {"value": {"size": 2}}),
+        ("re.Pattern = re.compile('(?i)guest')", "int", {"value": "(?i)guest"}),
+        ("dict[int, str] = dict([(3, 'closed')])", "int", {"value": {"3": "closed"}}),
+        ("tuple[int, int] = (1, 2)", "int", {"value": [1, 2]}),
+        # Beside a field that cannot be compared.
+        (WITH_A_FLAG, "uuid4", {}),
+        (WITH_A_FLAG, "Array", {}),
+        (WITH_A_FLAG, "circle", {}),
+    ],
+)
+def test_a_default_is_pinned_only_if_it_comes_back_equal(supplied, field, beside, pinned):
+    supplied.install("Rules", WITH_ONE_DEFAULT % (field, beside))
+    given = load("plugins: {enabled: [{name: Rules, arguments: {rules: [{}]}}]}")
+    document = effective_document(given, supplied.registry(), defaults=True)
+    (entry,) = (one for one in document["plugins"]["enabled"] if one["name"] == "Rules")
+    rule = {"other": 1, **pinned}
+    assert entry["arguments"] == {**rule, "rules": [rule]}
