@@ -350,6 +350,8 @@ def _checked(construct: Callable[[Any, Any], object]) -> Callable[[Any, Any], ob
 YamlLoader.add_constructor(_TAG + "int", _checked(YamlLoader.construct_yaml_int))
 YamlLoader.add_constructor(_TAG + "float", _checked(YamlLoader.construct_yaml_float))
 YamlLoader.add_constructor(_TAG + "bool", _checked(YamlLoader.construct_yaml_bool))
+# Merge keys are gone before values are built, so any other `<<` is text, which kubectl writes without quotes.
+YamlLoader.add_constructor(_MERGE, YamlLoader.construct_scalar)  # type: ignore[type-var]
 YamlLoader.add_constructor(_TAG + "timestamp", YamlLoader.construct_scalar)  # type: ignore[type-var]
 
 
