@@ -56,7 +56,8 @@ def spellings():
     """Yield each key of the table, with its wrong and its right fields. A row may have several keys."""
     for wrong, right in rows(SPELLINGS):
         advised = {} if "leave the key out" in right else yaml.safe_load(right)
-        for key, value in yaml.safe_load(f"{{{wrong}}}").items():
+        examples = wrong.rpartition("such as ")[2].replace(" or ", ", ")
+        for key, value in yaml.safe_load(f"{{{examples}}}").items():
             yield pytest.param(key, {key: value}, advised, id=f"{key}: {value}")
 
 
@@ -64,7 +65,12 @@ def spellings():
 def test_the_table_of_spellings_is_true(platform, key, wrong, right):
     def manifest(fields):
         in_task = {"mode": {"task": fields}}
-        nested = {"requests": {"resources": fields}, "args": in_task, "entrypoint": in_task}
+        nested = {
+            "requests": {"resources": fields},
+            "args": in_task,
+            "entrypoint": in_task,
+            "retryableReasons": {"retryPolicy": {"maxAttempts": 3, "backoff": "1s", **fields}},
+        }
         run = run_with(TTL, 60)
         run["spec"] |= nested.get(key, fields)
         return yaml.safe_dump(run)
