@@ -178,6 +178,7 @@ def test_defaults_of_arguments_are_pinned_unless_secret_computed_or_refused(supp
 
 WITH_ONE_DEFAULT = """
 import re
+from collections import defaultdict
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -220,6 +221,7 @@ WITH_A_FLAG = "re.Pattern = re.compile('guest', re.I)"
     [
         (WITH_A_FLAG, "int", {}),
         ("dict = dict([(3, 'closed')])", "int", {}),
+        ("defaultdict[str, int] = defaultdict(lambda: 99, gold=1)", "int", {}),
         ("Any = (1, 2)", "int", {}),
         ("Path = '/srv'", "int", {}),
         ("str = '**********'", "int", {}),
