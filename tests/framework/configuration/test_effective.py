@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import itertools
 from typing import Any
 
 import pytest
 import yaml
+from pydantic import BaseModel, Field
 
 from kruntimes_core.framework.configuration import (
     Configuration,
@@ -15,6 +17,7 @@ from kruntimes_core.framework.configuration import (
     effective_settings,
     load_configuration,
 )
+from kruntimes_core.framework.configuration.arguments import with_defaults
 from kruntimes_core.framework.plugin_registry import LoadError
 
 TUNED = """\
@@ -222,6 +225,7 @@ WITH_A_FLAG = "re.Pattern = re.compile('guest', re.I)"
         (WITH_A_FLAG, "int", {}),
         ("dict = dict([(3, 'closed')])", "int", {}),
         ("defaultdict[str, int] = defaultdict(lambda: 99, gold=1)", "int", {}),
+        ("re.Pattern = Field(re.compile('guest', re.I), alias='pattern')", "int", {}),
         ("Any = (1, 2)", "int", {}),
         ("Path = '/srv'", "int", {}),
         ("str = '**********'", "int", {}),
@@ -244,3 +248,16 @@ def test_a_default_is_pinned_only_if_it_comes_back_equal(supplied, field, beside
     (entry,) = (one for one in document["plugins"]["enabled"] if one["name"] == "Rules")
     rule = {"other": 1, **pinned}
     assert entry["arguments"] == {**rule, "rules": [rule]}
+
+
+def test_a_random_field_that_repeats_in_one_row_does_not_keep_other_defaults_out():
+    draws = itertools.chain([0, 1], [0, 2], itertools.count(3))
+
+    class Row(BaseModel):
+        most: int = 1
+        shard: int = Field(default_factory=lambda: next(draws))
+
+    class Arguments(BaseModel):
+        rows: list[Row]
+
+    assert with_defaults(Arguments, {"rows": [{}, {}]}) == {"rows": [{"most": 1}, {"most": 1}]}
