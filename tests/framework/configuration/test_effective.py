@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import itertools
-from typing import Any
+import re
+from typing import Annotated, Any
 
 import pytest
 import yaml
-from pydantic import BaseModel, Field
+from pydantic import AfterValidator, BaseModel, Field, create_model
 
 from kruntimes_core.framework.configuration import (
     Configuration,
@@ -239,6 +240,8 @@ WITH_A_FLAG = "re.Pattern = re.compile('guest', re.I)"
         (WITH_A_FLAG, "uuid4", {}),
         (WITH_A_FLAG, "Array", {}),
         (WITH_A_FLAG, "circle", {}),
+        ("re.Pattern = Field(re.compile('guest', re.I), alias='pattern')", "uuid4", {}),
+        ("Record = Field(Record('2'), alias='record')", "uuid4", {}),
     ],
 )
 def test_a_default_is_pinned_only_if_it_comes_back_equal(supplied, field, beside, pinned):
@@ -261,3 +264,33 @@ def test_a_random_field_that_repeats_in_one_row_does_not_keep_other_defaults_out
         rows: list[Row]
 
     assert with_defaults(Arguments, {"rows": [{}, {}]}) == {"rows": [{"most": 1}, {"most": 1}]}
+
+
+class NumberedRow(BaseModel):
+    pattern: re.Pattern = re.compile("guest", re.I)
+    most: int = 1
+    number: int = Field(default_factory=itertools.count().__next__)
+
+
+def rows_after(validator):
+    return Annotated[list[NumberedRow], AfterValidator(validator)]
+
+
+@pytest.mark.parametrize(
+    ("kind", "around"),
+    [
+        (dict[int, NumberedRow], lambda row: {"3": row}),
+        (create_model("Outer", row=(NumberedRow, Field(alias="Row"))), lambda row: {"Row": row}),
+        (rows_after(lambda rows: rows[::-1]), lambda row: [row, row]),
+        (rows_after(lambda rows: {"group": rows}), lambda row: [row]),
+    ],
+    ids=["converted key", "alias", "reordered", "grouped"],
+)
+def test_a_default_is_compared_wherever_validation_puts_its_row(kind, around):
+    arguments = create_model("Arguments", rows=(kind, ...))
+    assert with_defaults(arguments, {"rows": around({})}) == {"rows": around({"most": 1})}
+
+
+def test_a_default_is_left_out_if_writing_it_would_drop_a_row_with_a_random_field():
+    kind = rows_after(lambda rows: [row for row in rows if "most" not in row.model_fields_set])
+    assert with_defaults(create_model("Arguments", rows=(kind, ...)), {"rows": [{}]}) == {"rows": [{}]}
