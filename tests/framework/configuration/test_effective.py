@@ -242,6 +242,7 @@ WITH_A_FLAG = "re.Pattern = re.compile('guest', re.I)"
         (WITH_A_FLAG, "circle", {}),
         ("re.Pattern = Field(re.compile('guest', re.I), alias='pattern')", "uuid4", {}),
         ("Record = Field(Record('2'), alias='record')", "uuid4", {}),
+        ("tuple[int, int] = (1, 2)", "uuid4", {"value": [1, 2]}),
     ],
 )
 def test_a_default_is_pinned_only_if_it_comes_back_equal(supplied, field, beside, pinned):
@@ -266,7 +267,7 @@ def test_a_random_field_that_repeats_in_one_row_does_not_keep_other_defaults_out
     assert with_defaults(Arguments, {"rows": [{}, {}]}) == {"rows": [{"most": 1}, {"most": 1}]}
 
 
-class NumberedRow(BaseModel):
+class NumberedRow(BaseModel, frozen=True):
     pattern: re.Pattern = re.compile("guest", re.I)
     most: int = 1
     number: int = Field(default_factory=itertools.count().__next__)
@@ -283,14 +284,34 @@ def rows_after(validator):
         (create_model("Outer", row=(NumberedRow, Field(alias="Row"))), lambda row: {"Row": row}),
         (rows_after(lambda rows: rows[::-1]), lambda row: [row, row]),
         (rows_after(lambda rows: {"group": rows}), lambda row: [row]),
+        (rows_after(lambda rows: [(row.number, row.pattern) for row in rows]), lambda row: [row]),
+        (frozenset[NumberedRow], lambda row: [row] * 8),
     ],
-    ids=["converted key", "alias", "reordered", "grouped"],
+    ids=["converted key", "alias", "reordered", "grouped", "tuples", "set"],
 )
 def test_a_default_is_compared_wherever_validation_puts_its_row(kind, around):
     arguments = create_model("Arguments", rows=(kind, ...))
     assert with_defaults(arguments, {"rows": around({})}) == {"rows": around({"most": 1})}
 
 
-def test_a_default_is_left_out_if_writing_it_would_drop_a_row_with_a_random_field():
-    kind = rows_after(lambda rows: [row for row in rows if "most" not in row.model_fields_set])
-    assert with_defaults(create_model("Arguments", rows=(kind, ...)), {"rows": [{}]}) == {"rows": [{}]}
+def test_a_default_that_a_validator_changes_is_left_out_beside_a_random_field():
+    row = create_model("Row", __base__=NumberedRow, team=(Annotated[str, AfterValidator(str.lower)], "Blue"))
+    arguments = create_model("Arguments", rows=(list[row], ...))
+    assert with_defaults(arguments, {"rows": [{}]}) == {"rows": [{"most": 1}]}
+
+
+def test_a_default_that_a_validator_restores_is_pinned_where_that_can_be_checked():
+    ignoring_case = AfterValidator(lambda given: re.compile(given.pattern, re.I))
+    row = create_model("Row", pattern=(Annotated[re.Pattern, ignoring_case], re.compile("guest", re.I)))
+    nested = create_model("Arguments", row=(row, ...))
+    flat = create_model("Arguments", __base__=row, beside=(Any, Field(default_factory=object)))
+    assert with_defaults(nested, {"row": {}}) == {"row": {"pattern": "guest"}}
+    assert with_defaults(flat, {}) == {"pattern": "guest"}
+
+
+def test_a_default_is_left_out_if_writing_it_would_change_another_field():
+    class Row(BaseModel):
+        most: int = 1
+
+    explicit = Annotated[Row, AfterValidator(lambda row: {"most": 1, "given": row.model_fields_set})]
+    assert with_defaults(create_model("Arguments", row=(explicit, ...)), {"row": {}}) == {"row": {}}
