@@ -9,7 +9,7 @@ Four measures keep a leader from writing after the renew deadline:
 - It reads the clock in the same step in which it hands a write to the socket.
 - That clock goes on while the machine is suspended.
 - At the deadline, it closes the connections on which writes are under way.
-- Every write has a timeout, here and at the API server, that ends before the Lease expires.
+- Every write to another object has a timeout, here and at the API server, that ends before the Lease expires.
 
 The leader steps down at once if the Lease is gone or has another holder. Its binds with an unknown outcome
 keep their capacity until a read resolves them. If the Lease was deleted, a standby still waits until the
@@ -49,6 +49,9 @@ from kruntimes_core.model.messages import InputError
 
 JITTER = 1.2
 """Electors in Go stretch the retry period by at most this factor, and check the deadline against it."""
+_LONGEST_LEASE_REQUEST_SECONDS = 5.0
+"""Outlasts Gatekeeper's two webhooks, which fail open after 4 s together. A much longer request could delay
+a stop beyond the Pod's grace period."""
 _LONGEST_WRITE_SECONDS = 4.0
 _MARGIN_SECONDS = 1.0
 _SHORTEST_WRITE_SECONDS = 1.0
@@ -84,13 +87,27 @@ class LeaseDurations:
 
     @property
     def write_seconds(self) -> float:
-        """The time limit of a write. One that begins at the deadline ends before the Lease expires."""
+        """The time limit of each write except those of the Lease.
+
+        A write that begins at the deadline ends before the Lease expires.
+        """
         return min(self.lease - self.deadline - _MARGIN_SECONDS, _LONGEST_WRITE_SECONDS)
 
     @property
     def request_seconds(self) -> float:
-        """The time limit of a request for the Lease. As in Go, two fit into the renew deadline."""
-        return min(self.deadline / 2, self.write_seconds)
+        """The time limit of a request for the Lease. As in Go, two fit into the renew deadline.
+
+        It may exceed `write_seconds`, because a late write fails if another elector has written the Lease.
+        """
+        return min(self.deadline / 2, _LONGEST_LEASE_REQUEST_SECONDS)
+
+    @property
+    def pause_seconds(self) -> float:
+        """The shortest time from a successful renewal to the next, in which the server's cache catches up.
+
+        An API server whose cache lacks the last renewal calls its mutating webhooks twice for the next one.
+        """
+        return self.retry / 10
 
     @property
     def absent_ticks(self) -> int:
@@ -365,7 +382,8 @@ class LeaderElector:
         self._observed.see(lease, self._clock.now().ticks)
         # Others cannot have seen the record before it was sent, so the term counts from then.
         self.term.renewed(sent.ticks)
-        self._renewal_due = sent.ticks + ticks(self._durations.retry)
+        after_pause = self._clock.now().ticks + ticks(self._durations.pause_seconds)
+        self._renewal_due = max(sent.ticks + ticks(self._durations.retry), after_pause)
         return lease
 
     async def _clear_holder(self) -> bool:

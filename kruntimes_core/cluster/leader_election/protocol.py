@@ -12,7 +12,7 @@ from kruntimes_core.cluster.observability.endpoints import HealthCheck
 
 @dataclass(frozen=True, slots=True)
 class WriteLimits:
-    """Limits that a leadership sets for every write."""
+    """Limits that a leadership sets for every write except those of its own Lease."""
 
     write_seconds: float
     """The most that a write may take, here and at the server."""
@@ -51,7 +51,7 @@ class Leadership(Protocol):
 
     @property
     def limits(self) -> WriteLimits:
-        """The limits of every write."""
+        """The limits of every write except those of the Lease."""
 
     def checks(self) -> Sequence[HealthCheck]:
         """Return the readiness checks of the leadership."""

@@ -246,3 +246,44 @@ async def test_a_write_that_waits_for_its_connection_is_cancelled_when_the_term_
     await site.until(lambda: not first.leading, 4)
     await site.passes(0.1)
     assert first.scheduler.dispatcher.in_flight == 0
+
+
+@election_scene()
+async def test_a_replica_leads_and_hands_over_beside_webhooks_that_fail_open_after_4_s(
+    site: ReplicatedCluster,
+) -> None:
+    site.pod("py-0", runs=10)
+    first, second = await site.pair()
+    for replica in (first, second):
+        replica.lease_wire.slow_seconds = lambda what: 4.1 if what.verb == "put" else 0.0
+    await site.passes(30)
+    assert (site.leaders(), first.elector.terms) == (["first"], 1)
+    await first.stop()
+    await site.until(lambda: second.leading, 5)
+    site.more_runs(1)
+    await site.passes(30)
+    assert (site.leaders(), second.elector.terms) == (["second"], 1)
+    assert [bind.replica for bind in site.traffic.binds] == ["second"]
+
+
+@pytest.mark.parametrize(("renewal_seconds", "period"), [(0.5, 2.0), (1.9, 2.1), (4.1, 4.3)])
+@election_scene()
+async def test_a_renewal_waits_for_a_tenth_of_the_retry_period_after_the_last_response(
+    site: ReplicatedCluster, renewal_seconds: float, period: float
+) -> None:
+    first, _ = await site.pair()
+    first.lease_wire.slow_seconds = lambda what: renewal_seconds
+    await site.passes(30)
+    renewals = [one.at for one in site.traffic.sent if one.what.plural == "leases"]
+    assert renewals[-1] - renewals[-2] == pytest.approx(period, abs=0.02)
+
+
+@election_scene()
+async def test_the_term_of_a_slow_renewal_counts_from_its_sending(site: ReplicatedCluster) -> None:
+    first, _ = await site.pair()
+    first.lease_wire.slow_seconds = lambda what: 4.1
+    await site.passes(10)
+    renewed_at = site.leases.spec["renewTime"]
+    await site.until(lambda: site.leases.spec["renewTime"] != renewed_at, 5)
+    await site.passes(0.05)
+    assert first.elector.term.left_seconds == pytest.approx(10 - 4.1 - 0.05, abs=0.05)

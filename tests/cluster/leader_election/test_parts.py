@@ -156,14 +156,14 @@ def test_the_defaults_are_those_of_go_and_leave_four_seconds_for_a_write() -> No
     durations = LeaseDurations()
     durations.check()
     assert (durations.lease, durations.deadline, durations.retry) == (15, 10, 2)
-    assert (durations.write_seconds, durations.request_seconds) == (4, 4)
+    assert (durations.write_seconds, durations.request_seconds) == (4, 5)
 
 
 @pytest.mark.parametrize(
     ("lease_seconds", "deadline", "write", "request_limit", "written"),
-    [(60, 30, 4, 4, 60), (4, 2, 1, 1, 4), (6.5, 4, 1.5, 1.5, 7), (10, 2, 4, 1, 10)],
+    [(60, 30, 4, 5, 60), (4, 2, 1, 1, 4), (6.5, 4, 1.5, 2, 7), (10, 2, 4, 1, 10)],
 )
-def test_no_write_outlives_the_lease(
+def test_the_time_limits_of_writes_and_of_requests_for_the_lease_follow_the_durations(
     lease_seconds: float, deadline: float, write: float, request_limit: float, written: int
 ) -> None:
     durations = LeaseDurations(lease=lease_seconds, deadline=deadline, retry=1)

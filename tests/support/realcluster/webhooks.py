@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import socket
 import ssl
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -33,6 +34,44 @@ def replaced(path: str, value: object) -> Object:
     return {"patchType": "JSONPatch", "patch": base64.b64encode(patch.encode()).decode()}
 
 
+def configurations_of(kind: str) -> Resource:
+    return Resource(_GROUP, "v1", f"{kind.lower()}webhookconfigurations")
+
+
+@contextmanager
+def silent_webhook(cluster: Cluster, namespace: str, kind: str, seconds: int) -> Iterator[None]:
+    """A webhook on all resources, but no subresource, that never responds and fails open after `seconds`."""
+    client = cluster.client()
+    name = f"{kind.lower()}.{namespace}.example.com"
+    # As with a frozen process, the kernel accepts connections, and nobody reads from them.
+    with socket.create_server((_HOST, 0)) as frozen:
+        rule = {"apiGroups": ["*"], "apiVersions": ["*"], "resources": ["*"], "scope": "Namespaced"}
+        webhook = {
+            "name": name,
+            "clientConfig": {"url": f"https://{_HOST}:{frozen.getsockname()[1]}"},
+            "rules": [{**rule, "operations": ["CREATE", "UPDATE"]}],
+            "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
+            "failurePolicy": "Ignore",
+            "timeoutSeconds": seconds,
+            "sideEffects": "None",
+            "admissionReviewVersions": ["v1"],
+        }
+        made = client.create(
+            configurations_of(kind), {"metadata": {"name": namespace}, "webhooks": [webhook]}
+        )
+        assert made.status == 201, made
+
+        def in_force() -> bool:
+            client.request("POST", RUNS.path(namespace), run_body(_PROBE), query={"dryRun": "All"})
+            return f'fail_open_count{{name="{name}"' in client.request("GET", "/metrics").body
+
+        try:
+            cluster.server.wait_until(in_force, 60, "call of the webhook")
+            yield
+        finally:
+            client.delete(configurations_of(kind), namespace)
+
+
 @contextmanager
 def status_webhook(
     cluster: Cluster, namespace: str, kind: str, review: Review, **fields: object
@@ -42,7 +81,7 @@ def status_webhook(
     fields: further fields of the webhook.
     """
     client, authority = cluster.client(), trustme.CA()
-    configurations = Resource(_GROUP, "v1", f"{kind.lower()}webhookconfigurations")
+    configurations = configurations_of(kind)
     with _serving(authority, review) as url:
         rule = {"apiGroups": [RUNS.group], "apiVersions": ["*"], "resources": ["runs", "runs/status"]}
         webhook = {
