@@ -197,6 +197,13 @@ class Record:
     size: int = 1
     __hash__ = None  # so that each validation gets a copy
 
+class Policy(BaseModel):
+    costs: defaultdict[str, int] = defaultdict(lambda: 99, gold=1)
+
+@dataclass
+class Tiers:
+    costs: defaultdict[str, int]
+
 def circle():
     ring = Ring()
     ring.next = ring
@@ -226,6 +233,9 @@ WITH_A_FLAG = "re.Pattern = re.compile('guest', re.I)"
         (WITH_A_FLAG, "int", {}),
         ("dict = dict([(3, 'closed')])", "int", {}),
         ("defaultdict[str, int] = defaultdict(lambda: 99, gold=1)", "int", {}),
+        ("Policy = Policy()", "int", {}),
+        ("dict[str, list[Policy]] = dict(a=[Policy()])", "int", {}),
+        ("Tiers = Tiers(defaultdict(lambda: 99))", "int", {}),
         ("re.Pattern = Field(re.compile('guest', re.I), alias='pattern')", "int", {}),
         ("Any = (1, 2)", "int", {}),
         ("Path = '/srv'", "int", {}),
@@ -292,6 +302,26 @@ def rows_after(validator):
 def test_a_default_is_compared_wherever_validation_puts_its_row(kind, around):
     arguments = create_model("Arguments", rows=(kind, ...))
     assert with_defaults(arguments, {"rows": around({})}) == {"rows": around({"most": 1})}
+
+
+def test_rows_whose_comparison_raises_do_not_count_as_equal():
+    class Array:
+        __hash__ = None
+
+        def __eq__(self, other):
+            raise ValueError("ambiguous")
+
+        def __repr__(self):
+            return "the same JSON each time"
+
+    class Row(BaseModel):
+        # It comes first, so that comparing two rows raises before it reaches the pattern.
+        weights: Any = Field(default_factory=Array)
+        pattern: re.Pattern = re.compile("guest", re.I)
+        most: int = 1
+
+    arguments = create_model("Arguments", rows=(list[Row], ...))
+    assert with_defaults(arguments, {"rows": [{}]}) == {"rows": [{"most": 1}]}
 
 
 def test_a_default_that_a_validator_changes_is_left_out_beside_a_random_field():
