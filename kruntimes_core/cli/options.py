@@ -180,21 +180,32 @@ def timeout_option(about: str) -> Callable[[Command], Command]:
     )
 
 
-def html_option(about: str) -> Callable[[Command], Command]:
-    """Create the option `--html`, which refuses to overwrite a file of another kind."""
+def output_file_option(
+    option: str, about: str, *, kind: str, extensions: Sequence[str], beginning: bytes, metavar: str = "FILE"
+) -> Callable[[Command], Command]:
+    """Create an option for an output file, which refuses to overwrite a file of another kind.
+
+    A file is of the right kind if it has one of the extensions, is empty, or has that beginning.
+    """
 
     def checked(_context: click.Context, _option: click.Parameter, name: str | None) -> str | None:
-        # Like the writers of reports, this ignores a slash at the end of the name.
+        # Like the writers of these files, this ignores a slash at the end of the name.
         path = Path(name or "")
-        if not os.path.isfile(path) or path.suffix.lower() in (".html", ".htm"):
+        if not os.path.isfile(path) or path.suffix.lower() in extensions:
             return name
-        doctype = b"<!doctype html>"
         with suppress(OSError), path.open("rb") as file:
-            if file.read(len(doctype)) in (b"", doctype):
+            if file.read(len(beginning)) in (b"", beginning):
                 return name
-        raise click.BadParameter(f"{name!r} is not a report, and would be overwritten: name another file")
+        raise click.BadParameter(f"{name!r} is not {kind}, and would be overwritten: name another file")
 
-    return click.option("--html", metavar="FILE", callback=checked, help=about)
+    return click.option(option, metavar=metavar, callback=checked, help=about)
+
+
+def html_option(about: str) -> Callable[[Command], Command]:
+    """Create the option `--html`."""
+    return output_file_option(
+        "--html", about, kind="a report", extensions=(".html", ".htm"), beginning=b"<!doctype html>"
+    )
 
 
 class ClusterOptions(NamedTuple):

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from kruntimes_core.cli.commands import Exit
-from kruntimes_core.cli.options import PLUGIN, examples, html_option, output_option
+from kruntimes_core.cli.options import PLUGIN, examples, html_option, output_file_option, output_option
 from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.cli.simulate.live_options import LiveOptions, live_options
 from kruntimes_core.cli.simulate.output_files import checked_outputs, is_in
@@ -56,8 +56,13 @@ def _print_schema(ctx: click.Context, _: click.Parameter, asked: bool) -> None:
     help="The configuration to simulate. Default: with --live the scheduler's, else all defaults.",
 )
 @PLUGIN
-@click.option(
-    "--runs-out", metavar="FILE.csv", help="Also write each Run with its arrival, start, end and Pod."
+@output_file_option(
+    "--runs-out",
+    "Also write each Run with its arrival, start, end and Pod.",
+    kind="a list of simulated Runs",
+    extensions=(".csv",),
+    beginning=b"name,arrival,start,",
+    metavar="FILE.csv",
 )
 @html_option("Also write the result with charts, as one self-contained file.")
 @click.option(

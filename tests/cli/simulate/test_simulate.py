@@ -216,9 +216,12 @@ def test_a_seed_gives_the_same_bytes_in_every_process(simulate):
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [
-        ("s.yaml --runs-out ./s.yaml", "is an input"),
+        ("s.yaml --runs-out ./s.yaml", "is not a list of simulated Runs"),
+        ("--runs-out s.yaml", "'s.yaml' is not a list of simulated Runs, and would be overwritten"),
+        ("s.yaml --runs-out c.yaml/", "is not a list of simulated Runs"),
+        ("s.yaml --runs-out trace", "is not a list of simulated Runs"),
         ("--trace t.csv --runs-out link.csv", "is an input"),
-        ("s.yaml --config c.yaml --runs-out c.yaml", "is an input"),
+        ("s.yaml --config empty --runs-out empty", "is an input"),
         ("s.yaml --runs-out none/out.csv", "a folder that does not exist"),
         ("s.yaml --runs-out .", "is a folder"),
         ("s.yaml --trace t.csv", "exclude each other"),
@@ -235,12 +238,23 @@ def test_a_seed_gives_the_same_bytes_in_every_process(simulate):
 )
 def test_bad_input_is_refused_and_nothing_is_lost(simulate, arguments, said):
     Path("c.yaml").write_text("{}")
+    Path("empty").touch()
+    Path("trace").write_text("name,arrival,duration\na,0,1\n")
     Path("link.csv").symlink_to("t.csv")
     before = {path: path.read_bytes() for path in Path().iterdir()}
     code, out, errors = simulate(*arguments.split())
     assert (code, out) == (2, "")
     assert said in errors.splitlines()[-1]
     assert {path: path.read_bytes() for path in Path().iterdir()} == before
+
+
+@pytest.mark.parametrize(("name", "content"), [("runs", ""), ("a.csv", "notes"), ("A.CSV", "notes")])
+def test_runs_out_replaces_an_empty_file_a_csv_file_and_its_earlier_output(simulate, name, content):
+    Path(name).write_text(content)
+    for latency in ("1s", "2s"):
+        before = Path(name).read_bytes()
+        assert simulate("--trace", "t.csv", "--start-latency", latency, "--runs-out", name)[0] == 0
+        assert Path(name).read_bytes() != before
 
 
 def test_the_schema_takes_the_example_and_refuses_an_unknown_distribution(simulate):
