@@ -77,16 +77,25 @@ class ClusterAccess:
         self.disconnect()
         self._runner.close()
 
+    @cached_property
+    def connection(self) -> Connection:
+        """The connection to the API server."""
+        # As in kubectl, which must reach the same cluster, a kubeconfig comes before a Pod's ServiceAccount.
+        connector = connect_by_kubeconfig if self._has_kubeconfig else connect
+        return self._runner.run(
+            connector(self._options.kubeconfig, self._options.context, self._environment, self._clock)
+        )
+
     @property
     def namespace(self) -> str:
         """The namespace of the context, else `default`."""
         if self._options.debug_address and not self._has_kubeconfig:
             return "default"
-        return self._connection.namespace or "default"
+        return self.connection.namespace or "default"
 
     def context_change(self, *, with_namespace: bool) -> str | None:
         """Read the kubeconfig again. Return why our options may now lead elsewhere, or None."""
-        before = self._connection.context
+        before = self.connection.context
         if before is None:
             return "a kubeconfig has appeared" if self._has_kubeconfig else None
         try:
@@ -114,7 +123,7 @@ class ClusterAccess:
         except ApiFailure as failure:
             # The API server's own words for a missing permission are long, and say the same again.
             problem = f"cannot {failure.request}: {_MAY_NOT_READ}" if failure.by_rbac else failure
-            raise InputError(f"{problem} ({self._connection.origin})") from failure
+            raise InputError(f"{problem} ({self.connection.origin})") from failure
 
     def read_events(self, namespace: str | None) -> list[RunEvent]:
         """List the scheduler's Events about the Pending Runs of a namespace, or of all for None.
@@ -156,7 +165,7 @@ class ClusterAccess:
         try:
             return self._with_api(use, may_write=may_write)
         except ApiFailure as failure:
-            raise InputError(f"{failure} ({self._connection.origin})") from failure
+            raise InputError(f"{failure} ({self.connection.origin})") from failure
 
     def ask_about(self, namespace: str | None) -> None:
         """Send later requests to the leader that serves this namespace.
@@ -217,19 +226,11 @@ class ClusterAccess:
 
     @property
     def _address_of_context(self) -> str | None:
-        return None if self._options.lease_namespace else self._connection.debug_address
+        return None if self._options.lease_namespace else self.connection.debug_address
 
     @property
     def _has_kubeconfig(self) -> bool:
         return self._options.kubeconfig is not None or has_default_kubeconfig(self._environment)
-
-    @cached_property
-    def _connection(self) -> Connection:
-        # As in kubectl, which must reach the same cluster, a kubeconfig comes before a Pod's ServiceAccount.
-        connector = connect_by_kubeconfig if self._has_kubeconfig else connect
-        return self._runner.run(
-            connector(self._options.kubeconfig, self._options.context, self._environment, self._clock)
-        )
 
     def _with_api(self, use: Callable[[Transport], Awaitable[T]], *, may_write: bool = False) -> T:
         """Connect to the API server, and run `use` with a transport that retries failed requests."""
@@ -242,7 +243,7 @@ class ClusterAccess:
                 transport = RetryingTransport(http, self._clock)
                 return await use(transport if may_write else ReadOnlyTransport(transport))
 
-        return self._runner.run(connected(self._connection))
+        return self._runner.run(connected(self.connection))
 
 
 def both_failed(planning: InputError, problem: str, asking: Exception | None) -> InputError:

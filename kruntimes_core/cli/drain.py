@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 import shutil
 from collections.abc import Sequence
 from functools import partial
@@ -101,7 +100,8 @@ def drain(
     The command drains the Pods, waits until their Runs have ended, and runs COMMAND. When the rollouts have
     ended, it reopens the Pods. Meanwhile, new Runs wait in the queue unless another Pod can take them.
     Without COMMAND, the Pods stay drained until you give --undo. COMMAND does not get --context,
-    --kubeconfig or -n, so repeat them there.
+    --kubeconfig or -n, so repeat them there, but leave Helm the namespace of its release. If kubectl or Helm
+    names another cluster or namespace, drain warns and waits 10 s.
 
     Name every Runtime that COMMAND may change. If Helm installs your Runtimes, pass their current sizes to
     each upgrade.
@@ -118,9 +118,10 @@ def drain(
     import asyncio
 
     from kruntimes_core.cli.cluster_access import ClusterAccess
+    from kruntimes_core.cli.command_target import DrainTarget, target_warnings
     from kruntimes_core.cli.interruptible import run_interruptibly, say
     from kruntimes_core.cli.printed_commands import undo_of_drain
-    from kruntimes_core.cli.user_command import UserCommand, missing_options
+    from kruntimes_core.cli.user_command import UserCommand
     from kruntimes_core.cluster.scaling.drainer import Drainer, PodSelection
 
     environment = click.get_current_context().meta[USER_ENVIRONMENT]
@@ -128,14 +129,12 @@ def drain(
     context_change = partial(access.context_change, with_namespace=not (namespace or all_namespaces or nodes))
     change = UserCommand(command, environment, say, context_change) if command else None
 
-    async def work(api: RuntimeApi, progress: Progress) -> None:
-        # This is no error, because the command may reach the right place without these options.
-        if command and (missing := missing_options(command, cluster, namespace)):
-            advice = f"add {shlex.join(missing)} to {command[0]} too"
-            say(f"warning: {advice}, or it may end Runs in another cluster or namespace", err=True)
-            if not dry_run:
-                say(f"going on in {_WARNING_SECONDS} s, unless you press Ctrl-C", err=True)
-                await asyncio.sleep(_WARNING_SECONDS)
+    async def work(warnings: Sequence[str], api: RuntimeApi, progress: Progress) -> None:
+        for warning in warnings:
+            say(f"warning: {warning}", err=True)
+        if warnings and not dry_run:
+            say(f"going on in {_WARNING_SECONDS} s, unless you press Ctrl-C", err=True)
+            await asyncio.sleep(_WARNING_SECONDS)
         existing = await api.pods() if any("/" in pod for pod in pods) else ()
         # A namespace can be called like a kind, so `pods/x` first means the Pod x in the namespace pods.
         known = {f"{pod.namespace}/{pod.name}" for pod in existing}
@@ -157,8 +156,13 @@ def drain(
 
     with access:
         chosen = None if all_namespaces or nodes else namespace or access.namespace
+        options = {"kubeconfig": cluster.kubeconfig, "context": cluster.context, "namespace": namespace}
+        target = DrainTarget(connection=access.connection, namespace=chosen, options=options)
+        # This may read many manifests, and Ctrl-C would have to wait for that inside the event loop.
+        warnings = target_warnings(command, target, environment) if command else []
+        signalled = change.signalled if change else None
         return run_interruptibly(
-            access, chosen, work, may_write=not dry_run, signalled=change.signalled if change else None
+            access, chosen, partial(work, warnings), may_write=not dry_run, signalled=signalled
         )
 
 

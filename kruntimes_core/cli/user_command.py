@@ -17,24 +17,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 
-from kruntimes_core.cli.options import ClusterOptions
-
 _POLL_SECONDS = 0.05
-_CONTEXT_OPTION_BY_PROGRAM = {"kubectl": "--context", "helm": "--kube-context"}
-
-
-def missing_options(words: Sequence[str], cluster: ClusterOptions, namespace: str | None) -> list[str]:
-    """Return the options of `drain` that a call of kubectl or Helm lacks, as that program spells them."""
-    context_option = _CONTEXT_OPTION_BY_PROGRAM.get(os.path.basename(words[0]))
-    if context_option is None:
-        return []
-    # The words after `--` belong to yet another program, as in `kubectl exec`.
-    own_words = words[: words.index("--")] if "--" in words else words
-    given = {word.partition("=")[0] if word.startswith("--") else word[:2] for word in own_words}
-    if given & {"-n", "-A", "--all-namespaces"}:
-        given.add("--namespace")
-    needed = {"--kubeconfig": cluster.kubeconfig, context_option: cluster.context, "--namespace": namespace}
-    return [f"{option}={value}" for option, value in needed.items() if value and option not in given]
 
 
 class UserCommand:

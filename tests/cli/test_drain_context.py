@@ -11,8 +11,6 @@ import pytest
 
 from kruntimes_core.cli import cluster_access, interruptible
 from kruntimes_core.cli.main import main
-from kruntimes_core.cli.options import ClusterOptions
-from kruntimes_core.cli.user_command import missing_options
 from kruntimes_core.cluster.client.connection import connect_by_kubeconfig
 from tests.cli.busy_runtime import busy_runtime
 
@@ -120,29 +118,13 @@ def test_in_a_pod_the_command_starts_unless_a_kubeconfig_appears(drain, monkeypa
     assert "a kubeconfig has appeared" in drain("", lambda: Path("config").rename(".kube/config"))
 
 
-@pytest.mark.parametrize(
-    ("command", "missing"),
-    [
-        ("kubectl delete pod py-0", "--kubeconfig=k --context=c --namespace=a"),
-        ("/usr/bin/helm upgrade r .", "--kubeconfig=k --kube-context=c --namespace=a"),
-        ("helm upgrade r . --kubeconfig k --kube-context c --namespace a", ""),
-        ("kubectl --kubeconfig=k --context=c -n a delete pod py-0", ""),
-        ("kubectl --context c -na delete pod py-0", "--kubeconfig=k"),
-        ("kubectl --kubeconfig k delete pods --all -A", "--context=c"),
-        ("kubectl --kubeconfig k delete pods --all --all-namespaces", "--context=c"),
-        ("kubectl --kubeconfig k --context c delete pod py-0 --now", "--namespace=a"),
-        ("kubectl --kubeconfig k --context c exec py-0 -- kill -n 9 1", "--namespace=a"),
-        ("./deploy.sh kubectl", ""),
-    ],
-)
-def test_the_options_that_kubectl_or_helm_lacks_are_found(command, missing):
-    assert missing_options(command.split(), ClusterOptions("k", "c"), "a") == missing.split()
-    assert missing_options(command.split(), ClusterOptions(), None) == []
-
-
 WARNING = (
     "warning: add --context=c --namespace=default to ./kubectl too,"
     " or it may end Runs in another cluster or namespace\n"
+)
+ELSEWHERE = (
+    "warning: ./kubectl uses namespace team, but drain uses namespace default. Runs on undrained Pods may"
+    " end. Correct the wrong namespace, or use drain -A, which makes the new Runs of all namespaces wait.\n"
 )
 PAUSE = "going on in 10 s, unless you press Ctrl-C\n"
 
@@ -154,10 +136,11 @@ PAUSE = "going on in 10 s, unless you press Ctrl-C\n"
         ("-- ./kubectl", True, WARNING + PAUSE, False),
         ("--dry-run -- ./kubectl", False, WARNING, False),
         ("-- ./kubectl --context=c --namespace=default", False, "", True),
+        ("-- ./kubectl --context=c -n team", False, ELSEWHERE + PAUSE, True),
     ],
-    ids=["waited", "interrupted", "dry run", "as advised"],
+    ids=["waited", "interrupted", "dry run", "as advised", "elsewhere"],
 )
-def test_a_missing_option_gives_a_warning_and_10_s_before_any_write(
+def test_a_warning_gives_10_s_before_any_write(
     idle_pod, monkeypatch, capfd, words, interrupt, errors, starts
 ):
     before = idle_pod()

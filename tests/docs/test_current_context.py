@@ -3,7 +3,7 @@
 import re
 import subprocess
 
-from parsing import options_missing_under_drain
+from parsing import warnings_of_drain
 
 from tests.docs.pages import ROOT, all_pages, page
 
@@ -11,10 +11,11 @@ from tests.docs.pages import ROOT, all_pages, page
 def drains_that_warn(text):
     lines = re.findall(r"kruntimes drain [^`\n]* -- [^`\n]+", text.replace("\\\n", ""))
     assert lines
-    return [line for line in lines if options_missing_under_drain(line)]
+    return [line for line in lines if warnings_of_drain(line, {})]
 
 
-def test_each_drain_repeats_its_options_in_its_command():
+def test_no_drain_of_the_manual_gets_a_warning(tmp_path, monkeypatch):
+    monkeypatch.setenv("HOME", str(tmp_path))
     paths = [ROOT / "deploy/chart/templates/NOTES.txt", *(one.path for one in all_pages())]
     assert drains_that_warn("".join(path.read_text() for path in paths)) == []
     assert drains_that_warn("Run `kruntimes drain py -n team-a -- kubectl delete pod py-0`.")

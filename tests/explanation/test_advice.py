@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from parsing import options_missing_under_drain
+from parsing import warnings_of_drain
 
 from harness import SteppedScheduler
 from kruntimes_core import Reject
@@ -188,13 +188,17 @@ def test_pods_without_a_successor_lead_to_the_deployment_and_not_to_more_replica
     assert [one["command"] for one in actions] == ["kubectl describe deployment runtime-py -n team-a"]
 
 
-def test_advice_to_patch_includes_a_drain_and_mentions_the_guard_and_manifests(profiles):
+def test_advice_to_patch_includes_a_drain_and_mentions_the_guard_and_manifests(profiles, tmp_path):
     scheduler = CAUSES["too large"][0](profiles)
     action = asked(scheduler)["explanation"]["actions"][-1]
     assert action["command"].startswith(
         "kruntimes drain py -n team-a -- kubectl patch runtimes.kruntimes.io py "
     )
-    assert options_missing_under_drain(on_cluster(action["command"], ClusterOptions("file", "prod"))) == []
+    kubeconfig = tmp_path / "kubeconfig"
+    kubeconfig.write_text(
+        "contexts: [{name: prod, context: {cluster: c}}]\nclusters: [{name: c, cluster: {server: 'https://c'}}]"
+    )
+    assert warnings_of_drain(on_cluster(action["command"], ClusterOptions(str(kubeconfig), "prod")), {}) == []
     assert "under a drain. New Runs then wait until the rollout has ended. Check first " in action["text"]
     assert " If the guard is installed, you need only the part of the command after `--`. " in action["text"]
     assert action["text"].endswith("its next apply undoes the patch:")

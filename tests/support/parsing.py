@@ -1,14 +1,15 @@
 """Parses the arguments of one command without running it."""
 
 import shlex
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 import click
 
+from kruntimes_core.cli.command_target import DrainTarget, target_warnings
 from kruntimes_core.cli.drain import drain
 from kruntimes_core.cli.main import app
-from kruntimes_core.cli.options import ClusterOptions
-from kruntimes_core.cli.user_command import missing_options
+from kruntimes_core.cluster.client.connection import Connection
+from kruntimes_core.cluster.client.kubeconfig import existing_files, read_context
 
 
 def context_of(command: click.Command, arguments: Iterable[str], **options: bool) -> click.Context:
@@ -22,8 +23,23 @@ def context_of(command: click.Command, arguments: Iterable[str], **options: bool
     return command.make_context(command.name, list(arguments), **app.context_settings, **options)
 
 
-def options_missing_under_drain(line: str) -> list[str]:
-    """Return the options about which `kruntimes drain ... -- COMMAND` would warn."""
+def warnings_of_drain(line: str, environment: Mapping[str, str]) -> list[str]:
+    """Return the warnings of `kruntimes drain ... -- COMMAND`. Without a kubeconfig, it runs as in a Pod."""
     given = context_of(drain, shlex.split(line)[2:], resilient_parsing=True).params
-    cluster = ClusterOptions(given["kubeconfig"], given["context"])
-    return missing_options(given["command"], cluster, given["namespace"])
+    context = None
+    if given["kubeconfig"] or "KUBECONFIG" in environment:
+        context = read_context(existing_files(given["kubeconfig"], environment), given["context"])
+    connection = Connection(
+        server=context.server if context else "https://10.0.0.1:443",
+        credentials=None,
+        origin="",
+        context=context,
+        namespace=context.fields.get("namespace") if context else "of-the-pod",
+    )
+    everywhere = given["all_namespaces"] or given["nodes"]
+    target = DrainTarget(
+        connection=connection,
+        namespace=None if everywhere else given["namespace"] or connection.namespace or "default",
+        options={name: given[name] for name in ("kubeconfig", "context", "namespace")},
+    )
+    return target_warnings(given["command"], target, environment)
