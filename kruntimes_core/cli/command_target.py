@@ -1,6 +1,7 @@
 """Warns if the kubectl or Helm that `drain` runs may reach another cluster or namespace than the drained one.
 
-The check never fails, because the user may mean it. Each warning is one line that names both places.
+The check only warns, because the user may mean it. No warning may lead a user to change Helm's namespace
+unawares, because `helm upgrade --install` would then install a second release.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from kruntimes_core.cluster.client.connection import Connection
 from kruntimes_core.cluster.client.kubeconfig import Context, existing_files, read_context
 from kruntimes_core.model.messages import InputError
 
-_PLAIN_NAME = re.compile(r"[\w/.~][\w/.~:-]*")
+_PLAIN_NAME = re.compile(r"[\w/.~][\w/.~:@-]*")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -46,8 +47,11 @@ def target_warnings(words: Sequence[str], drained: DrainTarget, environment: Map
     ours = drained.connection
     if cluster := _overridden_cluster(options, ours) or _other_context(options, context, ours):
         warnings.append(_cluster_warning(program, cluster, ours))
+    # Each warning so far leads the user to give the command our context.
+    if warnings and call.is_helm and (caution := _moved_release_warning(call, ours, environment)):
+        warnings.append(caution)
     if place := _other_namespace(call, _namespace(options, context, ours), drained.namespace):
-        warnings.append(_namespace_warning(program, place, drained, is_helm=call.is_helm))
+        warnings.append(_namespace_warning(program, place, drained.namespace, is_helm=call.is_helm))
     return warnings
 
 
@@ -87,10 +91,19 @@ def _other_context(options: Mapping[str, str], context: Context | None, ours: Co
     """Describe the context that the options select, or return None if it is ours."""
     if context is None:
         given = [_named(name, options[name]) for name in ("context", "kubeconfig") if name in options]
-        return f"{' of '.join(given)}, which cannot be read" if given else None
-    # The server alone does not tell, because a gateway can serve several clusters at one address.
-    is_ours = ours.context and (context.name, context.server) == (ours.context.name, ours.context.server)
+        return f"{' of '.join(given)}, which is missing or unusable" if given else None
+    is_ours = ours.context is not None and _route(context) == _route(ours.context)
     return None if is_ours else context.origin
+
+
+def _route(context: Context) -> tuple[object, ...]:
+    """Return what tells clusters apart. A gateway can serve several of them at one address."""
+    return (
+        context.name,
+        context.server,
+        context.cluster.get("proxy-url"),
+        context.cluster.get("tls-server-name"),
+    )
 
 
 def _namespace(options: Mapping[str, str], context: Context | None, ours: Connection) -> str | None:
@@ -120,16 +133,28 @@ def _cluster_warning(program: str, cluster: str, ours: Connection) -> str:
     our_cluster = ours.context.origin if ours.context else "the cluster of its Pod"
     return (
         f"{program} uses {cluster}, but drain uses {our_cluster}. Runs on undrained Pods may end."
-        " Decide which cluster you mean, and select it for both by the same context and kubeconfig."
+        " Decide which one you mean, and select it for both by the same context and kubeconfig."
     )
 
 
-def _namespace_warning(program: str, place: str, drained: DrainTarget, *, is_helm: bool) -> str:
-    # In another namespace, `helm upgrade --install` would install a second release.
-    advice = "If the release has Runtimes elsewhere," if is_helm else "Correct the wrong namespace, or"
+def _moved_release_warning(call: KubectlCall, ours: Connection, environment: Mapping[str, str]) -> str | None:
+    """Return a warning if our context would change the namespace of a call of Helm, else None."""
+    now = _namespace(call.options, _readable_context(call.options, environment), ours)
+    then = _namespace(call.options, ours.context, ours)
+    if now in (None, then):
+        return None
     return (
-        f"{program} uses {place}, but drain uses namespace {drained.namespace}. Runs on undrained Pods"
-        f" may end. {advice} use drain -A, which makes the new Runs of all namespaces wait."
+        f"with the context of drain, Helm would use namespace {then} instead of {now}. Check first that its"
+        " release is there, because helm upgrade --install would otherwise install a second one."
+    )
+
+
+def _namespace_warning(program: str, place: str, drained: str | None, *, is_helm: bool) -> str:
+    for_helm = f"Helm must stay with its release. If that has Runtimes outside {drained}"
+    advice = for_helm if is_helm else "Make the two agree. If the command must reach several namespaces"
+    return (
+        f"{program} uses {place}, but drain uses namespace {drained}. Runs on undrained Pods may end."
+        f" {advice}, use drain -A with no Runtime and no -n. New Runs then wait in all namespaces."
     )
 
 
@@ -138,4 +163,5 @@ def _named(kind: str, value: str) -> str:
 
     An address can have a password, and after an unset variable the value can be a word such as `--token=...`.
     """
-    return f"{kind} {value}" if _PLAIN_NAME.fullmatch(value) else f"another {kind}"
+    has_user = kind == "server" and "@" in value
+    return f"{kind} {value}" if _PLAIN_NAME.fullmatch(value) and not has_user else f"another {kind}"

@@ -70,7 +70,8 @@ def _options(arguments: Sequence[str], long_names: Mapping[str, str]) -> Iterato
             has_value = bool(value)
         else:
             continue
-        name = long_names.get(name, name)
+        # kubectl also accepts `--all_namespaces`.
+        name = long_names.get(name, name).replace("_", "-")
         if not has_value:
             value = next(words, "") if name in _WITH_VALUE else "true"
         yield name, value

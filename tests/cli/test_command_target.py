@@ -27,7 +27,11 @@ FILES = {
     "copy": KUBECONFIG,
     "moved": KUBECONFIG.replace("https://staging", "https://moved"),
     "with-namespace": KUBECONFIG.replace("{cluster: s}", "{cluster: s, namespace: team}"),
+    "proxied": KUBECONFIG.replace("{server:", "{proxy-url: 'http://proxy', server:"),
+    "renamed": KUBECONFIG.replace("{server:", "{tls-server-name: production, server:"),
     "team.yaml": IN_TEAM,
+    "py[1].yaml": IN_TEAM,
+    ".hidden": IN_TEAM,
     "default.yaml": RUNTIME.format("default"),
     "none.yaml": "kind: Runtime\nmetadata: {name: py}\n---\n" + RUNTIME.format('""') + "---\n---\n[a]\n",
     "second": f"{RUNTIME.format('default')}---\n{IN_TEAM}",
@@ -72,7 +76,7 @@ def warnings(folder, monkeypatch):
     ("command", "missing"),
     [
         ("kubectl delete pod py-0", "--kubeconfig=copy --context=of-team --namespace=team"),
-        ("/usr/bin/helm upgrade r .", "--kubeconfig=copy --kube-context=of-team"),
+        ("/usr/bin/helm upgrade r . -n team", "--kubeconfig=copy --kube-context=of-team"),
         ("kubectl --context of-team -nteam delete pod py-0", "--kubeconfig=copy"),
         ("kubectl --kubeconfig copy --context= -n team", "--context=of-team"),
         ("kubectl --kubeconfig copy --context of-team delete pod py-0 --now", "--namespace=team"),
@@ -100,8 +104,14 @@ def test_a_missing_option_is_advised_as_the_program_spells_it(warnings, command,
         ("HELM_KUBECONTEXT=production py -- helm upgrade", "context production of config"),
         ("py -- kubectl --kubeconfig moved", "context staging of moved"),
         ("py -- helm --kubeconfig=moved", "context staging of moved"),
-        ("py -- kubectl --context typo", "context typo, which cannot be read"),
-        ("py -- kubectl --context c --kubeconfig flat", "context c of kubeconfig flat, which cannot be read"),
+        ("py -- kubectl --context admin@typo", "context admin@typo, which is missing or unusable"),
+        ("py -- kubectl --kubeconfig proxied", "context staging of proxied"),
+        ("py -- kubectl --kubeconfig renamed", "context staging of renamed"),
+        ("py -- helm --kube-context typo", "context typo, which is missing or unusable"),
+        (
+            "py -- kubectl --context c --kubeconfig flat",
+            "context c of kubeconfig flat, which is missing or unusable",
+        ),
         ("py -- kubectl --cluster p", "cluster p"),
         ("py -- kubectl --server https://p:6443", "server https://p:6443"),
         ("py -- kubectl -shttps://p", "server https://p"),
@@ -125,11 +135,13 @@ def test_another_cluster_is_named_beside_the_drained_one(warnings, line, place):
         ("HELM_NAMESPACE=team py -- helm upgrade", "namespace team"),
         ("py -n default -- kubectl delete pods --all -A", "all namespaces"),
         ("py -- kubectl delete pods --all-namespaces --all", "all namespaces"),
-        ("py -- kubectl delete pods --all-namespaces=True", "all namespaces"),
+        ("py -- kubectl delete pods --all_namespaces=True", "all namespaces"),
         ("py -- kubectl apply --filename team.yaml", "namespace team in the manifest team.yaml"),
         ("py -- kubectl apply -f team.yaml -f default.yaml", "namespace team in the manifest team.yaml"),
         ("py -- kubectl apply -f=broken.yaml,gone,team.yaml", "namespace team in the manifest team.yaml"),
         ("py -- kubectl apply -f 't*.yaml'", "namespace team in the manifest team.yaml"),
+        ("py -- kubectl apply -f 'py[1].yaml'", "namespace team in the manifest py[1].yaml"),
+        ("py -- kubectl apply -f '*hidden'", "namespace team in the manifest .hidden"),
         ("py -- kubectl apply -fsecond", "namespace team in the manifest second"),
         ("py -- kubectl apply -f list.json", "namespace team in the manifest list.json"),
         ("py -- kubectl apply -f repeated.yaml", "namespace team in the manifest repeated.yaml"),
@@ -174,9 +186,24 @@ def test_a_command_that_names_no_other_place_gets_no_warning(warnings, line):
 
 def test_no_warning_advises_a_namespace_for_helm(warnings):
     assert warnings("py -n team -- helm upgrade --install runtimes ./chart") == [
-        "helm uses namespace default, but drain uses namespace team. Runs on undrained Pods may end. If the"
-        " release has Runtimes elsewhere, use drain -A, which makes the new Runs of all namespaces wait."
+        "helm uses namespace default, but drain uses namespace team. Runs on undrained Pods may end. Helm"
+        " must stay with its release. If that has Runtimes outside team, use drain -A with no Runtime and no"
+        " -n. New Runs then wait in all namespaces."
     ]
+    assert "Helm" not in warnings("py -- kubectl -n team")[0]
+
+
+@pytest.mark.parametrize("option", ["", "--kube-context production"])
+def test_advice_that_would_move_helm_to_another_namespace_says_so(warnings, option):
+    caution = "with the context of drain, Helm would use namespace team instead of default. Check first"
+    assert warnings(f"py --context of-team -- helm upgrade {option}")[1].startswith(caution)
+    assert len(warnings(f"py --context of-team -- helm upgrade {option} -n team")) == 1
+    assert len(warnings("py --context of-team -- kubectl delete pod py-0")) == 1
+    assert len(warnings("py -- helm upgrade --kubeconfig with-namespace")) == 1
+
+
+def test_the_namespace_of_a_missing_context_is_not_guessed(warnings):
+    assert len(warnings("py --context of-team -n default -- helm upgrade --kube-context typo")) == 1
 
 
 def test_no_warning_hides_another(warnings):

@@ -124,7 +124,8 @@ WARNING = (
 )
 ELSEWHERE = (
     "warning: ./kubectl uses namespace team, but drain uses namespace default. Runs on undrained Pods may"
-    " end. Correct the wrong namespace, or use drain -A, which makes the new Runs of all namespaces wait.\n"
+    " end. Make the two agree. If the command must reach several namespaces, use drain -A with no Runtime"
+    " and no -n. New Runs then wait in all namespaces.\n"
 )
 PAUSE = "going on in 10 s, unless you press Ctrl-C\n"
 

@@ -202,7 +202,7 @@ def test_it_advises_to_wait_for_a_sync_only_if_no_runtime_has_changed():
         await command.start(Change())
         assert command.lines[-3] == "waiting for a change of Runtime js, up to 30 s"
         assert command.lines[-2].endswith(
-            "the command must wait for its effect. It may also have gone to another cluster or namespace"
+            "must wait for its effect. The command may also have gone to another cluster or namespace"
         )
 
     on_four_pods(scene)
