@@ -81,7 +81,8 @@ def _manifest_files(name: str, *, recursive: bool) -> Iterator[str]:
     """Yield the files of a path or a pattern. A pipe is left out, because kubectl would find it empty."""
     if _STANDARD_INPUT.fullmatch(name):
         return
-    for path in [name] if os.path.exists(name) else sorted(glob.glob(name, include_hidden=True)):
+    paths = [name] if os.path.exists(name) else sorted(glob.glob(name, include_hidden=True))
+    for path in paths:
         if os.path.isdir(path):
             entries = map(str, Path(path).glob("**/*" if recursive else "*"))
             files = sorted(entry for entry in entries if entry.endswith(_MANIFEST_EXTENSIONS))
@@ -103,7 +104,8 @@ def _documents(file: str) -> Iterator[object]:
 def _namespaces(document: object) -> Iterator[str]:
     """Yield the namespace of an object, or those of the objects in a list."""
     items = document.get("items") if isinstance(document, dict) else None
-    for item in items if isinstance(items, list) else [document]:
+    objects = items if isinstance(items, list) else [document]
+    for item in objects:
         match item:
             case {"metadata": {"namespace": str(namespace)}} if namespace:
                 yield namespace
