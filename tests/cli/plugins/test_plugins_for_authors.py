@@ -159,6 +159,21 @@ def test_the_only_finding_in_a_new_package_is_the_template_marker(plugins: Plugi
     assert (code, [one["check"] for one in json.loads(out)["plugins"][0]["findings"]]) == (1, ["template"])
 
 
+@pytest.mark.heavy
+def test_notes_go_to_standard_error_and_do_not_fail_strict(plugins: Plugins) -> None:
+    Path("noted.py").write_text(
+        "from kruntimes_core import Reject, hookimpl\n"
+        "reasons = {'No': 'a spot pod'}\n"
+        "@hookimpl\n"
+        "def filter(pod): return None if 'spot' in pod.labels and pod.free('runs') else Reject('No')\n"
+    )
+    code, out, errors = plugins("check", "noted.py", "--strict", "-o", "json")
+    assert (code, json.loads(out)["plugins"][0]["findings"]) == (0, [])
+    about_free, about_label = errors.splitlines()
+    assert about_free.startswith("note: Noted has a filter that reads pod.free but never the request")
+    assert about_label.startswith("note: Noted depends on the label spot of a Pod")
+
+
 @pytest.mark.parametrize(
     ("hook", "declared"),
     [
@@ -193,6 +208,9 @@ def test_the_tests_of_new_packages_pass_inside_another_project(plugins: Plugins,
     Path("pyproject.toml").write_text("[tool.pytest.ini_options]\naddopts = '--of-the-parent'")
     for hook in HOOKS:
         plugins("new", f"my-{hook}", "--hook", hook)
+    # The filter's tests must pass after its author has changed the limit.
+    rule = Path("kruntimes-my-filter/src/kruntimes_my_filter/__init__.py")
+    rule.write_text(rule.read_text().replace("MAX_RUNS_PER_POD = 1", "MAX_RUNS_PER_POD = 3"))
     first, *others = sorted(tmp_path.glob("kruntimes-*"))
     for package in (first, *others):
         (wheel,) = WheelBuilder(str(package)).build(directory=str(tmp_path / "dist"), versions=["standard"])
