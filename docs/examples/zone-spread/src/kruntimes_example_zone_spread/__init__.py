@@ -1,4 +1,4 @@
-"""ZoneSpread, an example: prefer the zones that hold the fewest Runs of the same application."""
+"""ZoneSpread, an example: prefer the zones with the fewest Runs of the same application and Runtime."""
 
 import logging
 from collections import Counter
