@@ -164,7 +164,7 @@ MISTAKES = {
     ),
     "arguments of a plugin that takes none": (
         "plugins:\n  enabled:\n  - name: LeastLoaded\n    arguments: {a: 1}\n",
-        "c.yaml:4: plugins.enabled[0].arguments: LeastLoaded takes no arguments: remove them",
+        "c.yaml:4: plugins.enabled[0].arguments: LeastLoaded takes no arguments: remove them\n",
     ),
     "everything disabled": (
         "plugins:\n  disabled: ['*']\n  enabled: [LeastLoaded]\n",

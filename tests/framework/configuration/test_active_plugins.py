@@ -216,15 +216,32 @@ def test_a_plugin_that_is_on_by_default_and_lacks_a_required_argument_is_refused
 def test_arguments_for_a_plugin_that_takes_none_are_refused(supplied: Any) -> None:
     text = "plugins:\n  enabled:\n  - name: LeastLoaded\n    arguments: {a: 1}"
     message = refusal(supplied, text)
-    assert message == "c.yaml:4: plugins.enabled[0].arguments: LeastLoaded takes no arguments: remove them"
+    assert message.startswith(
+        "c.yaml:4: plugins.enabled[0].arguments: LeastLoaded takes no arguments: remove"
+    )
     assert names(supplied, text.replace("{a: 1}", "{}")) == FIVE
+
+
+def test_arguments_for_a_plain_constructor_are_refused_with_both_ways_out(supplied: Any) -> None:
+    source = """
+from kruntimes_core import hookimpl
+class Limit:
+    def __init__(self, limit=2): pass
+    @hookimpl
+    def score(self): return 0
+"""
+    supplied.install("Limit", source, value=":Limit")
+    message = refusal(supplied, "plugins:\n  enabled:\n  - name: Limit\n    arguments: {limit: 3}")
+    assert message.endswith(
+        "remove them, or give its class a pydantic model named Arguments, which its constructor gets"
+    )
 
 
 def test_arguments_for_an_object_that_is_built_already_are_refused(supplied: Any) -> None:
     """Its class takes arguments, but the existing object would never get them."""
     supplied.install("Zones", LABELLED + "ready = Zones(Zones.Arguments(label='zone'))\n", value=":ready")
     text = "plugins:\n  enabled:\n  - name: Zones\n    arguments: {label: rack}"
-    assert "Zones takes no arguments: remove them" in refusal(supplied, text)
+    assert refusal(supplied, text).endswith("Zones takes no arguments: remove them")
     built = build(supplied, "plugins: {enabled: [Zones]}").all[0].plugins[-1]
     assert built.hooks["filter"].function("pod").label == "zone"
 
