@@ -75,7 +75,10 @@ def check(
         if form == "table":
             print_lines(_lines(report, screen, with_table=bool(wanted or plugin_files)), screen)
         if report.watched:
-            print_note(_permission_note(report, registry, config))
+            # The checks do not know the options that this note repeats.
+            report.note(_permission_note(report, registry, config))
+        for note in report.notes:
+            print_note(f"note: {report.plugin} {note}")
         reports.append(report)
     if not reports:
         raise InputError("no plugin was checked: install one, or name a Python file")
@@ -128,8 +131,8 @@ def _permission_note(report: ConformanceReport, registry: PluginRegistry, config
     command = " ".join([RBAC_COMMAND, *map(shlex.quote, options)])
     where = "" if file else " where the plugin is installed and active"
     return (
-        f"note: {report.plugin} watches {', '.join(report.watched)}, for which the scheduler needs a"
-        f" permission: `{command}` prints the rules to grant{where}"
+        f"watches {', '.join(report.watched)}, for which the scheduler needs a permission:"
+        f" `{command}` prints the rules to grant{where}"
     )
 
 

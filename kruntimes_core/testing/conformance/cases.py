@@ -32,7 +32,7 @@ from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.selectors import LabelSelector, LabelSet, Operator, Requirement
-from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.model.snapshot import Pods, Snapshot
 from kruntimes_core.model.workspace import WorkspacePhase
 from kruntimes_core.testing.builders import (
     NOW,
@@ -46,6 +46,7 @@ from kruntimes_core.testing.builders import (
 from kruntimes_core.testing.conformance.platform_samples import OLD_AGE, pod_samples
 from kruntimes_core.testing.conformance.watched_objects import Texts
 
+NODES = ("node-1", "node-2")
 _LARGEST_AMOUNT = 2**63 - 1
 _ODD_VALUES = ("1", "0", "50", "high", "true", "", "1.5", "nan", "9" * 63)
 _MISSING_WORKSPACE = make_workspace(
@@ -84,7 +85,7 @@ class _Draft(NamedTuple):
     pods: Sequence[_DescribedPod]
 
 
-class _MetadataKey(NamedTuple):
+class MetadataKey(NamedTuple):
     """The key of a label or of an annotation."""
 
     section: str
@@ -199,6 +200,12 @@ class Case:
         """Return the same case at a later time."""
         return replace(self, snapshot=replace(self.snapshot, now=self.snapshot.now + delay))
 
+    def with_pods(self, pods: Sequence[RuntimePod], about: str = "") -> Case:
+        """Return the same Run with other Pods, which `about` describes."""
+        by_name = {pod.name: pod for pod in pods}
+        snapshot = replace(self.snapshot, pods=Pods(by_name))
+        return replace(self, pods=tuple(pods), snapshot=snapshot, about_pods=dict.fromkeys(by_name, about))
+
     def example(self, pod: RuntimePod | None = None) -> str:
         """Describe the Run, the given Pod and the watched objects, as the example of a finding."""
         parts = [f"a Run {self.about}"]
@@ -258,7 +265,7 @@ def _build_pods(*variants: _Variant) -> list[_DescribedPod]:
     """Build the Pod of each variant, with active Runs that match its usage."""
     pods = []
     for description, arguments in variants:
-        defaults: dict[str, Any] = {"node": "node-1", "runs": active_runs(arguments.get("usage", {}))}
+        defaults: dict[str, Any] = {"node": NODES[0], "runs": active_runs(arguments.get("usage", {}))}
         pods.append(_DescribedPod(description, make_pod(**(defaults | arguments))))
     return pods
 
@@ -317,8 +324,8 @@ def _build_snapshot(run: Run, pods: Sequence[RuntimePod], now: datetime) -> Snap
 
 def _metadata_variants(vocabulary: Vocabulary, rng: Random) -> Iterator[_Variant]:
     """Yield variants with the plugin's labels and annotations, for both Runs and Pods."""
-    labels = [_MetadataKey("labels", name) for name in vocabulary.labels]
-    annotations = [_MetadataKey("annotations", name) for name in vocabulary.annotations]
+    labels = [MetadataKey("labels", name) for name in vocabulary.labels]
+    annotations = [MetadataKey("annotations", name) for name in vocabulary.annotations]
     keys = labels + annotations
     if not keys:
         return
@@ -338,7 +345,7 @@ def _metadata_variants(vocabulary: Vocabulary, rng: Random) -> Iterator[_Variant
             yield _metadata_variant({key: value})
 
 
-def _metadata_variant(values: Mapping[_MetadataKey, str]) -> _Variant:
+def _metadata_variant(values: Mapping[MetadataKey, str]) -> _Variant:
     """Return the variant that has these labels and annotations."""
     sections: dict[str, Any] = {}
     for key, value in sorted(values.items()):
@@ -351,7 +358,7 @@ def _run_variants(vocabulary: Vocabulary) -> Iterator[_Variant]:
     """Yield the plain Run, and then the odd ones."""
     yield _Variant("without labels", {})
     yield _metadata_variant(
-        {_MetadataKey("labels", "app"): "web", _MetadataKey("labels", "example.com/empty"): ""}
+        {MetadataKey("labels", "app"): "web", MetadataKey("labels", "example.com/empty"): ""}
     )
     for resource in dict.fromkeys(("runs", "cpu", *vocabulary.resources)):
         for amount in (2, _LARGEST_AMOUNT):
@@ -389,7 +396,7 @@ def _pod_variants(vocabulary: Vocabulary) -> Iterator[_Variant]:
             "capacity": dict.fromkeys(resources, 8),
             "usage": dict.fromkeys(resources, 1),
             "targets": [{"app": "web"}],
-            "node": "node-2",
+            "node": NODES[1],
         },
     )
     yield _Variant("with 2**63-1 of each resource", {"capacity": dict.fromkeys(resources, _LARGEST_AMOUNT)})

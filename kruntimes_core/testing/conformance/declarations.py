@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 
 from kruntimes_core.framework.host_api import DEFAULT_WEIGHT
-from kruntimes_core.framework.plugin_registry import host_api_range
+from kruntimes_core.framework.plugin_registry import LoadedPlugin, host_api_range
 from kruntimes_core.framework.plugin_registry.default_weight import is_weight
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing.conformance.own_code import OwnCode
@@ -45,6 +45,19 @@ def check_attributes(trial: Trial, declared_by: object) -> None:
         # What the plugin reads itself has a purpose of its own.
         if name in assigned and name not in read:
             trial.report.warn(Check.LOAD, assigned[name], problem, advice)
+
+
+def constructor_advice(loaded: LoadedPlugin) -> str:
+    """Return advice if the constructor needs an argument but the class has no `Arguments`, or else ""."""
+    if not inspect.isclass(loaded.value) or loaded.declaration.arguments is not None:
+        return ""
+    try:
+        inspect.signature(loaded.value).bind()
+    except TypeError:
+        return "a constructor gets an argument only if a pydantic model named Arguments is inside its class"
+    except ValueError:  # Python does not know the signature of a class that is written in C.
+        pass
+    return ""
 
 
 def _suspects(owner: object) -> Iterator[tuple[str, str, str]]:

@@ -20,6 +20,7 @@ from types import CodeType, FrameType
 from typing import Any
 
 from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 from kruntimes_core.testing.conformance.own_code import OwnCode
 from kruntimes_core.testing.conformance.watched_objects import Texts
@@ -112,6 +113,8 @@ class CallObserver:
         """The side effects of the last call."""
         self.returned_at: tuple[str, int] | None = None
         """The file and line at which the last call left the plugin's code."""
+        self.read_free = False
+        """Whether the last call read `pod.free`."""
         self.keys: dict[tuple[type, str], None] = {}
         """What all calls looked up in labels, annotations and resources, with the type of the mapping."""
         self.executed: dict[CodeType, None] = {}
@@ -121,6 +124,7 @@ class CallObserver:
         """Call `function`, record what it does, and return its result. Its exceptions pass through."""
         self.effects = []
         self.returned_at = None
+        self.read_free = False
         self._seeded.clear()
         former = sys.getprofile()
         # Finalizers of other code would be blamed on the plugin.
@@ -154,10 +158,12 @@ class CallObserver:
         self.effects.append(SideEffect(effect, by, self._own.location(*own_line) if own_line else ""))
 
     def _python_call(self, frame: FrameType) -> None:
-        """Record a call of the plugin's own code, a lookup of a key, or the seeding of a generator."""
+        """Record a call of the plugin's code or of `pod.free`, a lookup, or the seeding of a generator."""
         code = frame.f_code
         if self._own.has(code):
             self.executed[code] = None
+        elif code is RuntimePod.free.__code__:
+            self.read_free = True
         elif code in _LOOKUPS and isinstance(frame.f_locals["key"], str):
             self.keys[type(frame.f_locals["self"]), str.__str__(frame.f_locals["key"])] = None
         elif code is random.Random.seed.__code__ and frame.f_locals["a"] is not None:

@@ -8,6 +8,9 @@ from typing import Any
 
 from kruntimes_core.model.messages import counted
 
+GENERAL_ADVICE = "return a result for this case too, or the Run stays Pending"
+"""The advice for an exception whose cause the checks do not recognize."""
+
 
 class Check(StrEnum):
     """The checks, in the order of a report.
@@ -39,7 +42,7 @@ class Check(StrEnum):
     Warns if a result changes with time but has no `retry_at` or a wrong one, if
     `admit` always rejects without `permanent`, if a group's key falls as it uses more, or if `postfilter`
     gives up a new hold at once. Also warns if `prefilter` returns a rejection, but the Run is placed all the
-    same.
+    same, or if a result depends on whether Runs have equal labels, as a loop that counts `targets` does.
     """
     SCORES = "scores"
     """Fails if raw scores cannot be ordered, or if the promise `normalize_keeps_best` is broken. Warns if
@@ -130,6 +133,8 @@ class ConformanceReport:
     _outcomes: dict[Check, tuple[CheckStatus, str]] = field(default_factory=dict)
     watched: tuple[str, ...] = field(default=(), init=False)
     """The resources that the plugin watches, for which the scheduler needs permissions."""
+    notes: list[str] = field(default_factory=list, init=False)
+    """What the author should know, although it need not be a mistake. Each follows the plugin's name."""
 
     def fail(self, check: Check, place: str, problem: str, advice: str = "", example: str = "") -> None:
         """Add a failure."""
@@ -139,11 +144,22 @@ class ConformanceReport:
         """Add a warning."""
         self.add(Finding(check, CheckStatus.WARNING, place, problem, advice, example))
 
+    def note(self, text: str) -> None:
+        """Add a note, unless the report has it. A note is no finding, so the checks pass all the same."""
+        if text not in self.notes:
+            self.notes.append(text)
+
     def add(self, finding: Finding) -> None:
-        """Add a finding, unless its check has one at that location. The first example is the simplest."""
+        """Add a finding, unless its check has one at that location. The first example is the simplest.
+
+        A finding with only the general advice gives way to one that names a remedy.
+        """
         # What `load` finds in the metadata has no location, and each of those findings is another mistake.
         where = finding.place or (finding.problem if finding.check is Check.LOAD else "")
-        self._findings.setdefault((finding.check, finding.status, where), finding)
+        key = (finding.check, finding.status, where)
+        first = self._findings.setdefault(key, finding)
+        if first.advice == GENERAL_ADVICE and finding.advice != GENERAL_ADVICE:
+            self._findings[key] = finding
 
     def done(self, check: Check, detail: str) -> None:
         """Note that a check ran to its end. The report shows `detail` if the check found nothing."""

@@ -7,11 +7,12 @@ reported too. Hooks that block or take too long abort the trial.
 
 from __future__ import annotations
 
+import math
 import re
 import time
 import traceback
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import closing
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from types import MappingProxyType
@@ -29,15 +30,16 @@ from kruntimes_core.framework.profile import (
 )
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.watch_reads import WatchedArgument, WatchReads
+from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.kept_values import USE_A_STRING, WRONG_KEY, WrongKeys, frozen_value
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS
 from kruntimes_core.testing.conformance import situations
-from kruntimes_core.testing.conformance.cases import Case
+from kruntimes_core.testing.conformance.cases import NODES, Case
 from kruntimes_core.testing.conformance.observer import CallObserver, Effect, SideEffect
 from kruntimes_core.testing.conformance.own_code import OwnCode
-from kruntimes_core.testing.conformance.report import Check, ConformanceReport
+from kruntimes_core.testing.conformance.report import GENERAL_ADVICE, Check, ConformanceReport
 from kruntimes_core.testing.conformance.watch_names import NotingWatched, UnknownWatches
 
 NO_RESULT: Any = object()
@@ -56,6 +58,10 @@ _MUTATION_ERROR = re.compile(
     r"^FrozenInstanceError|support item (assignment|deletion)|'tuple' .* '(sort|reverse)'"
 )
 _COPY_ADVICE = "the scheduler shares the arguments of a hook with other calls: change a copy"
+_NODE_ADVICE = (
+    "pod.node is only a name: read the Node through a watch of Nodes,"
+    " as the template of `kruntimes plugins new NAME --hook watch` does"
+)
 _KEEP_TIMES_ADVICE = "keep the times that the object has, and compare them with snapshot.now in a hook"
 
 
@@ -107,6 +113,8 @@ class Trial:
     reads_of_all: dict[tuple[str, str], HookCall] = field(default_factory=dict)
     """The first call that looped over a watch or counted its objects, by the names of watch and hook."""
     unknown_watches: UnknownWatches = field(default_factory=dict)
+    filter_reads_free: bool = False
+    """Whether an observed call of `filter` has read `pod.free`."""
     _calls: int = 0
     _elapsed_seconds: float = 0.0
     _processor_seconds: float = 0.0
@@ -118,6 +126,33 @@ class Trial:
     def takes_now(self, hook: str) -> bool:
         """Return whether the plugin has this hook with the parameter `now`."""
         return hook in self.plugin.hooks and "now" in self.plugin.hooks[hook].names
+
+    @contextmanager
+    def unreported(self) -> Iterator[Trial]:
+        """Yield a copy whose calls add nothing to the report. If they take too long, only the block ends."""
+        with suppress(TrialAbortedError):
+            yield replace(self, report=ConformanceReport("", ""), observer=None, reads_of_all={})
+
+    def differing_hook(self, one: CaseResults, other: CaseResults) -> str | None:
+        """Return the first hook that makes two plays of a Run decide differently, or None.
+
+        The detail of a rejection decides nothing, and neither does a state by itself.
+        """
+        if _reasons(one.in_situations.get("admit", {})) != _reasons(other.in_situations.get("admit", {})):
+            hook = "admit"
+        elif _reasons(one.verdicts) != _reasons(other.verdicts):
+            hook = "filter"
+        elif not all(self._same_score(one.scores.get(pod), other.scores.get(pod)) for pod in one.verdicts):
+            hook = "score"
+        else:
+            return None
+        return hook if self.own.contents(one.state) == self.own.contents(other.state) else "prefilter"
+
+    def _same_score(self, one: object, other: object) -> bool:
+        if isinstance(one, float) and isinstance(other, float):
+            # A sum of floats is rounded differently if it has other terms.
+            return math.isclose(one, other)
+        return self.own.contents(one) == self.own.contents(other)
 
     def play(self, cases: Iterable[Case]) -> list[CaseResults]:
         """Call the hooks of a plan for one case after the other."""
@@ -301,7 +336,7 @@ class Trial:
         location = self.own.location(*own[-1]) if own else self.location(hook)
         check = self.blamed
         described = plugin_calls.describe(error)
-        advice = "return a result for this case too, or the Run stays Pending"
+        advice = GENERAL_ADVICE
         if _MUTATION_ERROR.search(described):
             check = Check.MUTATION
             advice = _COPY_ADVICE
@@ -315,6 +350,12 @@ class Trial:
             )
         elif isinstance(error, KeyError) and frames[-1][0].f_globals["__name__"] == WatchReads.__module__:
             advice = "write watched[NAME].get(KEY): NAME is one in `watches`, and an object may be missing"
+        elif isinstance(error, AttributeError) and isinstance(error.obj, str) and error.obj in NODES:
+            advice = _NODE_ADVICE
+        elif (
+            isinstance(error, AttributeError) and isinstance(error.obj, ActiveRun) and error.name == "labels"
+        ):
+            advice = "the labels of a Pod's Runs are in pod.targets: use pod.targets.any(selector) or count"
         elif "'Candidates'" in described:
             advice = "candidates can only be iterated: take the first with next(iter(candidates), None)"
         add = self.report.warn if self.lenient and isinstance(error, KeyError) else self.report.fail
@@ -326,6 +367,8 @@ class Trial:
         """Make a call and return its result. Report its side effects, and any change to `state`."""
         before = self.own.contents(state)
         result = attempt()
+        if hook == "filter" and observer.read_free:
+            self.filter_reads_free = True
         effects = {observed.effect for observed in observer.effects}
         if hook not in _RESERVING_HOOKS and effects == {Effect.FILE}:
             attempt()  # a file that is read once and remembered, as a time zone is, does no harm
@@ -356,6 +399,11 @@ class Trial:
             add(Check.PURITY, location, f"{hook} {action} ({observed.by})", advice, example)
         if not never_reused and any(observed.effect in _BLOCKING_EFFECTS for observed in effects):
             raise TrialAbortedError
+
+
+def _reasons(results: dict[str, Any]) -> dict[str, Any]:
+    """Return the results with each rejection replaced by its reason."""
+    return {key: result.reason if isinstance(result, Reject) else result for key, result in results.items()}
 
 
 def brief(value: object) -> str:

@@ -1,0 +1,282 @@
+"""`check` points out rules that keep the contract, but do not do what their author probably means."""
+
+from importlib import import_module
+
+import pytest
+
+from kruntimes_core.testing import PluginContract
+from kruntimes_core.testing.conformance import Check, CheckStatus
+from tests.testing.bad_plugins import CONFORMANCE, HERE, checked, source
+
+__all__ = ["checked"]
+
+HEAVY = 'LabelSelector.of({"io": "heavy"})'
+LOOP = 'sum(1 for t in pod.targets if t.get("io") == "heavy")'
+
+
+def table(cases, fast):
+    """Turn named cases into parameters, which are heavy unless their name is in `fast`."""
+    return [
+        pytest.param(*case, id=name, marks=() if name in fast else pytest.mark.heavy)
+        for name, case in cases.items()
+    ]
+
+
+def reject_if(condition, parameters="pod"):
+    return f"hook filter(self, {parameters}): return NO if {condition} else None  {HERE}\n"
+
+
+# Counts of targets
+
+COUNTS_ENTRIES = {
+    "a loop": ("filter", reject_if(f"{LOOP} >= 2")),
+    "len": ("filter", reject_if("len(pod.targets) >= 2")),
+    "a list": ("filter", reject_if('len([t for t in pod.targets if "team" in t]) >= 200')),
+    "len of a selection": ("filter", reject_if(f"len(pod.targets.matching({HEAVY})) > 3")),
+    "the snapshot's targets": ("filter", reject_if("len(snapshot.targets) > 50", "snapshot")),
+    "the snapshot's Pods": (
+        "filter",
+        reject_if("sum(len(pod.targets) for pod in snapshot.pods.values()) > 9", "snapshot"),
+    ),
+    "Runs of another kind": (
+        "filter",
+        'hook prefilter(self, labels): return labels.get("latency") == "low"\n'
+        + reject_if(f"state and {LOOP} >= 2", "pod, state"),
+    ),
+    "a score": ("score", f"hook score(self, pod): return max(0, 100 - 10 * {LOOP})  {HERE}"),
+    "a score that is a float": (
+        "score",
+        f"hook score(self, pod): return 0.5 * len(pod.targets)  {HERE}\n"
+        "hook normalize(self, scores): return [0] * len(scores)",
+    ),
+    "prefilter": (
+        "prefilter",
+        f"hook prefilter(self, targets): return len(targets) >= 10  {HERE}\n"
+        "hook filter(self, state): return NO if state else None",
+    ),
+    "prefilter for admit": (
+        "prefilter",
+        f"hook prefilter(self, targets): return len(targets)  {HERE}\n"
+        "hook admit(self, state): return NO if state >= 10 else None",
+    ),
+    "admit": (
+        "admit",
+        "hook prefilter(self, targets): return targets\n"
+        f"hook admit(self, state): return NO if len(state) >= 10 else None  {HERE}",
+    ),
+}
+COUNTS_RUNS = {
+    "count": reject_if(f"pod.targets.count({HEAVY}) >= 2"),
+    "total": reject_if("pod.targets.total() >= 2"),
+    "items": reject_if('sum(n for t, n in pod.targets.items() if t.get("io") == "heavy") >= 2'),
+    "items with weights": (
+        "hook score(self, pod): return sum(0.1 * n for _, n in pod.targets.items())\n"
+        "hook normalize(self, scores): return [0] * len(scores)"
+    ),
+    "any": reject_if('any(t.get("io") == "heavy" for t in pod.targets)'),
+    "a set of values": reject_if('len({t.get("team") for t in pod.targets}) >= 2'),
+    "equal labels": reject_if("run.labels in pod.targets", "run, pod"),
+    "a detail": ('hook filter(self, pod): return Reject("No", str(len(pod.targets))) if pod.usage else None'),
+    "a state of label sets": (
+        "hook prefilter(self, targets): return tuple(targets)\n"
+        + reject_if('any("team" in t for t in state)', "state")
+    ),
+    "a score that only 200 Runs push out of range": (
+        "hook score(self, pod): return 0 if pod.targets.total() < 200 else -1"
+    ),
+    "a stateful plugin that takes turns": (
+        "stateful, calls = True, 0\n"
+        "hook score(self, pod):\n"
+        "    self.calls += 1\n"
+        "    return self.calls % 2 + bool(pod.targets)"
+    ),
+}
+
+
+@pytest.mark.parametrize(("hook", "body"), table(COUNTS_ENTRIES, fast=["len"]))
+def test_a_count_of_label_sets_gets_a_warning_that_names_count_and_total(checked, hook, body):
+    report = checked(body)
+    (finding,) = report.findings()
+    assert (finding.check, finding.status) == (Check.ANSWERS, CheckStatus.WARNING)
+    assert finding.problem == f"the result of {hook} depends on whether the Runs have equal labels"
+    assert finding.place == f"rule.py:{len(source(body).partition(HERE)[0].splitlines())}"
+    assert "a Pod with 200 Runs that have the labels" in finding.example
+    assert "targets.count(selector) or targets.total()" in finding.advice
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize("body", COUNTS_RUNS.values(), ids=COUNTS_RUNS)
+def test_a_count_of_runs_gets_no_warning(checked, body):
+    assert checked(body).findings() == []
+
+
+@pytest.mark.heavy
+def test_a_plugin_that_varies_by_itself_gets_no_warning_about_counts(checked):
+    body = "calls = 0\nhook score(self, pod): self.calls += 1; return self.calls % 2 + bool(pod.targets)"
+    report = checked(body)
+    assert not report.passes()
+    assert report.findings(Check.ANSWERS) == []
+
+
+@pytest.mark.heavy
+def test_hooks_that_are_slow_only_for_many_runs_do_not_end_the_other_checks(checked, monkeypatch):
+    # The hook uses up all time of the trial at its first Pod with 200 Runs.
+    body = f"""
+        hook score(self, pod):
+            if pod.targets.total() == 200: sys.modules["{CONFORMANCE}.trial"]._PATIENCE_SECONDS = -1
+            return 0
+        """
+    monkeypatch.setattr(f"{CONFORMANCE}.trial._PATIENCE_SECONDS", 20.0)
+    assert checked(body).outcome(Check.REUSE)[0] is CheckStatus.OK
+
+
+@pytest.mark.heavy
+def test_a_strict_contract_fails_for_a_count_of_label_sets(tmp_path, monkeypatch):
+    (tmp_path / "counts_label_sets.py").write_text(source(reject_if(f"{LOOP} >= 2")))
+    monkeypatch.syspath_prepend(tmp_path)
+
+    class Contract(PluginContract):
+        plugin = import_module("counts_label_sets").Rule
+        strict = True
+
+    with pytest.raises(AssertionError, match="depends on whether the Runs have equal labels"):
+        Contract().test_answers()
+
+
+# Notes
+
+ZONE = "topology.kubernetes.io/zone"
+FOREIGN_KEYS = {
+    "a label": (["label spot"], reject_if('"spot" in pod.labels')),
+    "an annotation": (
+        ["annotation cost"],
+        'hook score(self, pod): return len(pod.annotations.get("cost", ""))',
+    ),
+    "a label that is compared with the Run's": (
+        ["label tier"],
+        reject_if('run.labels.get("tier") not in (None, pod.labels.get("tier"))', "run, pod"),
+    ),
+    "a label for Runs with another label": (
+        ["label fast"],
+        reject_if('run.labels.get("disk") == "ssd" and pod.labels.get("fast") != "yes"', "run, pod"),
+    ),
+    "one of two labels": (["label a", "label b"], reject_if('"a" in pod.labels or "b" in pod.labels')),
+    "both of two labels": (["label a", "label b"], reject_if('"a" in pod.labels and "b" in pod.labels')),
+    "a label for Runs with a request": (
+        ["label gpu"],
+        reject_if('"gpu" in run.request and pod.labels.get("gpu") != "yes"', "run, pod"),
+    ),
+    "the Pods of the snapshot": (
+        ["label spot"],
+        'hook prefilter(self, snapshot): return any("spot" in p.labels for p in snapshot.pods.values())\n'
+        + reject_if("state", "state"),
+    ),
+    "an annotation with the key of a label": (["annotation app"], reject_if('"app" in pod.annotations')),
+}
+OWN_KEYS = {
+    "the platform's labels": reject_if('"1" in map(pod.labels.get, ["app", "pod-template-hash"])'),
+    "the guard's label": reject_if('"kruntimes.io/retired" in pod.labels'),
+    "a drained Pod": reject_if('"kruntimes.io/unschedulable" in pod.annotations'),
+    "a capacity": reject_if('"kruntimes.io/capacity.gpu" in pod.annotations'),
+    "a Run's label": reject_if('"solo" in run.labels and pod.usage', "run, pod"),
+    "a label of the Pod's Runs": reject_if(
+        'any("solo" in t for t in [run.labels, *pod.targets])', "run, pod"
+    ),
+    "a label that decides nothing": (
+        'hook filter(self, pod): return Reject("No", pod.labels.get("tier", "")) if pod.usage else None'
+    ),
+}
+
+
+@pytest.mark.parametrize(("keys", "body"), table(FOREIGN_KEYS, fast=["a label"]))
+def test_a_key_that_the_platform_never_sets_gets_a_note(checked, keys, body):
+    report = checked(body)
+    assert sorted(report.notes) == [
+        f"depends on the {key} of a Pod, which a Runtime cannot set: a Pod has it only if something else sets"
+        " it, such as a mutating webhook"
+        for key in keys
+    ]
+    assert report.passes(strict=True)
+
+
+@pytest.mark.heavy
+def test_the_note_on_the_zone_says_that_kubernetes_copies_it(checked):
+    (note,) = checked(reject_if(f'pod.labels.get("{ZONE}") == "a"')).notes
+    assert ZONE in note
+    assert note.endswith("Kubernetes copies it from the Node, but by default only since version 1.35")
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize("body", OWN_KEYS.values(), ids=OWN_KEYS)
+def test_other_keys_get_no_note(checked, body):
+    report = checked(body)
+    assert (report.notes, report.findings()) == ([], [])
+
+
+READS_FREE = {
+    "without the request": (True, reject_if('pod.free("runs") <= 1')),
+    "in a helper": (True, 'def full(self, pod): return not pod.free("runs")\n' + reject_if("self.full(pod)")),
+    "with the Run's request": (False, reject_if('pod.free("runs") <= run.request["runs"]', "run, pod")),
+    "with the request of prefilter": (
+        False,
+        'hook prefilter(self, request): return request["runs"]\n'
+        + reject_if('pod.free("runs") <= state', "pod, state"),
+    ),
+    "only in a score": (
+        False,
+        reject_if("pod.drained") + 'hook score(self, pod): return int(pod.free("runs") > 1)',
+    ),
+    "as an attribute of its own": (False, "free = 1\n" + reject_if("len(pod.usage) > self.free")),
+}
+
+
+@pytest.mark.parametrize(("noted", "body"), table(READS_FREE, fast=["without the request"]))
+def test_a_filter_that_reads_free_slots_but_no_request_gets_a_note(checked, noted, body):
+    report = checked(body)
+    assert ["a Run may request several slots" in note for note in report.notes] == [True] * noted
+    assert report.passes(strict=True)
+
+
+# Errors
+
+MISTAKES = {
+    "the labels of a Node": ("--hook watch", reject_if('pod.node.labels.get("gpu")')),
+    "the name of a busy Pod's Node": ("--hook watch", reject_if('pod.usage and pod.node.name == "a"')),
+    "the labels of a Pod's first Run": ("in pod.targets", reject_if('pod.runs[0].labels.get("app")')),
+    "the labels of a Pod's Runs": ("in pod.targets", reject_if("any(run.labels for run in pod.runs)")),
+    "another attribute of a Pod's Runs": ("return a result", reject_if("any(run.size for run in pod.runs)")),
+    "the labels of a Pod's name": (
+        "return a result",
+        reject_if("any(pod.labels for pod in snapshot.pods)", "snapshot"),
+    ),
+    "Arguments outside of the class": (
+        "a pydantic model named Arguments is inside its class",
+        "def __init__(self, arguments): pass\n" + reject_if("pod.usage"),
+    ),
+}
+
+
+@pytest.mark.parametrize(
+    ("advice", "body"),
+    table(
+        MISTAKES,
+        fast=["the labels of a Node", "the labels of a Pod's first Run", "Arguments outside of the class"],
+    ),
+)
+def test_an_error_names_its_remedy(checked, advice, body):
+    (finding,) = checked(body).findings()
+    assert advice in finding.advice
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "def __init__(self): threading.Timer()",
+        "class Arguments(BaseModel): pass\ndef __init__(self, arguments, more): pass",
+    ],
+    ids=["of another class", "beside Arguments"],
+)
+def test_another_missing_argument_gets_no_advice_on_arguments(checked, body):
+    (finding,) = checked(f"from pydantic import BaseModel\n{body}\n{reject_if('pod.usage')}").findings()
+    assert "__init__() missing" in finding.problem
+    assert finding.advice == ""
