@@ -100,7 +100,8 @@ def test_a_count_of_label_sets_gets_a_warning_that_names_count_and_total(checked
     assert (finding.check, finding.status) == (Check.ANSWERS, CheckStatus.WARNING)
     assert finding.problem == f"the result of {hook} depends on whether the Runs have equal labels"
     assert finding.place == f"rule.py:{len(source(body).partition(HERE)[0].splitlines())}"
-    assert "a Pod with 200 Runs that have the labels" in finding.example
+    assert "; a Pod with the labels {" in finding.example
+    assert "}, and 200 Runs that have the labels {" in finding.example
     assert "targets.count(selector) or targets.total()" in finding.advice
 
 
@@ -160,6 +161,7 @@ FOREIGN_KEYS = {
         ["label fast"],
         reject_if('run.labels.get("disk") == "ssd" and pod.labels.get("fast") != "yes"', "run, pod"),
     ),
+    "a label of a busy Pod": (["label tier"], reject_if('pod.labels.get("tier") == "gold" and pod.usage')),
     "one of two labels": (["label a", "label b"], reject_if('"a" in pod.labels or "b" in pod.labels')),
     "both of two labels": (["label a", "label b"], reject_if('"a" in pod.labels and "b" in pod.labels')),
     "a label for Runs with a request": (

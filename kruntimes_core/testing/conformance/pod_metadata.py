@@ -37,9 +37,12 @@ def note_foreign_keys(trial: Trial, cases: Sequence[Case], attributes: Collectio
 
     attributes: the names of the attributes that the plugin's code reads.
     """
-    # The largest case has a Pod for each variant of the labels and annotations that the plugin looks up.
-    all_pods = max((case.pods for case in cases), key=len)
-    pods = [pod for pod in all_pods if _foreign_keys(pod)]
+    # Each Run meets an idle and a busy Pod for each variant of the labels and annotations.
+    variants = {case.about_pods[pod.name]: pod for case in cases for pod in case.pods if _foreign_keys(pod)}
+    pods = [
+        replace(pod, name=f"py-{number}", uid=f"uid-py-{number}")
+        for number, pod in enumerate(variants.values())
+    ]
     keys = {key for pod in pods for key in _foreign_keys(pod) if key.section in attributes}
     with trial.unreported() as unreported:
         for key in sorted(keys):

@@ -45,10 +45,11 @@ def _pairs_of_cases(cases: Sequence[Case]) -> Iterator[list[Case]]:
     first_with_labels = {case.run.labels: case for case in reversed(cases)}
     for labels in dict.fromkeys(labels for case in cases for labels in case.snapshot.targets):
         variants = [_many_runs(labels, values=1), _many_runs(labels, values=_RUNS)]
-        about = f"with {_RUNS} Runs that have the labels {dict(labels)}"
+        runs = f"{_RUNS} Runs that have the labels {dict(labels)}"
         for case in cases:
             pod = next((pod for pod in case.pods if pod.targets and pod.fits(case.run.request)), None)
             if pod and (labels in pod.targets or case is first_with_labels[case.run.labels]):
+                about = f"with the labels {dict(pod.labels)}, and {runs}"
                 yield [_with_targets(case, pod, targets, about) for targets in variants]
 
 

@@ -233,7 +233,7 @@ class Limit:
     supplied.install("Limit", source, value=":Limit")
     message = refusal(supplied, "plugins:\n  enabled:\n  - name: Limit\n    arguments: {limit: 3}")
     assert message.endswith(
-        "remove them, or give its class a pydantic model named Arguments, which its constructor gets"
+        "remove them, or put a pydantic model Arguments inside its class, and write __init__(self, arguments)"
     )
 
 
