@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from kruntimes_core.model.fields import Object, condition, members, text, texts
 from kruntimes_core.model.messages import first_names
-from kruntimes_core.model.pod import RUNTIME_LABEL
+from kruntimes_core.model.pod import RUNTIME_LABEL, RUNTIMED_READY
 
 Key = tuple[str, str]
 """The namespace and the name of an object."""
@@ -18,6 +19,20 @@ _MOST_NAMES = 5
 def selects_replicas(labels: Mapping[str, str]) -> bool:
     """Return whether these are the two labels by which the platform's Deployment selects its Pods."""
     return RUNTIME_LABEL in labels and labels.get("app") == f"kruntimes-{labels[RUNTIME_LABEL]}"
+
+
+def is_guarded(pod: Object) -> bool:
+    """Return whether the guard covers a Pod. The chart's webhook has the same rule.
+
+    A Pod that has lost its label `app` still gets Runs. Its heartbeat tells it from other applications' Pods.
+    """
+    metadata = members(pod.get("metadata"))
+    labels = texts(metadata.get("labels"))
+    if selects_replicas(labels):
+        return True
+    has_name = text(metadata.get("name")).startswith("runtime-")
+    heartbeat = condition(members(pod.get("status")).get("conditions"), RUNTIMED_READY)
+    return bool(labels.get(RUNTIME_LABEL) and has_name and heartbeat)
 
 
 def some(names: Sequence[str]) -> str:

@@ -15,6 +15,7 @@ import pytest
 
 from deployment.chart import CHART, NAMESPACE, ChartError, Object, Release, helm, notes, render, value_sets
 from kruntimes_core.model.metadata import RETIRED, RETIRED_AT
+from kruntimes_core.model.pod import RUNTIMED_READY
 from programs import OLDEST_SERVER
 from realcluster.assets import KUBE_APISERVER
 from realcluster.client import PODS, Answer, Client, Resource
@@ -68,14 +69,17 @@ class InstalledGuard:
         body = {**eviction, "deleteOptions": options} if options else eviction
         return self.client.request("POST", f"{pod}/eviction{query}", body)
 
-    def with_condition(self, status: str) -> str:
-        pod = self.pod()
-        body = {"status": {"conditions": [{"type": "DisruptionTarget", "status": status}]}}
+    def with_condition(self, status: str, kind: str = "DisruptionTarget", pod: str = "") -> str:
+        pod = pod or self.pod()
+        body = {"status": {"conditions": [{"type": kind, "status": status}]}}
         patched = self.client.request(
             "PATCH", f"{pod}/status", body, content_type="application/merge-patch+json"
         )
         assert patched.status == 200
         return pod
+
+    def with_heartbeat(self, prefix: str, labels: Object, status: str = "True") -> str:
+        return self.with_condition(status, RUNTIMED_READY, self.pod(prefix, labels=labels))
 
     def terminating(self) -> str:
         pod = self.pod()
@@ -124,6 +128,10 @@ ASKED: dict[str, Callable[[InstalledGuard], Answer]] = {
     "a short grace period": lambda s: s.delete(s.pod(), gracePeriodSeconds=1),
     "the ReplicaSet controller": lambda s: s.delete(s.pod(), f"{SYSTEM}:replicaset-controller"),
     "a disruption that was called off": lambda s: s.delete(s.with_condition("False")),
+    "a Pod without app": lambda s: s.delete(s.with_heartbeat("runtime-py", {"runtime": "py"})),
+    "a Pod with another app, whose runtimed is not ready": lambda s: s.delete(
+        s.with_heartbeat("runtime-py", {"runtime": "py", "app": "examined"}, "False")
+    ),
     "a deletion of a collection": lambda s: s.delete(
         s.pod(labels={**LABELS, "all": "yes"}).rpartition("/")[0] + "?labelSelector=all"
     ),
@@ -141,6 +149,10 @@ SKIPPED: dict[str, Callable[[InstalledGuard], Answer]] = {
     "a Pod without labels": lambda s: s.delete(s.pod(labels={})),
     "a stranger without app": lambda s: s.delete(s.pod(labels={"runtime": "java"})),
     "a stranger with app": lambda s: s.delete(s.pod(labels={"runtime": "java", "app": "shop"})),
+    "a stranger with a Runtime's prefix": lambda s: s.delete(
+        s.with_condition("True", "Ready", s.pod("runtime-nodejs", labels={"runtime": "nodejs"}))
+    ),
+    "a heartbeat under another name": lambda s: s.delete(s.with_heartbeat("shop", {"runtime": "py"})),
     "the namespace controller": lambda s: s.delete(s.pod(), f"{SYSTEM}:namespace-controller"),
     "the garbage collector": lambda s: s.delete(s.pod(), f"{SYSTEM}:generic-garbage-collector"),
     "another namespace": lambda s: s.delete(s.pod(namespace=OTHER)),

@@ -19,8 +19,11 @@ from changes.guard_seeds import random_changes
 from changes.guard_site import REFUSED_BY_BUDGET, GuardedSite, example_budget
 from changes.stage import Outcome, Steps, play_all, play_sequences, running_stage, selected
 
+from embedded.bodies import run_body
+from kruntimes_core.cluster.drains import QUIET_SECONDS
+from kruntimes_core.model.metadata import RETIRED
 from realcluster.assets import ETCD, KUBE_APISERVER, KUBECTL
-from realcluster.client import NAMESPACES, PODS, RUNTIMES, Object
+from realcluster.client import NAMESPACES, PODS, RUNS, RUNTIMES, Object
 from realcluster.fixtures import need
 from realcluster.servers import Cluster
 
@@ -197,6 +200,39 @@ async def drain_works_beside_the_guard(site: GuardedSite) -> None:
     await site.create_runtime(2)
     assert (await site.run("drain", "py", *site.kubectl_patch("second"))).code == 0
     await site.settle()
+
+
+async def a_pod_without_app_keeps_its_run(site: GuardedSite, runtime: str, removal: str) -> None:
+    await site.add_runtime(runtime, 1)
+    (pod,) = site.pods(runtime)
+    await site.api.create(RUNS, run_body("long-0", spec={"runtime": runtime}))
+    await site.until(lambda: site.platform.running, "the Run")
+    await site.api.patch(PODS, pod, {"metadata": {"labels": {"app": None}}})
+    await site.until(lambda: site.pods(runtime, ready=True) not in ([], [pod]), "the replacement")
+
+    async def remove(_: object = None) -> None:
+        async with site.guard.steady():
+            if removal == "eviction":
+                assert "guard will delete it" in await site.evict_once(pod)
+            else:
+                assert not await site.delete_pod(pod)
+        await asyncio.sleep(2 * QUIET_SECONDS)
+        assert RETIRED in site.platform.pods[pod]["metadata"]["labels"]
+        await site.platform.end("long-0")
+
+    if removal == "deletion beside drain":
+        assert (await site.run("drain", "--pod", pod, meanwhile=remove)).code == 0
+    else:
+        await remove()
+    await site.until(lambda: pod in site.platform.deleted, "the deletion by the guard")
+    assert site.platform.succeeded == {"long-0"}
+
+
+# Kubernetes truncates the names of the Pods of the longest Runtime.
+for runtime, removal in (("py", "eviction"), ("r" * 53, "deletion"), ("py", "deletion beside drain")):
+    SEQUENCES[f"a Pod without app keeps its Run during its {removal}"] = partial(
+        a_pod_without_app_keeps_its_run, runtime=runtime, removal=removal
+    )
 
 
 @sequence

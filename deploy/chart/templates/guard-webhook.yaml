@@ -42,10 +42,14 @@ webhooks:
     objectSelector:
       matchExpressions:
         - {key: runtime, operator: Exists}
-        - {key: app, operator: Exists}
     {{- include "kruntimes-scheduler.guardWebhook" (list . $pathSecret $caBundle) | nindent 4 }}
+      # A Pod that has lost its label `app` still gets Runs. Its heartbeat tells it from other applications' Pods.
       - name: runtime-pod
-        expression: oldObject.metadata.labels["app"] == "kruntimes-" + oldObject.metadata.labels["runtime"]
+        expression: >-
+          ("app" in oldObject.metadata.labels &&
+          oldObject.metadata.labels["app"] == "kruntimes-" + oldObject.metadata.labels["runtime"]) ||
+          (oldObject.metadata.name.startsWith("runtime-") && has(oldObject.status.conditions) &&
+          oldObject.status.conditions.exists(c, c.type == "kruntimes.io/RuntimedReady"))
       - name: not-terminating
         expression: "!has(oldObject.metadata.deletionTimestamp)"
       # `kubectl delete --force`, the kubelet and the garbage collector of Pods give no grace period.

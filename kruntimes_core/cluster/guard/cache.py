@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import NamedTuple
 
-from kruntimes_core.cluster.drains import Key, selects_replicas
+from kruntimes_core.cluster.drains import Key, is_guarded
 from kruntimes_core.cluster.informers.pause import Pause
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.model.decode import Decoder
@@ -20,7 +20,7 @@ from kruntimes_core.model.times import parse_time
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GuardedPod:
-    """One version of a Pod of a Runtime's Deployment that is not being deleted."""
+    """One version of a Pod that the guard covers, and that is not being deleted."""
 
     key: Key
     uid: str
@@ -78,7 +78,7 @@ def decode_pod(obj: Object) -> GuardedPod | None:
     status = members(obj.get("status"))
     labels = texts(metadata.get("labels"))
     annotations = texts(metadata.get("annotations"))
-    if not selects_replicas(labels) or marked_for_deletion(metadata):
+    if not is_guarded(obj) or marked_for_deletion(metadata):
         return None
     retired_at = parse_time(annotations.get(RETIRED_AT))
     return GuardedPod(

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from kruntimes_core.cluster.drains import Key, selects_replicas
+from kruntimes_core.cluster.drains import Key, is_guarded, selects_replicas
 from kruntimes_core.model.fields import Object, condition, marked_for_deletion, members, text, texts
 from kruntimes_core.model.metadata import (
     DELETION_COST,
@@ -283,7 +283,7 @@ def decode_pod(obj: Object, *, with_namespace: bool) -> Pod | None:
     metadata, spec, status = (members(obj.get(part)) for part in ("metadata", "spec", "status"))
     labels = texts(metadata.get("labels"))
     conditions = status.get("conditions")
-    retired = selects_replicas(labels) and is_retired(labels)
+    retired = is_retired(labels) and is_guarded(obj)
     is_replica = selects_replicas(labels) and bool(metadata.get("ownerReferences")) and not retired
     # Other applications use the label `runtime` too, but their Pods send no heartbeat.
     is_unrelated = not is_replica and not condition(conditions, RUNTIMED_READY)

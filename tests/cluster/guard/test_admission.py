@@ -6,8 +6,11 @@ import pytest
 from virtual.calls import always, status
 
 from kruntimes_core.cluster.client.lasting_refusal import LASTING_SECONDS
+from kruntimes_core.cluster.guard import cache
 from kruntimes_core.cluster.guard.admission import HOLD_SECONDS
-from kruntimes_core.model.metadata import UNSCHEDULABLE
+from kruntimes_core.cluster.scaling import state
+from kruntimes_core.model.metadata import RETIRED, UNSCHEDULABLE
+from kruntimes_core.model.pod import RUNTIMED_READY
 from tests.cluster.guard.scene import REPLICA_SET, Replica, is_alive, retired, with_guard
 from tests.cluster.scaling.scene import annotations, place, stranger
 from tests.lab.runtimes.scene import passes
@@ -159,3 +162,24 @@ async def test_a_policy_that_refuses_the_write_is_explained_and_counted(site, gu
         429,
     )
     assert (guard.metric("refused_writes_total"), guard.charges) == (1, [])
+
+
+@pytest.mark.parametrize(
+    ("name", "labels", "condition", "guarded"),
+    [
+        ("runtime-py-1", {"runtime": "py"}, RUNTIMED_READY, True),
+        ("runtime-py-1", {"runtime": "py", "app": "examined"}, RUNTIMED_READY, True),
+        ("runtime-py-1", {"runtime": "py"}, "Ready", False),
+        ("runtime-py-1", {}, RUNTIMED_READY, False),
+        ("shop-1", {"runtime": "py"}, RUNTIMED_READY, False),
+    ],
+)
+def test_a_pod_without_app_is_known_by_its_label_name_and_heartbeat(name, labels, condition, guarded):
+    pod = {
+        "metadata": {"name": name, "labels": {**labels, RETIRED: "true"}},
+        "status": {"conditions": [{"type": condition, "status": "False"}]},
+    }
+    assert (cache.decode_pod(pod) is not None) is guarded
+    # Otherwise a waiting `drain` would think that somebody has reopened the Pod.
+    for_drain = state.decode_pod(pod, with_namespace=False)
+    assert bool(for_drain and for_drain.retired) is guarded

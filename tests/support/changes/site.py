@@ -106,7 +106,7 @@ class Site:
         return sorted(
             name
             for name, pod in self.platform.pods.items()
-            if pod["metadata"]["labels"]["app"] == f"kruntimes-{runtime}"
+            if pod["metadata"]["labels"].get("app") == f"kruntimes-{runtime}"
             and (not ready or pod["status"]["phase"] == "Running")
         )
 
