@@ -10,10 +10,11 @@ import os
 import re
 import shlex
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 
 from kruntimes_core.cli.kubectl_call import KubectlCall
-from kruntimes_core.cluster.client.connection import Connection
+from kruntimes_core.cluster.client.connection import SERVICE_ACCOUNT, Connection, in_cluster
 from kruntimes_core.cluster.client.kubeconfig import Context, existing_files, read_context
 from kruntimes_core.model.messages import InputError
 
@@ -50,7 +51,8 @@ def target_warnings(words: Sequence[str], drained: DrainTarget, environment: Map
     # Each warning so far leads the user to give the command our context.
     if warnings and call.is_helm and (caution := _moved_release_warning(call, ours, environment)):
         warnings.append(caution)
-    if place := _other_namespace(call, _namespace(options, context, ours), drained.namespace):
+    namespace = _namespace(options, context, ours, environment)
+    if place := _other_namespace(call, namespace, drained.namespace):
         warnings.append(_namespace_warning(program, place, drained.namespace, is_helm=call.is_helm))
     return warnings
 
@@ -106,13 +108,28 @@ def _route(context: Context) -> tuple[object, ...]:
     )
 
 
-def _namespace(options: Mapping[str, str], context: Context | None, ours: Connection) -> str | None:
+def _namespace(
+    options: Mapping[str, str], context: Context | None, ours: Connection, environment: Mapping[str, str]
+) -> str | None:
     """Return the namespace of the options, else that of their context or of our Pod, or None if unknown."""
     if "namespace" in options:
         return options["namespace"]
     if context is not None:
-        return str(context.fields.get("namespace", "default"))
-    return ours.namespace if ours.context is None else None
+        return str(context.fields.get("namespace") or _pod_namespace(environment) or "default")
+    if ours.context is None:
+        return environment.get("POD_NAMESPACE") or ours.namespace
+    return None
+
+
+def _pod_namespace(environment: Mapping[str, str]) -> str | None:
+    """Return the namespace that kubectl and Helm use in a Pod if their context has none, or else None."""
+    with suppress(OSError, UnicodeError):
+        # As in client-go, a Pod without a token does not count.
+        if in_cluster(environment) and (SERVICE_ACCOUNT / "token").is_file():
+            return (
+                environment.get("POD_NAMESPACE") or (SERVICE_ACCOUNT / "namespace").read_text("utf-8").strip()
+            )
+    return None
 
 
 def _other_namespace(call: KubectlCall, namespace: str | None, drained: str | None) -> str | None:
@@ -139,8 +156,8 @@ def _cluster_warning(program: str, cluster: str, ours: Connection) -> str:
 
 def _moved_release_warning(call: KubectlCall, ours: Connection, environment: Mapping[str, str]) -> str | None:
     """Return a warning if our context would change the namespace of a call of Helm, else None."""
-    now = _namespace(call.options, _readable_context(call.options, environment), ours)
-    then = _namespace(call.options, ours.context, ours)
+    now = _namespace(call.options, _readable_context(call.options, environment), ours, environment)
+    then = _namespace(call.options, ours.context, ours, environment)
     if now in (None, then):
         return None
     return (
@@ -150,7 +167,10 @@ def _moved_release_warning(call: KubectlCall, ours: Connection, environment: Map
 
 
 def _namespace_warning(program: str, place: str, drained: str | None, *, is_helm: bool) -> str:
-    for_helm = f"Helm must stay with its release. If that has Runtimes outside {drained}"
+    for_helm = (
+        "Always give Helm the namespace of its release, which helm list --all-namespaces shows, or it may"
+        f" install a second one. If the release has Runtimes outside {drained}"
+    )
     advice = for_helm if is_helm else "Make the two agree. If the command must reach several namespaces"
     return (
         f"{program} uses {place}, but drain uses namespace {drained}. Runs on undrained Pods may end."

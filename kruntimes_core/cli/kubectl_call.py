@@ -5,6 +5,7 @@ from __future__ import annotations
 import glob
 import os
 import re
+from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -47,18 +48,23 @@ class KubectlCall:
 
     def manifest_namespaces(self) -> Iterator[tuple[str, str]]:
         """Yield each namespace that the manifests of `--filename` name, with its file."""
+        # kubectl itself reports what cannot be read. The errors are of all kinds: PyYAML raises a KeyError
+        # for `!!bool y`, and a long pattern causes a RecursionError.
+        files: list[str] = []
         for name in self._filenames:
-            for file in _manifest_files(name, recursive=self.has_switch("recursive")):
-                # kubectl itself reports a file that cannot be read.
-                with suppress(InputError, OSError, ValueError, RecursionError, yaml.YAMLError):
-                    for document in _documents(file):
-                        yield from ((namespace, file) for namespace in _namespaces(document))
+            with suppress(Exception):
+                files += _manifest_files(name, recursive=self.has_switch("recursive"))
+        for file in files:
+            with suppress(Exception):
+                for document in _documents(file):
+                    yield from ((namespace, file) for namespace in _namespaces(document))
 
 
 def _options(arguments: Sequence[str], long_names: Mapping[str, str]) -> Iterator[tuple[str, str]]:
     """Yield the name and the value of each option. A switch without a value has the value `true`."""
-    words = iter(arguments)
-    for word in words:
+    words = deque(arguments)
+    while words:
+        word = words.popleft()
         if word == "--":
             return  # the rest belongs to yet another program, as in `kubectl exec`
         if word.startswith("--"):
@@ -72,9 +78,14 @@ def _options(arguments: Sequence[str], long_names: Mapping[str, str]) -> Iterato
             continue
         # kubectl also accepts `--all_namespaces`.
         name = long_names.get(name, name).replace("_", "-")
-        if not has_value:
-            value = next(words, "") if name in _WITH_VALUE else "true"
-        yield name, value
+        if has_value:
+            yield name, value
+        elif name not in _WITH_VALUE:
+            yield name, "true"
+        elif name == "filename" and words and words[0].startswith("-"):
+            continue  # in `kubectl logs -f -n team`, `-f` is a switch
+        else:
+            yield name, words.popleft() if words else ""
 
 
 def _manifest_files(name: str, *, recursive: bool) -> Iterator[str]:

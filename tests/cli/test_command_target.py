@@ -9,6 +9,8 @@ from pathlib import Path
 import pytest
 from parsing import warnings_of_drain
 
+from kruntimes_core.cli import command_target
+
 KUBECONFIG = """
 current-context: staging
 clusters:
@@ -39,6 +41,8 @@ FILES = {
     "repeated.yaml": f"{IN_TEAM}spec: {{port: 1, port: 2}}\n",
     "broken.yaml": "kind: [",
     "bad-date.yaml": "a: 2026-13-45\na: 1",
+    "tagged.yaml": "a: !!bool y\n",
+    "bad-tag.yaml": "a: 1\na: !!timestamp x\n",
     "deep.json": "[" * 2000,
     "flat/a-broken.yaml": "\0",
     "flat/py.yml": IN_TEAM,
@@ -139,6 +143,20 @@ def test_another_cluster_is_named_beside_the_drained_one(warnings, line, place):
         ("py -- kubectl apply --filename team.yaml", "namespace team in the manifest team.yaml"),
         ("py -- kubectl apply -f team.yaml -f default.yaml", "namespace team in the manifest team.yaml"),
         ("py -- kubectl apply -f=broken.yaml,gone,team.yaml", "namespace team in the manifest team.yaml"),
+        (
+            "py -- kubectl apply -f tagged.yaml,bad-tag.yaml,team.yaml",
+            "namespace team in the manifest team.yaml",
+        ),
+        pytest.param(
+            f"py -- kubectl apply -f {'*/' * 2000},team.yaml",
+            "namespace team in the manifest team.yaml",
+            id="a long pattern",
+        ),
+        ("py -- kubectl logs -f -n team py-0", "namespace team"),
+        (
+            "py -n default -- kubectl -n default apply -l logs -f team.yaml",
+            "namespace team in the manifest team.yaml",
+        ),
         ("py -- kubectl apply -f 't*.yaml'", "namespace team in the manifest team.yaml"),
         ("py -- kubectl apply -f 'py[1].yaml'", "namespace team in the manifest py[1].yaml"),
         ("py -- kubectl apply -f '*hidden'", "namespace team in the manifest .hidden"),
@@ -168,6 +186,7 @@ def test_another_namespace_is_named_beside_the_drained_one(warnings, line, place
         "py -- kubectl apply -f default.yaml,none.yaml,nested -f https://example.com/team.yaml",
         "py -- kubectl apply -f broken.yaml,bad-date.yaml,deep.json,,[,nested --recursive=false -f",
         "py -n team -- kubectl apply -n team -f team.yaml",
+        "py -n team -- kubectl logs -f -n team py-0",
         "py --context of-team -- kubectl --context of-team apply -f team.yaml",
         "py -n team --context of-team -- helm upgrade --kube-context of-team",
         "py -n team -- helm upgrade --namespace team",
@@ -184,11 +203,12 @@ def test_a_command_that_names_no_other_place_gets_no_warning(warnings, line):
     assert warnings(line) == []
 
 
-def test_no_warning_advises_a_namespace_for_helm(warnings):
+def test_the_warning_advises_helm_to_use_the_namespace_of_its_release(warnings):
     assert warnings("py -n team -- helm upgrade --install runtimes ./chart") == [
-        "helm uses namespace default, but drain uses namespace team. Runs on undrained Pods may end. Helm"
-        " must stay with its release. If that has Runtimes outside team, use drain -A with no Runtime and no"
-        " -n. New Runs then wait in all namespaces."
+        "helm uses namespace default, but drain uses namespace team. Runs on undrained Pods may end. Always"
+        " give Helm the namespace of its release, which helm list --all-namespaces shows, or it may install a"
+        " second one. If the release has Runtimes outside team, use drain -A with no Runtime and no -n. New"
+        " Runs then wait in all namespaces."
     ]
     assert "Helm" not in warnings("py -- kubectl -n team")[0]
 
@@ -249,3 +269,33 @@ def test_in_a_pod_the_drained_place_is_that_of_the_pod(warnings):
     assert namespace.startswith("helm uses namespace of-the-pod, but drain uses namespace team. ")
     (cluster,) = warnings("-A -- kubectl --kubeconfig config", in_a_pod=True)
     assert "uses context staging of config, but drain uses the cluster of its Pod. " in cluster
+
+
+IN_A_POD = {"KUBERNETES_SERVICE_HOST": "10.0.0.1", "KUBERNETES_SERVICE_PORT": "443"}
+FROM_VARIABLE = {**IN_A_POD, "POD_NAMESPACE": "of-the-variable"}
+
+
+@pytest.mark.parametrize("program", ["kubectl", "helm"])
+@pytest.mark.parametrize(
+    ("variables", "kubeconfig", "files", "used"),
+    [
+        (IN_A_POD, "config", ["token", "namespace"], "of-the-file"),
+        (FROM_VARIABLE, "config", ["token", "namespace"], "of-the-variable"),
+        (FROM_VARIABLE, None, ["token", "namespace"], "of-the-variable"),
+        (FROM_VARIABLE, "with-namespace", ["token", "namespace"], None),
+        (FROM_VARIABLE, "config", ["namespace"], None),
+        (IN_A_POD, "config", ["token"], None),
+        ({"POD_NAMESPACE": "of-the-variable"}, "config", ["token", "namespace"], None),
+    ],
+)
+def test_in_a_pod_a_context_without_a_namespace_means_that_of_the_pod(
+    folder, tmp_path, monkeypatch, program, variables, kubeconfig, files, used
+):
+    monkeypatch.setattr(command_target, "SERVICE_ACCOUNT", tmp_path)
+    monkeypatch.setenv("HOME", str(tmp_path))
+    for name in files:
+        (tmp_path / name).write_text("of-the-file\n")
+    environment = {**variables, "KUBECONFIG": str(folder / kubeconfig)} if kubeconfig else variables
+    found = warnings_of_drain(f"kruntimes drain py -- {program}", environment)
+    expected = [f"{program} uses namespace {used}"] if used else []
+    assert [warning.partition(",")[0] for warning in found] == expected

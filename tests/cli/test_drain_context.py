@@ -162,3 +162,9 @@ def test_a_warning_gives_10_s_before_any_write(
     assert at_pauses == ([before] if PAUSE in errors else [])
     assert Path("started").exists() is starts
     assert (idle_pod() != before) is starts
+
+
+@pytest.mark.usefixtures("idle_pod")
+def test_a_drain_without_a_namespace_compares_that_of_its_context(capfd):
+    assert main(shlex.split("drain py --dry-run -- ./kubectl -n team delete pod py-1")) == 0
+    assert capfd.readouterr().err == ELSEWHERE
