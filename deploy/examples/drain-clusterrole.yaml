@@ -13,3 +13,7 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, patch]
+  # Optional. With it, --node w2 does not also drain w2.zone-b if the Node w2 exists but has no Runtime Pod.
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [get]

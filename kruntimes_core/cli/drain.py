@@ -49,6 +49,22 @@ class _WithCommand(KubectlStyleCommand):
         return [*super().collect_usage_pieces(ctx), "[-- COMMAND...]"]
 
 
+def _node_names(ctx: click.Context, param: click.Parameter, values: Sequence[str]) -> tuple[str, ...]:
+    """Return the names in the values of `--node` as Kubernetes spells them. A value may be a list."""
+    names = []
+    for value in values:
+        words = value.lower().replace(",", " ").split()
+        # An unset variable of a script would otherwise look like an empty node, and the command would run.
+        if not words:
+            raise click.UsageError("--node is empty: give the name of a node")
+        for word in words:
+            name = NODE.convert(word, param, ctx)
+            if name.startswith((".", "-")):
+                raise click.UsageError(f"--node has only a domain or an option, {word!r}: give a node's name")
+            names.append(name.rstrip("."))
+    return tuple(dict.fromkeys(names))
+
+
 @click.command(cls=_WithCommand, epilog=_EXAMPLES)
 @click.argument("runtimes", metavar="[RUNTIME]...", nargs=-1, type=RuntimeName())
 @click.option(
@@ -67,11 +83,11 @@ class _WithCommand(KubectlStyleCommand):
 @click.option(
     "--node",
     "nodes",
-    type=NODE,
+    callback=_node_names,
     metavar="NAME",
     multiple=True,
     help="Drain the Runtime Pods of all namespaces on this node. After COMMAND, wait up to 30 s for their"
-    " deletion. May be given many times.",
+    " deletion. May be a list with commas or spaces, and may be given many times.",
 )
 @timeout_option(
     "Reopen the Pods and give up if their Runs last longer than this. The rollout gets this time again."
@@ -100,8 +116,9 @@ def drain(
     The command drains the Pods, waits until their Runs have ended, and runs COMMAND. When the rollouts have
     ended, it reopens the Pods. Meanwhile, new Runs wait in the queue unless another Pod can take them.
     Without COMMAND, the Pods stay drained until you give --undo. COMMAND does not get --context,
-    --kubeconfig or -n, so repeat them there, but do not change Helm's namespace. If kubectl or Helm names
-    another cluster, context or namespace, drain warns and waits 10 s.
+    --kubeconfig or -n, so repeat them there. But give Helm the namespace of its release, which helm list
+    --all-namespaces shows. If kubectl or Helm names another cluster, context or namespace, drain warns and
+    waits 10 s.
 
     Name every Runtime that COMMAND may change. If Helm installs your Runtimes, pass their current sizes to
     each upgrade.
@@ -123,6 +140,7 @@ def drain(
     from kruntimes_core.cli.printed_commands import undo_of_drain
     from kruntimes_core.cli.user_command import UserCommand
     from kruntimes_core.cluster.scaling.drainer import Drainer, PodSelection
+    from kruntimes_core.cluster.scaling.node_names import meant_nodes
 
     environment = click.get_current_context().meta[USER_ENVIRONMENT]
     access = ClusterAccess(cluster)
@@ -139,12 +157,13 @@ def drain(
         # A namespace can be called like a kind, so `pods/x` first means the Pod x in the namespace pods.
         known = {f"{pod.namespace}/{pod.name}" for pod in existing}
         names = [pod if pod in known else POD.without_kind(pod) for pod in pods]
-        selection = PodSelection(runtimes=runtimes, all_runtimes=all_namespaces, pods=names, nodes=nodes)
+        meant = await meant_nodes(api, nodes, progress.say)
+        selection = PodSelection(runtimes=runtimes, all_runtimes=all_namespaces, pods=names, nodes=meant)
         words = [
             *runtimes,
             *(["-A"] if all_namespaces else []),
             *(f"--pod={pod}" for pod in names),
-            *(f"--node={node}" for node in nodes),
+            *(f"--node={node}" for node in meant),
         ]
         drainer = Drainer(api, selection, progress, undo_of_drain(words, api.namespace, cluster))
         if undo:
@@ -176,9 +195,6 @@ def _check_selection(
     """Raise a usage error if the options select nothing to drain, or contradict each other."""
     if not (runtimes or all_namespaces or pods or nodes):
         raise click.UsageError("say what to drain: a Runtime, -A, --pod or --node")
-    # An unset variable of a script would otherwise select the Pods that have no node yet, and no others.
-    if "" in nodes:
-        raise click.UsageError("--node is empty: give the name of a node")
     if nodes and (runtimes or namespace or all_namespaces):
         raise click.UsageError(
             "--node takes the node's Pods of all namespaces: leave out Runtimes, -n and -A"

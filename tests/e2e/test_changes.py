@@ -11,7 +11,7 @@ import json
 import os
 import signal
 from asyncio.subprocess import PIPE, STDOUT
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import pytest
@@ -22,6 +22,7 @@ from changes.stage import Outcome, Steps, play_all, running_stage, selected
 from changes.standin import LONG, MISSING_IMAGE
 
 from embedded.bodies import run_body
+from realcluster.access import Rule
 from realcluster.assets import ETCD, KUBE_APISERVER, KUBECTL, require
 from realcluster.client import RUNS, Resource
 from realcluster.fixtures import need
@@ -158,6 +159,24 @@ async def drain_makes_kubectl_drain_safe(site: Site) -> None:
     node = await site.node_of(next(iter(site.platform.running.values())))
     command = await site.run("drain", "--node", node, *site.kubectl("drain", node))
     assert (command.code, len({*before} - {*site.pods()})) == (0, 2)
+
+
+@sequence
+async def a_longer_name_stands_for_a_node_unless_drain_sees_a_node_of_that_name(site: Site) -> None:
+    await site.create_runtime(1, stream=False)
+    (pod,) = site.pods()
+    longer = f"{await site.node_of(pod)}.zone-b"
+
+    async def finds_the_pod(rules: Sequence[Rule] = ()) -> bool:
+        command = await site.run("drain", "--node", longer, "--dry-run", rules=rules)
+        assert command.code == 0
+        return pod in command.output
+
+    assert await finds_the_pod()
+    await site.api.send("POST", "/api/v1/nodes", {"metadata": {"name": longer}})
+    assert not await finds_the_pod()
+    rules = yaml.safe_load((EXAMPLES / "drain-clusterrole.yaml").read_text())["rules"]
+    assert await finds_the_pod([rule for rule in rules if rule["resources"] != ["nodes"]])
 
 
 @sequence

@@ -203,11 +203,6 @@ class Drainer:
     async def _preflight(self, *, with_change: bool) -> PodRuns:
         """Check names, permissions and rollouts before any write. Return what is on the Pods."""
         await self._resolve(pods_must_exist=True)
-        # A node without Runtime Pods is not an error, because a script may drain every node in turn.
-        nodes = {pod.node for pod in self._pods}
-        for node in self._selection.nodes:
-            if node not in nodes:
-                self._say(f"warning: no Runtime Pod is on the node {node}")
         await self._check_rollouts()
         if with_change and self._runtimes and self._api.deployments_forbidden is not None:
             raise self._api.deployments_forbidden

@@ -38,7 +38,7 @@ from kruntimes_core.cluster.scaling.state import (
 )
 from kruntimes_core.cluster.scaling.usage import PodRuns
 from kruntimes_core.model.decode import Decoder
-from kruntimes_core.model.fields import Object
+from kruntimes_core.model.fields import Object, is_subdomain
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import RUNTIME_LABEL
 
@@ -85,6 +85,14 @@ class RuntimeApi:
     async def pods(self, selected: ApiResource = PODS) -> tuple[Pod, ...]:
         """List the Runtime Pods."""
         return await self._list(selected, partial(decode_pod, with_namespace=self.namespace is None))
+
+    async def shows_node(self, name: str) -> bool:
+        """Return whether a Node exists and the user may read it. `drain` works without that permission."""
+        if not is_subdomain(name):
+            return False
+        get = partial(get_object, self._transport, self._clock, f"/api/v1/nodes/{name}", "nodes")
+        node = await self._read(partial(get, is_missing=lambda status: status.code in (403, 404)))
+        return node is not None
 
     async def runtimes(self) -> dict[Key, Runtime]:
         """List the Runtimes."""

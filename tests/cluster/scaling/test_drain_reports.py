@@ -38,10 +38,7 @@ def test_a_dry_run_names_the_runs_and_makes_the_same_checks():
             "would drain py-0 and wait for the Run build on py-0",
             "would drain py-3",
         ]
-        assert await dry_run(Drain(site, nodes=["empty"])) == [
-            "warning: no Runtime Pod is on the node empty",
-            "would drain no Pod",
-        ]
+        assert await dry_run(Drain(site, nodes=["empty"])) == ["would drain no Pod"]
         with pytest.raises(StoppedError, match="py-1 has the function serve"):
             await dry_run(Drain(site))
         with pytest.raises(InputError, match="no Runtime Pod py-9"):
@@ -108,11 +105,11 @@ def test_it_says_how_to_reopen_and_undo_says_what_it_did():
 
 
 @pytest.mark.parametrize("with_change", [False, True])
-def test_on_a_node_without_pods_it_only_warns(with_change):
+def test_on_a_node_without_pods_it_reports_no_drain(with_change):
     async def scene(site):
         command = Drain(site, nodes=["empty"])
         await command.start(Change() if with_change else None)
-        assert command.lines == ["warning: no Runtime Pod is on the node empty"]
+        assert command.lines == []
 
     on_four_pods(scene)
 
