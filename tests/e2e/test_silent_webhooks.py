@@ -64,6 +64,9 @@ def test_the_runbook_restores_placements_beside_slower_webhooks(
         symptom = "cannot create leases"
         assert f"`{symptom}`" in RUNBOOK
         scheduler.says_like(symptom)
+        misleading = "the API server cannot be reached"
+        assert f"`{misleading}`" in RUNBOOK
+        scheduler.wait_until(lambda: misleading in scheduler.get("probes", "/readyz?verbose")[1])
         assert not placed(work.get("waits").get("status", {}))
 
         patch = [{"op": "add", "path": "/webhooks/0/matchConditions", "value": exemption_of(account)}]
