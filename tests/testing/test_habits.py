@@ -43,6 +43,10 @@ COUNTS_ENTRIES = {
         'hook prefilter(self, labels): return labels.get("latency") == "low"\n'
         + reject_if(f"state and {LOOP} >= 2", "pod, state"),
     ),
+    "only for large Runs on busy Pods": (
+        "filter",
+        reject_if('run.request["runs"] > 1 and pod.usage and len(pod.targets) >= 2', "run, pod"),
+    ),
     "a score": ("score", f"hook score(self, pod): return max(0, 100 - 10 * {LOOP})  {HERE}"),
     "a score that is a float": (
         "score",

@@ -47,7 +47,7 @@ def _pairs_of_cases(cases: Sequence[Case]) -> Iterator[list[Case]]:
         variants = [_many_runs(labels, values=1), _many_runs(labels, values=_RUNS)]
         runs = f"{_RUNS} Runs that have the labels {dict(labels)}"
         for case in cases:
-            pod = next((pod for pod in case.pods if pod.targets and pod.fits(case.run.request)), None)
+            pod = next((pod for pod in case.pods if pod.targets), None)
             if pod and (labels in pod.targets or case is first_with_labels[case.run.labels]):
                 about = f"with the labels {dict(pod.labels)}, and {runs}"
                 yield [_with_targets(case, pod, targets, about) for targets in variants]
