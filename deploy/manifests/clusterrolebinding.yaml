@@ -5,7 +5,7 @@ metadata:
   labels:
     app.kubernetes.io/name: "kruntimes-scheduler"
     app.kubernetes.io/instance: "kruntimes-scheduler"
-    app.kubernetes.io/version: "0.15.4"
+    app.kubernetes.io/version: "0.15.5"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
