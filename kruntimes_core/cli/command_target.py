@@ -123,12 +123,13 @@ def _namespace(
 
 def _pod_namespace(environment: Mapping[str, str]) -> str | None:
     """Return the namespace that kubectl and Helm use in a Pod if their context has none, or else None."""
+    # As in client-go, a Pod without a token does not count.
+    if not in_cluster(environment) or not os.path.isfile(SERVICE_ACCOUNT / "token"):
+        return None
+    if environment.get("POD_NAMESPACE"):
+        return environment["POD_NAMESPACE"]
     with suppress(OSError, UnicodeError):
-        # As in client-go, a Pod without a token does not count.
-        if in_cluster(environment) and (SERVICE_ACCOUNT / "token").is_file():
-            return (
-                environment.get("POD_NAMESPACE") or (SERVICE_ACCOUNT / "namespace").read_text("utf-8").strip()
-            )
+        return (SERVICE_ACCOUNT / "namespace").read_text("utf-8").strip()
     return None
 
 

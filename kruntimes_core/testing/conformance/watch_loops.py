@@ -14,7 +14,7 @@ from typing import Any
 from kruntimes_core.model.kept_values import KeptValues, Watched, frozen_value
 from kruntimes_core.model.watch import Watch
 from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
-from kruntimes_core.testing.conformance.report import Check, ConformanceReport
+from kruntimes_core.testing.conformance.report import Check
 from kruntimes_core.testing.conformance.trial import NO_RESULT, CaseResults, HookCall, Trial
 
 _ACCUMULATING_RESOURCES = frozenset({"runs.kruntimes.io", "events", "events.events.k8s.io"})
@@ -56,23 +56,23 @@ def _measure_cost(trial: Trial, name: str, call: HookCall, played: Sequence[Case
     # Another call of `reserve` or `unreserve` could claim or release something.
     if value is None or call.hook in ("reserve", "unreserve"):
         return ""
-    # No cluster has so many equal objects, so a hook that fails for them is not reported.
-    unreported = replace(trial, report=ConformanceReport("", ""), observer=None, reads_of_all={})
     kept = KeptValues(plugin.watches[name].index)
     cost = ""
-    for size in _SIZES:
-        kept = _filled(kept, value, size)
-        watched = Watched({**snapshot.watched.values, (plugin.name, name): kept})
-        case = replace(call.case, snapshot=replace(snapshot, watched=watched))
-        with no_garbage_collection():
-            began = time.thread_time()
-            result = unreported.call(call.hook, case, call.pod, **call.more)
-            seconds = time.thread_time() - began
-        if result is NO_RESULT:
-            break
-        cost = f": with {size:,} of them, each call takes {seconds * 1e3:,.2f} ms"
-        if seconds > _LONG_SECONDS:
-            break
+    # No cluster has so many equal objects, so a hook that fails for them is not reported.
+    with trial.unreported() as unreported:
+        for size in _SIZES:
+            kept = _filled(kept, value, size)
+            watched = Watched({**snapshot.watched.values, (plugin.name, name): kept})
+            case = replace(call.case, snapshot=replace(snapshot, watched=watched))
+            with no_garbage_collection():
+                began = time.thread_time()
+                result = unreported.call(call.hook, case, call.pod, **call.more)
+                seconds = time.thread_time() - began
+            if result is NO_RESULT:
+                break
+            cost = f": with {size:,} of them, each call takes {seconds * 1e3:,.2f} ms"
+            if seconds > _LONG_SECONDS:
+                break
     return cost
 
 
