@@ -53,7 +53,8 @@ def _node_names(ctx: click.Context, param: click.Parameter, values: Sequence[str
     """Return the names in the values of `--node` as Kubernetes spells them. A value may be a list."""
     names = []
     for value in values:
-        words = value.lower().replace(",", " ").split()
+        # The first name of a file that was saved on Windows may have a byte order mark.
+        words = value.removeprefix("\ufeff").lower().replace(",", " ").split()
         # An unset variable of a script would otherwise look like an empty node, and the command would run.
         if not words:
             raise click.UsageError("--node is empty: give the name of a node")

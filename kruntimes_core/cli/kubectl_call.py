@@ -48,8 +48,8 @@ class KubectlCall:
 
     def manifest_namespaces(self) -> Iterator[tuple[str, str]]:
         """Yield each namespace that the manifests of `--filename` name, with its file."""
-        # kubectl itself reports what cannot be read. The errors are of all kinds: PyYAML raises a KeyError
-        # for `!!bool y`, and a long pattern causes a RecursionError.
+        # kubectl itself reports what cannot be read. The errors are of all kinds: PyYAML raises an
+        # AttributeError for `!!timestamp x`, and a long pattern causes a RecursionError.
         files: list[str] = []
         for name in self._filenames:
             with suppress(Exception):
@@ -102,6 +102,13 @@ def _manifest_files(name: str, *, recursive: bool) -> Iterator[str]:
         yield from filter(os.path.isfile, files)
 
 
+class _LenientLoader(yaml.SafeLoader):
+    """Reads a boolean as text, because kubectl accepts `!!bool y` and PyYAML does not."""
+
+
+_LenientLoader.add_constructor("tag:yaml.org,2002:bool", lambda _, node: node.value)
+
+
 def _documents(file: str) -> Iterator[object]:
     """Yield the documents of a manifest. Some may come twice."""
     content = read_file(file, MANIFEST_BYTES)
@@ -109,7 +116,7 @@ def _documents(file: str) -> Iterator[object]:
         yield from (document for _, document in load_documents(content, file))
     except InputError:
         # Our own reader refuses a repeated key, but kubectl accepts it.
-        yield from yaml.safe_load_all(content)
+        yield from yaml.load_all(content, _LenientLoader)
 
 
 def _namespaces(document: object) -> Iterator[str]:

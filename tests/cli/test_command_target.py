@@ -41,7 +41,7 @@ FILES = {
     "repeated.yaml": f"{IN_TEAM}spec: {{port: 1, port: 2}}\n",
     "broken.yaml": "kind: [",
     "bad-date.yaml": "a: 2026-13-45\na: 1",
-    "tagged.yaml": "a: !!bool y\n",
+    "bool.yaml": f"a: !!bool y\n{IN_TEAM}",
     "bad-tag.yaml": "a: 1\na: !!timestamp x\n",
     "deep.json": "[" * 2000,
     "flat/a-broken.yaml": "\0",
@@ -144,7 +144,7 @@ def test_another_cluster_is_named_beside_the_drained_one(warnings, line, place):
         ("py -- kubectl apply -f team.yaml -f default.yaml", "namespace team in the manifest team.yaml"),
         ("py -- kubectl apply -f=broken.yaml,gone,team.yaml", "namespace team in the manifest team.yaml"),
         (
-            "py -- kubectl apply -f tagged.yaml,bad-tag.yaml,team.yaml",
+            "py -- kubectl apply -f bad-tag.yaml,team.yaml",
             "namespace team in the manifest team.yaml",
         ),
         pytest.param(
@@ -152,6 +152,7 @@ def test_another_cluster_is_named_beside_the_drained_one(warnings, line, place):
             "namespace team in the manifest team.yaml",
             id="a long pattern",
         ),
+        ("py -- kubectl apply -f bool.yaml", "namespace team in the manifest bool.yaml"),
         ("py -- kubectl logs -f -n team py-0", "namespace team"),
         (
             "py -n default -- kubectl -n default apply -l logs -f team.yaml",

@@ -34,6 +34,7 @@ def add_pod(api, node):
         ("W1.Lab.Internal", ["w1.lab.internal"]),
         ("w1.lab.internal.", ["w1.lab.internal"]),
         ("w1.lab.internal\r", ["w1.lab.internal"]),
+        ("\ufeffw2\r", ["w2"]),
         ("w1.lab.internal,w2", ["w1.lab.internal", "w2"]),
         (" Node/w2, node/w2.zone-b\r\nw2,", ["w2", "w2.zone-b"]),
         ("w2", ["w2"]),
