@@ -10,6 +10,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.selectors import LabelSet
 from kruntimes_core.model.targets import Targets
@@ -45,7 +46,7 @@ def _pairs_of_cases(cases: Sequence[Case]) -> Iterator[list[Case]]:
     first_with_labels = {case.run.labels: case for case in reversed(cases)}
     for labels in dict.fromkeys(labels for case in cases for labels in case.snapshot.targets):
         variants = [_many_runs(labels, values=1), _many_runs(labels, values=_RUNS)]
-        runs = f"{_RUNS} Runs that have the labels {dict(labels)}"
+        runs = f"{counted(_RUNS, 'Run')} that have the labels {dict(labels)}"
         for case in cases:
             pod = next((pod for pod in case.pods if pod.targets), None)
             if pod and (labels in pod.targets or case is first_with_labels[case.run.labels]):
