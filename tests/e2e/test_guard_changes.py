@@ -211,6 +211,8 @@ async def a_pod_without_app_keeps_its_run(site: GuardedSite, runtime: str, remov
     await site.until(lambda: site.pods(runtime, ready=True) not in ([], [pod]), "the replacement")
 
     async def remove(_: object = None) -> None:
+        # A `drain` misses its mark only if it has seen that mark in a list.
+        await asyncio.sleep(QUIET_SECONDS)
         async with site.guard.steady():
             if removal == "eviction":
                 assert "guard will delete it" in await site.evict_once(pod)
