@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from datetime import timedelta
 
 import pytest
 from virtual.scheduler_cluster import SchedulerCluster
@@ -71,6 +72,24 @@ def test_a_bind_of_a_run_that_reserve_always_rejects_is_attributed_to_that_plugi
         assert (found.kind, found.plugin, found.reason) == (DifferenceKind.PLACED_WAITING, "Quota", "Spent")
 
     play_dry_run(profiles_of(refusing), scene)
+
+
+@pytest.mark.parametrize(("pod", "plugin"), [("py-1", "Rate"), ("py-2", "Closed")])
+def test_a_pod_that_was_not_tried_is_attributed_to_reserve_unless_a_filter_rejects_it(pod, plugin) -> None:
+    closed = fake_plugin(
+        "Closed", reasons=["No"], filter=lambda pod: Reject("No") if pod.name == "py-2" else None
+    )
+    rate = fake_plugin(
+        "Rate", reasons=["No"], reserve=lambda now, dry_run: Reject("No", retry_at=now + timedelta(minutes=1))
+    )
+
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
+        await other.starts_with("r1", pods={"py-0": 1, "py-1": 1, "py-2": 1})
+        other.binds("r1", pod)
+        found = await other.sees()
+        assert (found.kind, found.plugin) == (DifferenceKind.PLACED_WAITING, plugin)
+
+    play_dry_run(profiles_of(closed, rate), scene)
 
 
 def test_it_is_a_difference_if_the_other_scheduler_places_a_run_for_which_a_plugin_fails() -> None:
