@@ -13,7 +13,9 @@ from hatchling.builders.wheel import WheelBuilder
 
 from kruntimes_core.cli.main import main
 from kruntimes_core.cli.plugins.new import HOOKS
+from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
 from kruntimes_core.output.screen import Screen
+from kruntimes_core.testing import Cluster
 
 RULE = '''\
 import time
@@ -169,7 +171,7 @@ def test_notes_go_to_standard_error_and_do_not_fail_strict(plugins: Plugins) -> 
     )
     code, out, errors = plugins("check", "noted.py", "--strict", "-o", "json")
     assert (code, json.loads(out)["plugins"][0]["findings"]) == (0, [])
-    about_free, about_label = errors.splitlines()
+    about_label, about_free = errors.splitlines()
     assert about_free.startswith("note: Noted has a filter that reads pod.free but never the request")
     assert about_label.startswith("note: Noted depends on the label spot of a Pod")
 
@@ -189,6 +191,24 @@ def test_a_new_package_requires_the_oldest_host_api_that_has_its_hook(
 ) -> None:
     plugins("new", f"least-{hook}", "--hook", hook)
     assert json.loads(plugins("info", f"kruntimes-least-{hook}", "-o", "json")[1])["hostAPI"] == declared
+
+
+def test_one_point_of_a_new_scorer_outweighs_the_load(plugins: Plugins) -> None:
+    plugins("new", "slight", "--hook", "score")
+    template = Path("kruntimes-slight/src/kruntimes_slight/__init__.py").read_text()
+    Path("slight.py").write_text(template.replace("return 100 if", "return 1 if"))
+    registry = PluginRegistry((), [PluginFile.read("slight.py")])
+    cluster = Cluster()
+    cluster.enable(registry.load("Slight").value)
+    cluster.pods("py-0", "py-1", runs=4)
+    cluster.running("first", on="py-1", labels={"dataset": "sales"})
+    run = cluster.place("a", labels={"dataset": "sales"})
+    assert (run.scores["Slight"], run.pod) == ({"py-0": 0, "py-1": 1}, "py-1")
+
+
+def test_a_new_queue_key_says_that_keys_do_not_age(plugins: Plugins) -> None:
+    plugins("new", "aging", "--hook", "queue_key")
+    assert "key is computed once" in Path("kruntimes-aging/src/kruntimes_aging/__init__.py").read_text()
 
 
 def test_info_shows_what_a_plugin_watches(plugins: Plugins) -> None:
