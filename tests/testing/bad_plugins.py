@@ -42,6 +42,18 @@ def source(body: str) -> str:
     return HEAD + textwrap.indent(textwrap.dedent(body).replace("hook ", "@hookimpl\ndef "), "    ")
 
 
+def table(cases, fast):
+    """Turn named cases into parameters, which are heavy unless their name is in `fast`."""
+    return [
+        pytest.param(*case, id=name, marks=() if name in fast else pytest.mark.heavy)
+        for name, case in cases.items()
+    ]
+
+
+def reject_if(condition, parameters="pod"):
+    return f"hook filter(self, {parameters}): return NO if {condition} else None  {HERE}\n"
+
+
 @pytest.fixture
 def checked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Checked:
     monkeypatch.setattr(sys, "breakpointhook", lambda: None)

@@ -6,31 +6,23 @@ import pytest
 
 from kruntimes_core.testing import PluginContract
 from kruntimes_core.testing.conformance import Check, CheckStatus
-from tests.testing.bad_plugins import CONFORMANCE, HERE, checked, source
+from tests.testing.bad_plugins import CONFORMANCE, HERE, checked, reject_if, source, table
+from tests.testing.watching_plugins import LABELS, rule
 
 __all__ = ["checked"]
 
 HEAVY = 'LabelSelector.of({"io": "heavy"})'
 LOOP = 'sum(1 for t in pod.targets if t.get("io") == "heavy")'
 
-
-def table(cases, fast):
-    """Turn named cases into parameters, which are heavy unless their name is in `fast`."""
-    return [
-        pytest.param(*case, id=name, marks=() if name in fast else pytest.mark.heavy)
-        for name, case in cases.items()
-    ]
-
-
-def reject_if(condition, parameters="pod"):
-    return f"hook filter(self, {parameters}): return NO if {condition} else None  {HERE}\n"
-
-
 # Counts of targets
 
 COUNTS_ENTRIES = {
     "a loop": ("filter", reject_if(f"{LOOP} >= 2")),
     "len": ("filter", reject_if("len(pod.targets) >= 2")),
+    "items without their counts": (
+        "filter",
+        reject_if('sum(1 for t, _ in pod.targets.items() if t.get("io") == "heavy") >= 2'),
+    ),
     "a list": ("filter", reject_if('len([t for t in pod.targets if "team" in t]) >= 200')),
     "len of a selection": ("filter", reject_if(f"len(pod.targets.matching({HEAVY})) > 3")),
     "the snapshot's targets": ("filter", reject_if("len(snapshot.targets) > 50", "snapshot")),
@@ -76,6 +68,24 @@ COUNTS_RUNS = {
     "items with weights": (
         "hook score(self, pod): return sum(0.1 * n for _, n in pod.targets.items())\n"
         "hook normalize(self, scores): return [0] * len(scores)"
+    ),
+    "items with weights that are rounded down": (
+        "hook score(self, pod):\n"
+        "    load = 0\n"
+        "    for _, runs in pod.targets.items(): load += 0.1 * runs\n"
+        "    return max(0, 100 - int(load))"
+    ),
+    "a lookup with weights that are rounded up": (
+        "hook filter(self, pod):\n"
+        "    load = 0\n"
+        "    for t in pod.targets: load += 0.1 * pod.targets[t]\n"
+        "    return NO if load > 20 else None"
+    ),
+    "a limit that exactly 200 Runs reach": (
+        "hook filter(self, pod):\n"
+        "    load = 0\n"
+        "    for runs in pod.targets.values(): load += 0.2 * runs\n"
+        "    return NO if load >= 40 else None"
     ),
     "any": reject_if('any(t.get("io") == "heavy" for t in pod.targets)'),
     "a set of values": reject_if('len({t.get("team") for t in pod.targets}) >= 2'),
@@ -167,6 +177,10 @@ FOREIGN_KEYS = {
     ),
     "a label of a busy Pod": (["label tier"], reject_if('pod.labels.get("tier") == "gold" and pod.usage')),
     "one of two labels": (["label a", "label b"], reject_if('"a" in pod.labels or "b" in pod.labels')),
+    "either of two labels, which only occur together": (
+        ["label a", "label b"],
+        reject_if('"gold" in (pod.labels.get("a"), pod.labels.get("b"))'),
+    ),
     "both of two labels": (["label a", "label b"], reject_if('"a" in pod.labels and "b" in pod.labels')),
     "a label for Runs with a request": (
         ["label gpu"],
@@ -239,7 +253,9 @@ READS_FREE = {
 @pytest.mark.parametrize(("noted", "body"), table(READS_FREE, fast=["without the request"]))
 def test_a_filter_that_reads_free_slots_but_no_request_gets_a_note(checked, noted, body):
     report = checked(body)
-    assert ["a Run may request several slots" in note for note in report.notes] == [True] * noted
+    assert ["several slots: if the rule keeps capacity free" in note for note in report.notes] == [
+        True
+    ] * noted
     assert report.passes(strict=True)
 
 
@@ -251,6 +267,19 @@ MISTAKES = {
     "the labels of a Pod's first Run": ("in pod.targets", reject_if('pod.runs[0].labels.get("app")')),
     "the labels of a Pod's Runs": ("in pod.targets", reject_if("any(run.labels for run in pod.runs)")),
     "another attribute of a Pod's Runs": ("return a result", reject_if("any(run.size for run in pod.runs)")),
+    "a map as the state": (
+        "a tuple or a frozenset",
+        'hook prefilter(self, labels): return map(str.strip, labels.get("avoid", "").split("."))\n'
+        + reject_if("pod.node in state", "pod, state"),
+    ),
+    "a generator inside the state": (
+        "a tuple or a frozenset",
+        'hook prefilter(self, labels): return 1, {"avoid": (value for value in labels.values())}\n'
+        + reject_if('pod.node in state[1]["avoid"]', "pod, state"),
+    ),
+    "a text in keep that is no number": ("any text", rule(f'return int({LABELS}.get("gpu", "0"))')),
+    "a division in keep": ("any text", rule(f'return 1 / len({LABELS}.get("gpu", "0"))')),
+    "a missing field in keep": ("may be missing", rule(f'return {LABELS}["gpu"]')),
     "the labels of a Pod's name": (
         "return a result",
         reject_if("any(pod.labels for pod in snapshot.pods)", "snapshot"),
@@ -266,7 +295,13 @@ MISTAKES = {
     ("advice", "body"),
     table(
         MISTAKES,
-        fast=["the labels of a Node", "the labels of a Pod's first Run", "Arguments outside of the class"],
+        fast=[
+            "the labels of a Node",
+            "the labels of a Pod's first Run",
+            "Arguments outside of the class",
+            "a map as the state",
+            "a text in keep that is no number",
+        ],
     ),
 )
 def test_an_error_names_its_remedy(checked, advice, body):
@@ -286,3 +321,53 @@ def test_another_missing_argument_gets_no_advice_on_arguments(checked, body):
     (finding,) = checked(f"from pydantic import BaseModel\n{body}\n{reject_if('pod.usage')}").findings()
     assert "__init__() missing" in finding.problem
     assert finding.advice == ""
+
+
+@pytest.mark.heavy
+def test_an_iterator_as_the_state_fails_the_check(checked):
+    _, body = MISTAKES["a map as the state"]
+    assert not checked(body).passes(Check.ANSWERS)
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize(
+    "body",
+    [
+        "hook prefilter(self, labels): return iter(labels)\n" + reject_if("pod.usage"),
+        "import itertools\nstateful = True\n"
+        "def __init__(self): self.turns = self.itertools.cycle([0, 1])\n"
+        "hook prefilter(self): return self.turns\n"
+        "hook score(self, state): return next(state)",
+    ],
+    ids=["that no hook takes", "without an end"],
+)
+def test_an_iterator_that_nothing_uses_up_passes(checked, body):
+    assert checked(body).passes()
+
+
+@pytest.mark.parametrize(
+    ("hook", "hint"),
+    [
+        ("filter(self, now)", "take `snapshot`, and read snapshot.now"),
+        ("filter(self, pods)", "read snapshot.pods, or take `pod` for the Pod that is judged"),
+        ("prefilter(self, pods)", "take `snapshot`, and read snapshot.pods"),
+        ("reserve(self, pods)", "did you mean pod?"),
+    ],
+)
+def test_a_parameter_that_is_a_part_of_the_snapshot_names_the_snapshot(checked, hook, hint):
+    (finding,) = checked(f"hook {hook}: pass").findings()
+    assert finding.problem.endswith(hint)
+
+
+@pytest.mark.parametrize(
+    ("hook", "detail"),
+    [
+        ("queue_key(self): return 0", "a Run's key is computed once, and again only if its labels change"),
+        pytest.param(
+            "reserve(self): pass", "the scheduler reuses none of its results", marks=pytest.mark.heavy
+        ),
+    ],
+)
+def test_the_check_does_not_call_a_queue_key_fresh(checked, hook, detail):
+    report = checked(f"hook {hook}")
+    assert report.outcome(Check.REUSE) == report.outcome(Check.DETERMINISM) == (CheckStatus.SKIPPED, detail)

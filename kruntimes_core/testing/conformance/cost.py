@@ -56,7 +56,7 @@ def check_cost(trial: Trial, played: Sequence[CaseResults], attributes: Collecti
     report = trial.report
     if trial.plugin.hooks.keys().isdisjoint(REUSED_HOOKS):
         report.skip(Check.SPEED, "no hook is called for each Pod")
-        report.skip(Check.REUSE, "the scheduler reuses none of its results")
+        report.skip(Check.REUSE, describe_no_reuse(trial.plugin))
         return
     _check_unused_arguments(trial)
     _check_states(trial, played)
@@ -96,6 +96,13 @@ def check_cost(trial: Trial, played: Sequence[CaseResults], attributes: Collecti
             Check.REUSE,
             f"{calls}, {meter.milliseconds} for the next Run{_why_not_reused(trial.plugin)}{read}",
         )
+
+
+def describe_no_reuse(plugin: ActivePlugin) -> str:
+    """Say why a check of reused results is skipped. A queue key is kept, but those checks do not cover it."""
+    if "queue_key" in plugin.hooks:
+        return "a Run's key is computed once, and again only if its labels change"
+    return "the scheduler reuses none of its results"
 
 
 def _with_old_pods(trial: Trial, snapshot: Snapshot) -> Snapshot:

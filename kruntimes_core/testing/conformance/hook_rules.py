@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from datetime import timedelta
-from itertools import cycle, pairwise, product
+from itertools import count, cycle, pairwise, product
 from typing import Any
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import greatest
@@ -44,7 +44,7 @@ def check_queue_keys(trial: Trial, cases: Sequence[Case]) -> None:
     surroundings = cycle(product(DURATIONS.items(), (None, "", "red")))
     for case in cases:
         # The keys of two Runs that differ only in name begin alike, so their later parts are compared.
-        for variant in (case, _another_run(case, "twin")):
+        for variant in (case, another_run(case, "twin")):
             (about, durations), group = next(surroundings)
             key = trial.call(
                 "queue_key",
@@ -65,13 +65,17 @@ def check_queue_keys(trial: Trial, cases: Sequence[Case]) -> None:
 
 
 def check_prefilter_result(trial: Trial, results: CaseResults) -> None:
-    """Warn if `prefilter` seems to reject a Run, as it could in kube-scheduler, but the Run is placed.
+    """Fail for a state with an iterator. Warn if `prefilter` seems to reject a Run, but the Run is placed.
 
-    A `Reject` is a valid state as long as a later hook returns it.
+    A `Reject` rejects the Run in kube-scheduler. Here it is a valid state as long as a later hook returns it.
     """
     state = results.state
     hooks = trial.plugin.hooks
     is_taken = any("state" in hook.names for hook in hooks.values())
+    if is_taken and any(map(_can_be_used_up, trial.own.members(state))):
+        problem = "prefilter returns an iterator, such as a map or a generator, which the first Pods use up"
+        advice = "turn it into a tuple or a frozenset"
+        trial.report.fail(Check.ANSWERS, trial.location("prefilter"), problem, advice, results.case.example())
     if isinstance(state, InvalidRun):
         advice = "raise it, so that the Run fails"
     elif isinstance(state, Reject):
@@ -83,6 +87,10 @@ def check_prefilter_result(trial: Trial, results: CaseResults) -> None:
     if results.feasible and ("reserve" not in hooks or Reservations(trial, results, False).accepts_one()):
         problem = f"prefilter returns {brief(state)}, but the Run is placed all the same"
         trial.report.warn(Check.ANSWERS, trial.location("prefilter"), problem, advice, results.case.example())
+
+
+def _can_be_used_up(value: object) -> bool:
+    return isinstance(value, Iterator) and not isinstance(value, count | cycle)
 
 
 def _resembles_a_verdict(state: object) -> bool:
@@ -374,11 +382,11 @@ class Reservations:
         return own.contents(instance) if instance is not None else tuple(own.shared().items())
 
     def _reserve(self, name: str) -> bool:
-        case = _another_run(self._case, name)
+        case = another_run(self._case, name)
         return self._trial.call("reserve", case, self._pod, **self._extra_arguments) is None
 
     def _unreserve(self, name: str, bound: bool, which: str = "") -> None:
-        case = replace(_another_run(self._case, name), about=which or self._case.about)
+        case = replace(another_run(self._case, name), about=which or self._case.about)
         self._trial.call("unreserve", case, self._pod, bound=bound, **self._extra_arguments)
 
     def _fail(self, problem: str, advice: str) -> None:
@@ -386,6 +394,7 @@ class Reservations:
         self._trial.report.fail(Check.UNRESERVE, location, problem, advice)
 
 
-def _another_run(case: Case, suffix: str) -> Case:
+def another_run(case: Case, suffix: str) -> Case:
+    """Return the case with a Run that differs only in its name and UID."""
     name = f"run-{case.number}-{suffix}"
     return replace(case, run=replace(case.run, name=name, uid=f"uid-{name}"))

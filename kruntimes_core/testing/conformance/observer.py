@@ -11,11 +11,12 @@ import random
 import socket
 import sys
 import traceback
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
 from enum import Enum
 from functools import cache
+from numbers import Number
 from types import CodeType, FrameType
 from typing import Any
 
@@ -117,6 +118,10 @@ class CallObserver:
         """Whether the last call read `pod.free`."""
         self.keys: dict[tuple[type, str], None] = {}
         """What all calls looked up in labels, annotations and resources, with the type of the mapping."""
+        self.resources: set[str] = set()
+        """What all calls looked up in requests, capacities and usages, apart from `offered_resources`."""
+        self.offered_resources: Collection[str] = ()
+        """The resources that the check has put into the cases. Any loop over a request looks them up."""
         self.executed: dict[CodeType, None] = {}
         """The plugin's functions that all calls ran."""
 
@@ -165,9 +170,15 @@ class CallObserver:
         elif code is RuntimePod.free.__code__:
             self.read_free = True
         elif code in _LOOKUPS and isinstance(frame.f_locals["key"], str):
-            self.keys[type(frame.f_locals["self"]), str.__str__(frame.f_locals["key"])] = None
+            self._lookup(frame.f_locals["self"], str.__str__(frame.f_locals["key"]))
         elif code is random.Random.seed.__code__ and frame.f_locals["a"] is not None:
             self._seeded.add(id(frame.f_locals["self"]))
+
+    def _lookup(self, mapping: Mapping[str, object], key: str) -> None:
+        self.keys[type(mapping), key] = None
+        # Annotations and a Pod's usage have the same type, but only resources have a number of Runs.
+        if isinstance(mapping.get("runs"), Number) and key not in self.offered_resources:
+            self.resources.add(key)
 
     def _c_call(self, frame: FrameType, function: Any) -> None:
         """Record the side effect of calling a function that is written in C, if it has one."""

@@ -156,6 +156,13 @@ class OwnCode:
         parts = [self.contents(part, (*above, id(value))) for part in self._parts(value)]
         return frozenset(parts) if isinstance(value, dict | set | frozenset) else (type(value), *parts)
 
+    def members(self, value: object, depth: int = 3) -> Iterator[object]:
+        """Yield a value and what it contains, down to this many levels."""
+        yield value
+        if depth:
+            for part in self._parts(value):
+                yield from self.members(part, depth - 1)
+
     def _parts(self, value: object) -> list[object]:
         """Return the members of a collection, or the attributes of one of the plugin's own objects."""
         if isinstance(value, dict):

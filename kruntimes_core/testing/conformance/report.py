@@ -38,7 +38,8 @@ class Check(StrEnum):
     ANSWERS = "answers"
     """Fails if a result breaks the contract of its hook, as an undeclared reason or a score above 100 does.
     This includes a `permanent` rejection that ends when usage falls, and a filter that provides `capacity`
-    but accepts a full Pod. It also fails if a result of `keep` does not fit the watch's `index`.
+    but accepts a full Pod. It also fails if a result of `keep` does not fit the watch's `index`, or if a
+    state is or contains an iterator.
     Warns if a result changes with time but has no `retry_at` or a wrong one, if
     `admit` always rejects without `permanent`, if a group's key falls as it uses more, or if `postfilter`
     gives up a new hold at once. Also warns if `prefilter` returns a rejection, but the Run is placed all the

@@ -6,9 +6,10 @@ say what other Runs use and hold while that Run waits.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
+from types import MappingProxyType
 from typing import Any
 
 from kruntimes_core.framework.runtime.admission import ReadUsage
@@ -19,6 +20,7 @@ from kruntimes_core.model.pod import Capacity, RuntimePod, offers_capacity
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.usage import NO_USAGE, added
 from kruntimes_core.testing.conformance.cases import Case
+from kruntimes_core.testing.conformance.watched_objects import Texts
 
 Situations = dict[str, dict[str, Any]]
 """The arguments that each situation adds to a case, by the description of the situation."""
@@ -68,12 +70,22 @@ class Candidates:
                 yield Hold(run=self._run, pod=pod, since=self._now, moves=own.moves + 1 if own else 0)
 
 
+class _Amounts(Texts):
+    """Amounts in which the observer sees each lookup. Their own type keeps the keys out of the vocabulary."""
+
+
+class _ObservedUsage(ReadUsage):
+    def of(self, label: str, value: str) -> Mapping[str, Any]:
+        amounts: Mapping[str, Any] = super().of(label, value)
+        return MappingProxyType(_Amounts(amounts))
+
+
 def usages(case: Case) -> Situations:
     """Build the situations for `admit`, in which more and more Runs like that of the case are active."""
     labels = case.run.labels
     request = case.run.request
     return {
-        about: {"usage": ReadUsage(NO_USAGE.changed_by(labels, request, number) if number else NO_USAGE)}
+        about: {"usage": _ObservedUsage(NO_USAGE.changed_by(labels, request, number) if number else NO_USAGE)}
         for about, number in _ACTIVE_RUN_COUNTS.items()
     }
 

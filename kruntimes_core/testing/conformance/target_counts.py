@@ -2,6 +2,8 @@
 
 Runs with equal labels are one entry. So a Pod gets many Runs with one more label, once with the same value
 and once with a value each. No plugin knows that label, so a result that differs has counted entries.
+That is not certain if the hook also reads the number of Runs in an entry: a sum of floats over many entries,
+for example, is only rounded differently.
 """
 
 from __future__ import annotations
@@ -16,7 +18,7 @@ from kruntimes_core.model.selectors import LabelSet
 from kruntimes_core.model.targets import Targets
 from kruntimes_core.testing.conformance.cases import Case
 from kruntimes_core.testing.conformance.report import Check
-from kruntimes_core.testing.conformance.trial import Trial
+from kruntimes_core.testing.conformance.trial import CaseResults, Trial
 
 _RUNS = 200
 _UNKNOWN_LABEL = "check.kruntimes.io/copy"
@@ -33,11 +35,19 @@ def check_target_counts(trial: Trial, cases: Sequence[Case]) -> None:
         for variants in _pairs_of_cases(cases):
             equal, distinct = unreported.play(variants)
             hook = trial.differing_hook(equal, distinct)
-            if hook:
+            if hook and not _reads_counts(unreported, equal):
                 problem = f"the result of {hook} depends on whether the Runs have equal labels"
                 example = equal.case.example(equal.case.pods[0])
                 trial.report.warn(Check.ANSWERS, trial.location(hook), problem, _ADVICE, example)
                 return
+
+
+def _reads_counts(trial: Trial, equal: CaseResults) -> bool:
+    """Return whether the result changes if the Pod's only entry has one Run, or twice as many as now."""
+    (pod,) = equal.case.pods
+    (labels,) = pod.targets
+    cases = [_with_targets(equal.case, pod, Targets({labels: runs}), "") for runs in (1, 2 * _RUNS)]
+    return any(trial.differing_hook(equal, results) for results in trial.play(cases))
 
 
 def _pairs_of_cases(cases: Sequence[Case]) -> Iterator[list[Case]]:

@@ -119,6 +119,11 @@ class Trial:
     _elapsed_seconds: float = 0.0
     _processor_seconds: float = 0.0
 
+    @property
+    def parameters(self) -> set[str]:
+        """The names of the parameters of all hooks."""
+        return {name for hook in self.plugin.hooks.values() for name in hook.names}
+
     def location(self, hook: str) -> str:
         """Return the location at which a hook is defined."""
         return self.own.location_of(self.plugin.hooks[hook].function)
@@ -344,6 +349,8 @@ class Trial:
             advice = "each profile has its own thread: create what the hooks use in the constructor"
         elif isinstance(error, InvalidRun):
             advice = "only prefilter may raise InvalidRun"
+        elif hook == "keep" and isinstance(error, ValueError | ArithmeticError):
+            advice = "a field may have any text: catch the error, and return what the rule should assume then"
         elif hook == "keep":
             advice = (
                 "use get for a field that may be missing, and return None for an object that is of no use"

@@ -21,6 +21,7 @@ from kruntimes_core.model.kept_values import (
     plain_value,
     same_value,
 )
+from kruntimes_core.model.run import Phase
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.watch import (
     CORE_WITHOUT_NAMESPACE,
@@ -130,6 +131,13 @@ def with_old_pods(trial: Trial, snapshot: Snapshot) -> Watched:
                     kept = kept.replacing(f"{pod.namespace}/{pod.name}", value)
                 values[trial.plugin.name, name] = kept
     return Watched(values)
+
+
+def keeps_pending_runs(trial: Trial, watch: Watch) -> bool:
+    """Return whether the `keep` of a watch of Runs returns a value for each sample that is Pending."""
+    kept = [sample for sample, _ in _check_keep(trial, watch, Vocabulary())]
+    dropped = [sample.decoded() for sample in samples(watch, (), ()) if sample not in kept]
+    return all(run.get("status", {}).get("phase", Phase.PENDING) != Phase.PENDING for run in dropped)
 
 
 def _choose(values: _Kept, turn: int, text: str | None, watch: Watch) -> _Kept:
