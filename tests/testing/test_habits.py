@@ -84,8 +84,8 @@ COUNTS_RUNS = {
     "a limit that exactly 200 Runs reach": (
         "hook filter(self, pod):\n"
         "    load = 0\n"
-        "    for runs in pod.targets.values(): load += 0.2 * runs\n"
-        "    return NO if load >= 40 else None"
+        "    for runs in pod.targets.values(): load += 0.3 * runs\n"
+        "    return NO if load >= 60 else None"
     ),
     "any": reject_if('any(t.get("io") == "heavy" for t in pod.targets)'),
     "a set of values": reject_if('len({t.get("team") for t in pod.targets}) >= 2'),
@@ -178,8 +178,10 @@ FOREIGN_KEYS = {
     "a label of a busy Pod": (["label tier"], reject_if('pod.labels.get("tier") == "gold" and pod.usage')),
     "one of two labels": (["label a", "label b"], reject_if('"a" in pod.labels or "b" in pod.labels')),
     "either of two labels, which only occur together": (
-        ["label a", "label b"],
-        reject_if('"gold" in (pod.labels.get("a"), pod.labels.get("b"))'),
+        ["label b", "label c", "label d"],
+        reject_if(
+            '"gold" in map(pod.labels.get, ["a", "b"]) and pod.labels.get("c") == pod.labels.get("d") == "gold"'
+        ),
     ),
     "both of two labels": (["label a", "label b"], reject_if('"a" in pod.labels and "b" in pod.labels')),
     "a label for Runs with a request": (

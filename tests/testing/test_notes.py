@@ -8,7 +8,7 @@ import pytest
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.testing.conformance import check_conformance
 from tests.testing.bad_plugins import checked, reject_if, table
-from tests.testing.watching_plugins import RUNS, STATUS
+from tests.testing.watching_plugins import RUNS, STATUS, rule
 
 __all__ = ["checked"]
 
@@ -89,6 +89,19 @@ NOTED = {
         rate_limit('0 if run.labels.get("tenant") == "batch" else run.uid'),
     ),
     "a rate limit for GPUs": (REFUSAL, rate_limit('0 if "gpu" in run.request else run.uid')),
+    "a rate limit behind one for each Node": (
+        REFUSAL,
+        "stateful = True\n"
+        "def __init__(self): self.runs = {}\n"
+        "hook reserve(self, pod, run, now):\n"
+        "    nodes = [node for node, start in self.runs.values() if start > now - timedelta(minutes=1)]\n"
+        "    if len(nodes) >= 50 or nodes.count(pod.node) >= 20: return NO\n"
+        "    self.runs[run.uid] = pod.node, now",
+    ),
+    "a rate limit behind a watch": (
+        REFUSAL,
+        rate_limit() + rule(),
+    ),
     "a rate limit that forgets a failed bind": (
         REFUSAL,
         "stateful = True\n"
@@ -135,6 +148,7 @@ QUIET = {
     "its own Node, and the load of the other Pods": reject_if(
         'pod.node == "a" and any(not p.usage for p in snapshot.pods.values() if p != pod)', "pod, snapshot"
     ),
+    "a set of the other Pods": reject_if("len(set(snapshot.pods.values())) > 9", "snapshot"),
     "an attempt of its own": "attempt = 1\n" + reject_if("run.max_attempts > self.attempt", "run"),
 }
 
