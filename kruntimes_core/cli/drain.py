@@ -117,9 +117,9 @@ def drain(
     The command drains the Pods, waits until their Runs have ended, and runs COMMAND. When the rollouts have
     ended, it reopens the Pods. Meanwhile, new Runs wait in the queue unless another Pod can take them.
     Without COMMAND, the Pods stay drained until you give --undo. COMMAND does not get --context,
-    --kubeconfig or -n, so repeat them there. But give Helm the namespace of its release, which helm list
-    --all-namespaces shows. If kubectl or Helm names another cluster, context or namespace, drain warns and
-    waits 10 s.
+    --kubeconfig or -n, so repeat them there. But give Helm the namespace of its release, which
+    helm list --all-namespaces shows. If kubectl or Helm names another cluster, context or namespace, drain
+    warns and waits 10 s.
 
     Name every Runtime that COMMAND may change. If Helm installs your Runtimes, pass their current sizes to
     each upgrade.

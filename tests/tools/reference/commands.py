@@ -12,9 +12,10 @@ from kruntimes_core.cli.main import app
 from reference.markup import block, code, paragraphs, table
 
 # What a terminal shows plainly, but Markdown would take for markup or make hard to read: quoted examples,
-# options, and words with `*`, `<`, `$`, `{` or `[`.
+# options, and words with `*`, `<`, `$`, `{` or `[`. `helm list` is marked together with its option.
 _CODE = re.compile(
     r"`[^`]*`|\"[^\"]+\"|(?<!\w)'[^' ]+'|(?<![\w-])--?[a-z][\w-]*|-[AR]\b|[^\s(]*[*<${\[]\S*[^\s.,;:)?]"
+    r"|helm list --[\w-]+"
 )
 _COMMON_FROM_COMMANDS = 5
 """An option is explained only once if this many commands have it with the same help text."""
