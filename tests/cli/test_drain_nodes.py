@@ -68,7 +68,10 @@ def test_the_command_waits_for_a_busy_node_under_a_longer_name(capfd):
 def test_the_undo_command_has_the_full_name(capfd):
     assert main(["drain", "--node", "w1"]) == 0
     first, *_, last = capfd.readouterr().out.splitlines()
-    assert first == "warning: no Runtime Pod is on the node w1, so that name also stands for w1.lab.internal"
+    assert first == (
+        "warning: no Runtime Pod is on the node w1; also selecting w1.lab.internal,"
+        " because only the domain differs"
+    )
     assert last == "to reopen them, run: kruntimes drain --node=w1 --node=w1.lab.internal --undo"
     assert main(shlex.split(last.partition("kruntimes")[2])) == 0
     assert "reopened default/w1.lab.internal" in capfd.readouterr().out

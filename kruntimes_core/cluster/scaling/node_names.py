@@ -21,11 +21,16 @@ async def meant_nodes(api: RuntimeApi, names: Sequence[str], say: Callable[[str]
         # A node without Runtime Pods is not an error, because a script may drain every node in turn.
         warning = f"warning: no Runtime Pod is on the node {name}"
         similar = sorted(node for node in in_use if _differ_in_domain(name, node))
-        if similar and not await api.shows_node(name):
-            warning += f", so that name also stands for {', '.join(similar)}"
+        if similar and not _looks_like_an_address(name) and not await api.shows_node(name):
+            warning += f"; also selecting {', '.join(similar)}, because only the domain differs"
             meant += similar
         say(warning)
     return list(dict.fromkeys(meant))
+
+
+def _looks_like_an_address(name: str) -> bool:
+    """Return whether a name has only digits and dots. What follows `10` in `10.0.0.5` is no domain."""
+    return name.replace(".", "").isdecimal()
 
 
 def _differ_in_domain(one: str, other: str) -> bool:

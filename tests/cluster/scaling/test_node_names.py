@@ -19,7 +19,7 @@ def resolve(names, status=404):
         return Response(status, json.dumps({"code": status}).encode()) if "/nodes/" in call.path else None
 
     async def scene(site):
-        for node in ("w1.lab.internal", "w1.other", "w10"):
+        for node in ("w1.lab.internal", "w1.other", "w10", "10.0.0.5", "10.0.0.6.lab"):
             pod = replica(node)
             pod["spec"]["nodeName"] = node
             site.create("pods", pod)
@@ -38,6 +38,11 @@ def resolve(names, status=404):
         ("w1", 404, ["w1.lab.internal", "w1.other"]),
         ("w1.lab", 403, ["w1.lab.internal"]),
         ("w10.lab.internal", 404, ["w10"]),
+        ("10.0.0.5.lab", 404, ["10.0.0.5"]),
+        ("10", 404, []),
+        ("10.0.0", 403, []),
+        ("10.0.0.5.1", 404, []),
+        ("10.0.0.6", 404, []),
         ("w1", 200, []),
         ("w1.la", 404, []),
         ("w1.lab.example", 404, []),
@@ -46,7 +51,7 @@ def resolve(names, status=404):
 def test_a_name_without_pods_or_a_visible_node_also_stands_for_other_domains(name, status, similar):
     meant, lines, _ = resolve([name], status)
     assert meant == [name, *similar]
-    ending = f", so that name also stands for {', '.join(similar)}" if similar else ""
+    ending = f"; also selecting {', '.join(similar)}, because only the domain differs" if similar else ""
     assert lines == [f"warning: no Runtime Pod is on the node {name}{ending}"]
 
 
