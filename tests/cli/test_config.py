@@ -152,7 +152,8 @@ def test_a_name_that_moves_the_cursor_is_shown_escaped(written: Written, capsys:
 MISTAKES = {
     "unknown plugin": (
         "plugins:\n  enabled:\n  - LeestLoaded\n",
-        "c.yaml:3: plugins.enabled[0]: no plugin 'LeestLoaded' is installed: did you mean LeastLoaded?",
+        "c.yaml:3: plugins.enabled[0]: no plugin 'LeestLoaded' is installed in the Python environment"
+        f" {sys.prefix}: did you mean LeastLoaded?",
     ),
     "unknown key": (
         "plugins:\n  enabled:\n  - name: LeastLoaded\n    wieght: 2\n",

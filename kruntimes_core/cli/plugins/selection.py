@@ -7,6 +7,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+from kruntimes_core.framework.configuration.active_plugins import not_installed
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry, SourceTree
 from kruntimes_core.model.messages import InputError, did_you_mean
 
@@ -30,7 +31,7 @@ def select_plugins(wanted: str | None, files: Sequence[PluginFile]) -> tuple[Plu
         for ignored in registry.ignored:
             if ignored.is_named(wanted):
                 raise InputError(f"{ignored.problem}: {ignored.advice}")
-        raise InputError(f"no plugin {wanted!r} is installed{did_you_mean(wanted, registry.names)}")
+        raise InputError(f"{not_installed(wanted)}{did_you_mean(wanted, registry.names)}")
     tree = SourceTree(Path(wanted))
     registry = PluginRegistry([tree], files)
     # The folder goes first on the path, so that it wins even if a copy of the package is installed.

@@ -123,6 +123,8 @@ def test_info_shows_hooks_reasons_and_arguments_but_no_secret(plugins: Plugins) 
     [
         ("check LeastLoded", "did you mean LeastLoaded?"),
         ("info least-loaded", "write LeastLoaded"),
+        ("info Elsewhere", f"is installed in the Python environment {sys.prefix}: "),
+        ("check Elsewhere", f"is installed in the Python environment {sys.prefix}: "),
         ("check none.py", "none.py: no such file"),
         ("check .", "pyproject.toml: no such file"),
         ("check rule.py", "Rule is not checked: arguments.useClock: is required"),

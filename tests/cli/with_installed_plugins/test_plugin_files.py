@@ -267,4 +267,4 @@ def test_a_configuration_that_names_the_plugin_of_a_file_is_valid_only_with_that
     assert kruntimes("config", "validate", config, "--plugin", "rule.py").returncode == 0
     without = kruntimes("config", "validate", config)
     assert without.returncode == 2
-    assert "no plugin 'Only' is installed" in without.stderr
+    assert "no plugin 'Only' is installed in the Python environment" in without.stderr

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import sys
 from typing import Any
 
 import pytest
@@ -157,11 +158,11 @@ def test_two_owners_of_one_name_stop_the_scheduler_unless_it_is_disabled(supplie
         ("plugins:\n  disabled: [gpu-filter]", ": write GpuFilter"),
         (
             "plugins:\n  enabled: [gpufilter]",
-            "plugins.enabled[0]: no plugin 'gpufilter' is installed: write GpuFilter",
+            f"no plugin 'gpufilter' is installed in the Python environment {sys.prefix}: write GpuFilter",
         ),
         ("plugins:\n  enabled: [LeestLoaded]", ": did you mean LeastLoaded?"),
         ("plugins:\n  enabled: [OneAtATime]", "give it with --plugin, or with the chart's plugins.files"),
-        ("plugins:\n  disabled: [no-such]", "'no-such' is installed: known are GpuFilter, LeastLoaded"),
+        ("plugins:\n  disabled: [no-such]", f"{sys.prefix}: known are GpuFilter, LeastLoaded"),
         (
             "profiles:\n- name: gpu\n  runtimes: [x]\n  plugins:\n    disabled: ['*', Nope]",
             "c.yaml:5: profiles[0].plugins.disabled[1]: no plugin 'Nope'",
@@ -314,7 +315,7 @@ def test_every_profile_needs_a_capacity_filter(supplied: Any) -> None:
 
 def test_without_a_file_an_error_has_the_field_path_and_no_line_number(environment: Any) -> None:
     configuration = Configuration.model_validate({"plugins": {"disabled": ["Nope"]}})
-    with pytest.raises(InputError, match=r"^plugins\.disabled\[0\]: no plugin 'Nope' is installed$"):
+    with pytest.raises(InputError, match=r"^plugins\.disabled\[0\]: no plugin 'Nope' is installed in [^:]*$"):
         build_profiles(configuration, environment.registry())
     twice = Configuration.model_validate({"plugins": {"enabled": ["A", "A"]}})
     with pytest.raises(InputError, match=r"^plugins\.enabled\[1\]: A is enabled twice"):
