@@ -180,7 +180,8 @@ FOREIGN_KEYS = {
     "either of two labels, which only occur together": (
         ["label b", "label c", "label d"],
         reject_if(
-            '"gold" in map(pod.labels.get, ["a", "b"]) and pod.labels.get("c") == pod.labels.get("d") == "gold"'
+            '"gold" in map(pod.labels.get, ["a", "b"])'
+            ' and pod.labels.get("c") == pod.labels.get("d") == "gold"'
         ),
     ),
     "both of two labels": (["label a", "label b"], reject_if('"a" in pod.labels and "b" in pod.labels')),

@@ -127,6 +127,22 @@ QUIET = {
     "a label with a resource's name": reject_if(f"{GPU} in run.labels and pod.usage", "run, pod"),
     "a resource that a label names": reject_if('run.labels.get("needs", "") in pod.usage', "run, pod"),
     "another Run": watching("return bool(found)", key="f\"{run.namespace}/{run.labels.get('after')}\""),
+    "the Runs that name it": watching(
+        "return bool(found)",
+        '{"n": obj["metadata"].get("labels", {}).get("before", "")}',
+        "run.name",
+        f'{RUNS}, index="n"',
+    ),
+    "a rate limit for the zones of a watch": rate_limit("state.get(pod.node)", parameters="pod, state")
+    + """
+        from kruntimes_core import Watch
+        watches = {"it": Watch("nodes", keep=lambda node: node["metadata"].get("labels", {}).get("zone"))}
+        stateful = True
+        hook prefilter(self, watched): return dict(watched["it"])
+        """,
+    "the Nodes of the other Pods, but not their Runs": reject_if(
+        'pod.node == "a" and any(p.node == "b" for p in snapshot.pods.values())', "pod, snapshot"
+    ),
     "an object with the Run's name": watching("return bool(found)", watch='"configmaps"'),
     "its own Run, for which it waits": watching("return found is None"),
     "its own Run, which keep drops after its placement": watching(

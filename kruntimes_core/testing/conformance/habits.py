@@ -24,8 +24,8 @@ from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.snapshot import Pods
 from kruntimes_core.testing.conformance.cases import Vocabulary, make_cases
 from kruntimes_core.testing.conformance.lasting_refusals import refuses_every_pod
-from kruntimes_core.testing.conformance.trial import NO_RESULT, CaseResults, Trial
-from kruntimes_core.testing.conformance.watch_rules import keeps_pending_runs
+from kruntimes_core.testing.conformance.late_runs import misses_late_runs
+from kruntimes_core.testing.conformance.trial import CaseResults, Trial
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,42 +71,30 @@ def _impossible_resources(seen: Observations) -> Iterator[str]:
         if is_qualified_name(resource) and not can_be_advertised(resource):
             yield (
                 f"reads the resource {resource}, but no Pod can advertise that name, so no placed Run uses"
-                " it: write the name as it is in the Runtime's spec.capacity, such as gpu for nvidia.com/gpu"
+                " it: to count it, use the name that the Runtime's spec.capacity has, such as gpu for"
+                " nvidia.com/gpu"
             )
 
 
 def _own_run_in_a_watch(seen: Observations) -> Iterator[str]:
-    trial = seen.trial
-    for name, watch in trial.plugin.watches.items():
-        if watch.resource != "runs.kruntimes.io":
-            continue
-        keys = {key for _, watch_name, key in trial.reads if watch_name == name}
-        looked_up = [results for results in seen.played if keys & _keys_of_run(results)]
-        missing = [results for results in looked_up if not results.case.about_objects]
-        waits = not any(results.feasible or results.state is NO_RESULT for results in missing)
-        if looked_up and not (waits and keeps_pending_runs(trial, watch)):
-            yield (
-                f"looks up the Run that it judges in the watch {name}, which may get that Run too late: if"
-                " the rule must hold, let keep return a value for every Run, and reject while it is missing"
-            )
-
-
-def _keys_of_run(results: CaseResults) -> set[str]:
-    """Return the keys by which a hook may look up the Run of a case, with or without an index."""
-    run = results.case.run
-    return {f"{run.namespace}/{run.name}", run.name, run.uid}
+    with seen.trial.unreported() as unreported:
+        for name in seen.trial.plugin.watches:
+            if misses_late_runs(unreported, seen.played, name, seen.vocabulary):
+                yield (
+                    f"looks up the Run that it judges in the watch {name}, which may get that Run too late:"
+                    " if the rule must hold, let keep return a value for every Run, and reject while it is"
+                    " missing"
+                )
 
 
 def _nodes_of_the_snapshot(seen: Observations) -> Iterator[str]:
-    if (
-        "snapshot" in seen.trial.parameters
-        and "node" in seen.attributes
-        and "node" in _read_of_other_pods(seen)
-    ):
+    if "snapshot" not in seen.trial.parameters or "node" not in seen.attributes:
+        return
+    read = _read_of_other_pods(seen)
+    if "node" in read and read & {"usage", "targets", "runs", "latest_ends"}:
         yield (
-            "reads the Nodes of snapshot.pods, which has only the Pods of the Run's Runtime, so it misses the"
-            " Runs of other Runtimes: nothing counts those exactly, so if they matter, give each Runtime its"
-            " own limit or its own Nodes"
+            "reads the Nodes of snapshot.pods, which has only the Pods of the Run's Runtime: it misses the"
+            " Runs of other Runtimes on the same Node, and there is no exact way to count those"
         )
 
 
@@ -142,7 +130,7 @@ def _attempt(seen: Observations) -> Iterator[str]:
     if any(isinstance(node, ast.Attribute) and ast.unparse(node).endswith("run.attempt") for node in nodes):
         yield (
             "reads run.attempt, but an ordinary retry stays on its Pod, and no plugin can change that:"
-            " a Run is placed again only if it has lost its Pod"
+            " the rule sees a later attempt only if the Run has lost its Pod"
         )
 
 
@@ -157,19 +145,22 @@ def _special_reasons(seen: Observations) -> Iterator[str]:
     for reason in plugin.reasons:
         if reason in special:
             yield (
-                f"declares the reason {reason}, to which explanations or alerts give a meaning of their own:"
-                " choose another name"
+                f"declares the reason {reason}, which explanations or alerts take for the scheduler's own,"
+                " so they may report a wrong cause: choose another name"
             )
 
 
 def _lasting_refusal(seen: Observations) -> Iterator[str]:
-    if "reserve" not in seen.trial.plugin.hooks:
+    plugin = seen.trial.plugin
+    reserve = plugin.hooks.get("reserve")
+    # A watch may put Pods into groups such as zones, but the check's objects put them all into the same one.
+    if reserve is None or ("pod" in reserve.names and plugin.watches):
         return
     cases = [results.case for results in seen.played] + make_cases(seen.vocabulary)
     with seen.trial.unreported() as unreported:
         if refuses_every_pod(unreported, cases):
             yield (
                 "has a reserve that rejects a Run whatever the Pod is, so a long queue of such Runs delays"
-                " the others: reject in admit, and let reserve only keep the records, as"
+                " the others: reject in admit, and there count active Runs with `usage`, or recent starts as"
                 " docs/examples/time/rate_limit.py does"
             )

@@ -73,7 +73,7 @@ def check_prefilter_result(trial: Trial, results: CaseResults) -> None:
     hooks = trial.plugin.hooks
     is_taken = any("state" in hook.names for hook in hooks.values())
     if is_taken and any(map(_can_be_used_up, trial.own.members(state))):
-        problem = "prefilter returns an iterator, such as a map or a generator, which the first Pods use up"
+        problem = "the state is or has an iterator, such as a map or a generator, which the first Pods use up"
         advice = "turn it into a tuple or a frozenset"
         trial.report.fail(Check.ANSWERS, trial.location("prefilter"), problem, advice, results.case.example())
     if isinstance(state, InvalidRun):

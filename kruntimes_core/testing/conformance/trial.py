@@ -350,7 +350,7 @@ class Trial:
         elif isinstance(error, InvalidRun):
             advice = "only prefilter may raise InvalidRun"
         elif hook == "keep" and isinstance(error, ValueError | ArithmeticError):
-            advice = "a field may have any text: catch the error, and return what the rule should assume then"
+            advice = "a field may have any text, so also handle a value that cannot be converted or used"
         elif hook == "keep":
             advice = (
                 "use get for a field that may be missing, and return None for an object that is of no use"

@@ -21,7 +21,6 @@ from kruntimes_core.model.kept_values import (
     plain_value,
     same_value,
 )
-from kruntimes_core.model.run import Phase
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.watch import (
     CORE_WITHOUT_NAMESPACE,
@@ -100,7 +99,7 @@ def check_keys(trial: Trial) -> None:
 
 def with_objects(trial: Trial, cases: Sequence[Case], vocabulary: Vocabulary) -> Iterator[Case]:
     """Check each `keep`, and yield the cases again with a value for each key that the hooks looked up."""
-    kept = {name: _check_keep(trial, watch, vocabulary) for name, watch in trial.plugin.watches.items()}
+    kept = {name: check_keep(trial, watch, vocabulary) for name, watch in trial.plugin.watches.items()}
     kept = {name: values for name, values in kept.items() if values}
     if not kept:
         return
@@ -124,20 +123,13 @@ def with_old_pods(trial: Trial, snapshot: Snapshot) -> Watched:
     for name, watch in trial.plugin.watches.items():
         if watch.resource != "pods" or watch.index is not None:
             continue
-        for sample, value in _check_keep(trial, watch, Vocabulary()):
+        for sample, value in check_keep(trial, watch, Vocabulary()):
             if sample.about == OLD_POD:
                 kept = KeptValues(None)
                 for pod in snapshot.pods.values():
                     kept = kept.replacing(f"{pod.namespace}/{pod.name}", value)
                 values[trial.plugin.name, name] = kept
     return Watched(values)
-
-
-def keeps_pending_runs(trial: Trial, watch: Watch) -> bool:
-    """Return whether the `keep` of a watch of Runs returns a value for each sample that is Pending."""
-    kept = [sample for sample, _ in _check_keep(trial, watch, Vocabulary())]
-    dropped = [sample.decoded() for sample in samples(watch, (), ()) if sample not in kept]
-    return all(run.get("status", {}).get("phase", Phase.PENDING) != Phase.PENDING for run in dropped)
 
 
 def _choose(values: _Kept, turn: int, text: str | None, watch: Watch) -> _Kept:
@@ -174,7 +166,7 @@ def _keys_read(trial: Trial, watch: str) -> list[str]:
     return [key for _, name, key in trial.reads if name == watch and isinstance(key, str)]
 
 
-def _check_keep(trial: Trial, watch: Watch, vocabulary: Vocabulary) -> _Kept:
+def check_keep(trial: Trial, watch: Watch, vocabulary: Vocabulary) -> _Kept:
     """Check `keep` with each sample, and return the samples that it keeps, each with its value."""
     plugin = replace(trial.plugin, hooks={"keep": Hook(watch.keep, ("obj",))})
     keep_trial = replace(trial, plugin=plugin, lenient=not has_known_fields(watch))
