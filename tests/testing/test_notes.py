@@ -155,6 +155,10 @@ QUIET = {
     "a rate limit that admit enforces too": rate_limit(
         more="hook admit(self, now): return self.refusal(0, now)"
     ),
+    "a limit on the age of Pods": (
+        "hook reserve(self, pod, now):\n"
+        "    return None if pod.created and now - pod.created < timedelta(days=1) else NO"
+    ),
     "a limit on binds in flight": (
         "stateful = True\n"
         "def __init__(self): self.runs = set()\n"

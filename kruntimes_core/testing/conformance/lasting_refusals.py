@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from datetime import timedelta
 
 from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.runtime.admission import ReadUsage
@@ -37,7 +38,9 @@ def refuses_every_pod(trial: Trial, cases: Sequence[Case]) -> bool:
     kinds_of_pods = {
         results.case.about_pods[pod.name]: pod for results in feasible for pod in results.feasible
     }
-    pods = (replace(pod, namespace=run.namespace, runtime=run.runtime) for pod in kinds_of_pods.values())
+    pods = [replace(pod, namespace=run.namespace, runtime=run.runtime) for pod in kinds_of_pods.values()]
+    # The delay has made all these Pods old.
+    pods.append(replace(refused.feasible[0], created=refused.case.snapshot.now - timedelta(minutes=10)))
     return all(_refuses(trial, refused, pod) for pod in pods)
 
 
