@@ -93,8 +93,8 @@ def _nodes_of_the_snapshot(seen: Observations) -> Iterator[str]:
     read = _read_of_other_pods(seen)
     if "node" in read and read & {"usage", "targets", "runs", "latest_ends"}:
         yield (
-            "reads the Nodes of snapshot.pods, which has only the Pods of the Run's Runtime: it misses the"
-            " Runs of other Runtimes on the same Node, and there is no exact way to count those"
+            "reads the Nodes of snapshot.pods, which has only the Pods of the Run's Runtime: if it counts"
+            " a Node's Runs, it misses those of other Runtimes, and there is no exact way to count them"
         )
 
 
