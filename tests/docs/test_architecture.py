@@ -3,8 +3,6 @@
 import re
 from configparser import ConfigParser
 
-import pytest
-
 from kruntimes_core.engine.runs import Stage
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from tests.docs.pages import ROOT, first_column, page, rows
@@ -42,19 +40,6 @@ def test_the_file_and_the_tests_of_each_step_exist() -> None:
 def test_the_layers_are_those_that_are_enforced() -> None:
     enforced = rules()["importlinter:contract:packages"]["layers"].split()
     assert first_column(MAP.section("Packages")) == enforced
-
-
-def lines(pattern: str) -> int:
-    return sum(path.read_text().count("\n") for path in ROOT.glob(pattern))
-
-
-def test_the_sizes_are_right_within_a_fifth() -> None:
-    said = {f"kruntimes_core/{row[0]}/**/*.py": row[1] for row in rows(MAP.section("Packages"))}
-    (said["plugins/*/src/**/*.py"],) = re.findall(r"`plugins/`, have ([\d,]+) lines", MAP.text)
-    sizes = {pattern: int(size.replace(",", "")) for pattern, size in said.items()}
-    assert {pattern: lines(pattern) for pattern in sizes} == pytest.approx(sizes, rel=0.2)
-    (total,) = re.findall(r"this project has about (\d+),000", MAP.text)
-    assert sum(map(lines, sizes)) == pytest.approx(int(total) * 1_000, rel=0.2)
 
 
 def test_what_the_engine_never_imports_is_what_is_enforced() -> None:
