@@ -158,8 +158,6 @@ def test_the_pod_checksum_changes_only_with_the_files_and_the_grants() -> None:
     assert len({*marks, mark({"rbac": {"create": False}})}) == 5
     assert mark({"rbac": {"pluginWatches": [maps, nodes | {"apiGroup": ""}, maps]}}) == marks[2]
     assert mark({"rbac": {"aggregateClusterRoles": True}}) == mark({})
-    # Without a grant it is the checksum of 0.8.0.
-    assert mark({}) == "bdd99c9dcddbd5048035d61726abc705757f608d68184eb5112d3e20e75bccee"
 
 
 def test_without_leader_election_there_is_one_replica_and_the_recreate_strategy() -> None:

@@ -31,9 +31,6 @@ def test_the_sequences_follow_the_manual() -> None:
     assert rule_site.UNDO in REFERENCE.section("Rollouts of the chart")
     for text in (rule_site.CONFLICT, rule_site.FORCE):
         assert text in UPGRADE.section("If Helm reports a conflict")
-    # This error needs Pods of a release before 0.9.0, so the advice is among that release's steps.
-    for text in (rule_site.TWO_TYPES, rule_site.CLIENT_SIDE):
-        assert text in page("CHANGELOG.md").section("0.9.0")
 
 
 def a_rule_is_shipped_after_an_undo_and_outlasts_a_failed_upgrade(site: RuleSite) -> None:

@@ -24,7 +24,6 @@ from tests.docs.pages import ROOT
 
 EXAMPLE = str(ROOT / "docs/examples/watches/recycle.py")
 Recycle = run_path(EXAMPLE)["Recycle"]
-WITHOUT_INDEX = run_path(str(ROOT / "tests/releases/examples_of_0_6_0/recycle.py"))["Recycle"]
 
 
 class WithoutWatch(Recycle):
@@ -44,7 +43,7 @@ def used(plugin: type, *phases: str) -> Cluster:
     return cluster
 
 
-@pytest.mark.parametrize("plugin", [Recycle, WithoutWatch, WITHOUT_INDEX])
+@pytest.mark.parametrize("plugin", [Recycle, WithoutWatch])
 def test_the_fourth_run_waits_until_the_pod_is_replaced(plugin: type) -> None:
     cluster = used(plugin, "Succeeded", "Failed")
     cluster.submit("third", "fourth")
@@ -63,11 +62,10 @@ def test_a_refused_bind_does_not_count() -> None:
     assert cluster.run("third").pod == "py-0"
 
 
-@pytest.mark.parametrize("plugin", [Recycle, WITHOUT_INDEX])
-def test_a_new_instance_knows_the_ended_runs_from_its_watch(plugin: type) -> None:
-    cluster = used(plugin, "Succeeded", "Failed", "Succeeded")
+def test_a_new_instance_knows_the_ended_runs_from_its_watch() -> None:
+    cluster = used(Recycle, "Succeeded", "Failed", "Succeeded")
     cluster.disable("Recycle")
-    cluster.enable(plugin)
+    cluster.enable(Recycle)
     assert cluster.place("fourth").reason == "PodUsedUp"
 
 

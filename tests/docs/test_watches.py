@@ -35,11 +35,8 @@ def example(name: str) -> dict:
 
 
 @pytest.mark.parametrize(("weight", "pod"), [(1, "py-0"), (2, "py-1")])
-@pytest.mark.parametrize("folder", ["docs/examples/watches", "tests/releases/examples_of_0_6_0"])
-def test_same_repo_needs_a_weight_of_2_to_win_against_least_loaded(
-    folder: str, weight: int, pod: str
-) -> None:
-    plugin = runpy.run_path(str(ROOT / folder / "same_repo.py"))["SameRepo"]
+def test_same_repo_needs_a_weight_of_2_to_win_against_least_loaded(weight: int, pod: str) -> None:
+    plugin = example("same_repo")["SameRepo"]
     cluster = Cluster()
     cluster.enable(plugin, weight=weight)
     cluster.pods("py-0", "py-1")

@@ -64,8 +64,8 @@ def test_an_undefined_name_is_found_at_its_first_use(source):
     assert undefined_names(ast.parse(source), set()) == {"lost": 2}
 
 
-def test_no_supplied_plugin_example_or_frozen_release_has_one():
-    patterns = ("plugins/*/**/*.py", "docs/examples/**/*.py", "tests/releases/*/*.py")
+def test_no_supplied_plugin_or_example_has_one():
+    patterns = ("plugins/*/**/*.py", "docs/examples/**/*.py")
     files = [file for pattern in patterns for file in ROOT.glob(pattern) if "tests" not in file.parts[-2:]]
     assert len(files) > 20
     assert [file for file in files if undefined_names(ast.parse(file.read_text()), set())] == []

@@ -8,11 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from changes.rule_site import BROKEN, FORMER_CHART, ROLLBACK, RULE, WATCHING, RuleSite, plugin_files
-from deployment.chart import CHART
+from changes.rule_site import BROKEN, ROLLBACK, RULE, WATCHING, RuleSite, plugin_files
 from programs import HELM, HELM_3
 
-FORBIDDEN, SYNTAX_ERROR, UNKNOWN_PLUGIN = "cannot list configmaps", "SyntaxError", "no plugin"
+FORBIDDEN, SYNTAX_ERROR = "cannot list configmaps", "SyntaxError"
 
 
 def random_rules(site: RuleSite) -> None:
@@ -24,7 +23,7 @@ class _Sequence:
     def __init__(self, site: RuleSite) -> None:
         self._site, self._random = site, site.random
         self._good_revision: int | None = None
-        """The last revision of today's chart in which a rule has decided."""
+        """The last revision in which a rule has decided."""
         self._last_step = ""
         self._earlier_values: list[tuple[dict[str, str], bool]] = []
         """The files and the grant after each step."""
@@ -32,7 +31,7 @@ class _Sequence:
     def run(self) -> None:
         site, random = self._site, self._random
         # Most faults need the server-side apply of Helm 4.
-        site.install(random.choice((HELM_3, HELM, HELM)), random.choice((FORMER_CHART, CHART, CHART)))
+        site.install(random.choice((HELM_3, HELM, HELM)))
         site.rolled_out()
         for _ in range(random.randint(3, 5)):
             self._step(random.choice(self._possible_steps()))
@@ -44,7 +43,7 @@ class _Sequence:
         steps += ["ship a watch"] * (WATCHING not in site.files) + ["remove"] * len(site.files)
         steps += ["revoke" if site.granted else "grant"] * (WATCHING in site.files or site.granted) * 2
         steps += ["roll back"] * (site.revision() > 1) + ["undo"] * (len(site.replica_sets()) > 1) * 2
-        return steps + ["upgrade the chart"] * (site.chart != CHART) * 2
+        return steps
 
     def _step(self, step: str) -> None:
         site = self._site
@@ -76,8 +75,6 @@ class _Sequence:
                 site.granted |= self._random.random() < 0.3
             case "grant" | "revoke":
                 site.granted = step == "grant"
-            case "upgrade the chart":
-                site.chart = CHART
         site.upgrade()
 
     def _check(self, files: Mapping[str, str]) -> None:
@@ -88,13 +85,10 @@ class _Sequence:
         elif self._lacks_permission(files):
             # A replica that has read the resource before the revocation stays ready.
             site.until(lambda: site.is_rolled_out() or site.is_stalled_by(FORBIDDEN), "end or stall")
-        elif not files and self._last_step == "undo" and site.has_files_of_former_chart:
-            # That chart has put the names of the files' plugins into the ConfigMap.
-            site.until(lambda: site.is_rolled_out() or site.is_stalled_by(UNKNOWN_PLUGIN), "end or stall")
         else:
             site.rolled_out()
             site.decides_by(files)
-            if RULE in files and self._last_step not in ("undo", "roll back") and site.chart == CHART:
+            if RULE in files and self._last_step not in ("undo", "roll back"):
                 self._good_revision = site.revision()
             return
         self._check_the_old_leader()
@@ -113,7 +107,7 @@ class _Sequence:
         """Return to the last good revision, or correct only what is wrong and upgrade."""
         site = self._site
         site.note("REPAIR")
-        if stalled := any(map(site.is_stalled_by, (FORBIDDEN, SYNTAX_ERROR, UNKNOWN_PLUGIN))):
+        if stalled := any(map(site.is_stalled_by, (FORBIDDEN, SYNTAX_ERROR))):
             site.exceed_the_deadline()
         if self._random.random() < 0.5 and self._good_revision:
             site.roll_back(self._good_revision)
@@ -121,7 +115,6 @@ class _Sequence:
             if site.files.get(RULE, BROKEN) == BROKEN and not self._lacks_only_the_permission():
                 site.write_rule()
             site.granted |= WATCHING in site.files
-            site.chart = CHART
             # The manual names these two cases, in which the option could restore the bad revision.
             goes_back = stalled and (site.files, site.granted) in self._earlier_values
             site.upgrade("" if self._last_step == "undo" or goes_back else ROLLBACK)

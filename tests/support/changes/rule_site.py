@@ -32,7 +32,6 @@ from realcluster.servers import Cluster
 from realcluster.workload import Workload, placed, workload_in
 
 ROOT = CHART.parents[1]
-FORMER_CHART = ROOT / "tests/releases/chart_of_0_8_0.tgz"
 CONTROLLERS = "deployment,replicaset"
 
 # tests/deploy/test_rollouts.py checks that the manual has these commands, options and errors.
@@ -42,7 +41,6 @@ GET_VALUES = f"helm get values kruntimes-scheduler --namespace {NAMESPACE} --out
 ROLL_BACK = f"helm rollback kruntimes-scheduler REVISION --namespace {NAMESPACE}"
 UNDO = f"kubectl rollout undo deployment/{HOST} --namespace {NAMESPACE}"
 CONFLICT, FORCE = "conflict occurred while applying object", "--force-conflicts"
-TWO_TYPES, CLIENT_SIDE = "may not specify more than 1 volume type", "--server-side=false"
 
 RULE, WATCHING = "one_at_a_time", "over_budget"
 """The keys of two plugin files: the README's rule, and one that needs a permission."""
@@ -65,23 +63,20 @@ class RuleSite:
         self.files: dict[str, str] = {}
         self.granted = False
         """Whether the values have the permission that `WATCHING` needs."""
-        self.chart = CHART
         self.has_undone = False
-        self.has_files_of_former_chart = False
-        """Whether the chart of 0.8.0 has made a Pod template with files, to which a step can return."""
         self.succeeded = 0
         self._folder, self._numbers, self._began = folder, count(1), time.monotonic()
         self._environment = {**os.environ, "KUBECONFIG": str(cluster.kubeconfig), "HOME": str(folder)}
 
     # What the operator does
 
-    def install(self, helm: Program, chart: Path = CHART, replicas: int = 1, *, alone: bool = False) -> None:
+    def install(self, helm: Program, replicas: int = 1, *, alone: bool = False) -> None:
         """Install without files. One replica halves the number of processes, and still has an election.
 
         alone: whether it is the cluster's only release, which then serves all namespaces.
         """
         self._namespaces = [] if alone else [self.namespace]
-        self.helm, self.chart, self._replicas = helm, chart, replicas
+        self.helm, self._replicas = helm, replicas
         self.note(f"Helm {helm.package.version}")
         self.work.pod("py-0")
         self.upgrade("--install")
@@ -140,22 +135,13 @@ class RuleSite:
         return printed
 
     def run_as_advised(self, command: str) -> None:
-        """Run Helm. After the two errors that `kubectl rollout undo` can cause, add the manual's option."""
-        self.has_files_of_former_chart |= self.chart == FORMER_CHART and bool(self.files)
-        option = ""
-        while True:
-            with self._started(f"{command} {option}") as process:
-                printed = self._finish(process)
-            if process.returncode == 0:
-                return
+        """Run Helm. After the conflict that `kubectl rollout undo` can cause, add the manual's option."""
+        with self._started(command) as process:
+            printed = self._finish(process)
+        if process.returncode != 0:
             assert self.has_undone, printed
-            if CONFLICT in printed and not option:
-                option = FORCE
-            else:
-                assert TWO_TYPES in printed, printed
-                assert self.has_files_of_former_chart, printed
-                assert option != CLIENT_SIDE, printed
-                option = CLIENT_SIDE
+            assert CONFLICT in printed, printed
+            self.run(f"{command} {FORCE}")
 
     def _upgrade_command(self, options: str) -> str:
         """Write the values and the files, and return the command that ships them."""
@@ -169,9 +155,7 @@ class RuleSite:
             (self._folder / f"{key}.py").write_text(source)
             options += f" --set-file plugins.files.{key}={key}.py"
         broken = BROKEN in self.files.values()
-        self.note(
-            f"{self.chart.name}, {_version(self.files.get(RULE, ''))!r}, {broken=}, granted={self.granted}"
-        )
+        self.note(f"{_version(self.files.get(RULE, ''))!r}, {broken=}, granted={self.granted}")
         return f"{UPGRADE} {options}"
 
     def _read_values(self) -> None:
@@ -184,7 +168,7 @@ class RuleSite:
         command = command.replace(ROLLBACK, "--atomic") if self.helm is HELM_3 else command
         self.note(f"$ {command}")
         ours = {"helm": self.helm.need(), "kubectl": require(KUBECTL)}
-        ours |= {"deploy/chart": self.chart, NAMESPACE: self.namespace}
+        ours |= {"deploy/chart": CHART, NAMESPACE: self.namespace}
         with subprocess.Popen(
             [ours.get(word, word) for word in shlex.split(command)],
             cwd=self._folder,

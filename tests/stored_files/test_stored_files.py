@@ -1,0 +1,167 @@
+"""What users stored with a release opens whole, and means what it meant then.
+
+Each folder has one file of each shape, under the name of a release that had this shape. Never edit or
+delete one. The expected values are those that the release itself gave.
+"""
+
+import json
+from pathlib import Path
+
+import pytest
+import yaml
+
+from kruntimes_core.cli.main import main
+from kruntimes_core.framework.configuration import load_configuration
+from kruntimes_core.lab.offline_plan.manifest_reader import Reader
+from kruntimes_core.lab.offline_plan.sources import InputSource
+from kruntimes_core.model.decode import Decoder
+
+HERE = Path(__file__).parent
+GOLDEN = HERE / "golden"
+
+WAITING = ("batch-c-1", "batch-d-1", "cell-a-4", "cell-b-4", "etl-c-3", "train-2-5")
+"""The Pending Runs of each dump."""
+
+SIMULATED = {
+    "0.2.0": ("0.2.0-supplied.yaml", 51),
+    "0.3.0": ("0.3.0-supplied.yaml", 63),
+    "0.4.0": ("0.4.0-supplied.yaml", 63),
+    "0.5.0": ("0.4.0-supplied.yaml", 63),
+}
+"""For each scenario, its configuration and the number of placed Runs."""
+
+ANY_ARGUMENTS = """
+from pydantic import BaseModel
+from kruntimes_core import hookimpl
+
+class Frozen:
+    class Arguments(BaseModel, extra="allow"):
+        pass
+
+    def __init__(self, arguments):
+        pass
+
+    @hookimpl
+    def score(self, pod):
+        return 0
+"""
+"""Stands for the user's own plugin, which some configurations enable."""
+
+
+def each(pattern):
+    files = sorted(HERE.glob(pattern))
+    assert files, pattern
+    return pytest.mark.parametrize("file", files, ids=lambda file: file.stem)
+
+
+@pytest.fixture
+def document_of(capsys):
+    """Run a command, and return its JSON."""
+
+    def run(*words):
+        code = main([*map(str, words), "-o", "json"])
+        printed = capsys.readouterr()
+        assert code in (0, 1), printed.err  # 1 means that a Run waits
+        return json.loads(printed.out)
+
+    return run
+
+
+@each("configurations/*.yaml")
+def test_a_configuration_opens_whole(file):
+    text = file.read_text()
+    read = load_configuration(text, file.name).model_dump(mode="json", by_alias=True, exclude_unset=True)
+    assert read == yaml.safe_load(text)
+
+
+@each("configurations/*.yaml")
+def test_the_supplied_plugins_accept_a_configuration(file, tmp_path):
+    (tmp_path / "frozen.py").write_text(ANY_ARGUMENTS)
+    assert main(["config", "validate", str(file), "--plugin", str(tmp_path / "frozen.py")]) == 0
+
+
+@each("dumps/*.json")
+def test_a_dump_opens_whole(file):
+    content, reader = file.read_bytes(), Reader(Decoder())
+    list(reader.read(InputSource(file.name, content)))
+    reading = reader.reading()
+    world = reading.world
+    read = [*(one.run for one in world.runs), *(one.pod for one in world.pods)]
+    read += [one.workspace for one in world.workspaces]
+    stored = json.loads(content)["items"]
+    assert sorted(one.uid for one in read) == sorted(one["metadata"]["uid"] for one in stored)
+    assert not reading.unreadable
+
+
+@each("dumps/*.json")
+def test_the_runs_of_a_dump_wait_for_the_same_reason(file, document_of):
+    plan = document_of("plan", "-f", file)
+    reasons = {one["run"]: one["reason"] for one in plan["decisions"]}
+    assert reasons == dict.fromkeys(WAITING, "InsufficientCapacity")
+
+
+def test_the_holds_of_a_dump_are_restored(document_of):
+    dump = HERE / "dumps/0.3.0.json"
+    plan = document_of("plan", "-f", dump, "--config", HERE / "configurations/0.3.0-supplied.yaml")
+    stored = [hold for runtime in json.loads(dump.read_text())["runtimes"] for hold in runtime["holds"]]
+    assert stored
+
+    def to_the_second(holds):
+        return {(hold["run"], hold["pod"], hold["since"][:19]) for hold in holds}
+
+    assert to_the_second(plan["holds"]) == to_the_second(stored)
+
+
+@each("scenarios/0.*.yaml")
+def test_a_scenario_places_the_same_number_of_runs(file, document_of):
+    configuration, placed = SIMULATED[file.stem]
+    result = document_of("simulate", file, "--config", HERE / "configurations" / configuration)
+    assert result["runs"]["placed"] == placed
+
+
+@each("traces/*.csv")
+def test_a_trace_waits_the_same_and_its_result_can_be_compared(file, document_of, tmp_path):
+    stored, today = HERE / f"results/{file.stem}.json", tmp_path / "today.json"
+    then = json.loads(stored.read_text())
+    now = document_of("simulate", "--trace", file, "--pods", "1", "--capacity", "runs=2,cpu=4")
+    assert then["waitSeconds"]["mean"] > 0
+    assert {key: now["waitSeconds"][key] for key in then["waitSeconds"]} == then["waitSeconds"]
+
+    today.write_text(json.dumps(now))
+    comparison = document_of("compare", stored, today)
+    figures = comparison["figures"]
+    assert comparison["sameWorkload"]
+    assert figures["waitSeconds.mean"]["a"] == then["waitSeconds"]["mean"]
+    assert figures["byTenant[ci].waitSeconds.max"]["a"] == then["byTenant"][0]["waitSeconds"]["max"]
+    assert {name: one for name, one in figures.items() if one["a"] not in (None, one["b"])} == {}
+
+
+def key_paths(value, above=""):
+    if isinstance(value, list):
+        for item in value:
+            yield from key_paths(item, above)
+    elif isinstance(value, dict):
+        for key, item in value.items():
+            yield above + key
+            yield from key_paths(item, f"{above}{key}.")
+
+
+def test_a_plugin_of_0_15_6_decides_the_same_and_the_documents_keep_their_keys(document_of):
+    dump = HERE / "dumps/0.15.6.json"
+    frozen = ("--config", HERE / "configurations/0.15.6.yaml", "--plugin", GOLDEN / "plugin.py")
+    supplied = ("--config", HERE / "configurations/0.6.0-supplied.yaml")
+    plans = {
+        "dump.json": document_of("plan", "--explain", "-f", dump, *frozen),
+        "manifests.yaml": document_of("plan", "--explain", "-f", GOLDEN / "manifests.yaml", *frozen),
+        "supplied.yaml": document_of("plan", "--explain", "-f", dump, *supplied),
+    }
+    result = document_of("simulate", HERE / "scenarios/0.5.0.yaml", *supplied)
+
+    today = {f"key simulate {path}" for path in key_paths(result)}
+    today.add(f"plan scenario.yaml: {result['runs']['placed']} placed")
+    for name, plan in plans.items():
+        today.update(f"key plan {path}" for path in key_paths(plan))
+        for number, decision in enumerate(plan["decisions"], start=1):
+            said = " ".join(str(decision[key]) for key in ("run", "outcome", "pod", "reason"))
+            today.add(f"plan {name} {number} of {len(plan['decisions'])}: {said}")
+    assert set((GOLDEN / "plans.txt").read_text().splitlines()) - today == set()
