@@ -240,7 +240,7 @@ def test_the_dominant_share_is_the_largest_fraction_of_an_offered_resource(used,
 
 
 def test_the_rank_is_the_key_then_the_charge_with_half_a_minute_of_cost_then_the_arrival():
-    assert Group("a", "team-a", "py", key=1, charge=5, cost=2, since=7).rank == (1, 65, 7)
+    assert Group("a", "team-a", "py", key=1, charge=5, cost=2, since=7).rank == (1, 65, 7, "a")
 
 
 def test_groups_stay_sorted_when_their_costs_and_charges_change():
