@@ -4,8 +4,9 @@ The real informers, election, dispatcher, plugin worker and Events run on one th
 `scenario.py` is on for about half of the seeds, and so are Backfill and FairShare, which reloads also switch.
 Three seeds in ten have a plugin that watches Nodes and ConfigMaps, and the faults of watched objects. One in
 ten has a plugin that returns wrong or incomparable values for single Runs (`odd.py`). From seed
-1,000,000 on, about one in six loses its permissions in one of two namespaces. What docs/design/faults.md does
-not promise is counted apart, and breaks no rule.
+1,000,000 on, about one in six loses its permissions in one of two namespaces. From seed 1,000,000,000 on,
+half of them keep changing the labels of waiting Runs for some seconds. What docs/design/faults.md does not
+promise is counted apart, and breaks no rule.
 
 A report names one of these rules:
 
@@ -34,6 +35,8 @@ A report names one of these rules:
 - `starved`: with Backfill, a large Run did not start beside an endless stream of others.
 - `cache`, `listing`: a replica's cache differs from a new list, or the leader does not list each Pending Run
   once.
+- `groups`: a leader or a standby counts a waiting Run in a wrong group, or is wrong about the calls that are
+  due for groups.
 - `spin`, `leak`: the loop never rests, or a reservation, a table entry or a former profile's thread is left
   over.
 """

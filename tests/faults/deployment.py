@@ -6,6 +6,7 @@ import asyncio
 import traceback
 from itertools import count
 
+from tests.engine.random_histories.indexes import problems_of_groups
 from tests.faults.cluster import FaultCluster
 from tests.faults.judge import Judge
 from tests.faults.loop import now
@@ -43,6 +44,9 @@ class Deployment:
             await asyncio.sleep(1.0)
 
     def _probe(self, replica: Replica) -> None:
+        # A standby would use its groups only at its takeover, which few seeds have at the right moment.
+        for problem in problems_of_groups(replica.engine):
+            self._record.broken("groups", f"{replica.name}: {problem}")
         if replica.running.done():
             replica.kill()
             if error := replica.running.exception():

@@ -83,6 +83,8 @@ class Injector:
         self._record, self._cluster, self._deployment = record, cluster, deployment
         self._resources = _RESOURCES + _WATCHED * record.scenario.watching
         self._armed: list[Fault] = []
+        self._relabellings: list[tuple[float, Random]] = []
+        """Until when each fault of the family `labels` lasts, and the source of its choices."""
         self._backups: dict[Fault, Backup] = {}
         self._loop = asyncio.get_running_loop()
         record.reached = self._reached
@@ -98,6 +100,11 @@ class Injector:
         for fault in [one for one in self._armed if one.moment == moment and now() < FAULTS_END]:
             self._armed.remove(fault)
             self._loop.call_soon(self._inject, fault, context=Context())
+        for until, random in self._relabellings:
+            if now() < until and random.random() < 0.3:
+                # The change reaches the scheduler during this work, or during one of the next.
+                delay = random.choice((0.0, random.expovariate(1 / self._record.plugin_seconds)))
+                self._loop.call_later(delay, self._relabel_waiting_run, random, context=Context())
 
     def _inject(self, fault: Fault) -> None:
         random = Random(fault.pick)
@@ -150,9 +157,9 @@ class Injector:
 
     # Objects
 
-    def _run(self, random: Random) -> RunSpec | None:
+    def _run(self, random: Random, waiting: bool = False) -> RunSpec | None:
         """One that a scheduler is working on, if there is one."""
-        runs = self._cluster.objects(RUNS)
+        runs = self._cluster.pending() if waiting else self._cluster.objects(RUNS)
         uids = [run["metadata"]["uid"] for run in runs if "completionTime" not in run["status"]]
         leader = self._deployment.leader
         at_work = {entry.run.uid for entry in leader.engine.runs.passing} if leader else set()
@@ -226,6 +233,27 @@ class Injector:
     def _workspace_moved(self, fault: Fault, random: Random) -> None:
         pod = random.choice([pod for pod in self._record.scenario.pods if pod.runtime == RUNTIMES[0]])
         self._cluster.workspace("ws", namespace=pod.namespace, bound_pod=pod.name)
+
+    # Labels
+
+    def _waiting_runs_relabelled(self, fault: Fault, random: Random) -> bool:
+        """Relabel at random times, and at any of the `MOMENTS`. It counts when it strikes.
+
+        Often the leader stops at the end, so that a standby has to work with what it has seen.
+        """
+        self._relabellings.append((now() + fault.seconds, random))
+        for _ in range(round(4 * fault.seconds)):
+            self._loop.call_later(random.uniform(0, fault.seconds), self._relabel_waiting_run, random)
+        if random.random() < 0.3:
+            self._loop.call_later(fault.seconds, self._stopped, fault, random)
+        return False
+
+    def _relabel_waiting_run(self, random: Random) -> None:
+        if self._cluster.up and (run := self._run(random, waiting=True)):
+            labels = draw_labels(Choices(random.random()))
+            changed = random.choice(({"tenant": labels["tenant"]}, labels))
+            self._cluster.change(run.name, run.namespace, metadata={"labels": changed})
+            self._record.count("waiting runs relabelled")
 
     # Holds
 

@@ -241,12 +241,24 @@ def nobody_waits_for_a_pod(patch: pytest.MonkeyPatch) -> None:
 
 def largest_charge_goes_first(patch: pytest.MonkeyPatch) -> None:
     """The tenant that has used the most goes first, and keeps the other one's large Run off its Pod."""
-    patch.setattr(Group, "rank", property(lambda self: (self.key, -self.charge, self.since)))
+    patch.setattr(Group, "rank", property(lambda self: (self.key, -self.charge, self.since, self.name)))
 
 
 def usage_counted_again_at_a_reload(patch: pytest.MonkeyPatch) -> None:
     """The groups keep what they have counted, and are told of each active Run once more."""
     patch.setattr(Groups, "clear", lambda self: None)
+
+
+def dropped_group_stays_due(patch: pytest.MonkeyPatch) -> None:
+    """The last Run of a group gets another tenant, and a call for the groups stays due without any group."""
+    join = Groups.join
+
+    def join_without_tidying(self, entry):
+        with patch.context() as meanwhile:
+            meanwhile.setattr(Groups, "_tidy", lambda *_: None)
+            return join(self, entry)
+
+    patch.setattr(Groups, "join", join_without_tidying)
 
 
 def absent_keys_go_unnoted(patch: pytest.MonkeyPatch) -> None:
@@ -325,6 +337,7 @@ MISTAKES: dict[str, Mistake] = {
         nobody_waits_for_a_pod,
         largest_charge_goes_first,
         usage_counted_again_at_a_reload,
+        dropped_group_stays_due,
         absent_keys_go_unnoted,
         reservations_forgotten_at_a_pause,
         engine_ignores_a_pause,

@@ -6,7 +6,7 @@ import traceback
 
 from harness import installed_profiles
 from tests.engine.random_histories.checked import OrderCheckedScheduler
-from tests.engine.random_histories.crowded import draw_full_history, draw_history
+from tests.engine.random_histories.crowded import draw_full_history, draw_history, draw_relabelled_history
 from tests.faults.scenario import Choices
 
 
@@ -15,7 +15,7 @@ def wrong_orders(seed: int) -> list[str]:
     choices = Choices(seed).of("order")
     if not choices.chance("checked", 0.25):
         return []
-    draw = choices.one("history", [draw_full_history, draw_history])
+    draw = choices.one("history", [draw_full_history, draw_history, draw_relabelled_history])
     try:
         OrderCheckedScheduler.after(installed_profiles(), draw(seed))
     except Exception:  # noqa: BLE001 - a crash fails this seed, and the search goes on

@@ -236,7 +236,9 @@ class Replica:
         def popped(without):
             first = pop(without)
             if isinstance(first, RunEntry):
-                self.network.pauses.looked(first.run.namespace, f"pop {first.run.uid}")
+                # Each change of a Run queues it again.
+                version = first.observation.version
+                self.network.pauses.looked(first.run.namespace, f"pop {first.run.uid} in version {version}")
             elif first is not None:
                 self.network.pauses.looked(first.key.namespace, f"pop {first.key}")
             return first

@@ -51,6 +51,7 @@ FAMILIES = {
         *("keep raises", "keep slow", "keep replaced", "watch forbidden"),
     ),
     "namespaces": ("namespace refused", "namespace lost"),
+    "labels": ("waiting runs relabelled",),
 }
 """`restored` is with `--bump-revision --mark-compacted`, `rewound` without. A `held` write is kept by the
 network past its time limit. A `disowned` Pod loses the label of its Runtime. A `slow` plugin can be
@@ -62,6 +63,8 @@ FIRST_WITH_REFUSALS = 1_000_000
 """Smaller seeds have no faults of the family `namespaces`: tests rely on the histories of many of them."""
 FIRST_WITH_CATCHING_UP = 2_000_000
 """For the same reason, smaller seeds list all Runs at each takeover, and refuse a namespace only with 403."""
+FIRST_WITH_RELABELLING = 1_000_000_000
+"""For the same reason, smaller seeds have no faults of the family `labels`."""
 
 
 class Choices:
@@ -230,7 +233,7 @@ def draw(seed: int) -> Scenario:
     odd = choices.chance("with odd values", 0.1)
     refusals = seed >= FIRST_WITH_REFUSALS and len(namespaces) > 1 and choices.chance("any refusal", 0.6)
     faults = [
-        *_faults(choices.of("faults"), watching),
+        *_faults(choices.of("faults"), seed, watching),
         *(_refusals(choices.of("refused")) if refusals else ()),
     ]
     return Scenario(
@@ -343,12 +346,12 @@ def _run(choices: Choices, namespace: str, number: int, odd: bool) -> RunSpec:
     )
 
 
-def _faults(choices: Choices, watching: bool) -> Iterator[Fault]:
+def _faults(choices: Choices, seed: int, watching: bool) -> Iterator[Fault]:
     for family, kinds in FAMILIES.items():
         count = choices.sometimes(family, 0.5, range(1, 3 if family == "server" else 6))
         if family == "watched":
             count = choices.one(family, range(3, 10)) * watching
-        if family == "namespaces":
+        if family == "namespaces" or (family == "labels" and seed < FIRST_WITH_RELABELLING):
             continue
         for number in range(count or 0):
             fault = choices.of(f"{family} {number}")

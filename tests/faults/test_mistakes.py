@@ -105,6 +105,10 @@ def reloads_fair_share(scenario: Scenario) -> bool:
     return len(reloads) == 1 and all(rules.fair_share for rules in (scenario.rules, *reloads))
 
 
+def relabels_tenants(scenario: Scenario) -> bool:
+    return scenario.rules.fair_share is not None and has("waiting runs relabelled")(scenario)
+
+
 # The rule that finds a mistake, which seeds are worth simulating, and a seed that once found it. After a
 # change to the workload that seed may pass; the search then goes on from there.
 SEARCHES = {
@@ -129,6 +133,7 @@ SEARCHES = {
     "nobody_waits_for_a_pod": ("turn", streams, 42174),
     "largest_charge_goes_first": ("starved", streams_large_rivals, 1001050),
     "usage_counted_again_at_a_reload": ("cache", reloads_fair_share, 1),
+    "dropped_group_stays_due": ("crash", relabels_tenants, 1000000225),
     "absent_keys_go_unnoted": ("asleep", lambda scenario: scenario.watching, 18),
     "engine_ignores_a_pause": ("paused", has("namespace refused"), 1000022),
     "paused_runs_queued_again": ("polled", has("namespace refused"), 1000022),

@@ -45,6 +45,20 @@ class History:
         if self.run_exists(name):
             self.scheduler.change(name, metadata={"labels": {"app": app}})
 
+    def label_waiting(self, position: int, labels: dict[str, str | None]) -> None:
+        """Change the labels of one of the Pending Runs."""
+        names = sorted(name for name, (phase, _) in placements(self.scheduler).items() if phase == "Pending")
+        if names:
+            self.scheduler.change(names[position % len(names)], metadata={"labels": labels})
+
+    def standby(self, steps: list[Step]) -> None:
+        """See these changes as a standby, which works on none of them, and then take over."""
+        self.scheduler.engine.stand_down(self.scheduler.now)
+        for step in steps:
+            self.play(step)
+            self.scheduler.observe()
+        self.scheduler.engine.lead(self.scheduler.now)
+
     def cancel(self, name: str) -> None:
         if self.run_exists(name):
             self.scheduler.change(name, spec={"cancelRequested": True})

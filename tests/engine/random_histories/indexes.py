@@ -1,8 +1,9 @@
-"""Checks the invariants in the docstring of `UnschedulableRuns`, by building its indexes anew."""
+"""Checks the invariants of `UnschedulableRuns` and of `Groups`, by building their indexes anew."""
 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator
 
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import Stage
@@ -12,7 +13,7 @@ from kruntimes_core.engine.scheduling_queue.equivalence_class import WakesAt
 
 
 def check_indexes(engine: Engine) -> None:
-    """Fail if an index of the unschedulable Runs is out of step. This changes no decision."""
+    """Fail if an index of the waiting Runs is out of step. This changes no decision."""
     waiting_runs = engine.queue.unschedulable
     classes = set(waiting_runs.classes())
     entries = {entry for entry in engine.runs if entry.stage is Stage.UNSCHEDULABLE}
@@ -26,6 +27,24 @@ def check_indexes(engine: Engine) -> None:
     assert {one for one in classes if one.awake and not one.in_cycle} <= queued, (
         "an awake class is not queued"
     )
+    problems = list(problems_of_groups(engine))
+    assert not problems, problems
+
+
+def problems_of_groups(engine: Engine) -> Iterator[str]:
+    """Describe where the groups differ from the Runs that wait, and which calls are wrongly due or not."""
+    groups = engine.groups
+    for entry in engine.runs:
+        if entry.stage in (Stage.QUEUED, Stage.UNSCHEDULABLE, Stage.SCHEDULING):
+            group = groups.of(entry)
+            if (group and group.name) != engine.queue.group_name(entry):
+                yield f"{entry.run.name} does not wait in the group of its labels"
+    counted = {group: group.waiting for shares in groups for group in shares.groups.values() if group.waiting}
+    if counted != Counter(groups._waiting.values()):
+        yield "the groups have miscounted their waiting Runs"
+    due = {shares for runtimes in groups._due.values() for shares in runtimes}
+    if due != {shares for shares in groups if shares.waiting and shares.outdated}:
+        yield "the Runtimes that are due are not those with waiting Runs and outdated groups"
 
 
 def _check_members(classes, entries):

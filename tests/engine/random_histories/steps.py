@@ -45,10 +45,16 @@ runs = st.fixed_dictionaries(
 )
 creations: st.SearchStrategy[Step] = st.tuples(st.just("create"), run_names, runs)
 pods: st.SearchStrategy[Step] = st.tuples(st.just("pod"), pod_names, st.integers(1, 3))
+ends: st.SearchStrategy[Step] = st.tuples(st.just("end"), run_names)
+relabellings: st.SearchStrategy[Step] = st.tuples(
+    st.just("label_waiting"), st.integers(0, 7), st.fixed_dictionaries({"app": apps})
+)
 steps: st.SearchStrategy[Step] = st.one_of(
     creations,
     creations,
-    st.tuples(st.just("end"), run_names),
+    ends,
+    relabellings,
+    st.tuples(st.just("standby"), st.lists(creations | ends | relabellings, min_size=2, max_size=8)),
     st.tuples(st.just("delete"), run_names),
     st.tuples(st.just("label"), run_names, apps),
     st.tuples(st.just("cancel"), run_names),
