@@ -40,8 +40,8 @@ def real_wait_warnings(
     if without > _MOST_WITHOUT_REAL_WAIT * placed:
         return [
             f"no real wait is known for {without} of {counted(placed, 'Run')}, and the real waits are only of"
-            " those that had started, so they say little about the simulation: if Runs still queue, try again"
-            " later"
+            " those whose code had started, so they say little about the simulation: if Runs still queue, try"
+            " again later"
         ]
     return lines
 

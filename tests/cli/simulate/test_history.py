@@ -14,6 +14,7 @@ from embedded.place import serving
 from kruntimes_core.cli.main import main
 from kruntimes_core.model.times import format_time
 from kruntimes_core.testing import pod_object, run_object
+from kruntimes_core.testing.objects import condition_object
 
 BEGAN = datetime(2026, 3, 2, tzinfo=UTC)
 HOUR = 3600
@@ -220,6 +221,43 @@ def test_a_pod_that_is_now_unavailable_accepts_simulated_runs_until_its_last_rea
     placed, notes = replay(command)
     assert [wait for _, wait in placed.values()] == [0, 0, 50]
     assert "team-a/py is unknown from 2026-03-02T00:01:00Z" in notes
+
+
+# Runs that failed before their code started
+
+
+def failed(name, created, reason, message="", seconds=0):
+    made = run(name, created, created, created + seconds, pod="broken")
+    conditions = [condition_object(kind, False, reason=reason) for kind in ("Running", "Completed")]
+    made["status"] |= {"phase": "Failed", "message": message, "conditions": conditions}
+    return made
+
+
+@pytest.mark.parametrize(
+    ("reason", "message", "row"),
+    [
+        ("PrepareSource", "prepare source: mkdir /workspace/a: no space left on device", ("true", "60", "")),
+        ("RuntimeExecute", "runtime Execute: rpc error: code = Unavailable", ("true", "60", "")),
+        ("RuntimeError", 'exec: "bash": executable file not found in $PATH', ("true", "60", "")),
+        ("RuntimeError", "fork/exec /usr/bin/bash: cannot allocate memory", ("true", "60", "")),
+        ("RuntimeError", "runtime stderr: fork/exec ./tool: no such file", ("false", "1", "0")),
+        ("PodGone", "assigned pod was deleted", ("false", "1", "0")),
+    ],
+)
+def test_a_failed_run_gets_an_estimate_only_if_its_code_did_not_start(record, reason, message, row):
+    notes = record([run("sound", 0, 0, 60), failed("r", 0, reason, message, seconds=1)], [])
+    found = rows("t.csv")["r"]
+    assert (found["estimated"], found["duration"], found["real_wait"]) == row
+    assert ("of 1 Run that failed before any code started (first: team-a/r)" in notes) == (row[0] == "true")
+
+
+@pytest.mark.heavy
+def test_a_broken_pod_does_not_hide_how_many_pods_are_needed(command, record):
+    sound = [run(f"sound-{number}", 0, 0, 60, pod=f"py-{number % 3}") for number in range(12)]
+    eaten = [failed(f"eaten-{number}", 0, "PrepareSource") for number in range(48)]
+    record([*sound, *eaten], [pod(name, slots=4) for name in ("py-0", "py-1", "py-2", "broken")])
+    sized = json.loads(command(f"{REPLAY} --pods-for waitSeconds.max<=5 -o json")[0])
+    assert sized["podsFor"][0]["pods"] == 15
 
 
 @pytest.fixture
