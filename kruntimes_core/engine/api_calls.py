@@ -37,7 +37,7 @@ class WriteKind(Enum):
     WITHDRAW = "withdraw"
     """Changes the Run's message and thus its version, so that an earlier bind can no longer be applied."""
     TAKE_BACK = "take_back"
-    """Makes a stranded Run Pending again."""
+    """Makes a stranded Run Pending again, or ends an abandoned one as Failed."""
     TERMINAL = "terminal"
     MESSAGE = "text"
 
@@ -101,10 +101,12 @@ class PendingTakeBack:
     """A queued write that takes a stranded Run off its Pod and makes it Pending again.
 
     conditions: the conditions of the Run in the version that was read.
+    abandoned: whether the Run was stranded so long ago that it ends as Failed instead.
     """
 
     conditions: tuple[object, ...]
     pod_name: str
+    abandoned: bool = False
 
     kind = WriteKind.TAKE_BACK
 

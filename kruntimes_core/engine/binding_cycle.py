@@ -51,7 +51,13 @@ from kruntimes_core.engine.run_event_handlers import RunEventHandlers
 from kruntimes_core.engine.runs import Assumption, RunEntry, Runs, Stage
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.model.run import Phase, RunObservation
-from kruntimes_core.model.status_patches import bind_patch, take_back_patch, terminal_patch, waiting_patch
+from kruntimes_core.model.status_patches import (
+    abandoned_patch,
+    bind_patch,
+    take_back_patch,
+    terminal_patch,
+    waiting_patch,
+)
 
 # The message of a Run whose assignment is not wanted any more, but may still be applied.
 WITHDRAWAL_MESSAGE = "waiting for an earlier assignment to be withdrawn"
@@ -160,7 +166,8 @@ class BindingCycle:
         if isinstance(pending, PendingTerminal):
             return terminal_patch(observation, pending.phase, pending.reason, pending.message, now)
         if isinstance(pending, PendingTakeBack):
-            return take_back_patch(observation, pending.conditions, now)
+            patch = abandoned_patch if pending.abandoned else take_back_patch
+            return patch(observation, pending.conditions, now)
         return waiting_patch(observation, pending.message)
 
     def _drop_or_withdraw(self, entry: RunEntry, assumption: Assumption) -> None:

@@ -121,7 +121,7 @@ class RunEventHandlers:
             self.forget(former)
         entry = RunEntry(observation, floor=observation.version)
         self.runs.add(entry)
-        self.stranded.run_changed(entry)
+        self.stranded.run_added(entry)
         self._version_changed(entry, None)
 
     def _store(self, entry: RunEntry, observation: RunObservation) -> RunObservation:
@@ -204,6 +204,8 @@ class RunEventHandlers:
         """
         started = last.started_at
         ended = last.ended_at
+        if last.phase is Phase.FAILED and started is None and before and before.phase is Phase.SCHEDULED:
+            return  # it never ran, and the bind of an abandoned Run may be months old
         if before is not None and before.active and (started is None or ended is None):
             started = before.started_at
             ended = self.clock.now.wall

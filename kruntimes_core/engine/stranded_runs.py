@@ -10,6 +10,10 @@ terminating and its grace period is over. If the Run has no UID, the name decide
 its label is looked up again, with backoff, for as long as it has Scheduled Runs. The patch removes
 `assignedPod` and `assignedPodUID`, and leaves `attempt` as it is.
 
+A stranded Run is *abandoned* if the engine found it already Scheduled, never saw its Pod alive, and the bind
+is over a day old. The Go scheduler leaves such Runs behind, and nobody expects them to start any more. They
+take the same three steps, but the patch ends them as Failed.
+
 A Run is never taken from a living Pod. For such a Run, this module only tells how long it has been Scheduled.
 """
 
@@ -17,7 +21,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, timedelta
 from enum import Enum, auto
 from typing import NamedTuple
 
@@ -40,6 +44,8 @@ from kruntimes_core.engine.runs import RunEntry, Runs
 from kruntimes_core.engine.scheduling_queue import RunBackoff
 from kruntimes_core.model.run import Phase, RunObservation
 from kruntimes_core.model.times import END_OF_TIME
+
+_ABANDONED_AFTER = timedelta(days=1)
 
 _PodKey = tuple[str, str]
 """(namespace, name)."""
@@ -97,7 +103,7 @@ class _Suspect:
     gone: _Placement | None = None
     """The placement whose Pod the last lookup showed to be gone."""
     unconfirmed: Write | None = None
-    """A take-back with an unknown outcome. It is counted once the Run is seen as Pending."""
+    """A take-back with an unknown outcome. It is counted once the Run is seen in its new phase."""
 
 
 @dataclass(slots=True, eq=False)
@@ -146,11 +152,13 @@ class StrandedRuns:
         self._pod_of: dict[RunEntry, _AssignedPod] = {}
         self._since: dict[RunEntry, tuple[tuple[int, str | None], ScheduledSince]] = {}
         """For each Run its attempt and Pod UID, and since when it has been Scheduled with them."""
+        self._inherited: set[RunEntry] = set()
+        """The Runs that were already Scheduled when first seen, and whose Pod was never seen alive."""
         self._due: dict[_AssignedPod, None] = {}
         """The Pods whose lookup waits for its turn, in order."""
 
     def __len__(self) -> int:
-        return len(self._pod_of) + len(self._pods) + len(self._since) + len(self._due)
+        return sum(map(len, (self._pod_of, self._pods, self._since, self._inherited, self._due)))
 
     # How long Runs have been Scheduled
 
@@ -171,6 +179,8 @@ class StrandedRuns:
         """Store since when a Run has been Scheduled, unless that is known for this attempt and Pod."""
         observation = entry.observation
         attempt_and_pod = observation.run.attempt, observation.assigned_pod_uid
+        if entry in self._since and self._since[entry][0] != attempt_and_pod:
+            self._inherited.discard(entry)  # it was bound again
         # The status of a retried Run keeps the time of its first bind.
         if observation.run.attempt == 1 and observation.started_at is not None:
             self._since[entry] = attempt_and_pod, ScheduledSince(observation.started_at, exact=True)
@@ -181,8 +191,15 @@ class StrandedRuns:
 
     # What makes a Run a suspect
 
+    def run_added(self, entry: RunEntry) -> None:
+        """Begin to track a Run that the engine sees for the first time, if it is Scheduled."""
+        observation = entry.observation
+        if observation.phase is Phase.SCHEDULED and observation.assigned_pod is not None:
+            self._inherited.add(entry)
+            self.run_changed(entry)
+
     def run_changed(self, entry: RunEntry) -> None:
-        """Update the tracking of a Run that was added, got a new version, or was removed.
+        """Update the tracking of a Run that got a new version, or was removed.
 
         Only Scheduled Runs are tracked. If the cache does not show the Run's Pod alive, queue a lookup of
         that Pod. If a take-back was already prepared for the former version, drop it and begin again.
@@ -280,6 +297,8 @@ class StrandedRuns:
                 suspect.step = _Step.READ
                 suspect.gone = placement
                 self._calls.read(entry)
+            elif isinstance(response, PodFound):
+                self._inherited.discard(entry)
         # No watch tells when a living Pod without the label goes, so such a Pod is looked up again and again.
         if _awaiting_lookup(pod):
             self._back_off(pod, response.retry_after if isinstance(response, OutcomeUnknown) else None)
@@ -306,22 +325,23 @@ class StrandedRuns:
             and _placement(observation) == suspect.gone
         ):
             suspect.step = _Step.WRITE
-            self._calls.put(entry, PendingTakeBack(response.conditions, pod.key[1]))
+            abandoned = self._is_abandoned(pod, entry)
+            self._calls.put(entry, PendingTakeBack(response.conditions, pod.key[1], abandoned))
         else:
             self._repeat(pod, entry, suspect)
 
     def written(self, write: Write, response: WriteResponse) -> None:
         """Handle the response to a take-back: count it and call the listeners if it was applied.
 
-        One with an unknown outcome is counted once the Run is seen as Pending. While the Run still appears as
-        Scheduled, the three steps are repeated after a backoff. This does not queue the Run: that happens
-        when it is seen as Pending, as for any other Run.
+        One with an unknown outcome is counted once the Run is seen in its new phase. While the Run still
+        appears as Scheduled, the three steps are repeated after a backoff. This does not queue the Run: that
+        happens when it is seen as Pending, as for any other Run.
         """
         entry = self._runs.get((write.namespace, write.uid))
         if entry is not None and self._calls.in_flight(entry) is write:
             self._calls.note_response(entry)
-        pending = entry is not None and entry.observation.phase is Phase.PENDING
-        if isinstance(response, Applied) or (isinstance(response, OutcomeUnknown) and pending):
+        shown = entry is not None and shows_take_back(entry.observation, write)
+        if isinstance(response, Applied) or (isinstance(response, OutcomeUnknown) and shown):
             self._report_take_back(write)
         found = self._find_suspect(write.namespace, write.uid)
         if found is None:
@@ -352,6 +372,21 @@ class StrandedRuns:
             self._timers.at(self._clock.tick_of(ends_at) + 1, lambda: bool(pod.runs), review)
         return uid
 
+    def _is_abandoned(self, pod: _AssignedPod, entry: RunEntry) -> bool:
+        """Return whether a stranded Run is to end as Failed, instead of being placed again."""
+        observation = entry.observation
+        # A cancelled Run does not start after its take-back: it ends as Cancelled, as its user asked.
+        if entry not in self._inherited or observation.cancel_requested or observation.started_at is None:
+            return False
+        # A retried Run keeps the time of its first bind, so count from the end of its last attempt.
+        times = [observation.started_at, observation.stopped_at]
+        # A Pod that is still Terminating tells when it went, even to a scheduler that started later.
+        grace_ends_at = self._cache.pods.grace_ends_at(*pod.key)
+        own_pod = observation.assigned_pod_uid in (None, self._cache.pods.living_uid(*pod.key))
+        if own_pod and grace_ends_at != END_OF_TIME:
+            times.append(grace_ends_at)
+        return self._clock.now.wall - max(filter(None, times)) > _ABANDONED_AFTER
+
     def _find_suspect(self, namespace: str, uid: str) -> tuple[_AssignedPod, RunEntry, _Suspect] | None:
         entry = self._runs.get((namespace, uid))
         if entry is None:
@@ -368,6 +403,8 @@ class StrandedRuns:
         If the Pod is alive, the Run is no longer a suspect, and its unsent take-back is dropped.
         """
         alive = _is_alive(pod, entry)
+        if alive:
+            self._inherited.discard(entry)
         suspect = pod.runs[entry]
         if alive and suspect is not None:
             pod.runs[entry] = None
@@ -380,16 +417,17 @@ class StrandedRuns:
     def _stop_tracking(self, pod: _AssignedPod, entry: RunEntry) -> None:
         """Stop tracking a Run that is no longer Scheduled on this Pod, and drop its unsent take-back.
 
-        If the Run is now Pending after a take-back with an unknown outcome, count that take-back.
+        If the Run now shows a take-back with an unknown outcome, count that take-back.
         """
         del self._pod_of[entry], self._since[entry]
+        self._inherited.discard(entry)
         suspect = pod.runs.pop(entry)
         if not pod.runs:
             del self._pods[pod.key]
             self._due.pop(pod, None)
         if suspect is not None:
             self._drop_write(entry)
-            if suspect.unconfirmed is not None and entry.observation.phase is Phase.PENDING:
+            if suspect.unconfirmed is not None and shows_take_back(entry.observation, suspect.unconfirmed):
                 self._report_take_back(suspect.unconfirmed)
 
     def _repeat(
@@ -422,6 +460,16 @@ class StrandedRuns:
         self.taken_back += 1
         for listener in self.listeners:
             listener(write)
+
+
+def abandons(write: Write) -> bool:
+    """Return whether a take-back ends its Run as Failed, instead of making it Pending."""
+    return isinstance(write.pending, PendingTakeBack) and write.pending.abandoned
+
+
+def shows_take_back(observation: RunObservation, write: Write) -> bool:
+    """Return whether a Run is in the phase that this take-back sets."""
+    return observation.phase is (Phase.FAILED if abandons(write) else Phase.PENDING)
 
 
 def _is_alive(pod: _AssignedPod, entry: RunEntry) -> bool:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from datetime import datetime
 from typing import Any
 
@@ -18,6 +19,11 @@ from kruntimes_core.model.times import format_time
 
 WAITING_PREFIX = "waiting for"
 """How every waiting message begins. A Pending Run's message that begins so is the scheduler's own."""
+
+ABANDONED_MESSAGE = (
+    "the assigned runtime pod went away before the run started, and the assignment is over a day old:"
+    " create the run again if it is still needed"
+)
 
 _MAX_MESSAGE = 4_096
 _MAX_CONDITION_MESSAGE = 32_768
@@ -73,6 +79,20 @@ def take_back_patch(
         "conditions": with_conditions(conditions, [condition("Scheduled", "False", "PodGone", text, now)]),
     }
     return _guarded(observation, status)
+
+
+def abandoned_patch(
+    observation: RunObservation, conditions: Iterable[object], now: datetime
+) -> dict[str, Any]:
+    """Return the patch that ends an abandoned Run as Failed.
+
+    As when the platform fails a Running Run that lost its Pod, the reason is `PodGone` and the Pod's name
+    stays.
+
+    conditions: those that the Run has in this version.
+    """
+    whole = replace(observation, conditions=tuple(conditions))
+    return terminal_patch(whole, Phase.FAILED, "PodGone", ABANDONED_MESSAGE, now)
 
 
 def waiting_patch(observation: RunObservation, message: str) -> dict[str, Any] | None:

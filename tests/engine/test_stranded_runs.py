@@ -25,6 +25,7 @@ from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.stranded_runs import LookupResponse, PodLookup
 from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.model.status_patches import ABANDONED_MESSAGE
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES, ObjectTracker
 from kruntimes_core.testing.harness.scheduler import apply
@@ -162,6 +163,158 @@ def test_a_run_that_has_started_is_left_to_the_platform(bound: LookingScheduler,
     bound.delete("py-0", kind=PODS)
     bound.advance(120)
     assert (bound.phase(), bound.lookups, bound.engine.sizes["scheduled"]) == (phase, [], 0)
+
+
+# Runs that were stranded long ago
+
+DAY = 24 * 3600
+
+
+def condition_of_age(scheduler: LookingScheduler, kind: str, status: bool, seconds: float) -> dict[str, Any]:
+    return condition_object(kind, status, since=scheduler.now.wall - timedelta(seconds=seconds))
+
+
+def inherit(scheduler: LookingScheduler, age: float = 90 * DAY, *others: Any, **status: Any) -> None:
+    """The scheduler's first sight of `r` is a list that shows it bound to `py-0`, `age` seconds ago."""
+    scheduler.watches.pause(RUNS)
+    conditions = [condition_of_age(scheduler, "Scheduled", True, age), *others]
+    scheduler.scheduled("r", "py-0", "old", conditions=conditions, **status)
+    scheduler.relist(RUNS)
+    scheduler.watches.resume(RUNS)
+
+
+@pytest.mark.parametrize(("age", "phase"), [(DAY - 60, "Pending"), (DAY + 60, "Failed")])
+@pytest.mark.parametrize("fate", FATES)
+def test_a_run_that_is_found_stranded_fails_if_its_bind_is_over_a_day_old(
+    scheduler: LookingScheduler, fate: str, age: int, phase: str
+) -> None:
+    scheduler.pod("py-0", uid="old")
+    FATES[fate](scheduler)
+    scheduler.settle()
+    inherit(scheduler, age)
+    scheduler.advance(10)
+    assert (scheduler.phase(), scheduler.counted, scheduler.engine.sizes["scheduled"]) == (phase, 1, 0)
+
+
+def test_an_abandoned_run_says_why_it_failed_and_keeps_its_other_conditions(scheduler) -> None:
+    foreign = condition_object("Admitted", True)
+    scheduler.pod("py-1")
+    inherit(scheduler, 90 * DAY, foreign)
+    scheduler.advance(10)
+    status = scheduler.status("r")
+    assert (status["phase"], status["assignedPod"]) == ("Failed", "py-0")
+    assert status["message"] == ABANDONED_MESSAGE
+    assert ("completionTime" in status, "startTime" in status, len(scheduler.writes("r"))) == (True, False, 1)
+    _, kept, *ended = status["conditions"]
+    assert kept == foreign
+    assert [(one["type"], one["status"], one["reason"]) for one in ended] == [
+        ("Running", "False", "PodGone"),
+        ("Completed", "False", "PodGone"),
+    ]
+
+
+def test_the_months_of_an_abandoned_run_do_not_count_as_a_duration(scheduler, monkeypatch) -> None:
+    noted = []
+    monkeypatch.setattr(type(scheduler.engine.cache.durations), "add", lambda *call: noted.append(call))
+    inherit(scheduler)
+    scheduler.advance(10)
+    assert (scheduler.phase(), noted) == ("Failed", [])
+
+
+@pytest.mark.parametrize("leading", [True, False], ids=["leader", "standby"])
+@pytest.mark.parametrize("pods_first", [True, False], ids=["Pods listed first", "Runs listed first"])
+def test_a_run_comes_back_if_its_stuck_pod_is_replaced_after_a_weekend(
+    profiles: Profiles, leading: bool, pods_first: bool
+) -> None:
+    """The scheduler was started after the weekend, but before the Pod was replaced."""
+    scheduler = LookingScheduler(profiles, leading=leading)
+    if not pods_first:
+        scheduler.watches.pause(PODS)
+    scheduler.pod("py-0", uid="old")
+    scheduler.settle()
+    inherit(scheduler, 3 * DAY)
+    scheduler.relist(PODS, WORKSPACES)
+    scheduler.watches.resume(PODS)
+    scheduler.advance(5)
+    scheduler.pod("py-0", uid="new")
+    scheduler.settle()
+    scheduler.engine.lead(scheduler.now)
+    scheduler.advance(10)
+    assert (scheduler.phase(), scheduler.status("r")["assignedPodUID"]) == ("Scheduled", "new")
+
+
+def test_an_old_run_comes_back_if_only_a_lookup_saw_its_pod_alive(scheduler: LookingScheduler) -> None:
+    scheduler.pod("py-0", uid="old")
+    scheduler.change_pod("py-0", metadata={"labels": {"runtime": None}})
+    scheduler.settle()
+    inherit(scheduler)
+    scheduler.advance(5)
+    scheduler.delete("py-0", kind=PODS)
+    scheduler.advance(10)
+    assert scheduler.phase() == "Pending"
+
+
+@pytest.mark.parametrize(("ago", "phase"), [(600, "Pending"), (2 * DAY, "Failed")])
+def test_for_a_terminating_pod_the_day_counts_from_the_end_of_its_grace_period(
+    scheduler: LookingScheduler, ago: int, phase: str
+) -> None:
+    scheduler.pod("py-0", uid="old")
+    terminate(scheduler, -ago)
+    scheduler.settle()
+    inherit(scheduler)
+    scheduler.advance(10)
+    assert scheduler.phase() == phase
+
+
+@pytest.mark.parametrize(("ago", "phase"), [(600, "Pending"), (2 * DAY, "Failed")])
+def test_for_a_retried_run_the_day_counts_from_the_end_of_its_last_attempt(
+    scheduler: LookingScheduler, ago: int, phase: str
+) -> None:
+    inherit(scheduler, 90 * DAY, condition_of_age(scheduler, "Running", False, ago), attempt=2)
+    scheduler.advance(10)
+    assert scheduler.phase() == phase
+
+
+@pytest.mark.parametrize("former", ["Pending", "Scheduled"])
+def test_a_bind_that_the_scheduler_saw_happen_is_never_old(profiles: Profiles, former: str) -> None:
+    """A new bind keeps the time of a condition `Scheduled` that is already true."""
+    scheduler = LookingScheduler(profiles, leading=False)
+    inherit(scheduler, phase=former)
+    scheduler.relist(PODS, WORKSPACES)
+    scheduler.change("r", status={"phase": "Scheduled", "attempt": 2, "assignedPodUID": "gone too"})
+    scheduler.settle()
+    scheduler.engine.lead(scheduler.now)
+    scheduler.advance(10)
+    assert scheduler.phase() == "Pending"
+
+
+def test_a_standby_fails_an_abandoned_run_only_when_it_leads(profiles: Profiles) -> None:
+    scheduler = LookingScheduler(profiles, leading=False)
+    inherit(scheduler)
+    scheduler.relist(PODS, WORKSPACES)
+    scheduler.advance(10)
+    assert scheduler.requests == []
+    scheduler.engine.lead(scheduler.now)
+    scheduler.advance(10)
+    assert scheduler.phase() == "Failed"
+
+
+def test_an_abandoned_run_that_was_cancelled_ends_as_cancelled(scheduler: LookingScheduler) -> None:
+    scheduler.lookups_fail = True
+    inherit(scheduler)
+    scheduler.change("r", spec={"cancelRequested": True})
+    scheduler.lookups_fail = False
+    scheduler.advance(10)
+    assert scheduler.phase() == "Cancelled"
+
+
+@pytest.mark.parametrize("fault", [lose_request, lose_response, refuse(409)])
+def test_the_end_of_an_abandoned_run_is_repeated_if_need_be_and_counted_once(scheduler, fault: Any) -> None:
+    scheduler.pod("py-1")
+    scheduler.disturb("r", fault)
+    inherit(scheduler)
+    scheduler.advance(30)
+    assert (scheduler.phase(), scheduler.counted) == ("Failed", 1)
 
 
 # Living Pods

@@ -70,9 +70,9 @@ def placed(scheduler):
         (change(TERMINATING), "PodTerminating", "being deleted", "when the Pod's grace period is over"),
         (change({"status": {"conditions": []}}), "PodNotReady", "not ready", "kubectl describe pod py-0"),
         (silence, "HeartbeatStale", "without a fresh heartbeat", "kubectl describe pod py-0"),
-        (change({"status": {"phase": "Failed"}}), "PodGone", "gone, has ended", "Pending again."),
-        (delete, "PodGone", "gone", "Pending again."),
-        (replace, "PodGone", "gone", "Pending again."),
+        (change({"status": {"phase": "Failed"}}), "PodGone", "gone, has ended", "stranded long ago."),
+        (delete, "PodGone", "gone", "stranded long ago."),
+        (replace, "PodGone", "gone", "stranded long ago."),
     ],
 )
 def test_a_scheduled_run_is_told_what_is_wrong_with_its_pod(placed, fate, reason, words, advice):

@@ -11,6 +11,7 @@ from kruntimes_core.engine.cache import RunKey
 from kruntimes_core.engine.clock import ticks
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import RunEntry
+from kruntimes_core.engine.stranded_runs import abandons, shows_take_back
 from kruntimes_core.model.run import Phase, RunObservation
 
 
@@ -60,16 +61,17 @@ class UnsentTakeBacks:
         if key is None or self._clock.now().ticks < self._due[key]:
             return False
         del self._due[key]
-        _, observation = self._unsent[key]
+        write, observation = self._unsent[key]
         kind = DifferenceKind.LEFT_STRANDED
         pod = observation.assigned_pod or ""
-        self._report.differ(Difference(run=observation.run, kind=kind, ours="pending", theirs=pod))
+        ours = "failed" if abandons(write) else "pending"
+        self._report.differ(Difference(run=observation.run, kind=kind, ours=ours, theirs=pod))
         return True
 
     def _review(self, key: RunKey) -> None:
         """End the take-back of a Run that is no longer Scheduled on the same Pod, and tell the engine.
 
-        It counts as an agreement if the Run became Pending before it was reported.
+        It counts as an agreement if the Run reached the take-back's phase before it was reported.
         """
         if key not in self._unsent:
             return
@@ -79,7 +81,7 @@ class UnsentTakeBacks:
             return
         del self._unsent[key]
         in_time = self._due.pop(key, None) is not None
-        if in_time and entry is not None and entry.observation.phase is Phase.PENDING:
+        if in_time and entry is not None and shows_take_back(entry.observation, write):
             self._report.agree()
         self._engine.written(write, NOT_SENT, self._clock.now())
 

@@ -42,8 +42,10 @@ from kruntimes_core.engine.cache import RunKey
 from kruntimes_core.engine.decisions import WRITE_FAILED, Cause, Decision, Outcome
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import RunEntry
+from kruntimes_core.engine.stranded_runs import abandons
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import Phase, Run
+from kruntimes_core.model.status_patches import ABANDONED_MESSAGE
 
 # These outcomes take effect only once they are written, and the write may keep failing.
 _TO_BE_WRITTEN = (Outcome.SCHEDULED, Outcome.FAILED, Outcome.CANCELLED)
@@ -120,9 +122,11 @@ class EventSources:
             self._add(Lane.AT_ONCE, content)
 
     def taken_back(self, write: Write) -> None:
-        """Queue the Event for a stranded Run that was taken back."""
+        """Queue the Event for a stranded Run that was taken back or failed."""
         run = reference_to_run(write.namespace, write.name, write.uid)
         note = "the assigned runtime pod went away before the run started: it will be scheduled again"
+        if abandons(write):
+            note = ABANDONED_MESSAGE
         self._add(Lane.AT_ONCE, EventContent(EventReason.STRANDED_RUN, run, note))
 
     # Helpers

@@ -1,4 +1,4 @@
-"""Tells the operator of each stranded Run that was taken back: a counter, a log line and an Event."""
+"""Reports each stranded Run that was taken back or failed, with a counter, a log line and an Event."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from kruntimes_core.cluster.event_recorder.recorder import EventRecorder
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.observability.metrics import Metrics
 from kruntimes_core.engine.api_calls import PendingTakeBack, Write
-from kruntimes_core.engine.stranded_runs import StrandedRuns
+from kruntimes_core.engine.stranded_runs import StrandedRuns, abandons
 
 
 def report_take_backs(
@@ -19,14 +19,18 @@ def report_take_backs(
 
     def report(write: Write) -> None:
         pod = write.pending.pod_name if isinstance(write.pending, PendingTakeBack) else None
-        log.info("a stranded run was taken back", run=f"{write.namespace}/{write.name}", pod=pod)
+        run = f"{write.namespace}/{write.name}"
+        if abandons(write):
+            log.warning("a stranded run was failed, because its bind is over a day old", run=run, pod=pod)
+        else:
+            log.info("a stranded run was taken back", run=run, pod=pod)
         if recorder is not None:
             recorder.sources.taken_back(write)
 
     stranded.listeners.append(report)
     metrics.counter(
         "stranded_runs",
-        "Scheduled Runs that were made Pending again because their Pod was gone or had ended.",
+        "Scheduled Runs that were made Pending again, or failed, because their Pod was gone or had ended.",
         (),
         lambda: {(): stranded.taken_back},
     )

@@ -271,7 +271,8 @@ class Configuration(Section):
     take_back_stranded_runs: bool = True
     """Whether a Scheduled Run is made Pending again if its Pod is gone or has ended. Such a Run has never
     started, and no other part of the platform moves it on: with `false` it stays Scheduled for ever, as with
-    the Go scheduler.
+    the Go scheduler. A Run is failed instead if its bind is over a day old and the scheduler never saw its
+    Pod alive.
     """
 
     requests_in_flight: int = Field(default=32, ge=1, le=256)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
@@ -13,6 +14,7 @@ from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS
+from kruntimes_core.testing.objects import condition_object
 from scraping import scraped
 from tests.cluster.dry_run.scene import PATIENCE_SECONDS, Beside, play_dry_run
 from tests.cluster.event_recorder.scene import EventWay, play_announced
@@ -89,6 +91,26 @@ def test_a_new_leader_takes_back_a_run_that_was_stranded_while_there_was_no_lead
     play(profiles, scene)
 
 
+def abandoned(site: SchedulerCluster) -> None:
+    """The Go scheduler bound `r` years ago, to a Pod that is gone."""
+    bind = condition_object("Scheduled", True, since=datetime(2020, 1, 1, tzinfo=UTC))
+    site.run("r", pod="py-0", phase="Scheduled", status={"conditions": [bind]})
+
+
+def test_a_run_that_was_stranded_long_ago_is_failed_and_reported(profiles: Profiles) -> None:
+    async def scene(site: SchedulerCluster, way: EventWay) -> None:
+        abandoned(site)
+        site.pod("py-1")
+        site.start()
+        await site.passes(10)
+        assert (site.status("r")["phase"], counted(site)) == ("Failed", 1)
+        assert way.said() == [("r", "StrandedRun", 1)]
+        assert way.events[0]["note"] == site.status("r")["message"]
+        assert (site.log.count("a stranded run was failed"), site.log.count("taken back")) == (1, 0)
+
+    play_announced(profiles, scene)
+
+
 def listed(**body: Any) -> Response:
     return Response(200, json.dumps({"kind": "PodList", "metadata": {}, "items": [], **body}).encode())
 
@@ -159,6 +181,27 @@ def test_a_dry_run_reports_a_run_that_stays_stranded_once(profiles: Profiles) ->
         assert (found.run.name, found.kind, found.theirs) == ("r", "left_stranded", "py-0")
         assert (site.pod_of("r"), counted(site)) == ("py-0", 0)
         assert len(lookups(site)) <= 2
+
+    play_dry_run(profiles, scene)
+
+
+def test_a_dry_run_reports_that_it_would_fail_a_run_that_was_stranded_long_ago(profiles: Profiles) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
+        abandoned(site)
+        await other.starts_with(pods={"py-1": 1}, seconds=PATIENCE_SECONDS + 5)
+        (found,) = other.differences
+        assert (found.kind, found.ours, site.status("r")["phase"]) == ("left_stranded", "failed", "Scheduled")
+
+    play_dry_run(profiles, scene)
+
+
+def test_a_dry_run_agrees_with_a_scheduler_that_fails_such_a_run(profiles: Profiles) -> None:
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
+        abandoned(site)
+        await other.starts_with(pods={"py-1": 1})
+        site.change("r", status={"phase": "Failed"})
+        await site.passes(PATIENCE_SECONDS + 5)
+        assert other.counts() == (1, 0, {})
 
     play_dry_run(profiles, scene)
 
