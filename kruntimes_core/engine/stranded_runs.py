@@ -158,7 +158,7 @@ class StrandedRuns:
         """The Pods whose lookup waits for its turn, in order."""
 
     def __len__(self) -> int:
-        return sum(map(len, (self._pod_of, self._pods, self._since, self._inherited, self._due)))
+        return len(self._pod_of) + len(self._pods) + len(self._since) + len(self._inherited) + len(self._due)
 
     # How long Runs have been Scheduled
 

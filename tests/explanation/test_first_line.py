@@ -4,6 +4,7 @@ import pytest
 
 from kruntimes_core.cli.main import main
 from kruntimes_core.explanation import Answer, AnswerOptions, BasisSource, Questions
+from kruntimes_core.model.status_patches import ABANDONED_MESSAGE
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS
 from tests.engine.retired_pods import IN_WORKSPACE, SANDBOX, near
@@ -82,6 +83,11 @@ def test_a_scheduled_run_is_told_what_is_wrong_with_its_pod(placed, fate, reason
     answer = ask(placed)
     assert (answer["outcome"], answer["tier"], answer["reason"]) == ("Scheduled", "error", reason)
     assert advice in answer["summary"]
+
+
+def test_a_run_that_was_stranded_long_ago_is_told_why_it_failed(scheduler):
+    scheduler.run("r", pod="py-0", phase="Failed", status={"message": ABANDONED_MESSAGE})
+    assert "has failed: the assigned runtime pod went away" in first_line(scheduler)
 
 
 @pytest.fixture
