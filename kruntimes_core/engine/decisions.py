@@ -103,7 +103,7 @@ _WRITTEN = (Outcome.SCHEDULED, Outcome.FAILED, Outcome.CANCELLED)
 
 @dataclass(frozen=True, slots=True)
 class PodRejection:
-    """A Pod's rejection by a plugin, or by the scheduler's own capacity check if `plugin` is None."""
+    """A Pod's rejection by a plugin, or, if `plugin` is None, for its pause or by the check of capacity."""
 
     plugin: str | None
     reject: Reject
@@ -135,7 +135,7 @@ class Decision:
     profile: Profile | None = None
     snapshot: Snapshot | None = None
     turned_down: Mapping[str, PodRejection] = NONE_TURNED_DOWN
-    """Pods that refused the reservation in this cycle, or were held for other Runs, by name."""
+    """Pods that refused the reservation in this cycle, were paused, or were held for other Runs, by name."""
     verdicts: Mapping[str, Verdict] | None = None
     """The filters' results. They are kept only if a plugin is stateful, because they cannot be reproduced."""
     scores: Mapping[str, PodScores] | None = None

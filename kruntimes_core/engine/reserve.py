@@ -31,6 +31,7 @@ from kruntimes_core.engine.runs import Assumption, RunEntry
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import ScheduleResult
 from kruntimes_core.model.active_runs import Stay
+from kruntimes_core.model.pod import is_paused
 
 
 class AssumedRuns:
@@ -66,6 +67,9 @@ class AssumedRuns:
         assumption = Assumption(entry.run, current, pod_alone, profile, chosen.prefilter_state, self._dry_run)
         entry.assume(assumption)
         self.allocate(entry, WakeupSource.TARGET)
+        entry.speak_for_pod(not chosen.confined)
+        if is_paused(current) and not chosen.confined:
+            self._cache.pauses.begin_trial((pod.namespace, pod.name), entry.key)
         return assumption
 
     def allocate(self, entry: RunEntry, cause: WakeupSource) -> None:

@@ -11,6 +11,7 @@ from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.counters import Counters, SyncResult, WakeupSource
 from kruntimes_core.engine.decisions import WRITE_FAILED
 from kruntimes_core.engine.reserve import AssumedRuns
+from kruntimes_core.engine.run_outcomes import RunOutcomes
 from kruntimes_core.engine.runs import Assumption, RunEntry, Runs, Stage
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.engine.stranded_runs import StrandedRuns
@@ -29,6 +30,7 @@ class RunEventHandlers:
     assumed: AssumedRuns
     calls: CallQueue
     stranded: StrandedRuns
+    outcomes: RunOutcomes
     counters: Counters
     _listed_at: dict[str | None, str] = field(default_factory=dict)
     """The version of the last list of each namespace; None stands for all."""
@@ -158,6 +160,8 @@ class RunEventHandlers:
         """
         observation = entry.observation
         was_active = before is not None and before.active
+        if before is not None:
+            self.outcomes.run_changed(entry, before)
         if observation.active:
             self._handle_active(entry)
         elif observation.phase is not Phase.PENDING:

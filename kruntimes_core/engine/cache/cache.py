@@ -20,7 +20,9 @@ from typing import Final, Protocol
 
 from kruntimes_core.engine.cache.durations import RecentDurations
 from kruntimes_core.engine.cache.namespaces import Namespaces
+from kruntimes_core.engine.cache.pauses import Pauses
 from kruntimes_core.engine.cache.pods import Allocation, Allocations, PodCache, RunKey
+from kruntimes_core.engine.clock import EngineClock, Timers
 from kruntimes_core.engine.counters import Counters, WakeupSource
 from kruntimes_core.model.kept_values import Watched
 from kruntimes_core.model.metadata import newer_than_list, older, within_list
@@ -75,6 +77,9 @@ class Cache:
         watched: Callable[[str], Watched],
         handler: CacheEventHandler,
         heartbeat_staleness: int,
+        pause_failing_pods: bool,
+        clock: EngineClock,
+        timers: Timers,
         counters: Counters,
     ) -> None:
         """Create the cache on an empty store.
@@ -88,6 +93,7 @@ class Cache:
         self._allocations = Allocations()
         self._usage_handler: UsageHandler | None = None
         self.pods = PodCache(self._put_pod, self._allocations, heartbeat_staleness)
+        self.pauses = Pauses(self.pods, clock, timers, pause_failing_pods)
         self.durations = RecentDurations()
         self.workspaces = WorkspaceCache(self._put_workspace)
         self.workspaces_forbidden_in: frozenset[str | None] = frozenset()
@@ -191,6 +197,8 @@ class Cache:
             if self._usage_handler is not None:
                 self._count_allocation(self._usage_handler, changed, sign, cause)
             self._change_targets(changed.namespace, changed.labels, sign, cause)
+            if sign < 0 and run in self.pauses.trials:
+                self.pauses.end_trial(run)
 
     def count_usage(self, handler: UsageHandler | None) -> None:
         """Count usage again from zero, and report all current Pod capacities and allocations to `handler`.
@@ -245,7 +253,8 @@ class Cache:
         pods = info.pods.get(runtime, self._namespaces.no_pods)
         former = pods.get(name)
         # Most changes are Runs that begin or end, and for those the capacities need not be compared.
-        if not _differ_only_in_runs(former, pod):
+        pod_itself_changed = not _differ_only_in_runs(former, pod)
+        if pod_itself_changed:
             before = offered_capacity(former)
             after = offered_capacity(pod)
             if before != after:
@@ -258,6 +267,8 @@ class Cache:
             del info.pods[runtime]
         self._namespaces.changed(namespace, info)
         self._handler.pod_changed(namespace, runtime, name, pod, cause)
+        if pod_itself_changed:
+            self.pauses.pod_changed((namespace, name), pod)
 
     def _count_capacity(self, namespace: str, runtime: str, capacity: Capacity, sign: int) -> None:
         """Add a Pod's capacity to what its Runtime offers (`sign` 1), or subtract it (-1)."""

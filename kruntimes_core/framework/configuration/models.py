@@ -275,6 +275,12 @@ class Configuration(Section):
     Pod alive.
     """
 
+    pause_failing_pods: bool = True
+    """Whether a Pod is paused if Runs fail on it at once, and far more often than on the other Pods of its
+    Runtime. A Pod with a full disk stays ready and is always the least loaded: with `false` it fails most of
+    the queue, as with the Go scheduler.
+    """
+
     requests_in_flight: int = Field(default=32, ge=1, le=256)
     """How many binds, other status writes and reads may be in flight, each on a connection of its own. At
     most an eighth of them, but at least one, are of low priority. The default keeps an API server busy (a

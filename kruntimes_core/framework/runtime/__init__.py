@@ -8,9 +8,11 @@ Start at `runner.py`, which plans one Run. It uses one module for each step, in 
 - `prefilter.py` turns the Run into one state for each plugin, and caches those states.
 - `admission.py` calls `admit`, which may make the Run wait before any Pod is looked at.
 - `filter.py` finds the feasible Pods, and `holds_view.py` says which of them are held for other Runs.
+- `pauses.py` leaves out the Pods that fail their Runs.
 - `score.py` chooses the best of the Pods that are left.
 - If no Pod is left, `waiting_message.py` chooses the Run's message, and `postfilter.py` lets a plugin choose
-  a Pod to hold. `staying_runs.py` is an index for that search.
+  a Pod to hold. `staying_runs.py` is an index for that search, and `idle_pods.py` filters Pods as if they
+  had no Runs.
 
 `plan_results.py` defines the outcomes of a plan. `plugin_calls.py` checks what the hooks return, and turns
 their failures into a `PluginError`.
@@ -50,6 +52,7 @@ from kruntimes_core.framework.runtime.runner import Runner
 from kruntimes_core.framework.runtime.waiting_message import (
     BASE_COMPLETION,
     NO_RUNTIME_PODS,
+    POD_PAUSED,
     ROOM_HELD,
     WaitingMessage,
     waiting_text,
@@ -59,6 +62,7 @@ __all__ = [
     "BASE_COMPLETION",
     "NO_PODS",
     "NO_RUNTIME_PODS",
+    "POD_PAUSED",
     "ROOM_HELD",
     "Explainer",
     "Held",

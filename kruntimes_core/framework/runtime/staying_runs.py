@@ -14,6 +14,7 @@ from bisect import bisect_left, insort
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 
+from kruntimes_core.framework.runtime.pod_set import PodSet, members
 from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.hold import stays, stays_from
 
@@ -34,6 +35,19 @@ class StayingRuns:
     def __init__(self) -> None:
         self._sorted: dict[_Kind, list[_Entry]] = {}
         self._of_pod: dict[int, dict[_Kind, _Entry]] = {}
+        self._present = 0
+        self._turn = 0
+
+    def follow(self, pods: PodSet) -> None:
+        """Update the index for the Pods that were added, changed or removed since the last call."""
+        if self._turn == pods.turn:
+            return
+        for position in members(self._present & ~pods.present):
+            self.put(position, ())
+        for position in members(pods.changed_after(self._turn)):
+            self.put(position, pods.pod(position).runs)
+        self._present = pods.present
+        self._turn = pods.turn
 
     def put(self, position: int, runs: Iterable[ActiveRun]) -> None:
         """Replace the Runs of the Pod at this position. Without Runs, the Pod is forgotten."""

@@ -1,0 +1,51 @@
+"""Keeps Runs off the paused Pods, unless a Run has no other (docs/design/scheduling.md).
+
+This is no filter, because what it says of one Pod depends on what the filters say of all others. The engine
+decides which Pods are paused, in `engine/cache/pauses.py`.
+
+A set of Pods is an int with one bit for each Pod (see `pod_set.py`).
+"""
+
+from __future__ import annotations
+
+from kruntimes_core.framework.hook_results import Reject
+from kruntimes_core.framework.runtime.idle_pods import IdlePods
+from kruntimes_core.framework.runtime.result_cache import PlanInputs
+from kruntimes_core.framework.runtime.waiting_message import POD_PAUSED
+from kruntimes_core.model.pod import RuntimePod, failures_of
+
+
+def kept_off(inputs: PlanInputs, feasible: int, idle: IdlePods, refused: int = 0) -> int:
+    """Return the Pods in the set `feasible` that the Run may not use because of their pauses.
+
+    refused: the set of the Pods that have refused the Run's reservation, so that it cannot use them instead.
+    """
+    pods = inputs.pods
+    others = ~pods.paused & ~refused
+    if feasible & others or _could_use(inputs, feasible, idle) & others:
+        return feasible & pods.closed
+    return 0
+
+
+def is_confined(inputs: PlanInputs, feasible: int, idle: IdlePods) -> bool:
+    """Return whether the Run could use at most half of the Pods, even after waiting for their capacity.
+
+    Its failure then says nothing about its Pod. A Pod is compared with the better half of the Pods, and those
+    may never get such a Run. This includes each Run that has only paused Pods.
+    """
+    usable = idle.copies_of(inputs.pods).usable.bit_count()
+    if 2 * feasible.bit_count() > usable:
+        return False
+    return 2 * _could_use(inputs, feasible, idle).bit_count() <= usable
+
+
+def _could_use(inputs: PlanInputs, feasible: int, idle: IdlePods) -> int:
+    """Return the set of the Pods that are `feasible`, or that reject the Run only for being full."""
+    copies = idle.copies_of(inputs.pods)
+    return feasible | idle.passing(inputs, copies.usable & copies.busy & ~feasible)
+
+
+def paused_rejection(pod: RuntimePod) -> Reject:
+    """Return the `PodPaused` rejection that records and explanations show for a paused Pod."""
+    failures = failures_of(pod)
+    return Reject(POD_PAUSED, f"its last {failures.streak} Runs failed at once" if failures else None)
