@@ -12,6 +12,7 @@ from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.runtime.idle_pods import IdlePods
 from kruntimes_core.framework.runtime.result_cache import PlanInputs
 from kruntimes_core.framework.runtime.waiting_message import POD_PAUSED
+from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import RuntimePod, failures_of
 
 
@@ -48,4 +49,5 @@ def _could_use(inputs: PlanInputs, feasible: int, idle: IdlePods) -> int:
 def paused_rejection(pod: RuntimePod) -> Reject:
     """Return the `PodPaused` rejection that records and explanations show for a paused Pod."""
     failures = failures_of(pod)
-    return Reject(POD_PAUSED, f"its last {failures.streak} Runs failed at once" if failures else None)
+    streak = failures.streak if failures else 0
+    return Reject(POD_PAUSED, f"its last {counted(streak, 'Run')} failed at once")

@@ -8,6 +8,7 @@ from datetime import timedelta
 from kruntimes_core import ActiveRun, FrozenMap, RuntimePod, Unavailability
 from kruntimes_core.engine.cache import PodAllocations, carrying
 from kruntimes_core.model.active_runs import Stays
+from kruntimes_core.model.pod import Failures
 from kruntimes_core.testing import make_pod, make_run, make_targets
 from kruntimes_core.testing.builders import NOW
 

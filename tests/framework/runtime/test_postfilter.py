@@ -7,7 +7,7 @@ import pytest
 
 from kruntimes_core import ActiveRun, Hold, Nomination, Reject, Request, needed_holds
 from kruntimes_core.framework.profile import PluginError, Profile
-from kruntimes_core.framework.runtime import NO_PODS, Held, HoldsView, postfilter
+from kruntimes_core.framework.runtime import NO_PODS, Held, HoldsView, idle_pods, postfilter
 from kruntimes_core.framework.runtime.runner import Runner
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.model.pod import Unavailability, lacks_capacity, offers_capacity
@@ -241,7 +241,7 @@ def test_only_changed_pods_are_examined_again(plan, monkeypatch):
 
     a = pod("a")
     plan.names(a, pod("b"))
-    for function in (lacks_capacity, offers_capacity):
-        monkeypatch.setattr(postfilter, function.__name__, noting(function))
+    for module, function in ((postfilter, lacks_capacity), (idle_pods, offers_capacity)):
+        monkeypatch.setattr(module, function.__name__, noting(function))
     assert plan.names(a, pod("b", active(5))) == "ab"
     assert examined == ["b", "b"]
