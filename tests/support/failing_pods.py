@@ -57,6 +57,7 @@ class FailingRuntime:
         self._ended = 0
         for number in range(pods):
             self.scheduler.pod(f"py-{number}", runs=slots)
+        self.scheduler.settle()
         self.scheduler.server.api.observers.append(self._observe)
 
     @property
