@@ -124,6 +124,23 @@ def test_the_pod_gets_another_run_if_its_one_run_is_deleted_before_its_bind():
     assert runtime.scheduler.pod_of("second") == "py-0"
 
 
+def test_a_pod_that_is_paused_during_a_plan_does_not_get_the_run():
+    runtime = FailingRuntime()
+    fail_on(runtime, "py-0", 16)
+    runtime.scheduler.run("late", pod="py-0")
+    runtime.scheduler.run("planned")
+    for pod in ("py-1", "py-2", "py-3"):
+        runtime.scheduler.run(f"on-{pod}", pod=pod, requests={"runs": 2})
+    runtime.scheduler.observe()
+    plan = runtime.scheduler.take()
+    runtime.step("late", run_life.start)
+    runtime.step("late", run_life.fail)
+    runtime.scheduler.observe()
+    assert runtime.scheduler.finish(plan).pod.name == "py-0"
+    runtime.scheduler.settle()
+    assert runtime.scheduler.pod_of("planned") == "py-1"
+
+
 def test_a_pod_that_replaces_a_paused_one_is_not_paused():
     runtime = with_paused_pod()
     runtime.scheduler.delete("py-0", kind=PODS)
@@ -161,6 +178,39 @@ def test_a_run_that_is_retried_on_its_pod_counts_once_and_its_delays_do_not_coun
     runtime.scheduler.advance(20)
     assert runtime.scheduler.status(name)["phase"] == "Failed"
     assert runtime.failures().streak == 1
+
+
+def test_an_attempt_that_times_out_and_is_retried_does_not_count():
+    runtime = FailingRuntime()
+
+    def time_out_a_second_later(run, now):
+        return run_life.time_out(run, now + timedelta(seconds=1))
+
+    fail_on(runtime, "py-0", 1, time_out_a_second_later, timeout="1s", retryPolicy={"maxAttempts": 2})
+    assert runtime.failures() is None
+
+
+def test_a_run_that_has_lost_one_pod_counts_again_on_the_next():
+    runtime = FailingRuntime()
+    name = fail_on(runtime, "py-0", 1, retryPolicy={"maxAttempts": 4})
+    runtime.scheduler.change(name, status={"phase": "Pending", "assignedPod": None, "assignedPodUID": None})
+    runtime.scheduler.change(
+        name, status={"phase": "Scheduled", "assignedPod": "py-1", "assignedPodUID": "uid-py-1"}
+    )
+    runtime.step(name, run_life.start)
+    runtime.step(name, run_life.fail)
+    runtime.scheduler.settle()
+    assert runtime.failures("py-1").streak == 1
+
+
+def test_no_pod_stays_paused_once_runs_fail_on_all_of_them():
+    runtime = FailingRuntime().play([Job(seconds=1)] * 100)
+    fail_on(runtime, "py-0", 6)
+    assert runtime.paused() == ["py-0"]
+    for pod in ("py-1", "py-2", "py-3"):
+        fail_on(runtime, pod, 5)
+    fail_on(runtime, "py-0", 3)
+    assert runtime.paused() == []
 
 
 def test_at_most_half_of_the_pods_that_take_runs_are_paused():
