@@ -145,6 +145,23 @@ groups:
     for: 5m
     labels:
       severity: warning
+  - alert: KruntimesSchedulerPodPaused
+    annotations:
+      description: The Pod looks ready, but it fails the one Run that it gets after each pause. The runbook shows how to replace
+        it without ending a Run.
+      runbook: docs/runbooks.md#podpaused
+      summary: A Runtime Pod is paused, because its Runs fail at once.
+    expr: |-
+      max by (cluster, job, namespace) (kruntimes_scheduler_paused_pods{job="kruntimes-scheduler-host",namespace="kruntimes-system"}) > 0
+      or max by (cluster, job, namespace) (max_over_time(kruntimes_scheduler_paused_pods{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[2m])) > 0
+      unless on (cluster, job, namespace) (
+        kruntimes_scheduler_deciding{job="kruntimes-scheduler-host",namespace="kruntimes-system"} == 1
+        and kruntimes_scheduler_deciding{job="kruntimes-scheduler-host",namespace="kruntimes-system"} offset 1m == 1
+        unless process_start_time_seconds{job="kruntimes-scheduler-host",namespace="kruntimes-system"} != process_start_time_seconds{job="kruntimes-scheduler-host",namespace="kruntimes-system"} offset 1m
+      )
+    for: 5m
+    labels:
+      severity: warning
   - alert: KruntimesSchedulerPluginErrors
     annotations:
       description: A Run for which a plugin fails is not placed; it is tried again after a backoff.

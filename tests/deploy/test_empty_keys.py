@@ -26,6 +26,7 @@ FILLED = {
     "backoff": {"initialSeconds": 2, "maxSeconds": 30},
     "events": {"perSecond": 0, "placements": True},
     "takeBackStrandedRuns": False,
+    "pauseFailingPods": False,
 }
 """This has every section, and values that differ from the defaults, so that a lost one is noticed."""
 

@@ -64,12 +64,6 @@ def measured_cpu(cluster, plugin, fuller, emptier):
         )
 
 
-def avoid_failing(cluster, plugin, fuller, emptier):
-    cluster.enable(plugin)
-    cluster.running("first", "second", on=emptier)
-    cluster.end("first", "second", phase="Failed")
-
-
 LABELS = {"app": "web", "repo": "web", "dataset": "sales"}
 SCENES = {
     "Pack": pack,
@@ -77,7 +71,6 @@ SCENES = {
     "ScoreTemplate": same_label,
     "ZoneSpread": zone_spread,
     "MeasuredCpu": measured_cpu,
-    "AvoidFailing": avoid_failing,
 }
 SCORERS = sorted(set(scorers()))
 

@@ -25,7 +25,7 @@ def test_the_documented_size_limit_of_a_watched_value_matches_the_code() -> None
 
 
 @pytest.mark.heavy
-@pytest.mark.parametrize("name", ["same_repo", "measured_cpu", "over_budget", "recycle", "avoid_failing"])
+@pytest.mark.parametrize("name", ["same_repo", "measured_cpu", "over_budget", "recycle"])
 def test_an_example_passes_the_strict_checks(name: str) -> None:
     assert main(["plugins", "check", "--strict", str(ROOT / f"docs/examples/watches/{name}.py")]) == 0
 
@@ -42,6 +42,19 @@ def test_same_repo_needs_a_weight_of_2_to_win_against_least_loaded(weight: int, 
     cluster.pods("py-0", "py-1")
     cluster.running("first", on="py-1", labels={"repo": "web"})
     assert cluster.place("second", labels={"repo": "web"}).pod == pod
+
+
+@pytest.mark.parametrize(("phase", "pod"), [("Succeeded", "py-2"), ("Failed", "py-1")])
+def test_same_repo_takes_no_failed_run_for_a_warm_cache(phase: str, pod: str) -> None:
+    cluster = Cluster()
+    cluster.enable(example("same_repo")["SameRepo"])
+    cluster.pods("py-0", "py-1", "py-2")
+    cluster.running("first", on="py-1", labels={"repo": "web"})
+    cluster.end("first")
+    cluster.advance(10)
+    cluster.running("second", on="py-2", labels={"repo": "web"})
+    cluster.end("second", phase=phase)
+    assert cluster.place("third", labels={"repo": "web"}).pod == pod
 
 
 def test_a_tenant_waits_while_the_config_map_says_that_it_is_over_budget() -> None:

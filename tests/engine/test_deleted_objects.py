@@ -125,16 +125,16 @@ def test_the_limit_of_the_journal_counts_replaced_values(monkeypatch):
 @pytest.mark.slow
 @pytest.mark.benchmark
 @pytest.mark.timeout(1_800)
-def test_the_rule_about_failing_pods_stops_growing():
+def test_a_rule_that_watches_every_run_stops_growing():
     """One Run a second on 20 Pods, and each is deleted after an hour. The short form has shorter hours."""
     hour = 3_600 if TIMED else 60
     cluster, sizes = Cluster(), []
-    cluster.enable(plugin_named("avoid_failing"), weight=2)
+    cluster.enable(plugin_named("same_repo"))
     cluster.pods(*[f"py-{number}" for number in range(20)])
     roots = held_by(cluster)
     roots[0].journal.most = min(hour, roots[0].journal.most)
     for second in range(12 * hour):
-        cluster.submit(f"r{second}")
+        cluster.submit(f"r{second}", labels={"repo": f"repo-{second % 20}"})
         cluster.advance(1)
         if second >= 20:
             cluster.end(f"r{second - 20}")

@@ -65,6 +65,11 @@ def test_settings_that_need_a_restart_are_reported(tmp_path: Path) -> None:
     assert 'not_before_a_restart="heartbeatStalenessSeconds,requestsInFlight"' in line
 
 
+def test_turning_pauses_off_needs_a_restart(tmp_path: Path) -> None:
+    _, line = reloaded(written(tmp_path, "pauseFailingPods: false"))
+    assert 'not_before_a_restart="heartbeatStalenessSeconds,pauseFailingPods"' in line
+
+
 def test_a_reload_without_a_file_applies_the_defaults() -> None:
     applied, line = reloaded(None)
     assert len(applied) == 1

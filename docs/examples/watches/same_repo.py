@@ -4,12 +4,15 @@ from kruntimes_core import LabelSet, RuntimePod, Watch, hookimpl
 
 
 def last_use(run: Any) -> Any:
-    """Return which repository a Run used, when and on which Pod, or None if it has no Pod yet."""
+    """Return which repository a Run used, when and on which Pod, or None if it has warmed no cache."""
     metadata = run["metadata"]
     status = run.get("status", {})
+    # A Run may have failed because its Pod is broken.
+    if not status.get("assignedPod") or status.get("phase") == "Failed":
+        return None
     repo = f"{metadata['namespace']}/{run['spec']['runtime']}/{metadata['labels']['repo']}"
     time = status.get("startTime") or metadata.get("creationTimestamp", "")
-    return {"repo": repo, "time": time, "pod": status["assignedPod"]} if status.get("assignedPod") else None
+    return {"repo": repo, "time": time, "pod": status["assignedPod"]}
 
 
 class SameRepo:

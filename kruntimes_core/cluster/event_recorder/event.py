@@ -48,6 +48,8 @@ class EventReason(StrEnum):
     """The Run was ended as Failed."""
     RUNTIME_POD_OVERSOLD = "RuntimePodOversold"
     """A Pod's usage was seen to exceed its capacity."""
+    RUNTIME_POD_PAUSED = "RuntimePodPaused"
+    """A Pod is paused, because its Runs fail at once."""
     STRANDED_RUN = "StrandedRun"
     """The Run's Pod went away before the Run started, and the Run was made Pending again."""
     SCHEDULED = "Scheduled"
@@ -72,6 +74,7 @@ class EventReason(StrEnum):
 _ACTIONS = {
     EventReason.FAILED_UPDATE_STATUS: "UpdatingStatus",
     EventReason.RUNTIME_POD_OVERSOLD: "Watching",
+    EventReason.RUNTIME_POD_PAUSED: "Pausing",
     EventReason.STRANDED_RUN: "TakingBack",
     EventReason.SCHEDULED: "Binding",
 }

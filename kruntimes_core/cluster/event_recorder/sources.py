@@ -121,6 +121,11 @@ class EventSources:
             content = EventContent(EventReason.RUNTIME_POD_OVERSOLD, pod_reference(pod), note, related)
             self._add(Lane.AT_ONCE, content)
 
+    def paused(self, pod: RuntimePod) -> None:
+        """Queue the Event for a paused Pod. The note has no count, so that repetitions form one series."""
+        note = "runs fail on it at once, far more often than on the other pods: drain it and replace it"
+        self._add(Lane.AT_ONCE, EventContent(EventReason.RUNTIME_POD_PAUSED, pod_reference(pod), note))
+
     def taken_back(self, write: Write) -> None:
         """Queue the Event for a stranded Run that was taken back or failed."""
         run = reference_to_run(write.namespace, write.name, write.uid)

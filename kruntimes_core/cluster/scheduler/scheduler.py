@@ -12,7 +12,12 @@ from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
 from kruntimes_core.cluster.client.transport import ReadOnlyTransport, Transport
 from kruntimes_core.cluster.clock import Clock, in_short_slices
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer, DryRunSettings
-from kruntimes_core.cluster.event_recorder.recorder import EventRecorder, EventSink, register_event_metrics
+from kruntimes_core.cluster.event_recorder.recorder import (
+    EventRecorder,
+    EventSettings,
+    EventSink,
+    register_event_metrics,
+)
 from kruntimes_core.cluster.informers.event_handler import resource_event_handlers, watched_object_handler
 from kruntimes_core.cluster.informers.informers import Informers
 from kruntimes_core.cluster.informers.pacing import PacedTransport
@@ -38,6 +43,7 @@ from kruntimes_core.cluster.scheduler.health_checks import HealthChecks
 from kruntimes_core.cluster.scheduler.leader_callbacks import SchedulerLeadership
 from kruntimes_core.cluster.scheduler.missing_pod_counts import MissingPodCounts
 from kruntimes_core.cluster.scheduler.oversold_pods import OvercommittedPods
+from kruntimes_core.cluster.scheduler.paused_pods import report_paused_pods
 from kruntimes_core.cluster.scheduler.plugin_watch_check import PluginWatchCheck
 from kruntimes_core.cluster.scheduler.scheduler_metrics import (
     register_missing_pods,
@@ -128,6 +134,7 @@ class Scheduler:
         self._grouping = asyncio.Lock()
         decoder = Decoder()
 
+        self._repeat = (events.settings if events is not None else EventSettings()).repeat
         self.event_recorder = None
         if events is not None:
             self.event_recorder = EventRecorder(
@@ -368,6 +375,11 @@ class Scheduler:
             waiting_log = log_waiting_runs(self.read_pending_groups, self._log, self._clock)
             background_tasks.append(group.create_task(waiting_log))
             background_tasks.append(group.create_task(self.missing_pods.run()))
+            if self.comparer is None:  # a pause in a dry run keeps no Run off a Pod
+                reports = report_paused_pods(
+                    self.engine, self._clock, self._log, self.event_recorder, self._repeat
+                )
+                background_tasks.append(group.create_task(reports))
             if self.event_recorder is not None:
                 background_tasks.append(group.create_task(self.event_recorder.run()))
             while not self.leadership.stopping:

@@ -285,6 +285,7 @@ def test_the_list_of_event_reasons_is_fixed() -> None:
         "FailedUpdateStatus",
         "InvalidRun",
         "RuntimePodOversold",
+        "RuntimePodPaused",
         "StrandedRun",
         "Scheduled",
     ]

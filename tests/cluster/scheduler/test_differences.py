@@ -18,6 +18,7 @@ from kruntimes_core.testing.harness import PODS, WORKSPACES
 from kruntimes_core.testing.objects import affinity_object, term_object, time_text
 from scraping import scraped
 from tests.cluster.played import scheduler_scene
+from tests.cluster.scheduler.broken_pod import break_first_pod
 from tests.docs.pages import page, rows
 
 PAGE = page("docs/operate/replace-the-go-scheduler.md")
@@ -196,7 +197,7 @@ async def test_runtime_label(site: SchedulerCluster) -> None:
     await site.passes(1)
     labelled = [(name, labels["runtime"]) for name, labels, _ in series(site) if "runtime" in labels]
     names = {re.sub("_(bucket|count|sum)$", "", name) for name, _ in labelled}
-    not_in_go = {"slots_in_use", "slots_offered", "holds"}
+    not_in_go = {"slots_in_use", "slots_offered", "holds", "paused_pods"}
     assert names == set(re.findall(r"\w+_(?:total|seconds)", SAID["runtime label"])) | not_in_go
     assert len({runtime for _, runtime in labelled}) == 101
     assert total(site, "sync_total", runtime="py", result="scheduled") == 1
@@ -263,6 +264,14 @@ async def test_deleting_runs(site: SchedulerCluster) -> None:
     site.run("other")
     await start(site)
     assert (site.status("other")["message"], site.api.count("patch", "runs")) == (BASE_MESSAGE, 1)
+
+
+@scheduler_scene()
+async def test_broken_pods(site: SchedulerCluster) -> None:
+    await break_first_pod(site)
+    site.run("r")
+    await site.passes(1)
+    assert site.pod_of("r") == "py-1"
 
 
 @scheduler_scene()

@@ -18,7 +18,7 @@ from kruntimes_core.testing.plugins import active_plugin, fake_plugin, profiles_
 from tests.docs.pages import ROOT
 from timed import TIMED
 
-EXAMPLES = {"same_repo": "SameRepo", "recycle": "Recycle", "avoid_failing": "AvoidFailing"}
+EXAMPLES = {"same_repo": "SameRepo", "recycle": "Recycle"}
 
 
 def scheduler_with(plugin, stored):
