@@ -1,4 +1,4 @@
-"""Formats holds, limits and the shares of tenants as text for `queue` and `plan`."""
+"""Formats paused Pods, holds, limits and the shares of tenants as text for `queue` and `plan`."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from kruntimes_core.explanation.queue_format import (
     HoldDocument,
     InRuntime,
     LimitDocument,
+    PausedPodDocument,
     ShareDocument,
     StandingsDocument,
 )
@@ -24,11 +25,12 @@ _MAX_SHOWN = 10
 def competition_lines(
     document: StandingsDocument, screen: Screen, namespace: str | None, *, wide: bool = True
 ) -> Iterator[str]:
-    """Yield the holds, limits and shares, each kind after an empty line.
+    """Yield the pauses, holds, limits and shares, each kind after an empty line.
 
     namespace: the only namespace in the document, or None if it may have several.
     wide: whether to show all entries instead of a few of each kind.
     """
+    yield from _sentences("Pause", document["pausedPods"], screen, namespace, wide=wide)
     yield from _sentences("Hold", document["holds"], screen, namespace, wide=wide)
     yield from _sentences("Limit", document["limits"], screen, namespace, wide=wide)
     if shares := document["shares"]:
@@ -42,13 +44,13 @@ def competition_lines(
 
 def _sentences(
     label: str,
-    entries: Sequence[HoldDocument | LimitDocument],
+    entries: Sequence[PausedPodDocument | HoldDocument | LimitDocument],
     screen: Screen,
     namespace: str | None,
     *,
     wide: bool,
 ) -> Iterator[str]:
-    """Yield a sentence for each hold or limit that is shown, and say if others are left out."""
+    """Yield a sentence for each entry that is shown, and say if others are left out."""
     if entries:
         shown = entries if wide else entries[:_MAX_SHOWN]
         yield ""

@@ -37,6 +37,7 @@ def completed_answer(given: AnswerDocument) -> AnswerDocument:
         "explanation": {"sentences": [], "actions": []},
         "expectedStartSeconds": None,
         "missingPods": None,
+        "pausedPods": [],
         "holds": [],
         "share": None,
         "limit": None,
@@ -56,7 +57,14 @@ def completed_answer(given: AnswerDocument) -> AnswerDocument:
 
 def completed_queue(given: QueueDocument) -> QueueDocument:
     """Return a copy of a queue document with all keys. The added ones are null or empty."""
-    queue: QueueDocument = {"missingPods": [], "holds": [], "shares": [], "limits": [], **given}
+    queue: QueueDocument = {
+        "missingPods": [],
+        "pausedPods": [],
+        "holds": [],
+        "shares": [],
+        "limits": [],
+        **given,
+    }
     queue["groups"] = [{"lastExpectedStartSeconds": None, **group} for group in queue["groups"]]
     queue["runs"] = [{"tenant": None, "expectedStartSeconds": None, **run} for run in queue["runs"]]
     queue["shares"] = [_completed_share(share) for share in queue["shares"]]

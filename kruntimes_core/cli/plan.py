@@ -156,7 +156,7 @@ def plan(
         raise click.UsageError("--all-pods says how to explain: give --explain too")
     # Imported late, as below: help needs neither YAML nor the engine.
     from kruntimes_core.cli import plan_output
-    from kruntimes_core.cli.printed_commands import answer_on_cluster
+    from kruntimes_core.cli.printed_commands import answer_on_cluster, replacement_notes
     from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 
     options = question.parsed()
@@ -193,8 +193,9 @@ def plan(
         error_count = print_notes(plan_output.broken_plugins(planner.plugin_errors))
         return _exit_code(answers, error_count)
     print_notes(plan_output.skipped(reading.skipped))
+    head = planner.head()
     plan_output.show(
-        planner.head(),
+        head,
         decisions,
         calls.values(planner.explained_decisions()) if explain else None,
         standard_output(),
@@ -212,6 +213,7 @@ def plan(
     if form in ("table", "wide"):
         print_note(plan_output.summary(decisions, namespace))
         print_notes(plan_output.what_waits(decisions, states))
+        print_notes(replacement_notes(head.get("pausedPods", []), "live" if live else "file", cluster))
     return _exit_code(decisions, error_count)
 
 

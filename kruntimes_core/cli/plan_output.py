@@ -75,8 +75,9 @@ def show(
 
 
 def _standings(head: PlanHead) -> StandingsDocument:
-    """Return the holds, shares and limits of a plan, which has each of these keys only if it is not empty."""
+    """Return the standings of a plan, which has each of these keys only if it is not empty."""
     return {
+        "pausedPods": head.get("pausedPods", []),
         "holds": head.get("holds", []),
         "shares": head.get("shares", []),
         "limits": head.get("limits", []),

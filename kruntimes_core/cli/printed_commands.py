@@ -7,11 +7,14 @@ from __future__ import annotations
 
 import re
 import shlex
+from collections.abc import Iterator, Sequence
 
 from kruntimes_core.cli.older_documents import without_size
 from kruntimes_core.cli.options import ClusterOptions
 from kruntimes_core.explanation.answer_format import AnswerDocument
+from kruntimes_core.explanation.paused_pods import ABOUT_REPLACING, replace_command
 from kruntimes_core.explanation.question import BasisSource
+from kruntimes_core.explanation.queue_format import PausedPodDocument
 from kruntimes_core.explanation.summary import summary
 
 _ASK_THE_SCHEDULER = ("why", "queue", "ui")
@@ -61,6 +64,21 @@ def answer_on_cluster(answer: AnswerDocument, cluster: ClusterOptions) -> Answer
     ):
         basis["notes"] = [*basis["notes"], _CURRENT_CONTEXT]
     return {**answer, "summary": summary(explanation), "explanation": explanation, "basis": basis}
+
+
+def replacement_notes(
+    pauses: Sequence[PausedPodDocument], source: str, cluster: ClusterOptions
+) -> Iterator[str]:
+    """Yield the advice to replace the first paused Pod, if there is one. `source` is a `BasisSource`."""
+    if not pauses:
+        return
+    first = pauses[0]
+    command = on_cluster(replace_command(first["namespace"], first["pod"]), cluster)
+    which = "each paused Pod, as in" if len(pauses) > 1 else "the paused Pod"
+    yield f"replace {which}: {command}"
+    yield ABOUT_REPLACING[0].lower() + ABOUT_REPLACING[1:]
+    if _cluster_is_unknown(source, cluster):
+        yield _CURRENT_CONTEXT
 
 
 def _cluster_is_unknown(source: str, cluster: ClusterOptions) -> bool:

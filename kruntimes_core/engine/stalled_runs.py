@@ -14,7 +14,7 @@ from kruntimes_core.engine.decisions import Cause
 from kruntimes_core.engine.scheduling_queue import BucketMember
 from kruntimes_core.framework.configuration import SUPPLIED
 from kruntimes_core.framework.profile import ActivePlugin, Profile
-from kruntimes_core.model.pod import offers_capacity
+from kruntimes_core.model.pod import is_paused, offers_capacity
 
 _REJECTING_HOOKS = ("prefilter", "admit", "filter", "reserve")
 """The hooks that can reject, and `prefilter`, whose result they get."""
@@ -38,7 +38,8 @@ class StallCheck(NamedTuple):
             return cls(frozenset())
         usable = [pod for pod in cache.pods_of(namespace, runtime).values() if offers_capacity(pod)]
         idle = [pod for pod in usable if not pod.usage]
-        if not idle:
+        # A paused Pod is idle because of its pause, which says nothing about the plugins.
+        if all(map(is_paused, idle)):
             return cls(frozenset())
         if cache.targets(namespace):
             suspects = [plugin for plugin in suspects if not _sees_runs_of_other_pods(plugin)]

@@ -22,6 +22,7 @@ from kruntimes_core.explanation.queue_format import (
     HoldDocument,
     LimitDocument,
     MissingPodsDocument,
+    PausedPodDocument,
     ShareDocument,
 )
 
@@ -233,6 +234,8 @@ class AnswerDocument(DecisionDocument):
     """[What would help](#help)."""
     missingPods: MissingPodsDocument | None
     """[How many more Pods](#missing-pods) the Runtime needs."""
+    pausedPods: list[PausedPodDocument]
+    """The [paused Pods](#a-paused-pod) of the Run's Runtime, as they are now."""
     holds: list[RunHoldDocument]
     """The Runtime's [holds](#a-hold), the Run's own first; empty for a what-if."""
     share: ShareDocument | None

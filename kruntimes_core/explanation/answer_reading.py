@@ -10,7 +10,8 @@ from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, Tier
 from kruntimes_core.explanation.answer_format import AnswerDocument, SuggestionDocument
 from kruntimes_core.explanation.changes import Job
 from kruntimes_core.explanation.question import POD_GONE, QUEUED, START_DUE_SECONDS, WAITS
-from kruntimes_core.framework.runtime import ROOM_HELD
+from kruntimes_core.explanation.queue_format import PausedPodDocument
+from kruntimes_core.framework.runtime import POD_PAUSED, ROOM_HELD
 from kruntimes_core.model.metadata import can_be_advertised
 from kruntimes_core.model.pod import Unavailability
 from kruntimes_core.model.quantity import format_amount
@@ -62,8 +63,17 @@ def blocking_plugin(answer: AnswerDocument) -> str | None:
 
 
 def lacks_capacity(answer: AnswerDocument) -> bool:
-    """Return whether the Run waits because the Pods are full, or their free capacity is held."""
-    return answer["reason"] in (INSUFFICIENT_CAPACITY, ROOM_HELD)
+    """Return whether the Run waits because the Pods are full, or their free capacity is held or paused."""
+    return answer["reason"] in (INSUFFICIENT_CAPACITY, ROOM_HELD, POD_PAUSED)
+
+
+def relevant_pauses(answer: AnswerDocument) -> list[PausedPodDocument]:
+    """Return the paused Pods whose capacity a waiting Run lacks, or the Run's own Pod if it is paused."""
+    if answer["tier"] == Tier.NOW and lacks_capacity(answer):
+        return answer["pausedPods"]
+    if answer["phase"] == Phase.SUCCEEDED:
+        return []
+    return [paused for paused in answer["pausedPods"] if paused["pod"] == answer["pod"]]
 
 
 def impossible_resources(answer: AnswerDocument) -> list[str]:

@@ -22,6 +22,7 @@ from kruntimes_core.engine.scheduling_queue import (
     dominant_share,
 )
 from kruntimes_core.explanation.answer_format import AnswerDocument, RunHoldDocument, RunStandingsDocument
+from kruntimes_core.explanation.paused_pods import paused_pod_documents
 from kruntimes_core.explanation.queue_format import (
     HoldDocument,
     LimitDocument,
@@ -32,7 +33,7 @@ from kruntimes_core.framework.runtime import Held, WaitingMessage
 from kruntimes_core.model.hold import Hold, is_exempt
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pausing import Pausing, finished
-from kruntimes_core.model.pod import Capacity, fits
+from kruntimes_core.model.pod import Capacity, RuntimePod, fits
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.snapshot import named_workspace
 from kruntimes_core.model.times import format_time
@@ -79,19 +80,21 @@ class _LimitedRuns(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Standings:
-    """The holds, shares and limits of one moment, as values that any thread may read."""
+    """The holds, shares, limits and paused Pods of one moment, as values that any thread may read."""
 
     holds: Sequence[Hold] = ()
     shares: Sequence[_Share] = ()
     limited: Sequence[_LimitedRuns] = ()
     passable: frozenset[tuple[str, str]] = frozenset()
     """The namespace and Pod of each hold whose `start` is no promise, because a waiting Run may pass it."""
+    paused: Sequence[RuntimePod] = ()
 
     def document(self, now: datetime) -> StandingsDocument:
-        """Return the keys `holds`, `shares` and `limits` of the queue document."""
+        """Return the keys `pausedPods`, `holds`, `shares` and `limits` of the queue document."""
         holds = sorted(self.holds, key=lambda hold: (hold.run.namespace, hold.run.runtime, hold.pod.name))
         shares = sorted(self.shares, key=lambda share: (share.tenant[:2], -share.share, share.tenant[2]))
         return {
+            "pausedPods": paused_pod_documents(self.paused),
             "holds": [_hold_document(hold, _pod_key(hold) in self.passable, now) for hold in holds],
             "shares": [_share_document(share) for share in shares],
             "limits": _limit_documents(self.limited),
@@ -156,9 +159,12 @@ class Competition:
             return namespace in (None, its_namespace) and runtime in (None, its_runtime)
 
         holds = [hold for hold in self._holds.all() if wanted(hold.run.namespace, hold.run.runtime)]
+        cache = self._engine.cache
+        paused_pods = (cache.pods.get(*key) for key in cache.pauses.paused)
+        paused = [pod for pod in paused_pods if pod and wanted(pod.namespace, pod.runtime)]
         passable = yield from self._passable(holds)
         if not self._profiles.counts_usage:
-            return Standings(holds, passable=passable)
+            return Standings(holds, passable=passable, paused=paused)
         shares = []
         limited = []
         for bucket in list(self._queue.index.buckets()):
@@ -175,7 +181,7 @@ class Competition:
             for start in range(0, len(groups), _TENANTS_PER_STEP):
                 shares += self._shares(runtime_shares, groups[start : start + _TENANTS_PER_STEP])
                 yield
-        return Standings(holds, shares, limited, passable)
+        return Standings(holds, shares, limited, passable, paused)
 
     def of_run(self, entry: RunEntry) -> RunStandings:
         """Return the holds, the share and the limit that concern a waiting Run."""

@@ -225,6 +225,8 @@ class ObstacleSearch:
 
     def _is_open(self, pod: RuntimePod) -> bool:
         """Return whether the Pod takes such a Run at all. For a retired Pod, only the filter knows that."""
+        if pod.name in self._survey.paused:
+            return False
         if not is_retired(pod.labels):
             return offers_capacity(pod)
         results = self._survey.results[pod.name]

@@ -95,9 +95,23 @@ class LimitDocument(InRuntime):
     """The limit in words."""
 
 
-class StandingsDocument(TypedDict):
-    """The keys of `QueueDocument` that say how Runs compete."""
+class PausedPodDocument(InRuntime):
+    """A Pod that is [paused](../design/scheduling.md#pauses) because it fails its Runs."""
 
+    pod: str
+    """The Pod."""
+    failures: int
+    """How many Runs in a row have failed on it at once."""
+    until: str
+    """The end of its latest pause, after which it gets one Run. This time may have passed."""
+    text: str
+    """The pause in words."""
+
+
+class StandingsDocument(TypedDict):
+    """The keys of `QueueDocument` that say how Runs compete, and which Pods are paused."""
+
+    pausedPods: list[PausedPodDocument]
     holds: list[HoldDocument]
     shares: list[ShareDocument]
     limits: list[LimitDocument]
@@ -188,6 +202,8 @@ class QueueDocument(TypedDict):
     """[The missing Pods](#missing-pods) of each Runtime; if counting takes more than 3 seconds, an earlier
     count is given, or none.
     """
+    pausedPods: list[PausedPodDocument]
+    """The [paused Pods](#a-paused-pod), even if no Run waits."""
     holds: list[HoldDocument]
     """The [holds](#a-hold)."""
     shares: list[ShareDocument]

@@ -5,7 +5,7 @@ The first Run that passes is placed, and a change wakes the Runs that it may hel
 A replay shows one Runtime at one moment. No Run arrives, no delay before a hold runs out, and no Run of
 another Runtime starts. Stateful plugins and `reserve` are not called, so a Run that a stateful plugin rejects
 keeps waiting. The Runs that a replay ends add no recent durations, so Backfill may hold another Pod here than
-it will in the cluster.
+it will in the cluster. No pause ends, and a Pod whose pause is over gets one Run.
 
 Each waiting Run costs about one plan. With holds, each new Pod or ended Run costs another per equivalence
 class. If that exceeds `MOST_PLANS`, a count of missing Pods continues without holds and is an estimate. If
@@ -27,7 +27,7 @@ from kruntimes_core.framework.runtime import ScheduleResult, Unschedulable
 from kruntimes_core.model.active_runs import Stay
 from kruntimes_core.model.metadata import is_retired
 from kruntimes_core.model.pausing import Pausing
-from kruntimes_core.model.pod import RuntimePod, offers_capacity
+from kruntimes_core.model.pod import RuntimePod, failures_of, is_paused, offers_capacity
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.snapshot import Pods, Snapshot
 
@@ -97,6 +97,8 @@ class Replay:
         """The Pods that could fit some waiting Run. Plans see only these, unless `_sees_all` is set."""
         hooks = (hook for plugin in self._runner.profile.plugins for hook in plugin.hooks.values())
         self._sees_all = self._queue.needs.holds or any("snapshot" in hook.names for hook in hooks)
+        # A pause keeps a Run off a Pod only if the plan sees another Pod for it, which may be full.
+        self._sees_all |= any(map(is_paused, snapshot.pods.values()))
         self._new_pod_names = new_pod_names(snapshot.runtime, snapshot.pods)
         self._queue.visits += len(snapshot.pods)
 
@@ -138,6 +140,8 @@ class Replay:
             elif turn.entry.run is self._own_run:
                 self.own_pod = result.pod.name
             else:
+                if is_paused(result.pod) and not result.confined:
+                    self._close(result.pod)
                 self._place(turn.entry.run, result.pod)
                 queue.leave(turn, result.pod)
             yield
@@ -183,6 +187,13 @@ class Replay:
             if result.pod.fits(run.request):
                 return result
             excluded |= {name for name, pod in snapshot.pods.items() if not pod.fits(run.request)}
+
+    def _close(self, pod: RuntimePod) -> None:
+        """Close a paused Pod, because it gets its one Run."""
+        failures = failures_of(pod)
+        closed = replace(pod, _failures=failures and failures._replace(closed=True))
+        pods = self.snapshot.pods.replacing(pod.name, closed)
+        self._update_snapshot(replace(self.snapshot, pods=pods), pod.name)
 
     def _place(self, run: Run, pod: RuntimePod) -> None:
         stay = Stay.of(run, run.request, self.snapshot.now)

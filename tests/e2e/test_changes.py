@@ -22,6 +22,7 @@ from changes.stage import Outcome, Steps, play_all, running_stage, selected
 from changes.standin import LONG, MISSING_IMAGE
 
 from embedded.bodies import run_body
+from kruntimes_core.explanation.paused_pods import replace_command
 from realcluster.access import Rule
 from realcluster.assets import ETCD, KUBE_APISERVER, KUBECTL, require
 from realcluster.client import RUNS, Resource
@@ -148,8 +149,11 @@ async def drain_makes_a_new_image_and_size_safe(site: Site) -> None:
 async def drain_makes_kubectl_delete_pod_safe(site: Site) -> None:
     await site.create_runtime(2)
     pod = next(iter(site.platform.running.values()))
-    command = await site.run("drain", "--pod", pod, *site.kubectl("delete", "pod", pod))
+    # This is the command that `why` and `queue` advise for a paused Pod.
+    drain, delete = replace_command(site.api.namespace, pod).split(" -- kubectl ")
+    command = await site.run(*drain.split()[1:], *site.kubectl(*delete.split()))
     assert (command.code, pod in site.pods()) == (0, False)
+    await site.until(lambda: len(site.pods(ready=True)) == 2, "the new Pod")
 
 
 @sequence

@@ -248,7 +248,7 @@ def test_a_long_table_has_pages_that_keep_the_filters() -> None:
         await site.passes(1)
         assert '"/ui/pods?page=2&amp;runtime=go">Next' in await view(site, "/ui/pods?runtime=go&page=x")
         assert "51 to 60 of 60 Pods" in await view(site, "/ui/pods?runtime=go&page=99")
-        with pytest.raises(InputError, match="write one of unavailable, full, busy, idle"):
+        with pytest.raises(InputError, match="write one of unavailable, paused, full, busy"):
             await view(site, "/ui/pods?state=ful")
 
     in_cluster(scene)

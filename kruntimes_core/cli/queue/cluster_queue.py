@@ -115,4 +115,5 @@ def _without_times(document: QueueDocument) -> object:
     ]
     missing = [entry["text"] for entry in queue["missingPods"]]
     holds = [(hold["run"], hold["pod"]) for hold in queue["holds"]]
-    return queue["basis"]["source"], groups, runs, missing, holds, queue["shares"], queue["limits"]
+    pauses = [paused["text"] for paused in queue["pausedPods"]]
+    return queue["basis"]["source"], groups, runs, missing, pauses, holds, queue["shares"], queue["limits"]

@@ -10,7 +10,7 @@ from datetime import datetime
 from kruntimes_core.cli.competition_output import competition_lines, runtime_text
 from kruntimes_core.cli.older_documents import completed_queue
 from kruntimes_core.cli.options import ClusterOptions
-from kruntimes_core.cli.printed_commands import on_cluster
+from kruntimes_core.cli.printed_commands import on_cluster, replacement_notes
 from kruntimes_core.engine.decisions import HOST, Tier
 from kruntimes_core.explanation.competition import tenant_text
 from kruntimes_core.explanation.queue_document import RowDocument, by_reason, row_document, summary_parts
@@ -51,7 +51,9 @@ def show_queue(
         print_lines([document["now"], *lines, ""] if watching else lines, screen)
     print_notes(document["basis"]["notes"])
     if form in ("table", "wide") and not watching:
-        print_notes(_cautions(completed_queue(document)))
+        queue = completed_queue(document)
+        print_notes(replacement_notes(queue["pausedPods"], queue["basis"]["source"], cluster))
+        print_notes(_cautions(queue))
     if form == "table" and not watching:
         print_notes(_hints(_by_reason(completed_queue(document)["groups"]), cluster))
 

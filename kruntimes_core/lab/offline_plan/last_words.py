@@ -23,7 +23,12 @@ from kruntimes_core.explanation.advice import FOR_OPERATOR, PERMANENT_REASONS
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
 from kruntimes_core.framework.profile import PluginError, Profile, Profiles
 from kruntimes_core.framework.runtime import BASE_COMPLETION, ROOM_HELD, waiting_text
-from kruntimes_core.framework.runtime.waiting_message import HELD_COMPLETION, choose_waiting_message
+from kruntimes_core.framework.runtime.waiting_message import (
+    HELD_COMPLETION,
+    PAUSED_COMPLETION,
+    POD_PAUSED,
+    choose_waiting_message,
+)
 from kruntimes_core.lab.offline_plan.live_events import ERRORS, RunEvent
 from kruntimes_core.lab.offline_plan.planner import PlanInput
 from kruntimes_core.model.fields import members
@@ -178,6 +183,7 @@ def _known_words(
         for reason, completion in reasons.items():
             add(completion, reason, name, active=active, limit=limit)
     add(BASE_COMPLETION, INSUFFICIENT_CAPACITY, HOST, active=True)
+    add(PAUSED_COMPLETION, POD_PAUSED, HOST, active=True)
     add(HELD_COMPLETION, ROOM_HELD, None, active=bool(profile.implementing("postfilter")))
     no_pods = choose_waiting_message((), (), runtime)
     words[no_pods.text] = LastWord(

@@ -7,7 +7,12 @@ from collections.abc import Iterable
 from typing import NotRequired, TypedDict
 
 from kruntimes_core.engine.decision_format import CandidateDocument, DecisionDocument, PluginDocument
-from kruntimes_core.explanation.queue_format import HoldDocument, LimitDocument, ShareDocument
+from kruntimes_core.explanation.queue_format import (
+    HoldDocument,
+    LimitDocument,
+    PausedPodDocument,
+    ShareDocument,
+)
 
 PLAN_API_VERSION = "kruntimes.io/plan/v1"
 
@@ -31,6 +36,8 @@ class PlanHead(TypedDict):
     """
     plugins: list[PluginDocument]
     """The active plugins in calling order."""
+    pausedPods: NotRequired[list[PausedPodDocument]]
+    """The [paused Pods](#a-paused-pod), if there are any."""
     holds: NotRequired[list[HoldDocument]]
     """The [holds](#a-hold), if there are any."""
     shares: NotRequired[list[ShareDocument]]

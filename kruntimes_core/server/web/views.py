@@ -18,6 +18,7 @@ from kruntimes_core.engine.decisions import Decision, Outcome, Tier
 from kruntimes_core.engine.pending_runs import PendingGroup
 from kruntimes_core.explanation import AnswerDocument, AnswerOptions
 from kruntimes_core.explanation.competition import Standings
+from kruntimes_core.explanation.paused_pods import ABOUT_REPLACING, replace_command
 from kruntimes_core.explanation.queue_document import (
     by_reason,
     group_document,
@@ -33,7 +34,7 @@ from kruntimes_core.explanation.queue_format import (
     ShareDocument,
 )
 from kruntimes_core.model.messages import InputError
-from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.pod import RuntimePod, failures_of, is_paused
 from kruntimes_core.model.snapshot import Pods
 
 T = TypeVar("T")
@@ -44,7 +45,7 @@ ROWS = 50
 """The number of rows on one page of a table."""
 _REUSE_SECONDS = 5.0
 _REUSE_SECONDS_PER_POD = 0.01
-_URGENCY: Mapping[str, float] = {"unavailable": 2, "drained": 1}
+_URGENCY: Mapping[str, float] = {"unavailable": 3, "paused": 2, "drained": 1}
 
 
 class Rows(Generic[T]):
@@ -175,6 +176,7 @@ class WaitingView(View):
         return {
             "counts": counts,
             "outage": outage,
+            "paused": competing["pausedPods"],
             "missing": most_missing,
             "rows": rows,
             "groups": shown,
@@ -218,7 +220,10 @@ class PodsView(View):
     name = "pods"
     path = "/ui/pods"
     title = "Pods"
-    choices: ClassVar = {"state": ("unavailable", "full", "busy", "idle", "drained"), "sort": ("load",)}
+    choices: ClassVar = {
+        "state": ("unavailable", "paused", "full", "busy", "idle", "drained"),
+        "sort": ("load",),
+    }
 
     async def read(self, now: Now) -> Callable[[], Values]:
         """Read the Pods and their allocations from the cache."""
@@ -243,7 +248,7 @@ class PodsView(View):
         rows = Rows(sorted(wanted, key=urgency.__getitem__, reverse=True), self.page)
         page = [(found[index], states[index]) for index in rows.shown]
         shown = [_pod_row(pod, state, cached(pod.namespace, pod.name), remaining) for pod, state in page]
-        return {"counts": Counter(states), "rows": rows, "pods": shown}
+        return {"counts": Counter(states), "rows": rows, "pods": shown, "about_replacing": ABOUT_REPLACING}
 
 
 def _remaining_runs(pods: Iterable[RuntimePod], allocations: Iterable[Allocation]) -> _RunsByPod:
@@ -269,6 +274,8 @@ def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, remaining: _RunsByP
         "pod": pod,
         "state": state,
         "drained": pod.drained,
+        "failures": failures_of(pod),
+        "replace": replace_command(pod.namespace, pod.name) if is_paused(pod) else None,
         "ended": cached.observation.ended,
         "heartbeat": max(cached.heartbeat_age, 0) / SECOND if cached.observation.probed_at else None,
         "runs": pod.targets.total(),
@@ -303,6 +310,8 @@ def _state(pod: RuntimePod, load: float) -> str:
         return "unavailable"
     if pod.drained:
         return "drained"
+    if is_paused(pod):
+        return "paused"
     if load >= 1:
         return "full"
     return "busy" if load else "idle"

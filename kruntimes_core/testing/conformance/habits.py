@@ -17,7 +17,7 @@ from kruntimes_core.explanation.advice import FOR_OPERATOR
 from kruntimes_core.explanation.answer_reading import UNAVAILABLE_WORDS
 from kruntimes_core.explanation.question import QUEUED
 from kruntimes_core.framework.plugin_registry import CAPACITY
-from kruntimes_core.framework.runtime import ROOM_HELD
+from kruntimes_core.framework.runtime import POD_PAUSED, ROOM_HELD
 from kruntimes_core.model.fields import is_qualified_name
 from kruntimes_core.model.metadata import can_be_advertised
 from kruntimes_core.model.pod import RuntimePod
@@ -136,7 +136,7 @@ def _attempt(seen: Observations) -> Iterator[str]:
 
 def _special_reasons(seen: Observations) -> Iterator[str]:
     plugin = seen.trial.plugin
-    special = {QUEUED, ROOM_HELD, *FOR_OPERATOR}
+    special = {QUEUED, ROOM_HELD, POD_PAUSED, *FOR_OPERATOR}
     # A plugin that does the job of a supplied one gives that one's reasons with their usual meaning.
     if CAPACITY not in plugin.provides:
         special |= {INSUFFICIENT_CAPACITY, *UNAVAILABLE_WORDS}

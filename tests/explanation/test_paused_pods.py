@@ -1,0 +1,129 @@
+"""Explanations report a paused Pod, and agree with the scheduler about which Runs it gets."""
+
+from __future__ import annotations
+
+from failing_pods import FailingRuntime, Job
+from kruntimes_core import Reject
+from kruntimes_core.explanation import Competition, Questions
+from kruntimes_core.testing.builders import NAMESPACE
+from kruntimes_core.testing.objects import affinity_object, term_object
+from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
+from tests.explanation.asking import ask, helps
+
+REPLACE = "kruntimes drain --pod py-0 -n team-a -- kubectl delete pod py-0 -n team-a"
+
+
+def with_paused_pod(*plugins) -> FailingRuntime:
+    """Return two idle Pods of four slots. The first was paused a moment ago, after 17 failures."""
+    runtime = FailingRuntime(pods=2, broken=["py-0"], profiles=profiles_of(*supplied_plugins(), *plugins))
+    while not runtime.paused():
+        runtime.play([Job()])
+    return runtime
+
+
+def missing_pods(runtime):
+    scheduler = runtime.scheduler
+    count = Questions(scheduler.engine).missing_pods(NAMESPACE, "py", scheduler.now)
+    return count.advance(count.profile, lambda: False)
+
+
+def test_a_waiting_run_is_told_about_the_paused_pod_and_how_to_replace_it():
+    runtime = with_paused_pod()
+    *_, last = runtime.submit([Job(seconds=60)] * 5)
+    answer = ask(runtime.scheduler, last)
+    assert (answer["reason"], answer["plugin"], answer["tier"]) == ("PodPaused", "host", "now")
+    assert answer["explanation"]["sentences"][1] == (
+        "The Pod py-0 is paused, because its last 17 Runs failed at once."
+    )
+    replace, wait = answer["explanation"]["actions"]
+    assert replace["command"] == REPLACE
+    assert wait["text"].startswith("Or wait, because your Run starts by itself")
+    assert {one["pod"]: one["reason"] for one in answer["candidates"]} == {
+        "py-0": "PodPaused",
+        "py-1": "InsufficientCapacity",
+    }
+    assert {one["pod"] for one in answer["help"]["suggestions"]} == {"py-1", "py-new-1"}
+    assert "the fleet: one more Pod like py-1 starts" in helps(answer)
+
+
+def test_a_placed_run_is_told_why_it_did_not_get_the_idle_pod():
+    runtime = with_paused_pod()
+    _, second = runtime.submit([Job(seconds=60)] * 2)
+    answer = ask(runtime.scheduler, second)
+    assert [(one["pod"], one["reason"]) for one in answer["candidates"]] == [
+        ("py-1", None),
+        ("py-0", "PodPaused"),
+    ]
+    assert answer["explanation"]["actions"] == []
+
+
+def test_a_run_that_failed_on_the_paused_pod_is_told_so():
+    answer = ask(with_paused_pod().scheduler, "run-00000")
+    assert "its phase is Failed. The Pod py-0 is paused" in answer["summary"]
+    assert [action["command"] for action in answer["explanation"]["actions"]] == [REPLACE]
+
+
+def test_the_paused_pod_takes_no_run_of_a_replayed_queue():
+    runtime = with_paused_pod()
+    runtime.submit([Job(seconds=60)] * 12)
+    count = missing_pods(runtime)
+    assert (count["pods"], count["runs"], count["like"], count["notHelped"]) == (2, 8, "py-1", 0)
+
+
+def test_a_pod_whose_pause_is_over_takes_one_run_of_a_replayed_queue():
+    runtime = with_paused_pod()
+    scheduler = runtime.scheduler
+    scheduler.advance(6)
+    assert not runtime.failures().closed
+    # These Runs reach no Pod until the what-if takes the affinity's plugin away.
+    affinity = {"affinity": affinity_object(required=[term_object({"app": "absent"})])}
+    *_, last = runtime.submit([Job(fields=affinity)] * 6)
+    answer = ask(scheduler, last, without=["RunAffinity"])
+    assert (answer["outcome"], answer["reason"]) == ("Waiting", "PodPaused")
+    assert "run-00017 and 4 other Runs would start before it" in answer["help"]["notes"]
+
+
+def test_a_copy_of_a_paused_pod_is_not_paused():
+    runtime = with_paused_pod()
+    *_, last = runtime.submit([Job(seconds=60)] * 5)
+    assert ask(runtime.scheduler, last, pods=["like=py-0"])["pod"] == "py-new-1"
+
+
+def test_a_what_if_lets_a_run_use_its_only_pod_although_that_is_paused():
+    def pinned(run, pod):
+        return Reject("No") if run.labels.get("pod", pod.name) != pod.name else None
+
+    runtime = with_paused_pod(fake_plugin("Pin", reasons=["No"], filter=pinned))
+    *_, last = runtime.submit([Job(seconds=60)] * 5)
+    assert ask(runtime.scheduler, last)["reason"] == "PodPaused"
+    assert ask(runtime.scheduler, last, ifs=["label.pod=py-0"])["pod"] == "py-0"
+
+
+def test_a_queue_beside_a_paused_pod_has_an_expected_start():
+    runtime = with_paused_pod()
+    *_, last = runtime.submit([Job(seconds=1)] * 40)
+    runtime.scheduler.advance(3.5)
+    answer = ask(runtime.scheduler, last)
+    assert answer["reason"] == "PodPaused"
+    assert 4 <= answer["expectedStartSeconds"] <= 9
+
+
+def test_the_standings_have_the_paused_pod_although_no_run_waits():
+    scheduler = with_paused_pod().scheduler
+    competition = Competition(scheduler.engine)
+    (paused,) = competition.standings().document(scheduler.now.wall)["pausedPods"]
+    assert (paused["pod"], paused["failures"]) == ("py-0", 17)
+    assert competition.standings("other").paused == []
+
+
+def test_an_idle_paused_pod_does_not_make_runs_count_as_stalled():
+    def admit(state):
+        return Reject("No") if state else None
+
+    rule = fake_plugin("Rule", reasons=["No"], prefilter=lambda run: "late" in run.labels, admit=admit)
+    runtime = with_paused_pod(rule)
+    scheduler = runtime.scheduler
+    runtime.submit([Job(fields={"labels": {"late": "yes"}})])
+    assert [group.stalled for group in scheduler.engine.pending.groups(scheduler.now)] == [1]
+    runtime.submit([Job(seconds=60)])
+    assert [group.stalled for group in scheduler.engine.pending.groups(scheduler.now)] == [0]
