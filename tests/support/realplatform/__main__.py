@@ -39,7 +39,8 @@ def main() -> int:
 
 
 def _missing_tool() -> str | None:
-    for program, package in (("unshare", "util-linux"), ("mount", "mount"), ("ip", "iproute2")):
+    packages = {"unshare": "util-linux", "nsenter": "util-linux", "mount": "mount", "ip": "iproute2"}
+    for program, package in packages.items():
         if not which(program):
             return f"{program} is not on the PATH: install {package}"
     for tool in (HELM, CONTROLLER_MANAGER):

@@ -40,14 +40,24 @@ class Container:
         """Send SIGTERM to the program. `unshare` would not pass the signal on."""
         if self.ended:
             return
-        pid = self._process.pid
         with suppress(FileNotFoundError, ProcessLookupError):
-            for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
+            for child in self._children():
                 os.kill(int(child), signal.SIGTERM)
+
+    def mount(self, *arguments: str) -> None:
+        """Call `mount` in the container. No other container sees the change, and a restart undoes it."""
+        (program,) = self._children()
+        enter = ["nsenter", f"--target={program}", "--mount", "--pid", "--root"]
+        subprocess.run([*enter, "mount", *arguments], check=True)
 
     def kill(self) -> None:
         self._process.kill()
         self._process.wait()
+
+    def _children(self) -> list[str]:
+        """The process ID of the program, which is the only child of `unshare` while it runs."""
+        pid = self._process.pid
+        return Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
 
     def _started(self) -> subprocess.Popen[bytes]:
         with self._log.open("ab") as log:

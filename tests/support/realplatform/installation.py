@@ -9,11 +9,15 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
+
+import yaml
 
 from programs import HELM
 from realcluster.access import install_crds
 from realcluster.assets import KUBECTL, require
+from realcluster.client import Object
 from realcluster.controllers import controller_manager
 from realcluster.servers import Cluster, running_cluster
 from realplatform.isolation import require_loopback_only
@@ -99,6 +103,26 @@ def guarded(platform: Platform) -> Iterator[None]:
         service = json.loads(platform.run("kubectl", "get", "service", "ours-guard", where, "--output=json"))
         with serving(platform.kubelet, service, "webhook"):
             yield
+
+
+@contextmanager
+def configured(platform: Platform, settings: str) -> Iterator[None]:
+    """The scheduler has these further lines in its configuration until the block ends."""
+    manifest = yaml.safe_load((DEPLOY / "manifests" / "configmap.yaml").read_text())
+    usual = manifest["data"]["config.yaml"]
+    try:
+        _restart_scheduler(platform, manifest | {"data": {"config.yaml": f"{usual}{settings}\n"}})
+        yield
+    finally:
+        _restart_scheduler(platform, manifest)
+
+
+def _restart_scheduler(platform: Platform, config_map: Object) -> None:
+    """Stop all replicas before new ones start, so that no leader has the old configuration."""
+    kubectl = partial(platform.run, "kubectl", "--namespace=kruntimes-system")
+    kubectl("apply", "--filename=-", stdin=json.dumps(config_map))
+    kubectl("delete", "pods", "--all")
+    kubectl("rollout", "status", "deployment", "--timeout=3m")
 
 
 def _install(platform: Platform) -> None:

@@ -50,6 +50,11 @@ class Kubelet:
         """Do what `kill 1` does in a container."""
         self._running[pod_uid].containers[container].terminate()
 
+    def mount(self, pod: Object, *arguments: str) -> None:
+        """Call `mount` in each container of a Pod."""
+        for container in self._running[pod["metadata"]["uid"]].containers.values():
+            container.mount(*arguments)
+
     def endpoints(self, service: Object, target_port: str | int) -> list[int]:
         """Return the local ports of the ready Pods that a Service selects."""
         return [

@@ -100,11 +100,11 @@ class Runtime:
         """Wait until at least four Runs are running."""
         self.ledger.wait(lambda now: _phases(now)["Running"] >= 4, 60)
 
-    def outcomes(self) -> Counter[str]:
+    def outcomes(self, seconds: float = 180) -> Counter[str]:
         """Wait until all Runs have ended, and count their phases."""
         self.ledger.complete()
         ended = {"Succeeded", "Failed", "Timeout", "Cancelled"}
-        return _phases(self.ledger.wait(lambda now: _phases(now).keys() <= ended, 180))
+        return _phases(self.ledger.wait(lambda now: _phases(now).keys() <= ended, seconds))
 
     def _submit_until(self, stop: threading.Event) -> None:
         chance, count = random.Random(0), 0
