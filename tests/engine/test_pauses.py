@@ -66,6 +66,7 @@ def fail_on(runtime, pod, number, step=run_life.fail, **fields):
     ("broken", "jobs", "most"),
     [
         pytest.param(1, [Job()] * 60, 12, id="60 together"),
+        pytest.param(1, [Job(0.4 * n) for n in range(60)], 12, id="60 from a slow loop"),
         pytest.param(1, [Job()] * 600, 20, id="600 together", marks=heavy),
         pytest.param(1, stream(1, 2_000, seconds=10, load=0.4), 30, id="a stream", marks=heavy),
         pytest.param(2, stream(1, 2_000, seconds=10, load=0.4), 60, id="two broken", marks=heavy),
@@ -126,7 +127,7 @@ def test_the_pod_gets_another_run_if_its_one_run_is_deleted_before_its_bind():
 
 def test_a_pod_that_is_paused_during_a_plan_does_not_get_the_run():
     runtime = FailingRuntime()
-    fail_on(runtime, "py-0", 16)
+    fail_on(runtime, "py-0", 8)
     runtime.scheduler.run("late", pod="py-0")
     runtime.scheduler.run("planned")
     for pod in ("py-1", "py-2", "py-3"):

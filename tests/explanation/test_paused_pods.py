@@ -33,7 +33,7 @@ def test_a_waiting_run_is_told_about_the_paused_pod_and_how_to_replace_it():
     answer = ask(runtime.scheduler, last)
     assert (answer["reason"], answer["plugin"], answer["tier"]) == ("PodPaused", "host", "now")
     assert answer["explanation"]["sentences"][1] == (
-        "The Pod py-0 is paused, because its last 17 Runs failed at once."
+        "The Pod py-0 is paused, because its last 9 Runs failed at once."
     )
     replace, wait = answer["explanation"]["actions"]
     assert replace["command"] == REPLACE
@@ -80,7 +80,7 @@ def test_a_pod_whose_pause_is_over_takes_one_run_of_a_replayed_queue():
     *_, last = runtime.submit([Job(fields=affinity)] * 6)
     answer = ask(scheduler, last, without=["RunAffinity"])
     assert (answer["outcome"], answer["reason"]) == ("Waiting", "PodPaused")
-    assert "run-00017 and 4 other Runs would start before it" in answer["help"]["notes"]
+    assert "run-00009 and 4 other Runs would start before it" in answer["help"]["notes"]
 
 
 def test_a_copy_of_a_paused_pod_is_not_paused():
@@ -112,7 +112,7 @@ def test_the_standings_have_the_paused_pod_although_no_run_waits():
     scheduler = with_paused_pod().scheduler
     competition = Competition(scheduler.engine)
     (paused,) = competition.standings().document(scheduler.now.wall)["pausedPods"]
-    assert (paused["pod"], paused["failures"]) == ("py-0", 17)
+    assert (paused["pod"], paused["failures"]) == ("py-0", 9)
     assert competition.standings("other").paused == []
 
 

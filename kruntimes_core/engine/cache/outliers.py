@@ -104,9 +104,9 @@ class Outliers(Generic[P]):
     def _shortest_suspect_streak(self) -> int:
         """Return the longest streak of the better half, plus the failures in a row that chance explains."""
         pods = 0
-        # Without any evidence, one of two Runs is assumed to fail. Otherwise a quiet Runtime, whose Runs all
-        # go to its first Pod, could never be judged.
-        runs = 2
+        # Without any evidence, one of four Runs is assumed to fail. Otherwise a quiet Runtime, whose Runs
+        # all go to its first Pod, could never be judged.
+        runs = 4
         failures = 1
         for streak, group in sorted(self._groups.items()):  # noqa: B007 - the last streak is used below
             pods += len(group.pods)
