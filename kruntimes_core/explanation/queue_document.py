@@ -20,7 +20,7 @@ from kruntimes_core.explanation.waiting_words import some_names
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.run import Run
-from kruntimes_core.model.selectors import LabelSelector, selector_size
+from kruntimes_core.model.selectors import LabelSelector
 from kruntimes_core.model.times import format_time
 
 QUEUE_API_VERSION = "kruntimes.io/queue/v1"
@@ -232,6 +232,6 @@ def needs_text(run: Run) -> str:
 
 def selector_text(selector: LabelSelector) -> str:
     """Return a selector as `kubectl --selector` takes it, or only its size if it is very long."""
-    if selector_size(selector) > _LONGEST_SELECTOR_BYTES:
-        return f"<a selector of {selector_size(selector)} bytes>"
+    if len(selector) > _LONGEST_SELECTOR_BYTES:
+        return f"<a selector of {len(selector)} bytes>"
     return str(selector)

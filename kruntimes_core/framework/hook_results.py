@@ -5,10 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
-from kruntimes_core.model.deprecated import renamed, warn
 
-
-@dataclass(frozen=True, slots=True, init=False)
+@dataclass(frozen=True, slots=True)
 class Reject:
     """A plugin's result that a Pod cannot take the Run. From `admit`, it means that no Pod may.
 
@@ -24,34 +22,7 @@ class Reject:
     detail: str | None = None
     retry_at: datetime | None = None
     pinned_elsewhere: bool = False
-    permanent: bool = field(default=False, repr=False)
-
-    again_at = renamed("again_at", "retry_at")
-    elsewhere = renamed("elsewhere", "pinned_elsewhere")
-
-    def __init__(
-        self,
-        reason: str,
-        detail: str | None = None,
-        retry_at: datetime | None = None,
-        pinned_elsewhere: bool = False,
-        *,
-        permanent: bool = False,
-        again_at: datetime | None = None,
-        elsewhere: bool | None = None,
-    ) -> None:
-        """Create a rejection. `again_at` and `elsewhere` are deprecated names."""
-        if again_at is not None:
-            warn("Reject(again_at=)", "retry_at")
-            retry_at = again_at
-        if elsewhere is not None:
-            warn("Reject(elsewhere=)", "pinned_elsewhere")
-            pinned_elsewhere = elsewhere
-        object.__setattr__(self, "reason", reason)
-        object.__setattr__(self, "detail", detail)
-        object.__setattr__(self, "retry_at", retry_at)
-        object.__setattr__(self, "pinned_elsewhere", pinned_elsewhere)
-        object.__setattr__(self, "permanent", permanent)
+    permanent: bool = field(default=False, repr=False, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,12 +28,8 @@ def sections(site: Path, page: str) -> dict[str, set[str]]:
 
 def attributes(name: str) -> set[str]:
     kind = getattr(kruntimes_core, name)
-    members = vars(kind).items() if inspect.isclass(kind) else ()
-    return {
-        attribute
-        for attribute, value in members
-        if attribute[0] != "_" and not (inspect.getdoc(value) or "").startswith("Deprecated")
-    }
+    members = vars(kind) if inspect.isclass(kind) else ()
+    return {attribute for attribute in members if attribute[0] != "_"}
 
 
 def offered() -> dict[str, dict[str, set[str]]]:

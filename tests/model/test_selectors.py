@@ -229,3 +229,11 @@ def test_a_subclass_is_a_selector_and_a_filter_may_give_a_single_requirement():
 
 def test_the_kit_says_how_to_make_a_selector_from_a_text():
     assert refusal(matching, "app=db") == f"matching takes no str: {ADVICE}"
+
+
+def test_a_selector_is_not_a_collection_of_its_bytes() -> None:
+    selector = LabelSelector.of({"app": "db"})
+    with pytest.raises(TypeError, match="not iterable"):
+        list(selector)
+    with pytest.raises(TypeError, match="not a container"):
+        _ = b"app" in selector

@@ -6,13 +6,12 @@ import errno
 import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from ssl import SSLContext
 
 from aiohttp import web
 
 from kruntimes_core.cluster.loopback import is_loopback
-from kruntimes_core.cluster.observability.former_names import FORMER_CHECKS
 from kruntimes_core.cluster.observability.http_server import (
     BoundedServer,
     RequestFunction,
@@ -215,9 +214,6 @@ def _probe(checks: Checks) -> RequestFunction:
 
     async def respond(request: web.BaseRequest) -> web.Response:
         results = list(checks())
-        results += [
-            replace(check, name=FORMER_CHECKS[check.name]) for check in results if check.name in FORMER_CHECKS
-        ]
         status = 200 if all(check.passes for check in results) else 503
         return web.Response(text=probe_text(results, "verbose" in request.query), status=status)
 

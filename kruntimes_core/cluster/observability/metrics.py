@@ -14,7 +14,6 @@ from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4, choose_encode
 from prometheus_client.registry import Collector
 
 from kruntimes_core import __version__
-from kruntimes_core.cluster.observability.former_names import with_former_names
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.engine.counters import OTHER, ConflictStage, Counters, SyncResult, WakeupSource
 from kruntimes_core.engine.runs import PASSING_STAGES
@@ -166,7 +165,7 @@ class Metrics(Collector):
         """Read every source. One that raises is left out of the scrape, and counted."""
         for source in tuple(self._sources):
             try:
-                families = [metric for family in source() for metric in with_former_names(family)]
+                families = list(source())
             except Exception:  # noqa: BLE001 - counted, and shown as a metric of its own
                 self.count_error()
                 continue

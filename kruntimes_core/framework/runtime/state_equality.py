@@ -19,7 +19,7 @@ from types import BuiltinMethodType, MethodType, MethodWrapperType
 from typing import Any
 
 from kruntimes_core.model.frozen import FrozenMap
-from kruntimes_core.model.selectors import AffinityTerm, LabelSelector, WeightedTerm, selector_size
+from kruntimes_core.model.selectors import AffinityTerm, LabelSelector, WeightedTerm
 from kruntimes_core.model.targets import Targets
 
 # Types whose equal values are indistinguishable. A float is not one of them: 0.0 == -0.0.
@@ -164,9 +164,9 @@ def _plain_type(values: Iterable[object]) -> type | None:
 def _size(key: object, unknown: int) -> int:
     """Estimate the bytes that a key from `share_key` takes, with `unknown` for each opaque part."""
     if isinstance(key, AffinityTerm):
-        return 2 * _OBJECT_BYTES + selector_size(key.selector)
+        return 2 * _OBJECT_BYTES + len(key.selector)
     if isinstance(key, WeightedTerm):
-        return 3 * _OBJECT_BYTES + selector_size(key.term.selector)
+        return 3 * _OBJECT_BYTES + len(key.term.selector)
     if isinstance(key, tuple):
         return _OBJECT_BYTES + sum([_MEMBER_BYTES + _size(part, unknown) for part in key])
     if isinstance(key, FrozenMap):
@@ -175,7 +175,7 @@ def _size(key: object, unknown: int) -> int:
     if isinstance(key, frozenset):
         return _OBJECT_BYTES + sum([2 * _MEMBER_BYTES + _size(part, unknown) for part in key])
     if isinstance(key, LabelSelector):
-        return _OBJECT_BYTES + selector_size(key)
+        return _OBJECT_BYTES + len(key)
     if isinstance(key, str | bytes):
         return _OBJECT_BYTES + len(key)
     if isinstance(key, StateKey):

@@ -107,7 +107,7 @@ def test_the_reference_page_lists_all_metrics_of_a_scheduler(profiles: Profiles)
         register_dry_run_metrics(site.scheduler.metrics, dry_run.report, lambda: dry_run.unsent)
         site.scheduler.metrics.register_process()
         shown = scraped(site.scheduler.metrics).decode()
-        families = re.findall(r"^# HELP (\S+) (?!Deprecated)", shown, re.MULTILINE)
+        families = re.findall(r"^# HELP (\S+) ", shown, re.MULTILINE)
         assert sorted(set(re.findall(r"`((?:kruntimes_scheduler|process)_\w+)`", text))) == sorted(families)
 
     play(profiles, scene, events=EventWay().sink(), runtime_label=True)
@@ -397,8 +397,3 @@ def test_the_error_for_an_invalid_address_gives_its_option(text: str) -> None:
 @pytest.mark.parametrize("text", ["0", "false"])
 def test_the_addresses_that_disable_an_endpoint_in_go_disable_it_here(text: str) -> None:
     assert parse_address(text, "--x") is None
-
-
-def test_a_failed_check_is_listed_under_its_former_name_too() -> None:
-    answers = asked([("probes", "/readyz")], local(), None, HealthCheck("permissions", "may not list"))
-    assert answers == [(503, "[-]permissions failed: may not list\n[-]rights failed: may not list\nnot ok\n")]

@@ -101,8 +101,6 @@ def _members(kind: type) -> Iterator[tuple[list[str], str]]:
             continue
         member = getattr(kind, name)
         text = inspect.getdoc(member) or ""
-        if text.startswith("Deprecated"):
-            continue
         if isinstance(value, property):
             yield [f"{name}: {value.fget.__annotations__['return']}"], text
         else:
