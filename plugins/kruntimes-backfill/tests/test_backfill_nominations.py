@@ -36,7 +36,7 @@ def nominate(
     *candidates: Hold, own: Hold | None = None, durations: Sequence[float] = (1000,), run: Any = LARGE
 ) -> Nomination:
     plugin = Backfill(Backfill.Arguments.model_validate({"afterSeconds": 0}))
-    return plugin.postfilter(run, own, (), candidates, NOW, durations)
+    return plugin.postfilter(run, own, (), candidates, NOW, durations, ())
 
 
 @pytest.mark.parametrize(("age", "review"), [(0, 10), (9, 10), (10, 30), (29, 30), (30, 70), (70, 150)])
@@ -139,18 +139,13 @@ def test_the_delay_counts_from_the_creation_time(
 ) -> None:
     plugin = Backfill(Backfill.Arguments.model_validate({"afterSeconds": after}))
     run = make_run(request={"cpu": 6}, created=created)
-    result = plugin.postfilter(run, None, (), [on("py-0", active(left=100))], NOW, ())
+    result = plugin.postfilter(run, None, (), [on("py-0", active(left=100))], NOW, (), ())
     assert (result.pod, result.retry_at) == (pod, retry_at)
-
-
-def test_a_subclass_can_still_omit_the_durations() -> None:
-    plugin: Any = Backfill(Backfill.Arguments.model_validate({"afterSeconds": 0}))
-    assert plugin.postfilter(LARGE, None, (), [on("py-0", active(left=100))], NOW).pod == "py-0"
 
 
 def test_without_past_durations_give_up_seconds_is_the_expected_duration() -> None:
     plugin = Backfill(Backfill.Arguments.model_validate({"giveUpSeconds": 1}))
-    assert plugin.postfilter(LARGE, None, (), (), NOW, ()).expected_duration == timedelta(seconds=1)
+    assert plugin.postfilter(LARGE, None, (), (), NOW, (), ()).expected_duration == timedelta(seconds=1)
 
 
 def test_a_resource_that_nobody_uses_does_not_lengthen_the_wait() -> None:

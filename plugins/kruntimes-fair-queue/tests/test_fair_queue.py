@@ -44,9 +44,9 @@ def test_tenants_take_turns_and_keep_their_own_order() -> None:
 def test_a_newcomer_waits_for_one_run_of_a_burst_of_ten_thousand() -> None:
     queue, now = FairQueue(FairQueue.Arguments()), Cluster().now
     a, b = make_run(labels={"tenant": "a"}), make_run(labels={"tenant": "b"})
-    keys = [queue.queue_key(a, now, None, None) for _ in range(10_000)]
+    keys = [queue.queue_key(a, now, None, None, None, ()) for _ in range(10_000)]
     for placed in (1, 5_000, 9_000):
-        key = queue.queue_key(b, now, keys[placed - 1], None)
+        key = queue.queue_key(b, now, keys[placed - 1], None, None, ())
         assert sum(other <= key for other in keys[placed:]) == 1
 
 
@@ -76,7 +76,7 @@ def test_warnings_are_limited_and_begin_again_after_a_minute(
     for seconds, lines in ((0, 11), (59, 11), (60, 22)):
         monkeypatch.setattr("kruntimes_fair_queue.perf_counter", lambda seconds=seconds: seconds)
         for _ in range(100):
-            queue.queue_key(make_run(labels={"priority": "high"}), now, None, None)
+            queue.queue_key(make_run(labels={"priority": "high"}), now, None, None, None, ())
         assert len(caplog.messages) == lines
     assert caplog.messages[-1].startswith("more Runs have a label priority")
 

@@ -15,7 +15,7 @@ RUNS = {"a": {"tenant": "a"}, "team": {"team": "a"}, "urgent": {"tenant": "b", "
 
 def key(queue: FairQueue, tenant: str, priority: str = "0", seconds: float = 0) -> int:
     run = make_run(labels={"tenant": tenant, "priority": priority})
-    return queue.queue_key(run, NOW + timedelta(seconds=seconds), None, None)
+    return queue.queue_key(run, NOW + timedelta(seconds=seconds), None, None, None, ())
 
 
 @pytest.mark.parametrize(
@@ -53,11 +53,6 @@ def test_a_new_run_overtakes_only_the_runs_that_have_not_aged() -> None:
     young = key(queue, "a", seconds=30)
     assert aged[-1] < key(queue, "c", "3", seconds=60) < young
     assert key(queue, "d", "3", seconds=90) > young
-
-
-def test_a_subclass_can_still_pass_last_of_runtime() -> None:
-    queue: Any = FairQueue(FairQueue.Arguments())
-    assert queue.queue_key(make_run(), NOW, last_of_runtime=10**9) > 10**9
 
 
 def test_the_log_says_when_further_warnings_are_suppressed(caplog: pytest.LogCaptureFixture) -> None:

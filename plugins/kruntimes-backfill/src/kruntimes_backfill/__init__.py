@@ -8,11 +8,10 @@ gets a hold, how long Runs are expected to take, which Pod is held, and when the
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
-from functools import wraps
 from statistics import median
-from typing import Any, ClassVar
+from typing import ClassVar
 
 from pydantic import BaseModel, ConfigDict, Field
 from pydantic.alias_generators import to_camel
@@ -26,20 +25,6 @@ _FIRST_REVIEW_SECONDS = 10
 """The choice of the Pod is reviewed after this time, then after twice as long, and so on."""
 _MOVE_BELOW = 0.5
 """A hold that moves loses the capacity that it has gathered, so it moves only for a much shorter wait."""
-
-
-def _newer_arguments_are_optional(hook: Callable[..., Nomination]) -> Callable[..., Nomination]:
-    """Let a subclass of an earlier version omit the newer arguments. A hook itself may not have defaults."""
-    positions = {name: hook.__code__.co_varnames.index(name) for name in ("durations", "replaceable")}
-
-    @wraps(hook)
-    def call(*arguments: Any, **named: Any) -> Nomination:
-        for name, position in positions.items():
-            if len(arguments) <= position:
-                named.setdefault(name, ())
-        return hook(*arguments, **named)
-
-    return call
 
 
 class Backfill:
@@ -64,7 +49,6 @@ class Backfill:
         self._arguments = arguments
 
     @hookimpl
-    @_newer_arguments_are_optional
     def postfilter(
         self,
         run: Run,

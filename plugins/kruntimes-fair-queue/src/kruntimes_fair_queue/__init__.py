@@ -14,10 +14,10 @@ import logging
 import re
 from bisect import bisect_right
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
-from functools import lru_cache, wraps
+from functools import lru_cache
 from math import lcm
 from time import perf_counter
 from typing import ClassVar
@@ -66,29 +66,6 @@ class VirtualTime:
             self.records.append((now, key))
 
 
-def _with_defaults(hook: Callable[..., int]) -> Callable[..., int]:
-    """Let a subclass written for an earlier version leave out the newer arguments, or pass `last_of_runtime`.
-
-    A hook itself may not have defaults.
-    """
-
-    @wraps(hook)
-    def call(
-        self: object,
-        run: Run,
-        now: datetime,
-        last_of_group: int | None = None,
-        group: str | None = None,
-        last_in_order: int | None = None,
-        overtaken: Sequence[int] = (),
-        *,
-        last_of_runtime: int | None = None,
-    ) -> int:
-        return hook(self, run, now, last_of_group or last_of_runtime, group, last_in_order, overtaken)
-
-    return call
-
-
 class FairQueue:
     """Orders the queue. Its keys are whole numbers, so that equal shares are exactly equal."""
 
@@ -127,7 +104,6 @@ class FairQueue:
         self.applies_to = {name: {"runs": runs} for name, runs in _runs_concerned(arguments).items()}
 
     @hookimpl
-    @_with_defaults
     def queue_key(
         self,
         run: Run,
