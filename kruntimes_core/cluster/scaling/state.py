@@ -176,10 +176,6 @@ class Pod:
         """Return the annotations after these calls of `drain`. The last one to leave reopens the Pod."""
         if others := [drain_id for drain_id in self.drained_by if drain_id not in commands]:
             return self._drain_marks(others)
-        if self.scaled_by and self.drained_by:
-            # `scale` of release 0.3.0 took the drain for an operator's, and would restore it for good.
-            mark = {**self._mark(SCALE_MARK), UNSCHEDULABLE: self._before_drain}
-            return {DRAIN_MARK: None, SCALE_MARK: json.dumps(texts(mark))}
         return {DRAIN_MARK: None, UNSCHEDULABLE: self._before_drain}
 
     def _drain_marks(self, commands: Collection[str]) -> Annotations:

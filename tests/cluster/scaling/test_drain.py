@@ -1,7 +1,6 @@
 """`drain` on the embedded API server, with the simulated Runtimes of `dev`, in virtual time."""
 
 import asyncio
-import json
 from contextlib import nullcontext
 
 import pytest
@@ -10,7 +9,6 @@ from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.client.transport import MaybeSentError
 from kruntimes_core.cluster.clock import loop_time
 from kruntimes_core.cluster.scaling.progress import StoppedError
-from kruntimes_core.cluster.scaling.state import SCALE_MARK
 from kruntimes_core.lab.dev import workload
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.metadata import UNSCHEDULABLE
@@ -551,14 +549,3 @@ def test_scale_and_drain_refuse_while_the_other_is_at_work():
         await task
 
     under_load(scene, 3)
-
-
-def test_a_pod_that_scale_of_an_earlier_release_has_marked_stays_drained_until_scale_reopens_it():
-    async def scene(site):
-        mark = json.dumps({"id": "old", UNSCHEDULABLE: "true"})
-        await Drain(site, pods=["py-1"]).start(Change(lambda: annotate(site, "py-1", {SCALE_MARK: mark})))
-        assert drained(site) == ["py-1"]
-        await Command(site, 4).start()
-        assert_clean(site, 4)
-
-    on_four_pods(scene)
