@@ -22,7 +22,10 @@ def width(text: str) -> int:
     """Count the columns that a terminal needs for printable text."""
     if text.isascii():
         return len(text)
-    return sum(_columns(character) for character in text)
+    # The import is late, because importing rich costs more than most plans.
+    from rich.cells import cell_len
+
+    return cell_len(text)
 
 
 def shortened(text: str, columns: int) -> str:
@@ -31,8 +34,8 @@ def shortened(text: str, columns: int) -> str:
         return text
     used = 1  # The ellipsis takes one column.
     end = 0
-    while end < len(text) and used + _columns(text[end]) <= columns:
-        used += _columns(text[end])
+    while end < len(text) and used + width(text[end]) <= columns:
+        used += width(text[end])
         end += 1
     words, _, _ = text[: end + 1].rpartition(" ")
     return (words.rstrip() or text[:end]) + "…"
@@ -56,9 +59,3 @@ def _escaped(character: str) -> str:
     if unicodedata.category(character) not in _UNPRINTABLE:
         return character
     return character.encode("unicode_escape").decode("ascii")
-
-
-def _columns(character: str) -> int:
-    if unicodedata.combining(character):
-        return 0
-    return 2 if unicodedata.east_asian_width(character) in "WF" else 1
