@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from kruntimes_core.cli.older_documents import completed_answer
 from kruntimes_core.engine.decision_format import CandidateDocument
 from kruntimes_core.engine.decisions import HOST, INSUFFICIENT_CAPACITY, PLUGIN_ERROR
 from kruntimes_core.explanation import BasisSource, group_of
@@ -59,12 +58,7 @@ def answer_lines(
     asked: the options with which the answer was made.
     wide: whether to show every section.
     """
-    answer = completed_answer(answer)
     explanation = answer["explanation"]
-    # A scheduler of release 0.2.0 has its advice in the summary and the tables.
-    if not explanation["sentences"]:
-        explanation = {"sentences": [answer["summary"]], "actions": []}
-        wide = True
     colour = "red" if answer["tier"] in ("never", "error") else OUTCOME_COLOURS.get(answer["outcome"])
     first, *others = explanation["sentences"]
     yield from (screen.painted(line, colour) for line in _wrap(first, screen))

@@ -64,7 +64,7 @@ class ClusterAnswers:
             if error.status == HTTPStatus.NOT_FOUND and not error.code:
                 problem = f"the scheduler knows no Run {namespace}/{name}: it may not watch this namespace"
             return self._fall_back_to_plan(namespace, name, problem, error)
-        if format_problem := wrong_format(answer, ANSWER_API_VERSION):
+        if format_problem := wrong_format(answer, ANSWER_API_VERSION, AnswerDocument.__required_keys__):
             return self._fall_back_to_plan(namespace, name, format_problem)
         return self._note_differences(cast("AnswerDocument", answer), self._scheduler_setup_or_none())
 

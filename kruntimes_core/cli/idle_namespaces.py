@@ -43,7 +43,7 @@ def idle_namespace(error: Exception | None, namespace: str) -> IdleNamespace | N
     if error.code == NAMESPACE_JUST_PAUSED:
         pause = Pause(namespace, PauseState.JUST_FORBIDDEN)
         return IdleNamespace(NAMESPACE_PAUSED, pause.cause, f"Wait and {pause.advice}.")
-    if error.code in (NAMESPACE_PAUSED, NAMESPACE_FAILING) or _is_pause_without_code(error, namespace):
+    if error.code in (NAMESPACE_PAUSED, NAMESPACE_FAILING):
         pause = Pause(
             namespace, PauseState.FAILING if error.code == NAMESPACE_FAILING else PauseState.FORBIDDEN
         )
@@ -58,8 +58,3 @@ def _perhaps_not_served(cause: str) -> IdleNamespace:
         f" Otherwise ask an operator to {_ADD_NAMESPACE}."
     )
     return IdleNamespace(NAMESPACE_NOT_SERVED, cause, action, certain=False)
-
-
-def _is_pause_without_code(error: PageError, namespace: str) -> bool:
-    """Return whether this is how a scheduler of 0.6.0, which sends no codes, reports a pause."""
-    return not error.code and str(error).startswith(f"the namespace {namespace} is paused")

@@ -9,7 +9,6 @@ import re
 import shlex
 from collections.abc import Iterator, Sequence
 
-from kruntimes_core.cli.older_documents import without_size
 from kruntimes_core.cli.options import ClusterOptions
 from kruntimes_core.explanation.answer_format import AnswerDocument
 from kruntimes_core.explanation.paused_pods import ABOUT_REPLACING, replace_command
@@ -47,8 +46,6 @@ def answer_on_cluster(answer: AnswerDocument, cluster: ClusterOptions) -> Answer
 
     If the cluster is unknown, a note says that they act on the current context.
     """
-    if "explanation" not in {*answer}:  # a scheduler of release 0.2.0 suggests no commands
-        return answer
     explanation = answer["explanation"].copy()
     explanation["actions"] = [
         {
@@ -56,7 +53,7 @@ def answer_on_cluster(answer: AnswerDocument, cluster: ClusterOptions) -> Answer
             "text": _QUOTED_COMMAND.sub(lambda match: on_cluster(match[0], cluster), action["text"]),
             "command": action["command"] and on_cluster(action["command"], cluster),
         }
-        for action in map(without_size, explanation["actions"])
+        for action in explanation["actions"]
     ]
     basis = answer["basis"].copy()
     if any(action["command"] for action in explanation["actions"]) and _cluster_is_unknown(

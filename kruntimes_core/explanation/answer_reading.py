@@ -98,10 +98,7 @@ def raised_capacity(suggestion: SuggestionDocument) -> Mapping[str, int]:
 
 
 def action_sentences(text: str) -> list[str]:
-    """Split the `text` of an action into its first sentence, which is the instruction, and its cautions.
-
-    The document has no key for the cautions, so this also works for the answers of earlier releases.
-    """
+    """Split the `text` of an action into its first sentence, which is the instruction, and its cautions."""
     return re.split(r"(?<=\.) (?=[A-Z])", text)
 
 

@@ -91,10 +91,7 @@ def queue_document(
 
 
 def summary_parts(document: QueueDocument) -> list[str]:
-    """Return the parts of the key `summary`: the outage if there is one, and then the counts.
-
-    The document may come from the scheduler of an earlier release, and no other key has these parts.
-    """
+    """Return the parts of the key `summary`: the outage if there is one, and then the counts."""
     return document["summary"].split(_SUMMARY_SEPARATOR)
 
 

@@ -120,10 +120,15 @@ def dotted(path: Sequence[str | int]) -> str:
     return written
 
 
-def wrong_format(document: object, known: str) -> str | None:
-    """Return why a document from a scheduler does not have the format `known`, or None if it does."""
-    found = document.get("apiVersion") if isinstance(document, dict) else None
+def wrong_format(document: object, known: str, keys: Iterable[str] = ()) -> str | None:
+    """Return why a document from a scheduler does not have the format `known`, or None if it does.
+
+    keys: what the document must have. A format gains keys, so an older scheduler may not send them all.
+    """
+    given = document if isinstance(document, dict) else {}
+    found = given.get("apiVersion")
     if found == known:
-        return None
+        missing = sorted(key for key in keys if key not in given)
+        return f"the scheduler is older: its response lacks {', '.join(missing)}" if missing else None
     later = other_format(found, known)
     return f"the scheduler's response is not {known}" if later is None else f"the scheduler is newer: {later}"

@@ -11,7 +11,7 @@ from embedded.api import new_api
 from embedded.place import serving
 from kruntimes_core.cli.main import main
 from kruntimes_core.cli.options import ClusterOptions
-from kruntimes_core.cli.printed_commands import answer_on_cluster, on_cluster
+from kruntimes_core.cli.printed_commands import on_cluster
 from kruntimes_core.lab.apiserver.kinds.strategy import MERGE
 from kruntimes_core.lab.apiserver.requests import Patch
 from kruntimes_core.lab.dev import workload
@@ -40,42 +40,6 @@ FLAGS = "'--kubeconfig=my config' --context=prod"
 def test_a_command_gets_the_options_that_it_takes(command, printed):
     assert on_cluster(command, ASKED) == printed
     assert on_cluster(command, ClusterOptions()) == command
-
-
-def test_an_explanation_from_release_0_2_0_without_commands_is_left_unchanged():
-    assert answer_on_cluster({"summary": "It waits."}, ASKED) == {"summary": "It waits."}
-
-
-def advised(text, command, source="host"):
-    """Return as much of an answer as `answer_on_cluster` reads."""
-    explained = {"sentences": ["It waits."], "actions": [{"text": text, "command": command}]}
-    return {"explanation": explained, "basis": {"source": source, "notes": []}}
-
-
-@pytest.mark.parametrize(
-    ("text", "size", "added"),
-    [
-        ("Add 1 Pod, so that it need not wait:", 4, 1),
-        ("Or add 12 Pods, which would start 40 waiting Runs:", 15, 12),
-        (
-            "Create the Run again so that it names no workspace, and add 2 Pods, so that it need not wait:",
-            3,
-            2,
-        ),
-        ("Double the number of Pods, to shorten the wait:", 2, 1),
-        ("Or double the number of Pods, to shorten the wait:", 6, 3),
-    ],
-)
-def test_advice_from_release_0_5_0_is_converted_from_replicas_to_add(text, size, added):
-    answer = answer_on_cluster(advised(text, f"kruntimes scale py --replicas {size} -n a"), ASKED)
-    command = f"kruntimes scale py --add {added} -n a {FLAGS}"
-    assert answer["explanation"]["actions"] == [{"text": text, "command": command}]
-    assert answer["summary"].endswith(command)
-
-
-def test_a_size_without_a_number_to_add_is_not_printed():
-    answer = answer_on_cluster(advised("Grow:", "kruntimes scale py --replicas 2 -n a"), ASKED)
-    assert answer["summary"] == "It waits. What to do: Grow."
 
 
 @pytest.fixture

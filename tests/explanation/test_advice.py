@@ -288,13 +288,3 @@ def test_a_name_in_a_command_stays_one_word(scheduler: SteppedScheduler) -> None
     scheduler.run("r", runtime="a; b")
     command = asked(scheduler)["explanation"]["actions"][-1]["command"]
     assert shlex.split(command)[:4] == ["kubectl", "describe", "deployment", "runtime-a; b"]
-
-
-def test_the_document_of_release_0_2_0_is_printed_in_full(profiles: Profiles) -> None:
-    answer = asked(full(profiles)) | {"summary": "It waits."}
-    del answer["explanation"], answer["expectedStartSeconds"]
-    for suggestion in answer["help"]["suggestions"]:
-        del suggestion["action"]
-    text = shown(answer)
-    assert text.startswith("It waits.\n")
-    assert all(one["text"] in text for one in answer["help"]["suggestions"])

@@ -9,7 +9,6 @@ from typing import cast
 
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError, both_failed
 from kruntimes_core.cli.live_planner import LivePlanner
-from kruntimes_core.cli.older_documents import completed_queue
 from kruntimes_core.engine.pending_runs import PendingState
 from kruntimes_core.explanation.queue_document import QUEUE_API_VERSION
 from kruntimes_core.explanation.queue_format import GroupDocument, QueueDocument, QueuedRunDocument
@@ -39,7 +38,7 @@ class ClusterQueue:
         except (SchedulerUnreachableError, PageError) as error:
             self.access.disconnect()  # another scheduler may lead by the next time
             return self._fall_back_to_plan(f"the scheduler gave no queue: {error}", error)
-        if problem := wrong_format(document, QUEUE_API_VERSION):
+        if problem := wrong_format(document, QUEUE_API_VERSION, QueueDocument.__required_keys__):
             return self._fall_back_to_plan(problem)
         return cast("QueueDocument", document)
 
@@ -103,9 +102,8 @@ def _was_costly(document: QueueDocument) -> bool:
     return document["basis"]["source"] != "host" or looked_at > _MANY_RUNS
 
 
-def _without_times(document: QueueDocument) -> object:
-    """Return what the document says, without the values that change merely because time passes."""
-    queue = completed_queue(document)
+def _without_times(queue: QueueDocument) -> object:
+    """Return what the queue says, without the values that change merely because time passes."""
     groups: list[GroupDocument] = [
         {**group, "since": "", "ageSeconds": 0, "nextTry": None, "lastExpectedStartSeconds": None}
         for group in queue["groups"]

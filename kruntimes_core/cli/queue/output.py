@@ -8,7 +8,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 
 from kruntimes_core.cli.competition_output import competition_lines, runtime_text
-from kruntimes_core.cli.older_documents import completed_queue
 from kruntimes_core.cli.options import ClusterOptions
 from kruntimes_core.cli.printed_commands import on_cluster, replacement_notes
 from kruntimes_core.engine.decisions import HOST, Tier
@@ -51,11 +50,10 @@ def show_queue(
         print_lines([document["now"], *lines, ""] if watching else lines, screen)
     print_notes(document["basis"]["notes"])
     if form in ("table", "wide") and not watching:
-        queue = completed_queue(document)
-        print_notes(replacement_notes(queue["pausedPods"], queue["basis"]["source"], cluster))
-        print_notes(_cautions(queue))
+        print_notes(replacement_notes(document["pausedPods"], document["basis"]["source"], cluster))
+        print_notes(_cautions(document))
     if form == "table" and not watching:
-        print_notes(_hints(_by_reason(completed_queue(document)["groups"]), cluster))
+        print_notes(_hints(_by_reason(document["groups"]), cluster))
 
 
 def _cautions(document: QueueDocument) -> Iterator[str]:
@@ -91,7 +89,7 @@ def queue_lines(
 
     wide: whether to show a row and a message for each cause, and then the Runs in order.
     """
-    lines = list(_lines(completed_queue(document), screen, namespace, wide=wide))
+    lines = list(_lines(document, screen, namespace, wide=wide))
     yield from lines
     if len(lines) > _LINES_IN_SIGHT and any(cause["outage"] for cause in document["groups"]):
         yield from ("", *_wrap(summary_parts(document)[0], screen))

@@ -63,5 +63,4 @@ class Pause:
         return RESTORE_THE_ROLE if self.state is PauseState.FORBIDDEN else LOOK_AGAIN
 
     def __str__(self) -> str:
-        # The command of 0.6.0 recognizes a pause by the words up to "paused", and splits at the first colon.
         return f"{self.cause}: {self.advice}"

@@ -11,10 +11,8 @@ from virtual.live_page import text_of, view
 from virtual.scheduler_cluster import play
 
 from kruntimes_core.cli.main import main
-from kruntimes_core.cli.queue.output import queue_lines
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
-from kruntimes_core.output.screen import Screen
 from kruntimes_core.testing.objects import pod_object, run_object
 from tests.cluster.why_and_queue.terminal import Terminal
 
@@ -83,11 +81,8 @@ def test_queue_shows_the_hold_the_limit_and_the_shares(competing):
             "py        red      2         its share             25% (cpu=2 of 8, runs=1 of 8)",
             "py        green    1         less than its share   nothing",
         ]
-        document = await terminal.document("queue -A")
         for key in ("holds", "shares", "limits"):
             assert (await terminal.document("queue -n other"))[key] == []
-            del document[key]  # as in the document of an older scheduler
-        assert "Hold" not in "".join(queue_lines(document, Screen(None), None, wide=False))
 
     competing(scene)
 

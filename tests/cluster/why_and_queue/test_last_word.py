@@ -306,17 +306,28 @@ def test_the_status_message_is_used_if_the_user_may_not_list_what_a_plugin_watch
     assert developer.json("why told")["tier"] == "now"
 
 
-@pytest.mark.parametrize(
-    "error",
-    [
-        PageError(503, "other words", "NamespacePaused"),
-        PageError(503, "the namespace team-a is paused, x: y"),
-    ],
-    ids=["a code", "0.6.0"],
-)
-def test_a_paused_namespace_is_the_cause_and_the_only_advice(developer, monkeypatch, error):
+@pytest.mark.parametrize("command", ["why r", "queue"])
+def test_a_response_that_lacks_a_key_is_replaced_by_a_plan(developer, monkeypatch, command):
+    developer.run("r")
+    older = developer.json(f"{command} --live")
+    del older["pausedPods"]
+    older["summary"] = "What the older scheduler says."
+
+    def get(_, page, *__):
+        if page in ("/plugins", "/configuration"):
+            raise PageError(404, "no such page")
+        return older
+
+    monkeypatch.setattr(ClusterAccess, "get", get)
+    document = developer.json(command)
+    assert "the scheduler is older: its response lacks pausedPods" in document["basis"]["notes"]
+    assert document["pausedPods"] == []
+    assert document["summary"] != older["summary"]
+
+
+def test_a_paused_namespace_is_the_cause_and_the_only_advice(developer, monkeypatch):
     def refuse(*_):
-        raise error
+        raise PageError(503, "other words", "NamespacePaused")
 
     monkeypatch.setattr(ClusterAccess, "get", refuse)
     developer.run("r")

@@ -53,13 +53,6 @@ async def test_queue_and_the_page_show_estimated_starts_only_where_they_exist(
     assert f"all in {last}" in text_of(await view(site, "/?runtime=py"))
     assert "Estimated start" not in await view(site, "/?namespace=data")
 
-    for group in document["groups"]:  # as in the document of release 0.2.0
-        del group["lastExpectedStartSeconds"]
-    for run in document["runs"]:
-        del run["expectedStartSeconds"]
-    for wide in (False, True):
-        assert not re.search("START|estimate", shown(document, wide=wide))
-
 
 @scheduler_scene()
 async def test_a_count_of_missing_pods_says_how_old_it_is(site: SchedulerCluster, capsys: Capture) -> None:
@@ -81,6 +74,7 @@ def test_a_watch_does_not_print_again_because_an_estimate_has_moved(monkeypatch:
             "states": {"waiting": runs},
             "groups": [{"count": runs, "lastExpectedStartSeconds": seconds}],
             "runs": [{"name": "a", "expectedStartSeconds": seconds}],
+            **{key: [] for key in ("missingPods", "pausedPods", "holds", "shares", "limits")},
         }
 
     documents = iter([queue(1, 10), queue(1, 11), queue(2, 20)])
