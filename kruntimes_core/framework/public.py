@@ -3,7 +3,6 @@
 from kruntimes_core.framework.hook_results import InvalidRun, Nomination, Reject
 from kruntimes_core.framework.hookspecs import hookimpl
 from kruntimes_core.model.active_runs import ActiveRun
-from kruntimes_core.model.attribute_docs import show_attributes_in_help
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.hold import Hold, needed_holds
 from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
@@ -56,5 +55,3 @@ __all__ = [
     "needed_holds",
     "parse_amount",
 ]
-
-show_attributes_in_help(map(globals().get, __all__))

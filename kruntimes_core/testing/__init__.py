@@ -6,7 +6,6 @@ To let `plugins check` find another mistake, add a check to `conformance/suite.p
 """
 
 from kruntimes_core.framework.profile import PluginError
-from kruntimes_core.model.attribute_docs import show_attributes_in_help
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.testing.builders import (
     make_affinity,
@@ -52,5 +51,3 @@ __all__ = [
     "term_object",
     "workspace_object",
 ]
-
-show_attributes_in_help(map(globals().get, __all__))

@@ -8,8 +8,9 @@ import pytest
 import yaml
 
 import kruntimes_core
+from kruntimes_core.framework.competing_hookspecs import SINGLE_HOOKS
 from kruntimes_core.framework.configuration import SUPPLIED, Configuration, build_profiles, load_configuration
-from kruntimes_core.framework.hookspecs import SINGLE_HOOKS, hook_names
+from kruntimes_core.framework.hookspecs import hook_names
 from kruntimes_core.framework.plugin_registry import HOST_API, PluginRegistry
 from kruntimes_core.framework.plugin_registry import checks as declared
 from kruntimes_core.testing import run_object

@@ -67,10 +67,3 @@ def test_pluggy_finds_every_hook_with_its_arguments() -> None:
 def test_each_parameter_of_a_hook_for_competing_runs_has_its_own_line(hook: str) -> None:
     docstring = inspect.getdoc(getattr(SchedulerHooks, hook))
     assert re.findall(r"^(\w+): ", docstring, re.MULTILINE) == [*PROMISED[hook], "Returns"]
-
-
-def test_the_names_that_other_modules_define_can_still_be_imported() -> None:
-    constants = {"FLOW_ARGUMENTS", "GROUP_HOOKS", "SINGLE_HOOKS"}
-    versions = {"HOST_APIS", "NEWER_ARGUMENTS", "NEWER_HOOKS", "NEWER_USES"}
-    classes = {"Capacity", "Hold", "InvalidRun", "Nomination", "Reject", "Usage"}
-    assert constants | versions | classes <= vars(hookspecs).keys()

@@ -8,7 +8,7 @@ import pytest
 from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.dry_run.report import DifferenceKind
-from kruntimes_core.framework.hookspecs import InvalidRun
+from kruntimes_core.framework.hook_results import InvalidRun
 from kruntimes_core.model.run import Run
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 from tests.cluster.dry_run.scene import PATIENCE_SECONDS, Beside, play_dry_run

@@ -7,7 +7,7 @@ from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.dry_run.report import DifferenceKind, Hint
 from kruntimes_core.framework.configuration import Profiles
-from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 from tests.cluster.dry_run.scene import TWO_PODS, Beside, play_dry_run

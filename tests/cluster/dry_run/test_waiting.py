@@ -10,7 +10,7 @@ from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.dry_run.report import DifferenceKind, Hint
 from kruntimes_core.framework.configuration import Profiles
-from kruntimes_core.framework.hookspecs import Reject
+from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.objects import time_text
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of

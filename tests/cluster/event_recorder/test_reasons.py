@@ -10,7 +10,7 @@ from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError, Response
 from kruntimes_core.cluster.event_recorder.event import EventReason, Lane
-from kruntimes_core.framework.hookspecs import InvalidRun
+from kruntimes_core.framework.hook_results import InvalidRun
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness.object_tracker import PODS
 from kruntimes_core.testing.objects import affinity_object, term_object

@@ -10,7 +10,7 @@ import pytest
 from virtual.calls import status
 
 from kruntimes_core.explanation import AnswerOptions
-from kruntimes_core.framework.hookspecs import InvalidRun
+from kruntimes_core.framework.hook_results import InvalidRun
 from kruntimes_core.model.frozen import interned
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of

@@ -8,7 +8,7 @@ import pytest
 
 from kruntimes_core.cli.main import main
 from kruntimes_core.cli.plugins.new import HOOKS
-from kruntimes_core.framework.hookspecs import SINGLE_HOOKS
+from kruntimes_core.framework.competing_hookspecs import SINGLE_HOOKS
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
 from kruntimes_core.framework.runtime import Runner
 from kruntimes_core.testing import Cluster

@@ -5,7 +5,7 @@ from typing import get_args, get_type_hints
 
 from kruntimes_core.explanation import changes
 from kruntimes_core.explanation.change_format import ChangeDocument
-from kruntimes_core.model.attribute_docs import of_attributes
+from reference.docstrings import of_attributes
 from reference.markup import code, table
 
 

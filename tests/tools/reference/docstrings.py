@@ -1,15 +1,34 @@
 """Reads docstrings in the style of this project: prose first, then entries that begin with a name."""
 
+import ast
 import inspect
 import re
 from collections.abc import Iterable
-
-from kruntimes_core.model.attribute_docs import HEADING
+from itertools import pairwise
 
 
 def written(thing: object) -> str:
-    """A docstring as it is in the source, without the attributes that are added for `help()`."""
-    return inspect.cleandoc(thing.__doc__ or "").partition(HEADING)[0]
+    """A docstring as it is in the source. It is never an inherited one."""
+    return inspect.cleandoc(thing.__doc__ or "")
+
+
+def of_attributes(kind: type) -> dict[str, str]:
+    """Return the docstrings that follow assignments in a class or its `__init__`, by attribute."""
+    module = ast.parse(inspect.getsource(kind))
+    (definition,) = (node for node in module.body if isinstance(node, ast.ClassDef))
+    constructors = [
+        node for node in definition.body if isinstance(node, ast.FunctionDef) and node.name == "__init__"
+    ]
+    found = {}
+    for body in (definition.body, *(constructor.body for constructor in constructors)):
+        for statement, following in pairwise(body):
+            match statement, following:
+                case (
+                    ast.AnnAssign(target=target) | ast.Assign(targets=[target]),
+                    ast.Expr(value=ast.Constant(value=str(text))),
+                ):
+                    found[ast.unparse(target).removeprefix("self.")] = inspect.cleandoc(text)
+    return found
 
 
 def parsed(thing: object, names: Iterable[str]) -> tuple[str, list[tuple[list[str], str]]]:

@@ -15,7 +15,7 @@ from operator import attrgetter, itemgetter
 from pkgutil import resolve_name
 from typing import get_args, get_origin, get_type_hints, is_typeddict
 
-from kruntimes_core.model.attribute_docs import of_attributes
+from reference.docstrings import of_attributes
 from reference.markup import code, table
 
 _ENTRY = {list: "[]", Sequence: "[]", dict: ".NAME", Mapping: ".NAME"}

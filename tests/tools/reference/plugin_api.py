@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterator
 from enum import EnumType
 
 import kruntimes_core
-from kruntimes_core.framework.hookspecs import SINGLE_HOOKS, SchedulerHooks, argument_names, hook_names
+from kruntimes_core.framework.competing_hookspecs import SINGLE_HOOKS
+from kruntimes_core.framework.hookspecs import SchedulerHooks, argument_names, hook_names
 from kruntimes_core.framework.plugin_registry import HOST_API
-from kruntimes_core.model.attribute_docs import of_attributes
-from reference.docstrings import parsed, summary, written
+from reference.docstrings import of_attributes, parsed, summary, written
 from reference.markup import block, code, paragraphs, table
 
 _WIDTH = 100

@@ -4,11 +4,10 @@ import inspect
 from collections.abc import Callable, Iterable, Iterator
 
 from kruntimes_core import testing
-from kruntimes_core.model.attribute_docs import of_attributes
 from kruntimes_core.testing import strategies
 from kruntimes_core.testing.api_server import ServedApi
 from kruntimes_core.testing.conformance import Check
-from reference.docstrings import written
+from reference.docstrings import of_attributes, written
 from reference.markup import paragraphs, table
 
 
