@@ -53,6 +53,13 @@ def test_why_falls_back_to_a_plan_that_knows_the_pause(command):
     assert REPLACE in shown
 
 
+def test_why_says_why_a_pod_that_passes_every_filter_is_rejected(here, command):
+    for number in range(6):
+        here.create("runs", "team-a", run_body(f"new-{number}"))
+    shown = command("why", "new-5", "--live", "--pod", "py-0").out
+    assert "py-0 is rejected because it is paused (its last 17 Runs failed at once):" in shown
+
+
 def test_a_plan_explains_each_decision_with_the_pause(here, command):
     for number in range(6):
         here.create("runs", "team-a", run_body(f"new-{number}"))
