@@ -334,6 +334,9 @@ def _make_plan(
         advice = "to plan as it does, give its --config, and install its plugins or give them with --plugin"
         print_notes([f"warning: active in the dump's scheduler, but not here: {lacking}; {advice}"])
     world = reading.world
+    if world.history.pauses_were_off and configuration.pause_failing_pods:
+        difference = "the dump's scheduler has pauseFailingPods: false, but this plan pauses failing Pods"
+        print_notes([f"warning: {difference}; to plan as it does, give its --config"])
     runs = [find(reading.world.find) for find in run_finders]
     if what_if.changes:
         what_if.check(

@@ -240,6 +240,20 @@ def test_a_warning_names_the_plugins_of_a_dump_that_are_not_active_here(command)
     assert "not here" not in command("plan -f pods.yaml")[2]
 
 
+@pytest.mark.parametrize("pauses", [True, False])
+def test_a_warning_says_that_the_scheduler_of_a_dump_pauses_no_pod(command, pauses):
+    scheduler = SteppedScheduler(build_profiles(Configuration(), PluginRegistry()))
+    scheduler.pod()
+    scheduler.settle()
+    settings = {"apiVersion": "kruntimes.io/config/v1", "pauseFailingPods": pauses}
+    save("same.yaml", settings)
+    pieces = scheduler.engine.dump(scheduler.now).json_pieces({"configuration": settings})
+    Path("dump.json").write_text("".join(pieces))
+    warning = "the dump's scheduler has pauseFailingPods: false"
+    assert (warning in command("plan -f dump.json")[2]) == (not pauses)
+    assert warning not in command("plan -f dump.json --config same.yaml")[2]
+
+
 def test_simulated_pods_are_on_nodes(command):
     def longest_wait(arguments):
         return json.loads(command(f"simulate -o json {arguments}")[1])["waitSeconds"]["max"]
