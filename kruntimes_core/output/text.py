@@ -6,6 +6,7 @@ Names and messages come from the authors of objects and plugins, so they may con
 from __future__ import annotations
 
 import unicodedata
+from bisect import bisect_right
 
 # Control, format and surrogate characters, and line and paragraph separators.
 _UNPRINTABLE = frozenset({"Cc", "Cf", "Cs", "Zl", "Zp"})
@@ -32,11 +33,9 @@ def shortened(text: str, columns: int) -> str:
     """Cut `text` to the first words that fit in `columns`, and add an ellipsis if something is left out."""
     if width(text) <= columns:
         return text
-    used = 1  # The ellipsis takes one column.
-    end = 0
-    while end < len(text) and used + width(text[end]) <= columns:
-        used += width(text[end])
-        end += 1
+    # Whole prefixes are measured, because a character can widen the one before it, as in some emoji.
+    available = columns - 1  # The ellipsis takes one column.
+    end = bisect_right(range(1, len(text)), available, key=lambda length: width(text[:length]))
     words, _, _ = text[: end + 1].rpartition(" ")
     return (words.rstrip() or text[:end]) + "…"
 

@@ -52,3 +52,7 @@ def test_wrapped_text_loses_no_word() -> None:
     assert wrapped("a-very-long-word b", 4) == ["a-very-long-word", "b"]
     assert wrapped("数据 数据", 8) == ["数据", "数据"]
     assert wrapped("", 4) == [""]
+
+
+def test_an_emoji_of_two_characters_is_shortened_by_its_whole_width():
+    assert width(shortened("\u2764\ufe0f" * 20, 9)) == 9
