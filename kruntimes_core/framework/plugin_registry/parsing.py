@@ -1,4 +1,4 @@
-"""Parses and compiles a source that is only read, without Python's warnings about it.
+"""Parses a source that is only read, without Python's warnings about it.
 
 Such a warning would be printed for a file that never runs, and `-W error` would make it a `SyntaxError`.
 """
@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import ast
 import warnings
-from types import CodeType
 
 _FILE_NAME = "<source that kruntimes reads>"
 
@@ -16,13 +15,6 @@ def parse_quietly(source: str | bytes) -> ast.Module:
     """Return the syntax tree of a source. Raises what `ast.parse` raises."""
     _ignore_warnings()
     return ast.parse(source, _FILE_NAME)
-
-
-def compile_quietly(tree: ast.Module, flags: int) -> CodeType:
-    """Return the code of a module, compiled with only these flags."""
-    _ignore_warnings()
-    code: CodeType = compile(tree, _FILE_NAME, "exec", flags, dont_inherit=True)
-    return code
 
 
 def _ignore_warnings() -> None:

@@ -25,7 +25,7 @@ class Check(StrEnum):
     attribute, or a function that has the name of a newer hook but no `hookimpl`. Gives the scheduler's
     warnings about an incomplete plugin too: an unmet requirement, an entry point in the wrong group, or a
     hook that is outside the plugin or has a wrong marker or a prefix. Warns of a global name that a file
-    uses but never defines, unless the file has `import *` or uses `globals()`.
+    uses but never defines, as pyflakes finds it.
     """
     IMPORT = "import"
     """Warns if the import takes more than 1 s of CPU time."""

@@ -12,7 +12,7 @@ from kruntimes_core.framework.plugin_registry.parsing import parse_quietly
 from kruntimes_core.framework.plugin_registry.sources import syntax_tree
 from kruntimes_core.testing.conformance.undefined_names import undefined_names
 
-# The parser warns of the escape, and the compiler of the comparison.
+# The parser warns of the escape.
 SOURCE = r"""
 class Rule:
     def filter(self, pod): return missing is "\d"
