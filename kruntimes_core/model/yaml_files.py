@@ -1,7 +1,8 @@
 """Reads the YAML and JSON files that a user gives, up to a limit of size, and parses them into values.
 
 Whatever a file is (a device without end, tabs, binary junk, a recursive alias, a truncated dump), the result
-is a value or a one-line error that reports the file and the line, never a traceback or a full memory.
+is a value or a one-line error that reports the file and the line, never a traceback. The error never quotes a
+value, which may be a password.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from __future__ import annotations
 import json
 import os
 import re
-from collections.abc import Callable, Collection, Hashable, Iterator
+from collections.abc import Callable, Hashable, Iterator
 from pathlib import Path
 from typing import Any, BinaryIO, NoReturn
 
@@ -24,20 +25,17 @@ try:  # ten times faster, where PyYAML was built with libyaml
 except ImportError:  # pragma: no cover - depends on how PyYAML was built
     from yaml import SafeLoader as BaseLoader  # type: ignore[assignment]
 
-# A person may write YAML that starts with a brace; a larger text that does was written by a machine.
-# Reading that as YAML too would take minutes, only to complain in other words.
-_LARGEST_BY_HAND = 1 << 20
-_BYTE_ORDER_MARKS = {b"\xff\xfe": "utf-16", b"\xfe\xff": "utf-16"}
 # Concatenated files may have a byte order mark before each document; kubectl skips it, as YAML 1.2 says.
+# libyaml would make it part of the next key.
 _LATER_MARK = re.compile(r"^\ufeff?(---[^\S\n]*(?:#[^\n]*)?\n)\ufeff|^\ufeff(?=---\s)", re.MULTILINE)
 
 SETTINGS_BYTES = 16 << 20
 """The size limit of a configuration or kubeconfig. A ConfigMap has 1 MB, and 1,000 clusters take 4 MB."""
 MANIFEST_BYTES = 2 << 30
 """The size limit of a file of manifests: 100,000 Runs of 20 kB, which is ten times their usual size."""
+LARGEST_BY_HAND = 1 << 20
+"""A larger text was written by a machine. To parse it again as YAML, only for a message, can take minutes."""
 _CHUNK_BYTES = 1 << 20
-_UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
-"""The byte order marks of UTF-16, the only accepted encoding that contains null bytes."""
 
 
 class YamlError(InputError):
@@ -58,9 +56,9 @@ def read_file(path: str | Path, most: int) -> bytes:
 def read_stream(stream: BinaryIO, name: str, most: int) -> bytes:
     """Return the rest of a stream of at most `most` bytes. Error messages call the stream `name`.
 
-    Raises `InputError` above `most` bytes, and `YamlError` at the first null byte, so that a device such as
-    /dev/zero fails early.
+    Raises `InputError` above `most` bytes.
     """
+    # A single `read(most + 1)` would allocate `most` bytes for any file, which fails under `ulimit -v`.
     chunks: list[bytes] = []
     left = most
     # Stop after a short read, or a user at a terminal would have to press Ctrl-D twice.
@@ -70,15 +68,7 @@ def read_stream(stream: BinaryIO, name: str, most: int) -> bytes:
         left -= len(chunk)
         if left < 0:
             raise _too_large(name, most)
-        if b"\0" in chunk and not chunks[0].startswith(_UTF16_MARKS):
-            raise _null_byte_error(name, chunks)
     return b"".join(chunks)
-
-
-def _null_byte_error(name: str, chunks: list[bytes]) -> YamlError:
-    before = b"".join(chunks).partition(b"\0")[0]
-    line = 1 + before.count(b"\n")
-    return YamlError(f"{name}:{line}: this is not text: there is a null byte in it: name a text file")
 
 
 def _too_large(name: str, most: int) -> InputError:
@@ -91,13 +81,15 @@ def load_documents(text: str | bytes, source: str) -> Iterator[tuple[int, object
 
     An empty document is None, and an empty text has no document.
 
-    text: a string, or bytes in UTF-8, or in UTF-16 with a byte order mark.
+    text: a string, or bytes in UTF-8, UTF-16 or UTF-32.
     source: the name that errors use, such as a path.
     Raises: `YamlError` for a document that cannot be read. Earlier YAML documents have been yielded by then.
     """
     decoded = decode(text, source)
-    documents = _json_documents(decoded, source) if looks_like_json(decoded) else None
-    yield from _yaml_documents(decoded, source) if documents is None else documents
+    if _OPENING_BRACKET.match(decoded):
+        yield from _json_or_flow_documents(decoded, source)
+    else:
+        yield from _yaml_documents(decoded, source)
 
 
 def decode(text: str | bytes, source: str) -> str:
@@ -105,52 +97,30 @@ def decode(text: str | bytes, source: str) -> str:
 
     Raises `YamlError`, whose message begins with `source`.
     """
+    content = text.encode(errors="surrogatepass") if isinstance(text, str) else text
     try:
-        if isinstance(text, str):
-            text.encode()  # refuses halves of surrogate pairs, which no file can contain
-            whole = text.removeprefix("\ufeff")
-        else:
-            whole = text.decode(_BYTE_ORDER_MARKS.get(text[:2], "utf-8-sig"))
-        return _LATER_MARK.sub(r"\1", whole) if "\ufeff" in whole else whole
-    except UnicodeError as error:
-        start = error.start if isinstance(error, UnicodeDecodeError | UnicodeEncodeError) else 0
-        before = text[:start]
-        line = 1 + (before.count("\n") if isinstance(before, str) else before.count(b"\n"))
+        whole = content.decode(json.detect_encoding(content))
+    except UnicodeDecodeError as error:
+        line = 1 + content.count(b"\n", 0, error.start)
         problem = "this is not UTF-8 text: give a YAML or JSON file, saved as UTF-8"
-        raise YamlError(f"{source}:{line}: {problem}") from error
+        raise YamlError(f"{source}:{line}: {problem}") from None
+    return _LATER_MARK.sub(r"\1", whole) if "\ufeff" in whole else whole
 
 
-def _json_documents(text: str, source: str) -> list[tuple[int, object]] | None:
-    """Return the documents of a JSON text, or None if it has to be read as YAML."""
+def _json_or_flow_documents(text: str, source: str) -> list[tuple[int, object]]:
+    """Return the documents of a text that begins with a bracket: JSON, or else YAML in flow style."""
     try:
-        documents = read_json(text)
-    except JsonError as error:
-        if len(text) <= _LARGEST_BY_HAND and _is_yaml(text, error):
-            return None
-        where = source if error.line is None else f"{source}:{error.line}"
-        raise YamlError(f"{where}: this is not valid JSON: {error}") from error
-    return list(_with_lines(text, documents))
-
-
-def _with_lines(text: str, documents: list[tuple[int, object]]) -> Iterator[tuple[int, object]]:
-    """Yield each document with the number of its first line instead of its offset."""
-    line = 1
-    counted = 0
-    for offset, value in documents:
-        line = line + text.count("\n", counted, offset)
-        counted = offset
-        yield line, value
-
-
-def _is_yaml(text: str, error: JsonError) -> bool:
-    """Return whether to read invalid JSON as YAML: if it is valid YAML, or does not start as JSON does."""
-    try:
-        for _ in yaml.compose_all(text, YamlLoader):
-            pass
-    except (yaml.YAMLError, RecursionError):
-        after = text.lstrip()[1:].lstrip()
-        return not after.startswith(('"', "{", "[")) and error.line is not None
-    return True
+        return _json_documents(text, source)
+    except YamlError as json_error:
+        if len(text) > LARGEST_BY_HAND or isinstance(json_error.__cause__, RecursionError):
+            raise
+        try:
+            return list(_yaml_documents(text, source))
+        except YamlError:
+            # libyaml would blame the start of a second JSON document for a mistake in any later one.
+            if isinstance(json_error.__cause__, json.JSONDecodeError) and _JSON_OPENING.match(text):
+                raise json_error from None
+            raise
 
 
 def _yaml_documents(text: str, source: str) -> Iterator[tuple[int, object]]:
@@ -158,16 +128,18 @@ def _yaml_documents(text: str, source: str) -> Iterator[tuple[int, object]]:
     try:
         loader = YamlLoader(text)
         aliases = _ALIAS.search(text) is not None
-        while loader.check_node():
-            node = loader.get_node()
-            line = node.start_mark.line + 1 if node else 1
-            document = loader.construct_document(node) if node else None
-            if aliases and is_bomb(document, len(text)):
+        values_left = _REPEATED_VALUES + len(text)
+        while loader.check_node() and (node := loader.get_node()):
+            line = node.start_mark.line + 1
+            if aliases:
+                values_left -= _expanded_size(node, {})
+            if values_left < 0:
                 problem = "its aliases repeat too much: write the values out, or give JSON"
                 raise YamlError(f"{source}:{line}: {problem}")
-            yield line, document
+            yield line, loader.construct_document(node)
     except yaml.MarkedYAMLError as error:
-        raise YamlError(_error_message(error, text, source)) from error
+        # Not "from error", whose traceback could show a value.
+        raise YamlError(_error_message(error, text, source)) from None
     except yaml.YAMLError as error:
         position = getattr(error, "position", None)
         line = 1 + text.encode()[:position].count(b"\n")
@@ -175,6 +147,19 @@ def _yaml_documents(text: str, source: str) -> Iterator[tuple[int, object]]:
         raise YamlError(f"{source}:{line}: this is not YAML text: {reason}") from error
     except RecursionError as error:
         raise YamlError(f"{source}: nested too deeply: give fewer levels") from error
+
+
+# How PyYAML reports a text without quotes that begins with one of ! & * % @ ` | >. Some of its messages
+# quote that text.
+_SYMBOL_PROBLEMS = ("could not determine a constructor", "found undefined", "second occurrence")
+_SYMBOL_CONTEXTS = (
+    "while scanning a tag",
+    "while parsing a tag",
+    "while scanning an anchor",
+    "while scanning an alias",
+    "while scanning a block scalar",
+    "while scanning for the next token",
+)
 
 
 def _error_message(error: yaml.MarkedYAMLError, text: str, source: str) -> str:
@@ -185,10 +170,13 @@ def _error_message(error: yaml.MarkedYAMLError, text: str, source: str) -> str:
     problem = error.problem or error.context or "this cannot be read as YAML"
     if isinstance(error, ScannerError) and "\t" in "".join(text.split("\n", line)[line - 1 : line]):
         problem += " (a tab? YAML is indented with spaces)"
+    elif problem.startswith(_SYMBOL_PROBLEMS) or error.context in _SYMBOL_CONTEXTS:
+        problem = "YAML takes a character here for a symbol: if it begins a value, put the value in quotes"
     return f"{source}:{line}: {problem}"
 
 
-_START = re.compile(r"\s*[{\[]")
+_OPENING_BRACKET = re.compile(r"\s*[{\[]")
+_JSON_OPENING = re.compile(r'\s*[{\[]\s*["{\[]')
 _SPACE = re.compile(r"[ \t\n\r]*")
 _SURROGATE = re.compile(r"\\u[dD][89a-fA-F]")
 # An escaped backslash and a whole pair are left alone; what the group catches is half of a pair.
@@ -197,49 +185,34 @@ _LONE_SURROGATE = re.compile(
 )
 
 
-class JsonError(Exception):
-    """A text that is not JSON. `line` is the line of the problem, or None if that is not known."""
-
-    def __init__(self, problem: str, line: int | None = None) -> None:
-        super().__init__(problem)
-        self.line = line
-
-
-def looks_like_json(text: str) -> bool:
-    """Return whether `text` may be JSON (it may also be YAML in flow style)."""
-    return _START.match(text) is not None
-
-
-def read_json(text: str) -> list[tuple[int, object]]:
-    """Return the documents of a JSON text, each with the offset of its first character.
+def _json_documents(text: str, source: str) -> list[tuple[int, object]]:
+    """Return the documents of a JSON text, each with its first line.
 
     One text may have several documents, one after the other, as `kubectl` takes them. This reads
-    seventy times faster than the same text as YAML. Raises `JsonError` if the text is not JSON, repeats a key
+    seventy times faster than the same text as YAML. Raises `YamlError` if the text is not JSON, repeats a key
     in one object, has NaN or Infinity, or is nested too deeply.
     """
     if _SURROGATE.search(text):
         text = _LONE_SURROGATE.sub(lambda match: r"\ufffd" if match.group(1) else match.group(), text)
     decoder = json.JSONDecoder(object_pairs_hook=_without_duplicates, parse_constant=_refuse_constant)
     documents = []
-    offset = _skip_space(text, 0)
-    while offset < len(text):
-        value, end = _decode_json(decoder, text, offset)
-        documents.append((offset, value))
-        offset = _skip_space(text, end)
-    return documents
-
-
-def _decode_json(decoder: json.JSONDecoder, text: str, offset: int) -> tuple[object, int]:
-    """Return the JSON value that starts at `offset`, and the offset of its end. Raises `JsonError`."""
+    line = 1
+    previous_start = 0
+    end = 0
     try:
-        return decoder.raw_decode(text, offset)
+        while (start := _skip_space(text, end)) < len(text):
+            line += text.count("\n", previous_start, start)
+            value, end = decoder.raw_decode(text, start)
+            documents.append((line, value))
+            previous_start = start
     except json.JSONDecodeError as error:
         problem = f"{error.msg[:1].lower()}{error.msg[1:]} at column {error.colno}"
-        raise JsonError(problem, error.lineno) from error
+        raise YamlError(f"{source}:{error.lineno}: this is not valid JSON: {problem}") from error
     except RecursionError as error:
-        raise JsonError("nested too deeply") from error
-    except ValueError as error:  # an integer of more digits than Python reads
-        raise JsonError(str(error)) from error
+        raise YamlError(f"{source}: this is not valid JSON: nested too deeply") from error
+    except ValueError as error:  # from our two hooks, or an integer of more digits than Python reads
+        raise YamlError(f"{source}: this is not valid JSON: {error}") from error
+    return documents
 
 
 def _skip_space(text: str, offset: int) -> int:
@@ -248,19 +221,19 @@ def _skip_space(text: str, offset: int) -> int:
 
 
 def _without_duplicates(pairs: list[tuple[str, object]]) -> dict[str, object]:
-    """Build the dict of a JSON object, or raise `JsonError` if a key occurs twice."""
+    """Build the dict of a JSON object, or raise `ValueError` if a key occurs twice."""
     mapping = dict(pairs)
     if len(mapping) != len(pairs):
         seen: set[str] = set()
         for key, _ in pairs:
             if key in seen:
-                raise JsonError(f"the key {key!r} occurs twice in one object: keep one of them")
+                raise ValueError(f"the key {key!r} occurs twice in one object: keep one of them")
             seen.add(key)
     return mapping
 
 
 def _refuse_constant(name: str) -> NoReturn:
-    raise JsonError(f"{name} is not a JSON number")
+    raise ValueError(f"{name} is not a JSON number")
 
 
 _TAG = "tag:yaml.org,2002:"
@@ -281,7 +254,7 @@ class YamlLoader(BaseLoader):
 
     A bare timestamp stays text (Kubernetes' times are strings), and so does `12:30`, which YAML 1.1 takes for
     a base-60 number and kubectl does not; `=` stays text. A duplicate key is refused, and so is a value that
-    contains itself. Merge keys (`<<`) work, and cannot grow a mapping beyond its distinct keys.
+    contains itself. Merge keys (`<<`) work.
 
     Raises `yaml.YAMLError` and `RecursionError`, nothing else.
     """
@@ -339,9 +312,9 @@ def _checked(construct: Callable[[Any, Any], object]) -> Callable[[Any, Any], ob
     def construct_scalar(loader: YamlLoader, node: yaml.Node) -> object:
         try:
             return construct(loader, node)
-        except (ValueError, LookupError, ArithmeticError) as error:
+        except (ValueError, LookupError, ArithmeticError, ConstructorError) as error:
             kind = node.tag.removeprefix(_TAG)
-            problem = f"{str(node.value)[:40]!r} is not valid as {kind}: put it in quotes if it is text"
+            problem = f"a value is not valid as {kind}: put it in quotes if it is text"
             raise ConstructorError(None, None, problem, node.start_mark) from error
 
     return construct_scalar
@@ -350,33 +323,34 @@ def _checked(construct: Callable[[Any, Any], object]) -> Callable[[Any, Any], ob
 YamlLoader.add_constructor(_TAG + "int", _checked(YamlLoader.construct_yaml_int))
 YamlLoader.add_constructor(_TAG + "float", _checked(YamlLoader.construct_yaml_float))
 YamlLoader.add_constructor(_TAG + "bool", _checked(YamlLoader.construct_yaml_bool))
+YamlLoader.add_constructor(_TAG + "binary", _checked(YamlLoader.construct_yaml_binary))
 # Merge keys are gone before values are built, so any other `<<` is text, which kubectl writes without quotes.
 YamlLoader.add_constructor(_MERGE, YamlLoader.construct_scalar)  # type: ignore[type-var]
 YamlLoader.add_constructor(_TAG + "timestamp", YamlLoader.construct_scalar)  # type: ignore[type-var]
 
 
-# The limit on values in a document after expanding aliases. Without aliases a text has at most one value per
-# character, and a dump of ten thousand Runs has about a million.
-_LARGEST = 1_000_000
+# How many values the aliases of a text may add. Without aliases a text has at most one value per character,
+# and a dump of ten thousand Runs has about a million.
+_REPEATED_VALUES = 1_000_000
 # Matches a `*` that could start an alias.
 _ALIAS = re.compile(r"(?:^|[\s,\[{:-])\*[^\s,\[\]{}*]", re.MULTILINE)
 
 
-def is_bomb(document: object, length: int) -> bool:
-    """Return whether a document has far more values than a text of that length can write.
+def _expanded_size(node: yaml.Node, sizes: dict[yaml.Node, int]) -> int:
+    """Return how many values a node would have if its aliases were written out.
 
-    The loader builds an anchored value once, however many aliases name it, so that a few lines of
-    aliases of aliases are cheap to read. The code that walks through the value afterwards pays for each.
+    A few lines of aliases can stand for billions of values. The loader copies those that `<<` merges, and the
+    code that walks through a document pays for all others. So they are counted before anything is built.
+
+    sizes: the results so far, so that each node is counted only once.
     """
-    left = max(_LARGEST, length)
-    todo = [document]  # iterative, because Python limits recursion
-    while todo and left > 0:
-        value = todo.pop()
-        parts: Collection[object] = ()
-        if isinstance(value, dict):
-            parts = value.values()
-        elif isinstance(value, list):
-            parts = value
-        left -= 1 + len(parts)
-        todo.extend([part for part in parts if isinstance(part, dict | list)])
-    return left <= 0
+    if isinstance(node, yaml.ScalarNode):
+        return 1
+    if node not in sizes:
+        sizes[node] = 0  # for a value that contains itself, which the loader then refuses
+        parts = node.value
+        if isinstance(node, yaml.MappingNode):
+            parts = [value for _, value in node.value]
+            parts += [key for key, _ in node.value if not isinstance(key, yaml.ScalarNode)]
+        sizes[node] = 1 + sum(_expanded_size(part, sizes) for part in parts)
+    return sizes[node]

@@ -37,6 +37,7 @@ def test_a_file_without_end_is_refused(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("kruntimes_core.lab.offline_plan.sources.MANIFEST_BYTES", 1 << 20)
     Path("folder").mkdir()
     Path("folder/a.yaml").symlink_to(ZERO)
     Path("run.yaml").touch()
@@ -44,25 +45,17 @@ def test_a_file_without_end_is_refused(
     said = capsys.readouterr().err
     assert said.startswith("error: ")
     assert said.count("\n") == 1
-    assert ("folder/a.yaml:1: " if "folder" in arguments else ZERO) in said
+    assert ("folder/a.yaml has more than" if "folder" in arguments else ZERO) in said
 
 
-@pytest.mark.parametrize(
-    ("arguments", "source"),
-    [(["plan", "-f", "-"], "<stdin>"), (["config", "validate", "-"], "standard input")],
-)
-def test_standard_input_without_end_is_refused(arguments: list[str], source: str) -> None:
-    with open(ZERO, "rb") as zero:
-        done = subprocess.run(
-            [sys.executable, "-m", "kruntimes_core.cli", *arguments],
-            stdin=zero,
-            capture_output=True,
-            text=True,
-            check=False,
-            timeout=50,
-        )
-    assert (done.returncode, done.stdout) == (2, "")
-    assert done.stderr.startswith(f"error: {source}:1: this is not text: there is a null byte in it")
+def test_standard_input_without_end_is_refused(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr("kruntimes_core.lab.offline_plan.sources.MANIFEST_BYTES", 1 << 20)
+    with open(ZERO) as zero:
+        monkeypatch.setattr(sys, "stdin", zero)
+        assert main(["plan", "-f", "-"]) == 2
+    assert capsys.readouterr() == ("", "error: <stdin> has more than 1 MiB: name a smaller file\n")
 
 
 def test_reading_an_endless_configuration_stops_at_the_size_limit() -> None:

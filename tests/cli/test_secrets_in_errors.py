@@ -91,3 +91,21 @@ def test_an_error_is_shown_without_the_secret(tmp_path, monkeypatch, capsys, com
     shown = "".join(capsys.readouterr())
     assert VALUE not in shown
     assert MASK in shown
+
+
+@pytest.mark.parametrize(
+    ("command", "content"),
+    [
+        ("queue --kubeconfig", "users:\n- name: u\n  user:\n    password: "),
+        ("config validate", "plugins:\n  enabled:\n  - arguments:\n      password: "),
+    ],
+)
+def test_a_password_that_yaml_takes_for_a_tag_is_not_shown(
+    command: str, content: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = tmp_path / "file.yaml"
+    file.write_text(f"{content}!{VALUE}\n")
+    assert main([*command.split(), str(file)]) == 2
+    shown = capsys.readouterr()
+    assert f"{file}:4: " in shown.err
+    assert VALUE not in shown.out + shown.err

@@ -6,6 +6,7 @@ import io
 import json
 import os
 import re
+import traceback
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +18,7 @@ from kruntimes_core.model.yaml_files import (
     MANIFEST_BYTES,
     SETTINGS_BYTES,
     YamlError,
-    is_bomb,
+    YamlLoader,
     load_documents,
     read_file,
     read_stream,
@@ -59,7 +60,10 @@ def refusal(text: str | bytes) -> str:
         ("x: &x [1]\ny: [*x, *x]", [(1, {"x": [1], "y": [[1], [1]]})]),
         (b"\xef\xbb\xbfa: 1", [(1, {"a": 1})]),
         ("a: é".encode("utf-16"), [(1, {"a": "é"})]),
+        ("a: é".encode("utf-16-be"), [(1, {"a": "é"})]),
+        ("a: é".encode("utf-32"), [(1, {"a": "é"})]),
         ("\ufeffa: 1", [(1, {"a": 1})]),
+        ("a: 1\n---\n\ufeffb: 2\n\ufeff---\nc: 3", [(1, {"a": 1}), (3, {"b": 2}), (5, {"c": 3})]),
     ],
 )
 def test_yaml_is_read_as_kubernetes_means_it(text: str | bytes, documents: list[tuple[int, Any]]) -> None:
@@ -101,6 +105,7 @@ def test_json_constants_that_kubernetes_does_not_know_stay_text() -> None:
         ("b: &b {z: 1}\na:\n  k: 1\n  <<: *b\n  k: 2", "f.yaml:5: ", "'k' occurs twice"),
         ('{"a": 1,\n "a": 2}', "f.yaml:2: ", "'a' occurs twice"),
         ('{"a": 1,\n "b" 2}', "f.yaml:2: ", "not valid JSON"),
+        ('{"a": 1}\n{"a": 2}\n{"a" 3}', "f.yaml:3: ", "not valid JSON"),
         ('{"items": [1,', "f.yaml:1: ", "not valid JSON"),
         ("a: [1, 2", "f.yaml:1: ", "expected"),
         ("{a: b", "f.yaml:1: ", "expected"),
@@ -110,9 +115,9 @@ def test_json_constants_that_kubernetes_does_not_know_stay_text() -> None:
         ("a: 1\nb: 'open\n\n", "f.yaml:2: ", "end of stream"),
         ("a: &a [*a]", "f.yaml:1: ", "recursive"),
         ("&a {k: {l: *a}}", "f.yaml:1: ", "recursive"),
-        ("a: *nothing", "f.yaml:1: ", "undefined alias"),
-        ("x: 1\na: !secret b", "f.yaml:2: ", "!secret"),
-        ("a: !!python/object:os.system x", "f.yaml:1: ", "python/object"),
+        ("a: *nothing", "f.yaml:1: ", "in quotes"),
+        ("x: 1\na: !secret b", "f.yaml:2: ", "in quotes"),
+        ("a: !!python/object:os.system x", "f.yaml:1: ", "in quotes"),
         ("? [a]\n: b", "f.yaml:1: ", "unhashable"),
         ("? {a: b}\n: c", "f.yaml:1: ", "unhashable"),
         ("a: 0x_", "f.yaml:1: ", "not valid as int"),
@@ -121,6 +126,7 @@ def test_json_constants_that_kubernetes_does_not_know_stay_text() -> None:
         ("<<: 1", "f.yaml:1: ", "merging"),
         ("a: b\nc: d: e", "f.yaml:2: ", "not allowed"),
         ("a: b\nc: \x01", "f.yaml:2: ", "not YAML text"),
+        (b"a: b\nc: \0", "f.yaml:2: ", "not YAML text"),
         (b"a: b\nc: \xff\xfe", "f.yaml:2: ", "UTF-8"),
         (b"\xff\xfe\x00", "f.yaml:1: ", "UTF-8"),
         (b"\x7fELF\x02\x01\x00\x00", "f.yaml:1: ", "not YAML text"),
@@ -138,11 +144,44 @@ def test_what_cannot_be_read_is_one_line_with_its_place(text: str | bytes, start
     assert words in message
 
 
-def test_a_merge_bomb_stays_as_small_as_its_keys() -> None:
-    lines = ["x0: &x0 {" + ", ".join(f"k{n}: {n}" for n in range(10)) + "}"]
-    lines += [f"x{n}: &x{n} {{<<: [{', '.join([f'*x{n - 1}'] * 10)}]}}" for n in range(1, 12)]
-    [(_, value)] = load("\n".join(lines))
-    assert value["x11"] == {f"k{n}": n for n in range(10)}
+@pytest.mark.parametrize(
+    "password",
+    [
+        *(f"{start}hunter2" for start in ("!", "!!", "!a!", "!%", "*", "*!", "&!", "%", "@", "`", "|", ">")),
+        *(f"!!{tag} hunter2" for tag in ("int", "float", "bool", "binary")),
+        "!hunter2 and more",
+        "!<hunter2>",
+        "[&hunter2 a, &hunter2 b]",
+    ],
+)
+def test_a_password_without_quotes_is_reported_by_its_line_and_never_shown(password: str) -> None:
+    with pytest.raises(YamlError, match=r"^f\.yaml:2: .* in quotes") as caught:
+        load(f"user: a\npassword: {password}\nport: 1\n")
+    assert "hunter2" not in "".join(traceback.format_exception(caught.value))
+
+
+def merges(count: int) -> str:
+    """A text in which `count` mappings each merge one mapping of `count` keys."""
+    keys = ", ".join(f"k{n}: 0" for n in range(count))
+    return f"- &x {{{keys}}}\n" + "- {<<: *x}\n" * count
+
+
+def test_a_bomb_of_merges_is_refused_before_anything_is_built(monkeypatch: pytest.MonkeyPatch) -> None:
+    built: list[object] = []
+    monkeypatch.setattr(YamlLoader, "construct_document", built.append)
+    assert refusal(merges(1100)).startswith("f.yaml:1: its aliases repeat too much")
+    assert built == []
+
+
+def test_the_documents_of_a_text_share_the_limit_on_aliases() -> None:
+    document = repeated("[a]", times=10, depth=5) + "\n---\n"
+    assert len(load(document * 4)) == 5
+    assert "its aliases repeat too much" in refusal(document * 5)
+
+
+def test_merges_of_merges_have_each_key_once() -> None:
+    [(_, value)] = load("a: &a {k: 1}\nb: &b {<<: [*a, *a], l: 2}\nc: {<<: [*b, *a], l: 3}")
+    assert value["c"] == {"k": 1, "l": 3}
 
 
 def repeated(first: str, times: int, depth: int) -> str:
@@ -165,13 +204,10 @@ def test_an_alias_bomb_is_refused_before_anybody_walks_through_it(first: str, de
     assert message.startswith("f.yaml:3: its aliases repeat too much")
 
 
-@pytest.mark.heavy
-def test_a_large_document_with_few_aliases_is_no_bomb() -> None:
-    text = "a: &a [1, 2]\nb: *a\nitems: [" + "0," * 30_000 + "0]"
-    [(_, value)] = load(text)
+def test_a_large_document_with_few_aliases_is_no_bomb(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("kruntimes_core.model.yaml_files._REPEATED_VALUES", 10)
+    [(_, value)] = load("a: &a [1, 2]\nb: *a\nitems: [" + "0," * 1000 + "0]")
     assert value["b"] == [1, 2]
-    large = [*range(1_100_000), value["b"], value["b"]]
-    assert not is_bomb(large, len(str(large)))
 
 
 def test_documents_before_a_broken_one_are_given() -> None:
@@ -209,7 +245,7 @@ JSON = '{"a": {\n\t"b": [\n1,\n2]}}\n{"c":\n 1,\n"d": 2}'
         ("", ("a",), None),
         (JSON, ("a", "b", 1), 4),
         ("{a: {\n b: c}}", ("a", "b"), 2),
-        ("a: [", ("a",), 1),
+        ("a: [", ("a",), None),
         ("a: &shared\n  weight: 0\nb: *shared", ("b", "weight"), 3),
         (b"\xff", ("a",), None),
         ("1: {2: 3}", (1, 2), 1),
@@ -263,25 +299,6 @@ def test_reading_an_endless_stream_stops_at_the_size_limit(most: int) -> None:
     with pytest.raises(InputError, match=r"^<stdin> has more than . MiB: name a sm"):
         read_stream(endless, "<stdin>", most)  # type: ignore[arg-type]
     assert endless.taken <= most + MIB
-
-
-def test_reading_binary_data_stops_after_the_first_chunk() -> None:
-    endless = Endless(b"\0")
-    with pytest.raises(InputError, match=r"^z:1: this is not text: there is a null byte in it: name a"):
-        read_stream(endless, "z", 1 << 40)  # type: ignore[arg-type]
-    assert endless.taken == MIB
-
-
-def test_the_line_of_a_null_byte_is_reported() -> None:
-    content = b"a\n" * MIB + b"b\0\n"
-    with pytest.raises(InputError, match=f"^z:{MIB + 1}: "):
-        read_stream(io.BytesIO(content), "z", 4 * MIB)
-
-
-@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-be"])
-def test_wide_characters_are_text(encoding: str) -> None:
-    content = ("\ufeff" * (encoding != "utf-16") + "kind: List # é\n" * MIB).encode(encoding)
-    assert read_stream(io.BytesIO(content), "w", 64 * MIB) == content
 
 
 def test_an_oversized_file_is_refused_by_its_size_without_being_read(tmp_path: Path) -> None:

@@ -6,14 +6,13 @@ path, and one more pass over the text finds the lines of all locations that erro
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
+from functools import cache
 
 from kruntimes_core.lab.offline_plan.sources import InputSource
-from kruntimes_core.model.line_search import Step, Wanted, find_lines, nearest_line
-from kruntimes_core.model.messages import quoted
-from kruntimes_core.model.yaml_files import decode
+from kruntimes_core.model.line_search import Step, document_nodes, line_of
+from kruntimes_core.model.messages import dotted, quoted
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,28 +30,27 @@ class Location:
 
 
 def name_locations(locations: Iterable[Location]) -> dict[Location, str]:
-    """Return `FILE:LINE` for each location. A missing field gets the line of the nearest enclosing one."""
-    by_source: dict[InputSource, list[Location]] = defaultdict(list)
-    for location in locations:
-        by_source[location.source].append(location)
+    """Return `FILE:LINE` for each location. A missing field gets the line of the nearest enclosing one.
+
+    In a document that is not searched, such as a large one, the name is `FILE:LINE (PATH)`, with the line
+    where the document starts.
+    """
+    nodes_of = cache(lambda source: document_nodes(source.content))
     names = {}
-    for source, in_source in by_source.items():
-        names.update({location: f"{source.name}:{line}" for location, line in _lines(source, in_source)})
+    for location in locations:
+        source = location.source
+        if not location.path:
+            names[location] = f"{source.name}:{location.line}"
+        elif location.document < len(nodes := nodes_of(source)):
+            names[location] = f"{source.name}:{line_of(nodes[location.document], location.path)}"
+        else:
+            names[location] = f"{source.name}:{location.line} ({dotted(location.path)})"
     return names
 
 
 def name_location(location: Location) -> str:
     """Return `FILE:LINE` for one location."""
     return name_locations([location])[location]
-
-
-def _lines(source: InputSource, locations: list[Location]) -> Iterable[tuple[Location, int]]:
-    documents: dict[int, Wanted] = defaultdict(Wanted)
-    trails = {location: documents[location.document].trail(location.path) for location in locations}
-    if any(location.path for location in locations):
-        find_lines(decode(source.content, source.name), documents)
-    for location, trail in trails.items():
-        yield location, nearest_line(trail) or location.line
 
 
 def steps(content: object, path: str) -> Iterator[Step]:

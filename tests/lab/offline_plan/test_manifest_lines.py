@@ -5,6 +5,7 @@ import pytest
 from kruntimes_core.lab.offline_plan.field_lines import Location, name_location, name_locations
 from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.line_search import Step
+from kruntimes_core.model.yaml_files import LARGEST_BY_HAND
 
 YAML = """\
 # a comment
@@ -64,7 +65,6 @@ def test_the_line_of_a_field_in_yaml(document: int, path: tuple[Step, ...], expe
         (0, ("items", 0, "spec", "missing", "deeper"), 6),
         (0, ("items", 7), 3),
         (1, ("spec", "other", "gpu"), 22),
-        (2, ("kind",), 99),
     ],
 )
 def test_a_missing_field_gets_the_line_of_its_parent(
@@ -90,8 +90,14 @@ def test_the_line_of_a_field_in_json() -> None:
     assert line(text, ("c", "e", 0)) == line(text, ("c", "e"))
 
 
-def test_json_documents_follow_one_another() -> None:
-    assert line('{"a": 1}\n\n{"a":\n 2, "b": 3}', ("b",), document=1) == 4
+@pytest.mark.parametrize(
+    ("content", "document"),
+    [(b'{"a": 1}\n\n{"items": [{"b": 3}]}', 1), (b"\n\nitems:\n- b: " + b"x" * LARGEST_BY_HAND, 0)],
+    ids=["a later JSON document", "a large file"],
+)
+def test_a_document_that_is_not_searched_gives_its_line_and_the_path(content: bytes, document: int) -> None:
+    location = Location(InputSource("f", content), document, 3, ("items", 0, "b"))
+    assert name_location(location) == "f:3 (items[0].b)"
 
 
 def test_yaml_that_begins_like_json_is_searched_as_yaml() -> None:
