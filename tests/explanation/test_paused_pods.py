@@ -14,7 +14,7 @@ REPLACE = "kruntimes drain --pod py-0 -n team-a -- kubectl delete pod py-0 -n te
 
 
 def with_paused_pod(*plugins) -> FailingRuntime:
-    """Return two idle Pods of four slots. The first was paused a moment ago, after 17 failures."""
+    """Return two idle Pods of four slots. The first was paused a moment ago, after 9 failures."""
     runtime = FailingRuntime(pods=2, broken=["py-0"], profiles=profiles_of(*supplied_plugins(), *plugins))
     while not runtime.paused():
         runtime.play([Job()])
