@@ -9,7 +9,7 @@ from counting.effort import counted_lines
 from pydantic import SecretStr, create_model
 
 from kruntimes_core.framework.plugin_registry import PluginFile
-from kruntimes_core.framework.plugin_registry.argument_secrets import secrets_of, wrapped_secrets
+from kruntimes_core.framework.plugin_registry.argument_secrets import secrets_of
 from tests.framework.configuration.secret_shapes import attaching, table
 from tests.server.reloader import Reloader
 from timed import TIMED
@@ -56,7 +56,7 @@ def test_the_search_for_secrets_costs_little_for_each_row(field_type):
     arguments = attaching(create_model("Arguments", login=SecretStr), rows, field_type)(login="made-up")
 
     def search():
-        assert set(secrets_of(arguments)) == wrapped_secrets(arguments) == {"made-up"}
+        assert secrets_of(arguments) == {"made-up"}
 
     with counted_lines() as lines:
         search()

@@ -95,7 +95,7 @@ def _document(loaded: LoadedPlugin) -> dict[str, Any]:
         "reasons": [
             {"reason": str.__str__(key), "text": str(text)} for key, text in declared.reasons.items()
         ],
-        "arguments": describe_arguments(declared.arguments) if declared.arguments else [],
+        "arguments": describe_arguments(declared.arguments, loaded.supplied) if declared.arguments else [],
     }
 
 

@@ -135,8 +135,8 @@ def _entry(
     model = loaded.declaration.arguments
     if defaults and model is not None:
         with registry.current.load(plugin.name, f"{loaded.distribution} {loaded.version}", "constructor"):
-            given = with_defaults(model, given or {}) or None
-    arguments = masked(model, given, loaded.secrets)
+            given = with_defaults(model, given or {}, loaded.supplied) or None
+    arguments = masked(model, given, loaded.secrets) if model and given else given
     return ActiveEntry(
         profile=profile.name,
         runtimes=None if profile.runtimes is None else tuple(sorted(profile.runtimes)),

@@ -124,6 +124,13 @@ class OwnCode:
             yield from texts_in(code.co_consts)
             yield from texts_in([stored for path, stored in shared.items() if path[-1] in code.co_names])
 
+    def without_environment(self, texts: Iterable[str]) -> list[str]:
+        """Leave out the values of environment variables, which may be secret, unless the source has them."""
+        nodes = (node for module in self._modules.values() for node in ast.walk(syntax_tree(module)))
+        literals = {node.value for node in nodes if isinstance(node, ast.Constant)}
+        variables = {value.strip() for value in os.environ.values()}
+        return [text for text in texts if text in literals or text.strip() not in variables]
+
     # State
 
     def shared(self) -> dict[tuple[str, ...], Hashable]:

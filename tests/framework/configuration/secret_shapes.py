@@ -66,8 +66,6 @@ class Shapes:
         self.numbers = itertools.count()
         self.secrets = set()
         """What pydantic has validated into a secret so far."""
-        self.plain = []
-        """The plain values that messages must show."""
 
     def text(self):
         """Return a text of at least four characters that is no part of another one."""
@@ -121,9 +119,6 @@ class Shapes:
                 ),
             ]
         )
-        # Only a model says itself whether it also accepts the name of a field with an alias.
-        if form == "model" or label_field.alias != "token":
-            self.plain.append(label)
         given["limit"] = 1
         fields = [("token", kind, token_field), ("label", str, label_field), ("limit", int, Field())]
         self.random.shuffle(fields)

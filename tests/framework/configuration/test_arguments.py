@@ -89,8 +89,8 @@ def test_a_secret_is_in_no_error(vault: Any, arguments: Any) -> None:
         assert "hunter2" not in str(states)
 
 
-def test_a_value_that_is_not_secret_is_shown_in_the_error(vault: Any) -> None:
-    with pytest.raises(ConfigurationError, match=r"limit: must be a valid integer.*not 'many'"):
+def test_an_error_shows_no_value_if_the_model_has_a_secret(vault: Any) -> None:
+    with pytest.raises(ConfigurationError, match=r"limit: must be a valid integer.*as an integer$"):
         build_profiles(load_configuration(configured({"limit": "many"}), "c.yaml"), vault.registry())
 
 
@@ -125,9 +125,9 @@ def test_a_secret_is_shown_as_a_mask_and_a_mask_is_refused(vault: Any) -> None:
     assert shown == {
         "limit": 5,
         "token": MASK,
-        "logins": [{"user": "you", "token": MASK}],
-        "by_name": {"a": {"token": MASK}},
-        "hidden": {"pin": MASK},
+        "logins": MASK,
+        "by_name": MASK,
+        "hidden": MASK,
         "either": MASK,
     }
     with pytest.raises(ConfigurationError, match="write the secret itself"):
@@ -238,10 +238,11 @@ def build(environment: Any, arguments: Any) -> None:
         ({"inner": {"dept": 1}}, "arguments.inner.dept: unknown argument: did you mean depth?"),
         ({"inners": [{}, {"x": 1}]}, "arguments.inners[1].x: unknown argument: known are depth"),
         ({"maybe": {"x": 1}}, "arguments.maybe.x: unknown argument: known are depth"),
+        ({"inner": {"depth": "many"}}, "as an integer, not 'many'"),
         ({"renamed": 1}, "arguments.renamed: unknown argument"),
     ],
 )
-def test_a_key_that_no_field_takes_is_refused(environment: Any, arguments: Any, problem: str) -> None:
+def test_an_unknown_key_or_a_wrong_value_is_refused(environment: Any, arguments: Any, problem: str) -> None:
     with pytest.raises(ConfigurationError) as caught:
         build(environment, arguments)
     assert problem in str(caught.value)

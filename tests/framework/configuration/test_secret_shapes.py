@@ -14,7 +14,7 @@ from typing_extensions import TypedDict
 from kruntimes_core import hookimpl
 from kruntimes_core.cli import own_requirements
 from kruntimes_core.cli.main import main
-from kruntimes_core.framework.configuration.arguments import from_environment, masked
+from kruntimes_core.framework.configuration.arguments import masked
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model import declared_secrets
 from kruntimes_core.model.declared_secrets import MASK
@@ -78,15 +78,15 @@ def output(tmp_path, monkeypatch, capsys):
     return of
 
 
-def check_outputs(output, model, given, secrets, plain):
+def check_outputs(output, model, given, secrets):
     for form in FORMATS:
         shown = output(f"config show -o {form}", model, given)
         assert not [text for text in secrets if text in shown], shown
         assert ZONE in shown
     for place in ("validator", "constructor", "hook"):
-        shown = output("plan -f cluster.json", model, given, [*secrets, *plain], place)
+        shown = output("plan -f cluster.json", model, given, [*secrets, ZONE], place)
         assert not [text for text in secrets if text in shown], shown
-        assert all(text in shown for text in [*plain, f"logged {MASK}", f"raised {MASK}"]), shown
+        assert all(text in shown for text in [ZONE, f"logged {MASK}", f"raised {MASK}"]), shown
 
 
 def records_in(given):
@@ -106,7 +106,7 @@ def test_generated_arguments_show_no_secret(output, seed):
     model, given = shapes.record("model", 1 + seed % 3)
     model.model_validate(given)
     secrets = sorted(shapes.secrets)
-    check_outputs(output, model, given, secrets, shapes.plain)
+    check_outputs(output, model, given, secrets)
     for mistake in ({"limit": "many"}, {"limit": "many", "limmit": 1}):
         invalid = deepcopy(given)
         shapes.random.choice(list(records_in(invalid))).update(mistake)
@@ -156,23 +156,8 @@ LOGIN = {"label": LABEL, "token": VALUE}
         (tuple[str, Secret[dict[str, int]]], [LABEL, {VALUE: 1}]),
     ],
 )
-def test_a_secret_is_masked_and_its_neighbour_is_not(output, kind, given):
-    check_outputs(output, create_model("Arguments", login=kind), {"login": given}, [VALUE], [LABEL])
-
-
-@pytest.mark.parametrize(("kind", "given"), [(Pair, [LABEL, VALUE]), (Entry, LOGIN), (Record, LOGIN)])
-def test_config_show_keeps_the_plain_field_of_a_record(output, kind, given):
-    shown = output("config show", create_model("Arguments", login=kind), {"login": given})
-    assert json.dumps(given).replace(VALUE, MASK) in shown
-
-
-def test_a_tuple_with_an_unknown_type_is_masked_as_a_whole():
-    class Partial(NamedTuple):
-        first: "Local"  # noqa: F821
-        label: str
-        token: SecretStr | None = None
-
-    assert masked(Partial, [VALUE, LABEL]) == [MASK, MASK]
+def test_a_secret_is_masked_and_another_argument_is_not(output, kind, given):
+    check_outputs(output, create_model("Arguments", login=kind), {"login": given}, [VALUE])
 
 
 def test_the_name_of_a_field_stays_readable_if_a_secret_equals_it(output):
@@ -216,21 +201,23 @@ def test_a_plugin_loads_beside_a_mapping_that_raises(output, make, kind):
     assert f"raised {MASK}" in output("plan -f cluster.json", model, {"token": VALUE}, [VALUE], "hook")
 
 
-def test_a_default_may_be_a_mapping_that_raises():
-    assert not from_environment(Unreadable(), Record)
+def test_a_default_may_be_a_mapping_that_raises(output):
+    model = create_model("Arguments", token=SecretStr, table=(dict[str, SecretStr], Unreadable()))
+    assert f'"token": "{MASK}"' in output("config show", model, {"token": VALUE})
 
 
 def test_a_default_that_is_written_with_aliases_is_masked(output):
     login = create_model("Login", token=(SecretStr, Field(alias="apiToken")))
     model = create_model("Arguments", login=(login, {"apiToken": VALUE}))
-    check_outputs(output, model, {}, [VALUE], [])
+    check_outputs(output, model, {}, [VALUE])
 
 
-def test_masked_keys_keep_their_entries_and_are_refused(output):
-    model = create_model("Arguments", limits=dict[SecretStr, int])
-    shown = {MASK: 1, f"{MASK}2": 2}
-    assert json.dumps(shown) in output("config show", model, {"limits": {VALUE: 1, "other": 2}})
-    assert "write the secret itself" in output("config show", model, {"limits": shown})
+def test_a_key_that_is_no_field_is_masked(output):
+    model = create_model("Arguments", token=(SecretStr, ""))
+    shown = output("config show", model, {f"token:{VALUE}": None})
+    assert "unknown argument" in shown
+    assert VALUE not in shown
+    assert masked(Extras, {"label": LABEL, VALUE: "x"}, ()) == {"label": LABEL, MASK: MASK}
 
 
 def test_a_refused_secret_is_masked_if_the_error_points_to_a_plain_key(output):

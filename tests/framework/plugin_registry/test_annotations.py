@@ -83,4 +83,4 @@ def test_a_secret_is_masked_beside_an_annotation_that_cannot_be_evaluated(tmp_pa
     model = registry_with(tmp_path, WITH_A_LOGIN).load("Rule").declaration.arguments
     given = {"login": {"user": "you", "token": "hunter2"}}
     assert model.model_validate(given).login.token.get_secret_value() == "hunter2"
-    assert masked(model, given)["login"]["token"] == MASK
+    assert masked(model, given, ()) == {"login": MASK}

@@ -105,5 +105,5 @@ def test_a_value_beside_a_secret_stays_readable(model, arguments, masked):
 
 
 @pytest.mark.parametrize("key", ["token", "old_token"])
-def test_refused_arguments_are_masked_if_they_may_be_meant_for_a_secret_field(key):
-    assert masked_after_building(Renaming, {key: VALUE, "label": LABEL, "limit": "many"}) == {VALUE}
+def test_all_refused_arguments_are_masked_if_a_validator_may_move_them(key):
+    assert masked_after_building(Renaming, {key: VALUE, "label": LABEL, "limit": "many"}) == {VALUE, LABEL}
