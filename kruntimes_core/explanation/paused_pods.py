@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Iterable
 
 from kruntimes_core.explanation.queue_format import PausedPodDocument
+from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import RuntimePod, failures_of
 from kruntimes_core.model.times import format_time
 
@@ -21,6 +22,7 @@ def paused_pod_documents(pods: Iterable[RuntimePod]) -> list[PausedPodDocument]:
         failures = failures_of(pod)
         if failures is None or failures.paused_until is None:
             continue
+        runs = counted(failures.streak, "Run")
         documents.append(
             {
                 "namespace": pod.namespace,
@@ -28,7 +30,7 @@ def paused_pod_documents(pods: Iterable[RuntimePod]) -> list[PausedPodDocument]:
                 "pod": pod.name,
                 "failures": failures.streak,
                 "until": format_time(failures.paused_until),
-                "text": f"{pod.name} is paused, because its last {failures.streak} Runs failed at once",
+                "text": f"{pod.name} is paused, because its last {runs} failed at once",
             }
         )
     return sorted(documents, key=lambda paused: (paused["namespace"], paused["runtime"], paused["pod"]))
