@@ -19,7 +19,7 @@ from kruntimes_core.cli.completion import complete_for_kubectl, complete_for_she
 from kruntimes_core.cli.options import examples, output_option
 from kruntimes_core.cli.short_options import KubectlStyleCommand
 from kruntimes_core.model.declared_secrets import without_secrets
-from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.messages import PIP_CHECK, InputError
 from kruntimes_core.output.screen import lost_its_reader, size_in_environment
 from kruntimes_core.output.text import printable
 from kruntimes_core.plugin_execution.process_end import ProcessEnd
@@ -187,8 +187,8 @@ def _error_line(error: Exception) -> str:
             return f"{_as_clause(error.format_message())} (see {path} --help)"
         case click.ClickException():
             return _as_clause(error.format_message())
-        case InputError() if _is_load_error(error) or _comes_from_an_import(error):
-            return _with_unmet_requirements(str(error))
+        case InputError() if _comes_from_an_import(error) and PIP_CHECK not in str(error):
+            return f"{error}; {PIP_CHECK}"
         case InputError():
             return str(error)
         case OSError() if error.filename is not None and error.filename == os.environ.get(_TLS_KEYS):
@@ -199,29 +199,14 @@ def _error_line(error: Exception) -> str:
             return f"cannot {doing}: {_as_clause(error.strerror or str(error))}"
         case MemoryError():
             return "there is not enough memory: give less input, or allow more memory"
-    return _with_unmet_requirements(
-        f"unexpected {type(error).__name__}: {without_secrets(str(error))} (set {DEBUG}=1 to see where)"
-    )
-
-
-def _is_load_error(error: InputError) -> bool:
-    """Return whether a plugin could not be loaded. This imports nothing, because an import may fail."""
-    registry = sys.modules.get("kruntimes_core.framework.plugin_registry")
-    return registry is not None and isinstance(error, registry.LoadError)
+    line = f"unexpected {type(error).__name__}: {without_secrets(str(error))} (set {DEBUG}=1 to see where)"
+    return f"{line}; {PIP_CHECK}" if isinstance(error, ImportError) else line
 
 
 def _comes_from_an_import(error: BaseException) -> bool:
     """Return whether an import that failed is among the causes of an error."""
     cause = error.__cause__
     return cause is not None and (isinstance(cause, ImportError) or _comes_from_an_import(cause))
-
-
-def _with_unmet_requirements(line: str) -> str:
-    """Put any missing or replaced libraries before an error."""
-    # Imported late, because a command that does not fail has no use for it.
-    from kruntimes_core.cli.own_requirements import with_unmet_requirements
-
-    return with_unmet_requirements(line) or line
 
 
 def _as_clause(message: str) -> str:

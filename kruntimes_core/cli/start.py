@@ -46,13 +46,10 @@ def start() -> int:
         return _SIGNALLED + signal.SIGINT
     except Exception as error:
         # `main` reports its own errors, but it cannot even be imported without the right click.
-        from kruntimes_core.cli.own_requirements import with_unmet_requirements
-
-        shown = " ".join(f"{type(error).__name__}: {error}".split())
-        line = with_unmet_requirements(shown)
-        if line is None:
+        if os.environ.get("KRUNTIMES_DEBUG"):
             raise
-        sys.stderr.write(f"error: {line}\n")
+        shown = " ".join(f"{type(error).__name__}: {error}".split())
+        sys.stderr.write(f"error: {shown}: run `pip check` to find a missing or replaced library\n")
         return _BAD_INPUT
     finally:
         _end_quietly()

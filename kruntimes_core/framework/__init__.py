@@ -15,7 +15,7 @@ To give a hook another parameter:
    value in each call. For `prefilter`, edit `runtime/prefilter.py` instead.
 3. If a cached result of `filter` or `score` depends on it, add it to the key in `runtime/result_cache.py`.
 4. Give `plugins check` a value for it, in cases.py, situations.py or hook_rules.py of testing/conformance.
-5. Give it a version in `host_api.py`, which docs/reference/plugin-api.md and docs/operate/upgrade.md list.
+5. Add a version to `host_api.py`, which docs/reference/plugin-api.md and docs/operate/upgrade.md list.
 
 The docstrings of the hooks, the public names and the keys are their reference in the manual.
 """

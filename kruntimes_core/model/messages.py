@@ -8,6 +8,9 @@ _LONGEST_QUOTE = 120  # a message quotes up to four pieces, and no more than 512
 _COMPARED_NAMES = 200
 _LONGEST_NUMBER = 128  # in bits
 
+PIP_CHECK = "run `pip check` to find a missing or replaced library"
+"""The advice after an import has failed."""
+
 
 class InputError(Exception):
     """What a user gave cannot be used. `str()` is one line: what is wrong, where, and what to do.

@@ -15,8 +15,7 @@ from queue import SimpleQueue
 from threading import Thread, current_thread, get_ident
 from types import FrameType
 
-from kruntimes_core.framework.plugin_registry.errors import GREENLETS
-from kruntimes_core.framework.plugin_registry.greenlets import threads_are_greenlets
+from kruntimes_core.framework.plugin_registry.greenlets import GREENLETS, threads_are_greenlets
 from kruntimes_core.framework.profile import InterruptedCallError
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.plugin_execution.gc_pause import current_frames
@@ -57,7 +56,7 @@ class PluginThread:
         """
         # A greenlet would run on the caller's thread, and block it for good while it waits for a job.
         if threads_are_greenlets():
-            raise InputError(f"{GREENLETS.problem}: {GREENLETS.advice}")
+            raise InputError(GREENLETS)
         self._ended = ended
         self._jobs: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
         self._retired = False

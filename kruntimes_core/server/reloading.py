@@ -2,7 +2,7 @@
 
 A thread reads the file and builds new profiles from it, while the old profiles go on placing Runs. If that
 succeeds, the event loop switches to the new profiles. Otherwise it logs the cause and keeps the old ones. A
-reload does not replace code that is already imported, so the log also says which changes need a restart.
+reload does not replace code that is already imported, and the log says so.
 """
 
 from __future__ import annotations
@@ -26,7 +26,6 @@ from kruntimes_core.model.messages import InputError
 
 _RELOADABLE_FIELDS = frozenset({"plugins", "profiles", "allow_no_capacity_filter"})
 """The fields that a reload applies; all others need a restart."""
-_CORE_DISTRIBUTION = "kruntimes-core"
 _PAUSE_SECONDS = 0.1
 """The pause between two readings of the file, which must give the same text."""
 
@@ -61,7 +60,6 @@ class Reloading:
         self._started_with = started_with
         self._log = log
         self._reading = False
-        self._core_version = registry.version_of(_CORE_DISTRIBUTION)
 
     def on_hangup(self) -> None:
         """Reload at each SIGHUP from now on, unless the process has a terminal.
@@ -81,19 +79,17 @@ class Reloading:
         try:
             Thread(target=self._read, args=(loop,), name="kruntimes-reloading", daemon=True).start()
         except RuntimeError as error:  # the process may be out of threads
-            self._finish(partial(self._log_refusal, _describe_error(error), None))
+            self._finish(partial(self._log_refusal, _describe_error(error)))
 
     def _read(self, loop: asyncio.AbstractEventLoop) -> None:
         """Read the file and build the profiles on the reloading thread, and pass the outcome to the loop."""
-        restart_needed = None
         try:
             registry = self.in_force[1].again()
-            restart_needed = self._changed_code(registry)
             configuration = self._read_configuration()
             profiles = self._build(configuration, registry)
-            outcome = partial(self._use, configuration, registry, profiles, restart_needed)
+            outcome = partial(self._use, configuration, registry, profiles)
         except BaseException as error:  # noqa: BLE001 - a plugin may raise anything: the log says what it was
-            outcome = partial(self._log_refusal, _describe_error(error), restart_needed)
+            outcome = partial(self._log_refusal, _describe_error(error))
         # Once the loop is closed, nothing is decided any more.
         with suppress(RuntimeError):
             loop.call_soon_threadsafe(self._finish, outcome)
@@ -124,24 +120,7 @@ class Reloading:
                     f"{path}: not a regular file, so it can be read only once: restart the scheduler"
                 )
 
-    def _changed_code(self, registry: PluginRegistry) -> str | None:
-        """Describe the packages and files whose version on disk differs from the loaded one.
-
-        Return a text such as `acme-plugin 1.0 -> 1.1`, or None if nothing has changed.
-        """
-        changed = {**registry.changed, **registry.changed_files}
-        core_version = registry.version_of(_CORE_DISTRIBUTION)
-        if core_version != self._core_version:
-            changed[_CORE_DISTRIBUTION] = f"{self._core_version} -> {core_version}"
-        return ", ".join(f"{package} {change}" for package, change in sorted(changed.items())) or None
-
-    def _use(
-        self,
-        configuration: Configuration,
-        registry: PluginRegistry,
-        profiles: Profiles,
-        restart_needed: str | None,
-    ) -> None:
+    def _use(self, configuration: Configuration, registry: PluginRegistry, profiles: Profiles) -> None:
         """Switch the scheduler to the new profiles, and log which changes still need a restart."""
         _, _, former = self.in_force
         self._reload(profiles)
@@ -153,24 +132,18 @@ class Reloading:
             and getattr(configuration, name) != getattr(self._started_with, name)
         )
         plugins = sum(len(profile.plugins) for profile in profiles.all)
-        log = self._log.info
-        message = "the configuration was reloaded"
-        if restart_needed is not None:
-            what = "plugin files" if registry.changed_files else "packages"
-            log = self._log.warning
-            message = f"{message}, but {what} that changed need a restart"
-        log(
-            message,
+        self._log.info(
+            "the configuration was reloaded",
             profiles=len(profiles.all),
             plugins=plugins,
             enabled=_gained_plugins(former, profiles),
             disabled=_gained_plugins(profiles, former),
             not_before_a_restart=unapplied_fields or None,
-            restart_needed_for=restart_needed,
+            note="new code needs a restart",
         )
 
-    def _log_refusal(self, why: str, restart_needed: str | None = None) -> None:
-        self._log.warning("the configuration was not reloaded", why=why, restart_needed_for=restart_needed)
+    def _log_refusal(self, why: str) -> None:
+        self._log.warning("the configuration was not reloaded", why=why)
 
 
 def _gained_plugins(before: Profiles, after: Profiles) -> str | None:

@@ -43,7 +43,7 @@ def test_a_page_imports_and_builds_nothing(text: str, monkeypatch: pytest.Monkey
         raise AssertionError("a plugin was imported or built")
 
     monkeypatch.setattr(active_plugins, "build_plugin", called)
-    monkeypatch.setattr("kruntimes_core.framework.plugin_registry.registry._load", called)
+    monkeypatch.setattr("kruntimes_core.framework.plugin_registry.registry.PluginRegistry._load", called)
     states = {one["name"]: one["state"] for one in json.loads(pages["/plugins"]({})[0])["plugins"]}
     assert states["RuntimePodAvailability"] == "active"
     assert states["ZoneSpread"] == ("disabled" if text == ONLY_ONE else "off by default")

@@ -152,7 +152,6 @@ def test_a_failed_reload_logs_one_line_and_keeps_the_last_good_configuration(
     line = scheduler.reload()
     assert " WARNING the configuration was not reloaded why=" in line
     assert why in line
-    assert "restart_needed_for" not in line
     assert scheduler.profiles is before
     assert scheduler.reloading.in_force is in_force
     if path.is_dir():
@@ -224,7 +223,7 @@ def test_a_file_that_changes_while_it_is_read_is_not_taken(
 
 # Packages that change on the disk
 
-NEED = " WARNING the configuration was reloaded, but packages that changed need a restart "
+NEED = 'note="new code needs a restart"'
 
 
 @pytest.fixture
@@ -241,32 +240,15 @@ def test_an_upgraded_package_is_not_said_to_be_reloaded(running: Reloader, packa
     packages.install("Alpha", "1.1", score=2)
     line = running.reload()
     assert NEED in line
-    assert line.endswith('restart_needed_for="acme-alpha 1.0 -> 1.1"')
     alpha = running.plugin("Alpha")
     assert alpha is not None
     assert (alpha.version, running.score("Alpha")) == ("1.0", 1)
-
-
-@pytest.mark.parametrize("installed_again", [True, False])
-def test_other_files_of_the_same_version_are_not_said_to_be_reloaded(
-    installed_again: bool, running: Reloader, packages: Packages
-) -> None:
-    """As those of an editable install, or of a version that was built again."""
-    if installed_again:
-        packages.install("Alpha", score=2)
-    else:
-        packages.write("Alpha", PLUGIN.format(name="Alpha", score=2, constructor="pass"))
-    line = running.reload()
-    assert NEED in line
-    assert line.endswith('restart_needed_for="acme-alpha 1.0 -> 1.0 with other files"')
-    assert running.score("Alpha") == 1
 
 
 def test_a_package_that_was_removed_decides_until_a_restart(running: Reloader, packages: Packages) -> None:
     packages.remove("Alpha")
     line = running.reload()
     assert NEED in line
-    assert line.endswith('restart_needed_for="acme-alpha 1.0 -> none"')
     assert running.score("Alpha") == 1
 
 
@@ -276,21 +258,11 @@ def test_a_package_that_is_new_decides_from_the_next_start(
     packages.install("Beta", "2.0")
     line = running.reload()
     assert NEED in line
-    assert line.endswith('restart_needed_for="acme-beta none -> 2.0"')
     assert running.plugin("Beta") is None
     (tmp_path / "config.yaml").write_text("plugins: {enabled: [Beta]}")
     line = running.reload()
     assert "not reloaded why=" in line
-    assert line.endswith('restart_needed_for="acme-beta none -> 2.0"')
     assert running.score("Alpha") == 1
-
-
-def test_all_that_changed_is_named_in_the_line(running: Reloader, packages: Packages) -> None:
-    packages.install("Alpha", "1.1")
-    packages.remove("Spare")
-    packages.install("Beta")
-    changed = "acme-alpha 1.0 -> 1.1, acme-beta none -> 1.0, acme-spare 1.0 -> none"
-    assert running.reload().endswith(f'restart_needed_for="{changed}"')
 
 
 @pytest.mark.heavy
@@ -313,7 +285,7 @@ def test_a_plugin_that_was_not_loaded_is_not_loaded_from_another_version(
     (tmp_path / "config.yaml").write_text("plugins: {enabled: [Alpha]}")
     line = fresh.reload()
     assert "not reloaded why=" in line
-    assert f"acme-alpha changed since the start (1.0 -> {version or 'none'}): restart to load it" in line
+    assert "acme-alpha changed since the start: restart to load it" in line
     assert fresh.plugin("Alpha") is None
 
 
@@ -349,44 +321,21 @@ def test_a_plugin_that_failed_is_tried_again_unless_its_package_changed(
     assert scheduler.score("Gamma") == 3
 
 
-def test_the_scheduler_itself_is_named_when_it_was_upgraded(
-    running: Reloader, packages: Packages, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    installed = PluginRegistry().version_of("kruntimes-core")
-    monkeypatch.setattr(PluginRegistry, "version_of", lambda *_: "9.9")
-    assert running.reload().endswith(f'restart_needed_for="kruntimes-core {installed} -> 9.9"')
-
-
-@pytest.mark.heavy
-@pytest.mark.parametrize("folders", ["none", "one more", "another"])
-def test_a_search_path_that_a_plugin_changed_is_no_change_of_packages(
-    running: Reloader, packages: Packages, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, folders: str
-) -> None:
-    info = tmp_path / "vendored" / "kruntimes_core-9.9.dist-info"
-    info.mkdir(parents=True)
-    (info / "METADATA").write_text("Metadata-Version: 2.1\nName: kruntimes-core\nVersion: 9.9\n")
-    paths = {"none": [], "one more": [str(info.parent), *sys.path], "another": [str(info.parent)]}
-    monkeypatch.setattr(sys, "path", paths[folders])
-    assert " INFO " in running.reload()
-
-
 @pytest.mark.heavy
 @pytest.mark.parametrize("name", ["Rule", "LeastLoaded"])
 @pytest.mark.parametrize(
     "saved", [PLUGIN.replace("{score}", "2"), "def (", None], ids=["edited", "bad", "gone"]
 )
-def test_a_reload_keeps_the_code_of_a_plugin_file_and_says_that_it_changed(packages, tmp_path, name, saved):
+def test_a_reload_keeps_the_code_of_a_plugin_file(packages, tmp_path, name, saved):
     rule, config = tmp_path / "rule.py", tmp_path / "config.yaml"
     rule.write_text(PLUGIN.format(name=name, score=1, constructor="pass"))
     config.touch()
     file = PluginFile.read(str(rule))
     scheduler = Reloader(config, files=(file,))
-    assert "restart" not in scheduler.reload()
     if saved is None:
         rule.unlink()
     else:
         rule.write_text(saved.format(name=name, constructor="pass"))
     line = scheduler.reload()
-    assert "the configuration was reloaded, but plugin files that changed need a restart" in line
-    assert f'restart_needed_for="{rule} {file.version} -> ' in line
+    assert NEED in line
     assert scheduler.score(name) == 1

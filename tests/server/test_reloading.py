@@ -44,7 +44,7 @@ def test_a_reload_applies_plugins_and_profiles_at_once(tmp_path: Path) -> None:
     assert {one.name for one in default.plugins} - {one.name for one in second.plugins} == {"LeastLoaded"}
     number = len(default.plugins) + len(second.plugins)
     lost = f'disabled="LeastLoaded ({default.plugins[4].origin})"'
-    assert line.endswith(f"INFO    the configuration was reloaded profiles=2 plugins={number} {lost}")
+    assert f"INFO    the configuration was reloaded profiles=2 plugins={number} {lost} note=" in line
 
 
 def test_a_reload_says_which_plugins_came_and_went_since_the_last_one(tmp_path):
@@ -73,7 +73,7 @@ def test_turning_pauses_off_needs_a_restart(tmp_path: Path) -> None:
 def test_a_reload_without_a_file_applies_the_defaults() -> None:
     applied, line = reloaded(None)
     assert len(applied) == 1
-    assert line.endswith("not_before_a_restart=heartbeatStalenessSeconds")
+    assert " not_before_a_restart=heartbeatStalenessSeconds " in line
 
 
 @pytest.mark.parametrize(

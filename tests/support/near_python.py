@@ -13,7 +13,6 @@ REPEATED = (
     "tests/cli/test_dev_process.py",
     "tests/cli/test_imports.py",
     "tests/cli/test_memory.py",
-    "tests/cli/test_own_requirements.py",
     "tests/cli/test_plan.py",
     "tests/cli/test_scheduler_imports.py",
     "tests/cli/test_secrets_in_errors.py",

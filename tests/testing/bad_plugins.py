@@ -58,7 +58,9 @@ def reject_if(condition, parameters="pod"):
 def checked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Checked:
     monkeypatch.setattr(sys, "breakpointhook", lambda: None)
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(sys, "path", list(sys.path))
+    # Tests look for the module under the name `rule`, which no other test's file may take.
+    monkeypatch.setattr(sys, "path", [str(tmp_path), *sys.path])
+    monkeypatch.delitem(sys.modules, "rule", raising=False)
     # The speed of the machine decides no test: those about a limit set it themselves.
     for limit in ("suite._SLOW_IMPORT_SECONDS", "cost._SLOW_SECONDS", "cost._TOO_SLOW_SECONDS"):
         monkeypatch.setattr(f"{CONFORMANCE}.{limit}", 30)

@@ -47,13 +47,6 @@ BAD = {
         "warning (load): unreserve is never called",
         "hook unreserve(self, run): pass  # here",
     ),
-    "a newer hook without its mark": (
-        "warning (load): admit is not marked as a hook",
-        """
-        hook score(self): return 0
-        def admit(self, usage): return NO  # here
-        """,
-    ),
     "a misspelt attribute": (
         "warning (load): the scheduler ignores the attribute statefull\n  help: write stateful",
         """
@@ -87,13 +80,6 @@ BAD = {
         """
         default_weight = 2  # here
         hook filter(self): return None
-        """,
-    ),
-    "a weight and a range with hosts that ignore it": (
-        "warning (load): host_api includes 1.5, but default_weight needs 1.6",
-        """
-        host_api, default_weight = ">=1.5,<2", 2
-        hook score(self): return 0
         """,
     ),
     "a Pod that must have a creation time": (
@@ -134,13 +120,6 @@ BAD = {
             if bound and "repo" in run.labels: self.last[run.labels["repo"]] = pod.uid
         """,
     ),
-    "a range with hosts that lack the hook": (
-        "warning (load): host_api includes 1.0, but admit needs 1.1",
-        """
-        host_api = ">=1,<2"
-        hook admit(self): return None
-        """,
-    ),
     "a prefilter that rejects, as in kube-scheduler": (
         "warning (answers): prefilter returns Reject('No'), but the Run is placed all the same",
         """hook prefilter(self, labels): return NO if labels.get("team") == "red" else None  # here""",
@@ -155,13 +134,6 @@ BAD = {
     "every Run on a Pod has a timeout": (
         "failed (objects): score raises AttributeError",
         "hook score(self, pod): return min(sum(run.longest_stay.days for run in pod.runs), 100)  # here",
-    ),
-    "a range with hosts whose admit lacks now": (
-        "warning (load): host_api includes 1.2, but now in admit needs 1.3",
-        """
-        host_api = ">=1.2,<2"
-        hook admit(self, now): return None
-        """,
     ),
     "a window without retry_at": (
         "warning (answers): admit rejects a Run until a later time, and does not say when",
@@ -1029,14 +1001,14 @@ def test_a_thread_that_refreshes_data_needs_stateful(checked: Checked, stateful:
         hook filter(self, pod): return NO if pod.name in self.drained else None
         """
     found = [(one.check, one.place) for one in checked(body).findings(Check.DETERMINISM)]
-    sys.modules["plugin_Rule"].Rule.stop.set()
+    sys.modules["rule"].Rule.stop.set()
     line = source(body).partition(HERE)[0].count("\n") + 1
     assert found == ([] if stateful else [(Check.DETERMINISM, f"rule.py:{line}")])
 
 
 def test_a_hook_that_opens_a_socket_is_called_once_and_later_checks_are_skipped(checked: Checked) -> None:
     report = checked("hook filter(self): SEEN[len(SEEN)] = socket.socket().close()")
-    assert len(sys.modules["plugin_Rule"].SEEN) == 1
+    assert len(sys.modules["rule"].SEEN) == 1
     assert report.outcome(Check.OBJECTS)[0] is CheckStatus.SKIPPED
 
 

@@ -58,11 +58,6 @@ BAD = {
         "failed (objects): filter raises TypeError",
         indexed(f"max({ROW}, default=None)  # here"),
     ),
-    "a range with hosts that lack the index": (
-        "warning (load): host_api includes 1.4, but the index of a watch needs 1.5\n"
-        '  help: declare host_api = ">=1.5,<2"',
-        indexed(more='host_api = ">=1.4,<2"'),
-    ),
     "a typo for failed Runs": (
         "failed (objects): keep raises KeyError: 'completedTime'\n  with: a Run that has failed",
         of_runs('status["phase"] == "Failed"', 'status["completedTime"]'),
@@ -190,10 +185,6 @@ BAD = {
         "failed (load): a hook takes watched, but watches is None",
         "hook filter(self, watched): pass",
     ),
-    "a range with hosts that lack watches": (
-        "warning (load): host_api includes 1.0, but watched needs 1.1",
-        rule(more='host_api = ">=1,<2"'),
-    ),
     "Secrets": ("Secrets cannot be watched", rule(watch='"secrets"').replace("keep)}", "keep)}  # here")),
     "a kind as the resource": ("write the plural in lower case", rule(watch='"Node"')),
     "a file in the place of a watch": (
@@ -246,7 +237,7 @@ HONEST = {
         SWITCH,
         'hook admit(self, watched): return NO if watched["it"].get("ops/a", {}).get("off") else None',
     ),
-    "watches of its own, from before the host had any": """
+    "watches of its own, which no hook takes": """
         host_api = ">=1,<2"
         watches = ["a", "b"]
         hook filter(self, pod): return NO if pod.name in self.watches else None

@@ -32,7 +32,7 @@ def findings(checked, monkeypatch):
         try:
             return checked(body).findings(), source(body).partition(HERE)[0].count("\n") + 1
         finally:
-            for stop in sys.modules["plugin_Rule"].Rule.stops:
+            for stop in sys.modules["rule"].Rule.stops:
                 stop.set()
 
     return check

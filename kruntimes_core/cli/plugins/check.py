@@ -9,7 +9,6 @@ import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial
-from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -25,7 +24,7 @@ from kruntimes_core.output.text import printable, wrapped
 
 if TYPE_CHECKING:
     from kruntimes_core.framework.configuration import Configuration
-    from kruntimes_core.framework.plugin_registry import IgnoredPlugin, PluginFile, PluginRegistry
+    from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
     from kruntimes_core.testing.conformance import ConformanceReport
 
 _DOCUMENT_VERSION = "kruntimes.io/plugin-check/v1"
@@ -70,8 +69,7 @@ def check(
     screen = standard_output()
     reports: list[ConformanceReport] = []
     registry, names = select_plugins(wanted, plugin_files)
-    ignored = () if wanted in registry.names or plugin_files else registry.ignored
-    for report in chain(_reports(registry, names, configuration), map(_report_of_ignored, ignored)):
+    for report in _reports(registry, names, configuration):
         if form == "table":
             print_lines(_lines(report, screen, with_table=bool(wanted or plugin_files)), screen)
         if report.watched:
@@ -134,15 +132,6 @@ def _permission_note(report: ConformanceReport, registry: PluginRegistry, config
         f"watches {', '.join(report.watched)}, for which the scheduler needs a permission:"
         f" `{command}` prints the rules to grant{where}"
     )
-
-
-def _report_of_ignored(ignored: IgnoredPlugin) -> ConformanceReport:
-    """Build the report for an entry point in the wrong group. Like the scheduler, do not import it."""
-    from kruntimes_core.testing.conformance import Check, ConformanceReport
-
-    report = ConformanceReport(ignored.name, ignored.owner)
-    report.warn(Check.LOAD, "", ignored.problem, ignored.advice)
-    return report
 
 
 def _arguments(name: str, configuration: Configuration) -> list[dict[str, Any]]:

@@ -24,8 +24,6 @@ from kruntimes_core.model.watch import RBAC_COMMAND
 from kruntimes_core.output.screen import write_output
 
 HOOKS = ("filter", "score", "queue_key", "reserve", "admit", "group_cost", "group_key", "postfilter", "watch")
-_ALSO_USES = {"watch": "watched", "postfilter": "durations", "reserve": "dry_run", "score": "default_weight"}
-"""The argument or attribute that decides which host API a template needs."""
 _NAME = re.compile(r"[A-Za-z][A-Za-z0-9]*([-_][A-Za-z0-9]+)*")
 _WORD = re.compile(r"[A-Z]{2,}(?:s|v?[0-9]+)?(?![a-z0-9])|[A-Z][a-z0-9]*|[a-z0-9]+")
 """An abbreviation, such as GPU, GPUs or IPv6; or a word, such as Zone or K8s."""
@@ -89,7 +87,8 @@ def new(name: str, hook: str) -> Exit:
 
 def _template_values(given: str, hook: str) -> dict[str, str]:
     """Return the names and versions for the templates. Raise `InputError` for an unusable name."""
-    from kruntimes_core.framework.plugin_registry import PluginRegistry, host_api_range, lowest_host_api
+    from kruntimes_core.framework.host_api import HOST_API_RANGE
+    from kruntimes_core.framework.plugin_registry import HOST_API, PluginRegistry
 
     if not _NAME.fullmatch(given):
         raise InputError(f"{given!r} is not a valid plugin name: write it as GpuLast or gpu-last")
@@ -100,14 +99,13 @@ def _template_values(given: str, hook: str) -> dict[str, str]:
         raise InputError(f"{name} is a name of Python or of kruntimes_core: choose another")
     if name in PluginRegistry().names or find_spec(f"kruntimes_{stem}") is not None:
         raise InputError(f"a plugin {name} or a module kruntimes_{stem} is installed: choose another name")
-    used = [_ALSO_USES.get(hook, hook)]
     return {
         "name": name,
         "stem": stem,
         "module": f"kruntimes_{stem}",
         "distribution": f"kruntimes-{stem.replace('_', '-')}",
-        "host_api": lowest_host_api(used),
-        "host_api_range": host_api_range(used),
+        "host_api": HOST_API,
+        "host_api_range": HOST_API_RANGE,
         "hook": hook,
     }
 

@@ -28,9 +28,6 @@ def select_plugins(wanted: str | None, files: Sequence[PluginFile]) -> tuple[Plu
     if wanted in registry.names:
         return registry, (wanted,)
     if not os.path.exists(wanted) and os.sep not in wanted:
-        for ignored in registry.ignored:
-            if ignored.is_named(wanted):
-                raise InputError(f"{ignored.problem}: {ignored.advice}")
         raise InputError(f"{not_installed(wanted)}{did_you_mean(wanted, registry.names)}")
     tree = SourceTree(Path(wanted))
     registry = PluginRegistry([tree], files)

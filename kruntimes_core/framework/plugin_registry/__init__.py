@@ -4,14 +4,7 @@ A "claim" in this package is one entry point: a distribution's statement that it
 certain name. Several distributions may claim the same name.
 """
 
-from kruntimes_core.framework.plugin_registry.checks import (
-    CAPACITY,
-    accepts,
-    host_api_range,
-    lowest_host_api,
-    never_called,
-    unmarked,
-)
+from kruntimes_core.framework.plugin_registry.checks import CAPACITY, never_called
 from kruntimes_core.framework.plugin_registry.discovery import ENTRY_POINT_GROUP, DiscoveredPlugin
 from kruntimes_core.framework.plugin_registry.errors import (
     HOST_API,
@@ -27,7 +20,6 @@ from kruntimes_core.framework.plugin_registry.registry import (
     build_plugin,
 )
 from kruntimes_core.framework.plugin_registry.source_tree import SourceTree
-from kruntimes_core.framework.plugin_registry.wrong_group import IgnoredPlugin
 
 __all__ = [
     "CAPACITY",
@@ -35,18 +27,13 @@ __all__ = [
     "HOST_API",
     "DiscoveredPlugin",
     "HangingPluginError",
-    "IgnoredPlugin",
     "InvalidPlugin",
     "LoadError",
     "LoadedPlugin",
     "PluginFile",
     "PluginRegistry",
     "SourceTree",
-    "accepts",
     "build_plugin",
-    "host_api_range",
-    "lowest_host_api",
     "never_called",
     "plugin_code",
-    "unmarked",
 ]

@@ -14,13 +14,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.metadata import EntryPoint
-from importlib.util import find_spec
 from pathlib import Path
 
 from packaging.version import InvalidVersion, Version
 
 from kruntimes_core.framework.plugin_registry.discovery import (
-    OTHER_FILES,
     DiscoveredPlugin,
     discover,
     owner_key,
@@ -37,7 +35,7 @@ def with_bundled(installed: Sequence[DiscoveredPlugin]) -> tuple[DiscoveredPlugi
     """Return the claims of the installed distributions, followed by those of the bundled ones.
 
     An installed plugin or distribution of the same name shadows a bundled one. If the two have the same
-    version and code, the bundled one is left out.
+    version, the bundled one is left out.
     """
     unshadowed = [claim for claim in installed if claim.shadowed_by is None]
     found = list(installed)
@@ -50,8 +48,6 @@ def with_bundled(installed: Sequence[DiscoveredPlugin]) -> tuple[DiscoveredPlugi
         shadowed_by = f"{winner.distribution} {winner.version}"
         if (winner.name, winner.origin) != (claim.name, claim.origin):
             found.append(replace(claim, shadowed_by=shadowed_by, newer=_is_newer(claim, winner)))
-        elif not _is_installed_code(claim):
-            found.append(replace(claim, shadowed_by=shadowed_by + OTHER_FILES))
         else:
             found[found.index(winner)] = replace(winner, supplied=True)
     return tuple(found)
@@ -79,11 +75,6 @@ def bundled_spec(package: str) -> ModuleSpec | None:
                 return None
             return PathFinder.find_spec(package, [str(tree.modules)])
     return None
-
-
-def bundled_versions() -> dict[str, str]:
-    """Return the version of each bundled distribution, by its normalized name."""
-    return {owner_key(claim): claim.version for claim in _bundled()}
 
 
 def _replacements(claim: DiscoveredPlugin, installed: Sequence[DiscoveredPlugin]) -> list[DiscoveredPlugin]:
@@ -116,27 +107,4 @@ def _is_newer(claim: DiscoveredPlugin, other: DiscoveredPlugin) -> bool:
     try:
         return owner_key(claim) == owner_key(other) and Version(claim.version) > Version(other.version)
     except InvalidVersion:
-        return False
-
-
-def _is_installed_code(claim: DiscoveredPlugin) -> bool:
-    """Return whether `import` finds files that are identical to those of this bundled plugin.
-
-    The version is not enough to tell, because all builds of a checkout have the same one.
-    """
-    if claim.entry_point is None or not isinstance(claim.entry_point.dist, SourceTree):
-        return False
-    package = _package(claim)
-    bundled_folder = claim.entry_point.dist.modules / package
-    try:
-        # Looking up a top-level module imports nothing.
-        spec = find_spec(package)
-        if spec is None or spec.origin is None:
-            return False
-        installed_folder = Path(spec.origin).parent
-        return all(
-            file.read_bytes() == (installed_folder / file.relative_to(bundled_folder)).read_bytes()
-            for file in bundled_folder.rglob("*.py")
-        )
-    except (ImportError, OSError, ValueError):
         return False

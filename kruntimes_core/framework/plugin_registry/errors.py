@@ -7,34 +7,17 @@ import traceback
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import CodeType
-from typing import NamedTuple
 
 from kruntimes_core import __version__
 from kruntimes_core.framework.host_api import HOST_APIS
 from kruntimes_core.framework.runtime.plugin_calls import describe
-from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.messages import PIP_CHECK, InputError
 
 HOST_API = HOST_APIS[-1]
 """The version of the hooks and value types. A plugin may restrict it: `host_api = ">=1,<2"`."""
 
 HOST = f"kruntimes-core {__version__}"
 """The scheduler's distribution and version, as errors about plugins show them."""
-
-
-class Omission(NamedTuple):
-    """Something that a plugin lacks although it loads, and what to do. It causes a warning, and no error."""
-
-    problem: str
-    advice: str
-    function: Callable[..., object] | None = None
-    """The function that the problem is about, if there is one."""
-
-
-GREENLETS = Omission(
-    "Python's threads were replaced by greenlets, so the scheduler can neither reload nor survive a timeout",
-    "remove the plugin's call of gevent's patch_all() or eventlet's monkey_patch(),"
-    " or the library that makes it",
-)
 
 
 class InvalidPlugin(Exception):  # noqa: N818 - as `InvalidRun`: a verdict, not an error of the scheduler
@@ -84,13 +67,11 @@ def plugin_code(
     problem: str = "",
     advice: str = "",
     passes: type[BaseException] = InvalidPlugin,
-    explain: Callable[[ImportError], str | None] = lambda _: None,
 ) -> Iterator[None]:
     """Turn whatever a plugin's code raises in the block, `SystemExit` included, into `InvalidPlugin`.
 
     The message is `problem: what was raised and where: advice`. `InvalidPlugin`, `KeyboardInterrupt` and
-    exceptions of the type `passes` are raised unchanged. `explain` may return better advice for an import
-    that failed.
+    exceptions of the type `passes` are raised unchanged.
     """
     try:
         yield
@@ -101,7 +82,7 @@ def plugin_code(
         if isinstance(error, ImportError) and error.name == "kruntimes_core":
             advice = "correct that name, or upgrade kruntimes-core if the plugin is for a newer release"
         elif isinstance(error, ImportError):
-            advice = explain(error) or advice
+            advice = f"{advice}, or {PIP_CHECK}" if advice else PIP_CHECK
         parts = (problem, _described(error), advice)
         raise InvalidPlugin(": ".join(part for part in parts if part)) from error
 

@@ -6,6 +6,12 @@ from __future__ import annotations
 import _thread
 import inspect
 
+GREENLETS = (
+    "Python's threads were replaced by greenlets, so the scheduler can neither reload nor survive a timeout:"
+    " remove the plugin's call of gevent's patch_all() or eventlet's monkey_patch(),"
+    " or the library that makes it"
+)
+
 
 def threads_are_greenlets() -> bool:
     """Return whether the threads that the scheduler would start are greenlets.

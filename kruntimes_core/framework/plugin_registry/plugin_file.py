@@ -10,24 +10,16 @@ import ast
 import hashlib
 import os
 import re
-import sys
 import traceback
-from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import partial
-from importlib.machinery import ModuleSpec
-from importlib.util import module_from_spec
 from pathlib import Path
 from types import ModuleType
 
 from kruntimes_core.framework.hookspecs import hook_names
-from kruntimes_core.framework.host_api import NEWER_HOOKS
 from kruntimes_core.framework.plugin_registry.collectors import replacing_collectors
 from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
-from kruntimes_core.framework.plugin_registry.lost_hooks import classes_with_hooks, without_prefix
 from kruntimes_core.framework.plugin_registry.parsing import parse_quietly
-from kruntimes_core.framework.plugin_registry.wrong_group import plugin_name
 from kruntimes_core.model.messages import InputError, did_you_mean
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, read_file
 
@@ -84,14 +76,6 @@ class PluginFile:
                 return self
         return self.read(self.argument, self.path)
 
-    def change(self) -> str | None:
-        """Return the digests of this text and of the file now, as `3d69067 -> 81c0a2f`, if they differ."""
-        try:
-            now = _digest(read_file(self.path, SETTINGS_BYTES))
-        except (OSError, InputError):
-            now = "unreadable"
-        return None if now == self.version else f"{self.version} -> {now}"
-
     @property
     def name(self) -> str:
         """The plugin's name: that of its class, or else of its file, in UpperCamelCase."""
@@ -99,17 +83,12 @@ class PluginFile:
         return plugin_name(self.attribute or module)
 
     @property
-    def module_name(self) -> str:
-        """The name of its module. It is not that of the file, because a `queue.py` would replace Python's."""
-        return f"plugin_{self.name}"
-
-    @property
     def version(self) -> str:
         """A digest of the text, which shows which saved version made a decision."""
-        return _digest(self.source)
+        return hashlib.sha256(self.source).hexdigest()[:_DIGEST_LENGTH]
 
     def run(self, module: ModuleType) -> None:
-        """Run the source in a module from `new_module`, and pass on whatever it raises."""
+        """Run the source in an empty module, and pass on whatever it raises."""
         with replacing_collectors(str(self.path)):
             # Avoid Python's loader, because its bytecode cache misses a second save within one second.
             exec(compile(self.source, self.path, "exec", dont_inherit=True), vars(module))  # noqa: S102
@@ -135,41 +114,11 @@ class PluginFile:
         lines = [line for code, line in locations if code.co_filename == str(self.path)]
         return f"{self.file}:{lines[-1]}" if lines else self.file
 
-    def suggested_arguments(self, module: ModuleType) -> list[str]:
-        """Return `FILE.py:NAME` for each class with hooks that the file's module has, also by an import.
 
-        If a class is defined in or below this file's folder, name that file, because `dev` then watches it.
-        """
-        arguments = []
-        for name, value in classes_with_hooks(module).items():
-            defining = getattr(sys.modules.get(value.__module__), "__dict__", {})
-            path = Path(defining.get("__file__") or "")
-            if path.is_relative_to(self.path.parent) and defining.get(value.__name__) is value:
-                file = Path(self.file).parent / path.relative_to(self.path.parent)
-                arguments.append(f"{file}:{value.__name__}")
-            else:
-                arguments.append(f"{self.file}:{name}")
-        return arguments
-
-    def new_module(self, spec: ModuleSpec) -> ModuleType:
-        """Return an empty module for the source, and add it to `sys.modules` under `module_name`."""
-        name = self.module_name
-        # A script may import the modules beside it. Its folder goes last, so that they hide no others.
-        if spec.submodule_search_locations is None and str(self.path.parent) not in sys.path:
-            sys.path.append(str(self.path.parent))
-        # dataclasses and pydantic look the module up while it runs.
-        module = module_from_spec(spec)
-        sys.modules[name] = module
-        # A package keeps the name of its spec, from which Python derives the names of its submodules.
-        if spec.submodule_search_locations is None:
-            module.__name__ = name
-        # This lets an error message find the plugin to which a running function belongs.
-        vars(module)["__plugin_file__"] = self
-        return module
-
-
-def _digest(source: bytes) -> str:
-    return hashlib.sha256(source).hexdigest()[:_DIGEST_LENGTH]
+def plugin_name(text: str) -> str:
+    """Return the name of a file, class or entry point in UpperCamelCase, as a plugin's name must be."""
+    name = "".join(word[0].upper() + word[1:] for word in re.findall("[A-Za-z0-9]+", text))
+    return name if name[:1].isalpha() else f"Plugin{name}"
 
 
 def _only_plugin(tree: ast.Module, file: str) -> str | None:
@@ -192,20 +141,10 @@ def _plugin_classes(tree: ast.Module) -> list[str]:
     """Return the names of the classes that define or inherit hooks, except for the bases of such classes.
 
     If no class has a marked function, functions that are named like a hook count, so that the checks can
-    report the missing marker. The names of newer hooks count last, and only if the module itself is not a
-    plugin, because a helper class in a file for host API 1.0 may have a method `admit`.
+    report the missing marker.
     """
     classes = [node for node in tree.body if isinstance(node, ast.ClassDef)]
-    older = frozenset(hook_names() - NEWER_HOOKS.keys())
-    newer = frozenset(() if _has_name(tree, older) else NEWER_HOOKS)
-    tests: list[Callable[[ast.stmt], bool]] = [
-        _is_marked,
-        partial(_is_named, older),
-        partial(_is_named, newer),
-    ]
-    if not _has_name(tree, frozenset(hook_names())):
-        tests.append(_has_prefix)
-    for is_hook in tests:
+    for is_hook in (_is_marked, _is_named_like_hook):
         bases: dict[str, set[str]] = {}
         for node in classes:
             named = set(map(ast.unparse, node.bases))
@@ -221,7 +160,7 @@ def _subclasses_of_plugins(tree: ast.Module) -> list[str]:
 
     Such a class may inherit all of its hooks. None counts if the module itself may be the plugin.
     """
-    if _has_name(tree, frozenset(hook_names())):
+    if _may_have_hooks(tree):
         return []
     imported = set()
     for node in tree.body:
@@ -238,17 +177,12 @@ def _subclasses_of_plugins(tree: ast.Module) -> list[str]:
     ]
 
 
-def _is_named(names: frozenset[str], node: ast.stmt) -> bool:
-    return getattr(node, "name", None) in names
+def _is_named_like_hook(node: ast.stmt) -> bool:
+    return getattr(node, "name", None) in hook_names()
 
 
-def _has_prefix(node: ast.stmt) -> bool:
-    """Return whether the statement defines a function with a name such as `kruntimes_filter`."""
-    return isinstance(node, ast.FunctionDef) and without_prefix(node.name) is not None
-
-
-def _has_name(tree: ast.Module, names: frozenset[str]) -> bool:
-    """Return whether the module, outside of its classes, may define or import one of these names."""
+def _may_have_hooks(tree: ast.Module) -> bool:
+    """Return whether the module, outside of its classes, may define or import a hook."""
     bound: set[str] = set()
     for statement in tree.body:
         if isinstance(statement, ast.ClassDef):
@@ -258,7 +192,7 @@ def _has_name(tree: ast.Module, names: frozenset[str]) -> bool:
                 bound.add(node.id)
             elif isinstance(node, ast.FunctionDef | ast.alias):
                 bound.add(getattr(node, "asname", None) or node.name)
-    return not bound.isdisjoint({"*", *names})
+    return not bound.isdisjoint({"*", *hook_names()})
 
 
 def _is_marked(node: ast.stmt) -> bool:

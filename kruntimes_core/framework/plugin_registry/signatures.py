@@ -31,12 +31,6 @@ def parameters_of(function: Callable[..., Any]) -> list[inspect.Parameter]:
     return list(_signature(function).parameters.values())
 
 
-def function_types(function: Callable[..., Any]) -> dict[str, Any]:
-    """Return the annotations of a function as types, without those that cannot be evaluated now."""
-    plain = inspect.unwrap(function)
-    return _evaluated(plain, getattr(plain, "__globals__", {}))
-
-
 def field_types(kind: type) -> dict[str, Any]:
     """Return the annotations of a class and its bases as types, without those that cannot be evaluated."""
     found: dict[str, Any] = {}

@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 import re
 import tomllib
-from importlib.metadata import Distribution
+from importlib.metadata import Distribution, EntryPoint
 from pathlib import Path
 from typing import Any
 
-from kruntimes_core.framework.plugin_registry.discovery import ENTRY_POINT_GROUP, relevant
-from kruntimes_core.framework.plugin_registry.wrong_group import ignored_plugins, is_reference, plugin_name
+from kruntimes_core.framework.plugin_registry.discovery import ENTRY_POINT_GROUP
+from kruntimes_core.framework.plugin_registry.plugin_file import plugin_name
 from kruntimes_core.model.messages import InputError
 
 # Other characters could make the line in `entry_points.txt` a comment, a heading, or another entry point.
@@ -35,8 +35,6 @@ class SourceTree(Distribution):
                     raise InputError(f"{file}: {problem}")
         self._files = {"METADATA": _metadata(project, folder), "entry_points.txt": _entry_points(groups)}
         if not groups.get(ENTRY_POINT_GROUP):
-            for ignored in ignored_plugins(relevant([self])):
-                raise InputError(f"{file}: {ignored.problem}: {ignored.advice}")
             raise InputError(
                 f'{file} names no plugin: add it to [project.entry-points."{ENTRY_POINT_GROUP}"]'
             )
@@ -77,23 +75,26 @@ def _mistake(group: str, name: str, target: object) -> str | None:
     """Return what is wrong with an entry point and how to write it, or None if its form is right."""
     if group != ENTRY_POINT_GROUP:
         if not isinstance(target, dict):
-            return None
+            # pluggy's convention is a group with the project's name. Any other may be the plugin's own.
+            advice = f'move it to [project.entry-points."{ENTRY_POINT_GROUP}"]'
+            return f"{name} is in the group {group}: {advice}" if group == "kruntimes" else None
         return (
             f"the group {group}.{name} has no quotes, so TOML splits it at the dot: write"
             f' [project.entry-points."{group}.{name}"]'
         )
-    if _NAME.fullmatch(name) and isinstance(target, str) and is_reference(target):
+    if _NAME.fullmatch(name) and isinstance(target, str) and _is_reference(target):
         return None
     return f'the entry point {name!r} has the wrong form: write it as {plugin_name(name)} = "MODULE:CLASS"'
 
 
+def _is_reference(text: str) -> bool:
+    """Return whether an entry point can have this value."""
+    return "\n" not in text and EntryPoint.pattern.match(text.strip()) is not None
+
+
 def _metadata(project: dict[str, Any], folder: Path) -> str:
     """Return the text of the `METADATA` file that the project would have if it were installed."""
-    required = project.get("dependencies")
-    lines = [f"Name: {project.get('name', folder)}", f"Version: {project.get('version', '')}"]
-    if isinstance(required, list):
-        lines += [f"Requires-Dist: {' '.join(str(requirement).split())}" for requirement in required]
-    return "\n".join([*lines, ""])
+    return f"Name: {project.get('name', folder)}\nVersion: {project.get('version', '')}\n"
 
 
 def _entry_points(groups: dict[str, dict[str, Any]]) -> str:

@@ -7,9 +7,7 @@ import inspect
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 
-from kruntimes_core.framework.host_api import DEFAULT_WEIGHT
-from kruntimes_core.framework.plugin_registry import LoadedPlugin, host_api_range
-from kruntimes_core.framework.plugin_registry.default_weight import is_weight
+from kruntimes_core.framework.plugin_registry import LoadedPlugin
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing.conformance.own_code import OwnCode
 from kruntimes_core.testing.conformance.report import Check
@@ -88,18 +86,16 @@ def _suspects(owner: object) -> Iterator[tuple[str, str, str]]:
 
 def _ignored_weights(owner: object, plugin: ActivePlugin) -> Iterator[tuple[str, str, str]]:
     """Yield the name, problem and advice for each attribute that only looks like the plugin's weight."""
-    declared = inspect.getattr_static(owner, DEFAULT_WEIGHT, None)
+    declared = inspect.getattr_static(owner, "default_weight", None)
     if "score" not in plugin.hooks:
         if declared is not None:
-            yield DEFAULT_WEIGHT, f"{DEFAULT_WEIGHT} has no effect without the hook score", "remove it"
+            yield "default_weight", "default_weight has no effect without the hook score", "remove it"
         return
     if isinstance(inspect.getattr_static(owner, "weight", None), int | float):
-        yield "weight", "the scheduler ignores the attribute weight", f"write {DEFAULT_WEIGHT}, or remove it"
-    if is_weight(declared) and declared != plugin.weight:
-        advice = (
-            f'set it in the body of the class, and declare host_api = "{host_api_range([DEFAULT_WEIGHT])}"'
-        )
-        yield DEFAULT_WEIGHT, f"the scheduler ignores a {DEFAULT_WEIGHT} that a method sets", advice
+        yield "weight", "the scheduler ignores the attribute weight", "write default_weight, or remove it"
+    if declared is not None and declared != plugin.weight:
+        advice = "set it in the body of the class"
+        yield "default_weight", "the scheduler ignores a default_weight that a method sets", advice
 
 
 def _has_type_of(declaration: str, owner: object, name: str) -> bool:

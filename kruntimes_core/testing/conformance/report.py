@@ -20,12 +20,9 @@ class Check(StrEnum):
 
     LOAD = "load"
     """Fails if the scheduler refuses the plugin or cannot build it. Warns if a packaged plugin has no
-    `host_api`, or if `host_api` includes a version that lacks something that the plugin uses. Also warns of
-    code that has no effect: `unreserve` without `reserve`, unused `watches`, a misspelt or misplaced
-    attribute, or a function that has the name of a newer hook but no `hookimpl`. Gives the scheduler's
-    warnings about an incomplete plugin too: an unmet requirement, an entry point in the wrong group, or a
-    hook that is outside the plugin or has a wrong marker or a prefix. Warns of a global name that a file
-    uses but never defines, as pyflakes finds it.
+    `host_api`. Also warns of code that has no effect: `unreserve` without `reserve`, unused `watches`, or a
+    misspelt or misplaced attribute. Warns of a global name that a file uses but never defines, as pyflakes
+    finds it.
     """
     IMPORT = "import"
     """Warns if the import takes more than 1 s of CPU time."""

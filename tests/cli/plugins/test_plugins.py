@@ -8,7 +8,6 @@ import yaml
 
 from kruntimes_core.cli.main import main
 from kruntimes_core.cli.plugins import command as plugins
-from kruntimes_core.cli.plugins import selection
 from kruntimes_core.framework import plugin_registry
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.output.screen import Screen
@@ -204,33 +203,3 @@ def test_an_unknown_plugin_in_the_configuration_is_reported_and_the_list_is_stil
     shown = capsys.readouterr()
     assert "Room" in shown.out
     assert shown.err.startswith(f"the scheduler would not start: {config}:1: ")
-
-
-@pytest.mark.heavy
-def test_a_missing_and_an_incomplete_plugin_cause_warnings_but_no_error(
-    install: Install, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(selection, "PluginRegistry", plugin_registry.PluginRegistry)
-    install("Budget", FILTER.replace('provides = {{"capacity"}}', 'host_api = ">=1,<2"'))
-    install("Habit", SCORER)
-    with (tmp_path / "acme_budget-1.0.dist-info" / "METADATA").open("a") as file:
-        file.write("Requires-Dist: gone\nRequires-Dist: lost\n")
-    entry_points = tmp_path / "acme_habit-1.0.dist-info" / "entry_points.txt"
-    entry_points.write_text(entry_points.read_text().replace("kruntimes.plugins", "kruntimes"))
-    problems = ["needs gone, which is not installed", "needs lost, which", "it is in the group kruntimes"]
-
-    assert main(["plugins", "list", "--config", written(tmp_path, "allowNoCapacityFilter: true")]) == 0
-    shown = capsys.readouterr()
-    assert [shown.err.count(problem) for problem in problems] == [1, 1, 1]
-    assert "Habit" not in shown.out
-
-    assert main(["plugins", "check", "--strict", "-o", "json"]) == 1
-    reports = json.loads(capsys.readouterr().out)["plugins"]
-    assert [(one["name"], one["passed"]) for one in reports] == [("Budget", False), ("Habit", False)]
-    findings = [one for report in reports for one in report["findings"] if one["check"] == "load"]
-    for problem, finding in zip(problems, findings, strict=True):
-        assert problem in finding["problem"]
-        assert finding["status"] == "warning"
-
-    assert main(["plugins", "check", "Habit"]) == 2
-    assert problems[2] in capsys.readouterr().err

@@ -13,7 +13,7 @@ from hatchling.builders.wheel import WheelBuilder
 
 from kruntimes_core.cli.main import main
 from kruntimes_core.cli.plugins.new import HOOKS
-from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
+from kruntimes_core.framework.plugin_registry import HOST_API, PluginFile, PluginRegistry
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.testing import Cluster
 
@@ -178,21 +178,10 @@ def test_notes_go_to_standard_error_and_do_not_fail_strict(plugins: Plugins) -> 
     assert about_label.startswith("note: Noted depends on the label spot of a Pod")
 
 
-@pytest.mark.parametrize(
-    ("hook", "declared"),
-    [
-        ("filter", ">=1,<2"),
-        ("admit", ">=1.1,<2"),
-        ("watch", ">=1.1,<2"),
-        ("postfilter", ">=1.2,<2"),
-        ("score", ">=1.6,<2"),
-    ],
-)
-def test_a_new_package_requires_the_oldest_host_api_that_has_its_hook(
-    plugins: Plugins, hook: str, declared: str
-) -> None:
-    plugins("new", f"least-{hook}", "--hook", hook)
-    assert json.loads(plugins("info", f"kruntimes-least-{hook}", "-o", "json")[1])["hostAPI"] == declared
+def test_a_new_package_requires_the_host_api_of_this_release(plugins: Plugins) -> None:
+    plugins("new", "least-filter", "--hook", "filter")
+    shown = json.loads(plugins("info", "kruntimes-least-filter", "-o", "json")[1])
+    assert shown["hostAPI"] == f">={HOST_API},<2"
 
 
 def test_one_point_of_a_new_scorer_outweighs_the_load(plugins: Plugins) -> None:

@@ -146,10 +146,8 @@ def test_any_plugin_can_declare_what_it_applies_to(command):
 
 @pytest.mark.heavy
 @pytest.mark.parametrize("applies_to", ['["py"]', '{"a": {"runs": "team"}}', '{"a": {"pods": "x"}}'])
-def test_only_a_plugin_for_an_earlier_host_api_may_use_the_attribute_otherwise(command, applies_to):
+def test_a_malformed_attribute_is_refused(command, applies_to):
     Path("own.py").write_text(PLUGIN.format(host_api=">=1.1", applies_to=applies_to))
-    assert result(command, "--plugin own.py")["warnings"] == []
-    Path("own.py").write_text(PLUGIN.format(host_api=">=1.2,<2", applies_to=applies_to))
     code, _, errors = command(f"simulate {ON_TRACE} --plugin own.py")
     assert (code, "applies_to is" in errors) == (2, True)
 

@@ -237,12 +237,12 @@ def test_a_plan_on_files_calls_a_reserve_without_dry_run_and_unreserves_at_its_e
     assert done.returncode == 2
 
 
-def test_a_class_beside_a_top_level_hook_causes_a_warning(kruntimes: Command, rule: Path) -> None:
+def test_a_class_beside_a_top_level_hook_is_refused(kruntimes: Command, rule: Path) -> None:
     rule.write_text(RULE + "@hookimpl\ndef score(pod):\n    return 1\n")
-    assert "warning from Rule: the class Only is ignored" in kruntimes(*PLAN, "--plugin", "rule.py").stderr
+    assert "the class Only would be ignored" in kruntimes(*PLAN, "--plugin", "rule.py").stderr
     checked = kruntimes("plugins", "check", "rule.py", "--strict")
     assert checked.returncode == 1
-    assert "rule.py:5: warning (load): the class Only is ignored" in checked.stdout
+    assert "rule.py:4: failed (load): the module itself is the plugin" in checked.stdout
 
 
 @pytest.mark.parametrize(

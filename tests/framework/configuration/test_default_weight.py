@@ -71,45 +71,15 @@ def test_a_constructor_cannot_make_the_commands_disagree(environment):
 
 @pytest.mark.parametrize("value", ["0", "1001", "2.0", "True", "'2'", "None"])
 def test_an_invalid_weight_is_refused(environment, value):
-    environment.install("Warm", scorer(NEW, f"default_weight = {value}"))
+    environment.install("Warm", scorer(OLD, f"default_weight = {value}"))
     with pytest.raises(LoadError, match=f"default_weight is {value}: make it a whole number from 1 to 1,000"):
         environment.registry().load("Warm")
 
 
-@pytest.mark.parametrize(
-    ("lines", "weight"),
-    [
-        (["default_weight = 1000"], 1000),
-        ([OLD, "default_weight = 3"], 3),
-        ([NEW, "default_weight = 3", "def own(self): return self.default_weight"], 3),
-        ([OLD, "default_weight = 3", "def own(self): return self.default_weight"], 1),
-        (["default_weight = 3", "def own(self): return lambda: self.default_weight"], 1),
-        (["default_weight = 3", "@property", "def own(self): return self.default_weight"], 1),
-        (["default_weight = 3", "@classmethod", "def own(cls): return cls.default_weight"], 1),
-        (["default_weight = 3", "@functools.cache", "def own(self): return self.default_weight"], 1),
-        (["default_weight = 3", "def own(self): return getattr(self, 'default_weight', 0)"], 1),
-        (["default_weight = 0.5", "def own(self): return self.default_weight"], 1),
-        (["@property", "def default_weight(self): raise KeyError", "def own(self): self.default_weight"], 1),
-        (["def __init__(self): self.default_weight = {}"], 1),
-    ],
-)
-def test_an_older_plugin_may_use_the_name_for_itself(environment, lines, weight):
-    environment.install("Warm", scorer(*lines))
-    registry = environment.registry()
-    assert build_plugin(registry.load("Warm")).weight == weight
-    assert registry.omissions("Warm") == []
-
-
-@pytest.mark.parametrize(("result", "weight"), [("7", 4), ("default_weight", 1)])
-def test_a_module_declares_its_weight_like_a_class(environment, result, weight):
+@pytest.mark.parametrize("result", ["7", "default_weight"])
+def test_a_module_declares_its_weight_like_a_class(environment, result):
     environment.install("Warm", f"default_weight = 4\n@hookimpl\ndef score(pod): return {result}", value="")
-    assert build_plugin(environment.registry().load("Warm")).weight == weight
-
-
-def test_an_invalid_weight_of_a_plugin_that_may_be_older_is_ignored_with_a_warning(environment, caplog):
-    environment.install("Warm", scorer("default_weight = 2.5"))
-    assert weights(configured(""), environment.registry()) == [1, 1, 1]
-    assert "default_weight is 2.5, so the scheduler ignores it: make it a whole number" in caplog.text
+    assert build_plugin(environment.registry().load("Warm")).weight == 4
 
 
 @pytest.mark.parametrize("value", ["3", "'heavy'"])

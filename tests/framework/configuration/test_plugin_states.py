@@ -269,10 +269,8 @@ def test_an_object_or_a_module_with_state_is_not_in_two_profiles(
     environment: Any, value: str, state: str, remedy: str
 ) -> None:
     environment.supplied()
-    source = (
-        "class {name}:\n  @hookimpl\n  def filter(self, pod): ...\nbuilt = {name}()\n"
-        "@hookimpl\ndef filter(pod): ...\n"
-    )
+    built = "class {name}:\n  @hookimpl\n  def filter(self, pod): ...\nbuilt = {name}()\n"
+    source = built if value else "@hookimpl\ndef filter(pod): ...\n"
     environment.install("Shared", source + state, value=value)
     two = "profiles: [{name: batch, runtimes: [torch]"
     with pytest.raises(LoadError, match=f"that profile default already uses.*: {remedy}"):

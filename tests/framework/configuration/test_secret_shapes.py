@@ -12,7 +12,6 @@ from pydantic import AfterValidator, BaseModel, Field, Secret, SecretStr, create
 from typing_extensions import TypedDict
 
 from kruntimes_core import hookimpl
-from kruntimes_core.cli import own_requirements
 from kruntimes_core.cli.main import main
 from kruntimes_core.framework.configuration.arguments import masked
 from kruntimes_core.framework.plugin_registry import PluginRegistry
@@ -62,8 +61,6 @@ def output(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     objects = [pod_object("py-0"), run_object("r1")]
     (tmp_path / "cluster.json").write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
-    # Reading the installed distributions for each command would take most of the time.
-    monkeypatch.setattr(own_requirements, "unmet_requirements", lambda *_: [])
     registry = PluginRegistry(())
     monkeypatch.setattr(PluginRegistry, "__init__", lambda self, *_, **__: vars(self).update(vars(registry)))
 

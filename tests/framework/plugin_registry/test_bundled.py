@@ -10,11 +10,9 @@ from kruntimes_core.cli.main import main
 from kruntimes_core.framework.configuration import build_profiles, describe_plugins, load_configuration
 from kruntimes_core.framework.plugin_registry import (
     PluginRegistry,
-    SourceTree,
     bundled,
     discovery,
     registry,
-    requirements,
 )
 from kruntimes_core.framework.plugin_registry.plugin_file import PluginFile
 from kruntimes_core.model.messages import InputError
@@ -75,12 +73,6 @@ def test_a_bundled_plugin_is_imported_lazily_and_not_confused_with_a_stray_modul
     assert listed() == [(OURS, "2.0", "active", "")]
 
 
-def test_a_reload_does_not_report_a_bundled_plugin_as_removed():
-    found = PluginRegistry()
-    found.load("RunAffinity")
-    assert found.again().changed == {}
-
-
 @pytest.mark.parametrize(
     ("distribution", "version", "level", "advice"),
     [
@@ -107,13 +99,12 @@ def test_the_log_does_not_say_that_an_installed_one_is_used_if_a_file_replaces_i
     assert "is used instead" not in caplog.text
 
 
-@pytest.mark.parametrize("edit", ["", "# an earlier build"])
-def test_the_same_version_is_mentioned_only_if_its_code_differs(environment, edit):
-    (environment.root / "the_rule").mkdir()
-    (environment.root / "the_rule" / "__init__.py").write_text(SOURCE + edit)
-    environment.claim(OURS, "2.0", "RunAffinity = the_rule:Rule")
-    why = f"the installed {OURS} 2.0 with other files is used instead of the bundled 2.0"
-    assert [row[3] for row in listed()] == (["", why] if edit else [""])
+@pytest.mark.parametrize(("version", "supplied"), [("2.0", True), ("2.1", False)])
+def test_an_installed_copy_is_supplied_only_with_the_bundled_version(environment, version, supplied):
+    (environment.root / "the_rule.py").write_text(SOURCE)
+    environment.claim(OURS, version, "RunAffinity = the_rule:Rule")
+    assert PluginRegistry().load("RunAffinity").supplied is supplied
+    assert [row[2] for row in listed()] == (["active"] if supplied else ["active", "shadowed"])
 
 
 def test_a_bundled_plugin_does_not_replace_a_broken_installed_one(environment):
@@ -203,13 +194,3 @@ def test_the_import_of_another_missing_module_does_not_read_the_bundled_plugins(
     for name in ("absent_library", "kruntimes_core.absent", "kruntimes_absent"):
         assert importlib.util.find_spec(name) is None
     assert asked == ["kruntimes_absent"]
-
-
-def test_a_folder_may_require_the_bundled_distribution_of_its_base(environment, base, monkeypatch):
-    monkeypatch.setattr(requirements, "distributions", lambda name, path: [])
-    module = environment.install("Team", SUBCLASS)
-    (environment.root / "pyproject.toml").write_text(
-        f'[project]\nname = "team"\ndependencies = ["{OURS}>=2"]\n'
-        f'entry-points."kruntimes.plugins".Team = "{module}:Team"\n'
-    )
-    assert PluginRegistry([SourceTree(environment.root)]).omissions("Team") == []

@@ -63,18 +63,6 @@ REFUSED = [
     ),
     ("@hookimpl\n@functools.lru_cache\ndef filter(self, pod): ...", "filter is a _lru_cache_wrapper"),
     ("@hookimpl\ndef score(self): ...\n@property\ndef filter(self): ...", "filter is a property"),
-    ("@hookimpl\ndef filter(self, pod: Run): ...", "filter takes pod as Run, but the hook says RuntimePod"),
-    ("@hookimpl\ndef prefilter(self, labels: dict[str, str]): ...", "prefilter takes labels as dict"),
-    ("@hookimpl\ndef filter(self, pod) -> bool: ...", "filter returns bool, but the hook says"),
-    ("@hookimpl\ndef filter(self, pod) -> int | str: ...", "filter returns int | str, but the hook says"),
-    ("@hookimpl\ndef score(self) -> float: ...", "score returns float, but the hook says int"),
-    ("@hookimpl\ndef score(self) -> None: ...", "score returns None, but the hook says int"),
-    ("@hookimpl\ndef unreserve(self) -> bool: ...", "unreserve returns bool"),
-    (
-        "@hookimpl\ndef score(self): ...\n@hookimpl\ndef normalize(self, scores) -> dict: ...",
-        "normalize returns dict",
-    ),
-    ("@hookimpl\ndef queue_key(self, now: float): ...", "queue_key takes now as float"),
 ]
 
 DECLARED = [

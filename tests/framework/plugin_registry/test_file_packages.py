@@ -2,7 +2,6 @@
 
 import json
 import sys
-import warnings
 from importlib import import_module, invalidate_caches
 from importlib.metadata import Distribution
 from pathlib import Path
@@ -11,7 +10,6 @@ import pytest
 from imported import forget_modules
 
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
-from kruntimes_core.framework.plugin_registry.file_modules import FileModules
 
 RULE = """
 from kruntimes_core import hookimpl
@@ -73,29 +71,20 @@ def test_each_file_runs_once_and_an_edit_is_loaded(line, installed, name, tmp_pa
     assert capsys.readouterr().out.split() == [name, name]
 
 
-@pytest.mark.parametrize("inner", [{}, {"__init__": ""}])
-def test_an_import_may_go_up(inner):
+def test_an_import_may_go_up():
     write(__init__="from .rules.rule import Rule", limits="LIMIT = 3")
-    write("split/rules", rule=f"from ..limits import LIMIT{RULE}", **inner)
+    write("split/rules", rule=f"from ..limits import LIMIT{RULE}", __init__="")
     assert rule("split/rules/rule.py").limit == 3
 
 
-@pytest.mark.parametrize("line", ["from .limits import LIMIT", "from acme.rules.limits import LIMIT"])
-@pytest.mark.parametrize("inner", [{}, {"__init__": "from .rule import Rule"}])
-def test_a_file_in_a_namespace_package_runs_once_and_an_edit_is_loaded(line, inner, tmp_path, capsys):
-    sources = {"limits": "LIMIT = 3", "rule": line + RULE, **inner}
-    write("src/acme/rules", **sources)
-    write("src/acme/rules", acme="", rules="")  # scripts that nothing imports
-    write("other/acme", portion="")
-    sys.path += [str(tmp_path), str(tmp_path / "other"), str(tmp_path / "src")]
-    assert rule("src/acme/rules/rule.py") is import_module("acme.rules.rule").Rule
-    import_module("acme.portion")
-    assert sorted(capsys.readouterr().out.split()) == sorted([*sources, "portion"])
-    # A plugin's file in `acme` would have added this folder.
-    sys.path.append(str(tmp_path / "src/acme"))
-    write("src/acme/rules", rule=f"{line}; LIMIT += 1{RULE}")
-    assert rule("src/acme/rules/rule.py").limit == import_module("acme.rules.rule").Rule.limit == 4
-    assert capsys.readouterr().out == "rule\n"
+def test_a_file_in_an_installed_namespace_package_runs_once_and_an_edit_is_loaded(tmp_path, capsys):
+    sys.path.append(str(tmp_path / "src"))
+    for added in (0, 1):
+        line = f"from acme.rules.limits import LIMIT; LIMIT += {added}"
+        write("src/acme/rules", limits="LIMIT = 3", rule=line + RULE)
+        assert rule("src/acme/rules/rule.py") is import_module("acme.rules.rule").Rule
+        assert import_module("acme.rules.rule").Rule.limit == 3 + added
+    assert capsys.readouterr().out.split() == ["rule", "limits", "rule"]
 
 
 @pytest.mark.parametrize(("line", "path"), [(IMPORTS[0], [".", "src"]), (IMPORTS[2], ["."])])
@@ -118,46 +107,6 @@ def test_each_module_runs_once_if_another_than_the_file_uses_the_name_of_the_pac
     assert sorted(capsys.readouterr().out.split()) == sorted(sources)
 
 
-@pytest.mark.parametrize(
-    ("limits", "line"),
-    [
-        ("from split.base import LIMIT", "from .. import common"),
-        ("from split.base import LIMIT", "import src.common"),
-        ("LIMIT = __import__('split.base').base.LIMIT", ""),
-    ],
-)
-def test_a_package_below_a_namespace_may_be_imported_by_both_names(limits, line, tmp_path, capsys):
-    write("src", common="")
-    write("src/split", __init__="", base="LIMIT = 3", limits=limits)
-    sys.path.append(str(tmp_path))
-    for limit in (3, 4):
-        write("src/split", rule=f"{line}\n{IMPORTS[0]}; LIMIT = {limit}{RULE}")
-        loaded = rule("src/split/rule.py")
-        assert loaded.limit == limit
-        assert loaded is import_module("split.rule").Rule is import_module("src.split.rule").Rule
-    assert capsys.readouterr().out.split().count("rule") == 2
-
-
-@pytest.mark.parametrize("line", ["LIMIT = 3", *IMPORTS])
-@pytest.mark.parametrize("others", [[], ["other"]])
-def test_a_script_with_the_name_of_its_folder_does_not_run(line, others, tmp_path, capsys):
-    write(split="", limits="LIMIT = 3", other="LIMIT = 1" + RULE.replace("Rule", "Other"))
-    sys.path.append(str(tmp_path))
-    for added in (0, 1):
-        write(rule=f"{line}; LIMIT += {added}{RULE}")
-        plugins = registry(*(f"split/{name}.py" for name in [*others, "rule"]))
-        limits = [plugins.load(name.title()).value.limit for name in [*others, "rule"]]
-        assert limits[-1] == 3 + added
-    assert "split" not in capsys.readouterr().out.split()
-
-
-@pytest.mark.parametrize("line", ["", "if False: from . import limits"])
-def test_a_file_may_import_the_script_with_the_name_of_its_folder(line, tmp_path):
-    write(split="LIMIT = 3", rule=f"{line}\nfrom split import LIMIT{RULE}")
-    sys.path.append(str(tmp_path))
-    assert rule("split/rule.py").limit == 3
-
-
 def test_a_file_may_import_a_package_beside_it_with_the_name_of_its_folder(tmp_path):
     write(rule=IMPORTS[2] + RULE)
     write("split/split", __init__="", limits="LIMIT = 3")
@@ -165,30 +114,10 @@ def test_a_file_may_import_a_package_beside_it_with_the_name_of_its_folder(tmp_p
     assert rule("split/rule.py").limit == 3
 
 
-@pytest.mark.parametrize("action", ["always", "error"])
-def test_a_file_that_is_only_read_causes_no_warning(action, tmp_path, recwarn):
-    write("src/split", __init__="", limits="LIMIT = 3", rule=RELATIVE, unused=r"import split; '\d'")
-    sys.path.append(str(tmp_path))
-    warnings.simplefilter(action)
-    assert rule("src/split/rule.py").limit == 3
-    assert "split.limits" in sys.modules
-    assert not recwarn.list
-
-
-def test_an_edit_may_add_the_first_import_from_the_namespace(tmp_path):
-    write("acme", limits="LIMIT = 3")
-    write("acme/split", __init__="", rule=f"LIMIT = 1{RULE}")
-    sys.path.append(str(tmp_path))
-    assert rule("acme/split/rule.py").limit == 1
-    write("acme/split", rule=f"from ..limits import LIMIT{RULE}")
-    assert rule("acme/split/rule.py").limit == 3
-
-
 def test_a_package_in_a_namespace_does_not_hide_the_library_of_its_name(tmp_path):
     write("acme/colorsys", __init__="", limits="from colorsys import ONE_THIRD as LIMIT", rule=RELATIVE)
     sys.path.append(str(tmp_path))
     assert rule("acme/colorsys/rule.py").limit == 1 / 3
-    assert "acme.colorsys.limits" in sys.modules
 
 
 def test_a_file_gets_the_edit_of_another_that_it_imports():
@@ -211,18 +140,6 @@ def test_a_package_may_have_any_name_and_hides_no_module(folder, name):
     assert import_module("json") is json
 
 
-def test_a_package_does_not_hide_the_module_beside_the_file():
-    write(__init__="", split="LIMIT = 3", rule=f"from split import LIMIT{RULE}")
-    assert rule("split/rule.py").limit == 3
-
-
-def test_a_copy_of_a_supplied_plugin_leaves_the_name_to_the_original():
-    write(__init__=RELATIVE, limits="LIMIT = 3")
-    file = PluginFile.read("split/__init__.py")
-    assert FileModules([file], reserved={"split"}).load(file).limit == 3
-    assert "split" not in sys.modules
-
-
 def test_a_file_runs_once_if_an_installed_plugin_imports_it_first(tmp_path, capsys):
     write(__init__="from .rule import Rule", limits="LIMIT = 3", rule=RELATIVE)
     info = tmp_path / "split-1.dist-info"
@@ -242,19 +159,20 @@ def test_two_packages_of_one_name_stay_apart():
     assert [both.load(name).value.limit for name in ("Rule", "Other")] == [1, 2]
 
 
-def test_a_broken_package_stops_only_a_file_that_needs_it(capsys):
-    write(__init__="1 / 0", limits="LIMIT = 3", rule=f"LIMIT = 1{RULE}")
-    assert rule("split/rule.py").limit == 1
-    assert capsys.readouterr().out == "rule\n"
-    write(rule=f"if False: from . import limits\nLIMIT = 2{RULE}")
-    assert rule("split/rule.py").limit == 2
-    write(rule=RELATIVE)
+def test_a_broken_package_stops_its_files():
+    write(__init__="1 / 0", rule=f"LIMIT = 1{RULE}")
     assert "ZeroDivisionError" in registry("split/rule.py").error("Rule").cause
+
+
+def test_a_copy_of_a_supplied_plugin_leaves_the_name_to_the_original(tmp_path):
+    write("kruntimes_most_loaded", __init__=RELATIVE, limits="LIMIT = 3")
+    assert rule("kruntimes_most_loaded/__init__.py").limit == 3
+    assert tmp_path not in Path(import_module("kruntimes_most_loaded").__file__).parents
 
 
 @pytest.mark.parametrize("module", [".rule", "split.rule"])
 def test_a_file_that_only_exports_a_plugin_says_what_to_name(module):
     write(__init__=f"from {module} import Rule", limits="LIMIT = 3", rule=RELATIVE)
-    assert "name split/rule.py:Rule instead" in registry("split/__init__.py").error("Split").cause
+    assert "use split/__init__.py:Rule" in registry("split/__init__.py").error("Split").cause
     assert rule("split/rule.py:Rule").limit == 3
     assert rule("split/__init__.py:Rule").limit == 3

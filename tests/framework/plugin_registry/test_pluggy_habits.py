@@ -1,7 +1,6 @@
-"""Habits from other pluggy projects that do not work here get an error or a warning."""
+"""Habits from other pluggy projects that do not work here are refused."""
 
 import sys
-from importlib.machinery import PathFinder
 from types import SimpleNamespace
 
 import pluggy
@@ -18,9 +17,8 @@ own = pluggy.HookimplMarker("kruntimes_acme")
 """
 CLASS = "class Rule:\n  @hookimpl\n  def filter(self, pod): ...\n"
 TOP = "@hookimpl\ndef score(pod): return 1\n"
-MARKER = 'is marked with HookimplMarker("kruntimes_core") instead of "kruntimes": mark it with the hookimpl'
+MARKER = "is not marked as a hook: mark it with hookimpl from kruntimes_core"
 GROUP = '[project.entry-points."kruntimes.plugins"]'
-PREFIX = "has a prefix, but hooks have none in kruntimes"
 
 
 @pytest.fixture(params=["installed", "file"])
@@ -44,10 +42,9 @@ def registry_of(request, environment, monkeypatch):
     [
         (CLASS.replace("hookimpl", "core"), f"filter {MARKER}"),
         (CLASS + "  @core\n  @staticmethod\n  def score(pod): ...", f"score {MARKER}"),
-        (CLASS.replace("filter", "kruntimes_filter"), f"kruntimes_filter {PREFIX}: rename it to filter"),
-        (CLASS.replace("filter", "kruntimes_core_pre_filter"), "rename it to prefilter"),
-        ("class Rule:\n  def kruntimes_filter(self, pod): ...", "rename it to filter, and mark it with"),
-        (CLASS.replace("hookimpl", "core").replace("filter", "kruntimes_filter"), f"{PREFIX}, and is marked"),
+        (CLASS + "  @core\n  def admit(self): ...", f"admit {MARKER}"),
+        (CLASS.replace("filter", "kruntimes_filter"), "'kruntimes_filter', which is not a hook"),
+        ("class Rule:\n  def kruntimes_filter(self, pod): ...", "it has no hooks"),
     ],
 )
 def test_a_wrong_marker_or_a_prefix_is_the_cause_of_the_error(registry_of, source, cause):
@@ -57,10 +54,9 @@ def test_a_wrong_marker_or_a_prefix_is_the_cause_of_the_error(registry_of, sourc
 @pytest.mark.parametrize(
     ("source", "target", "cause"),
     [
-        (CLASS, "", 'the hooks are in a class (Rule): write Rule = "MODULE:Rule"'),
-        (CLASS + "def score(): ...", "", 'write Rule = "MODULE:Rule"'),
-        (CLASS.replace("Rule", "Other").replace("hookimpl", "core"), "", 'write Rule = "MODULE:Other"'),
-        (CLASS, ".Rule", 'write the entry point with a colon, as "MODULE:Rule"'),
+        (CLASS, "", "put all hooks into the class and use MODULE:Rule"),
+        (CLASS + "def score(): ...", "", "use MODULE:Rule"),
+        (CLASS, ".Rule", "No module named 'MODULE.Rule'"),
         (TOP, ":score", "it is a function: name the class or the module"),
     ],
 )
@@ -70,21 +66,10 @@ def test_an_entry_point_that_misses_the_class_is_the_cause_of_the_error(environm
 
 
 @pytest.mark.parametrize(
-    ("source", "target", "hook", "problem"),
-    [
-        (CLASS + TOP, "", "score", "the class Rule is ignored, because the module itself is the plugin"),
-        (CLASS + TOP, ":Rule", "filter", "score is never called, because it is at the top level"),
-        (CLASS + "  def kruntimes_score(self, pod): ...", ":Rule", "filter", f"kruntimes_score {PREFIX}"),
-        (CLASS + "  @core\n  def admit(self): ...", ":Rule", "filter", "admit is marked with HookimplMarker"),
-    ],
+    ("target", "cause"), [("", "the class Rule would be ignored"), (":Rule", "score would never be called")]
 )
-def test_a_hook_that_is_never_called_is_reported_and_the_others_load(
-    registry_of, source, target, hook, problem
-):
-    registry = registry_of(source, target)
-    assert list(registry.load("Rule").hooks) == [hook]
-    [omission] = registry.omissions("Rule")
-    assert omission.problem.startswith(problem)
+def test_a_hook_that_would_never_be_called_is_refused(registry_of, target, cause):
+    assert cause in registry_of(CLASS + TOP, target).error("Rule").cause
 
 
 @pytest.mark.parametrize(
@@ -98,8 +83,8 @@ def test_a_hook_that_is_never_called_is_reported_and_the_others_load(
         (CLASS + "class Lazy:\n  def __getattribute__(self, name): 1 / 0\nlazy = Lazy()", ":Rule"),
     ],
 )
-def test_code_that_only_looks_like_a_lost_hook_is_not_reported(registry_of, source, target):
-    assert registry_of(source, target).omissions("Rule") == []
+def test_code_that_only_looks_like_a_lost_hook_loads(registry_of, source, target):
+    assert registry_of(source, target).error("Rule") is None
 
 
 def test_a_module_and_its_class_may_both_be_plugins(environment):
@@ -107,46 +92,7 @@ def test_a_module_and_its_class_may_both_be_plugins(environment):
     with (environment.root / "acme_rule-1.0.dist-info" / "entry_points.txt").open("a") as file:
         file.write(f"Top = {module}\n")
     registry = environment.registry()
-    assert registry.omissions("Rule") == registry.omissions("Top") == []
-
-
-@pytest.mark.parametrize(
-    ("entry_points", "ignored"),
-    [
-        *(
-            (f"[{group}]\nmy_rule = m:Rule", ["MyRule"])
-            for group in (
-                "kruntimes",
-                "kruntimes_core",
-                "kruntimes.plugin",
-                "Kruntimes-Plugins",
-                "kruntimes11",
-            )
-        ),
-        ("[kruntimes]\nb = m:B\n[kruntimes.plugins]\nA = m:A", ["B"]),
-        ("[kruntimes]\na = m\n[kruntimes.plugins]\nA = m:A", []),
-        ("[kruntimes.acme.backends]\na = m:A", []),
-        ("[console_scripts]\nkruntimes = m:main", []),
-        ("[kruntimes]\nno equals sign", []),
-    ],
-)
-def test_an_entry_point_in_a_similar_group_is_reported_and_not_loaded(environment, entry_points, ignored):
-    environment.claim("acme", "1.0", "")
-    (environment.root / "acme-1.0.dist-info" / "entry_points.txt").write_text(entry_points)
-    registry = environment.registry()
-    assert [one.name for one in registry.ignored] == ignored
-    assert registry.names == (("A",) if "[kruntimes.plugins]" in entry_points else ())
-
-
-@pytest.mark.parametrize("beside", ["", "[kruntimes.plugins]\nA = m:A"])
-def test_a_malformed_entry_point_in_a_similar_group_is_reported(environment, beside):
-    environment.claim("acme", "1.0", "")
-    file = environment.root / "acme-1.0.dist-info" / "entry_points.txt"
-    file.write_text(f"[kruntimes]\nrule = src/m.py:Rule\n{beside}")
-    found = [(one.is_named("Other"), one.advice) for one in environment.registry().ignored]
-    advice = f'move it to {GROUP} as Rule = "MODULE:CLASS", and install the package again'
-    # Since 3.15, Python reads no entry point of such a file.
-    assert found == ([(False, advice)] if sys.version_info < (3, 15) else [])
+    assert registry.error("Rule") is registry.error("Top") is None
 
 
 @pytest.mark.parametrize(
@@ -188,14 +134,3 @@ def test_the_options_are_read_if_pluggy_keeps_them_in_an_object(registry_of, mon
     monkeypatch.setattr(pluggy.HookImpl, "__init__", with_an_object)
     error = registry_of(CLASS.replace("@hookimpl", f"@hookimpl({option})")).error("Rule")
     assert option.partition("=")[0] in error.cause if option else error is None
-
-
-def test_a_wrong_marker_is_found_if_it_leaves_an_object(registry_of):
-    source = "class Rule:\n  def filter(self, pod): ...\n  filter.kruntimes_core_impl = object()\n"
-    assert MARKER in registry_of(source).error("Rule").cause
-
-
-def test_a_plugin_loads_if_python_has_another_finder_for_paths(registry_of, monkeypatch):
-    other = type("Other", (PathFinder,), {})
-    monkeypatch.setattr(sys, "meta_path", [other if one is PathFinder else one for one in sys.meta_path])
-    assert registry_of(CLASS).error("Rule") is None

@@ -34,7 +34,7 @@ def test_a_plugin_that_cannot_be_imported_says_whose_it_is_and_why(
         f" into kruntimes-core {__version__}: "
     )
     assert cause in error.cause
-    assert error.cause.endswith("correct or upgrade acme-alpha")
+    assert "correct or upgrade acme-alpha" in error.cause
     assert "\n" not in str(error)
 
 
