@@ -127,7 +127,7 @@ def follow(tmp_path, monkeypatch, capsys):
 def test_four_stages_in_turn_need_one_pod(follow, system):
     runs, pods, notes = follow(system)
     assert (runs, pods) == (4, 1)
-    assert not re.search("did you mean|earlier stages|add the column", notes)
+    assert not re.search("earlier stages|add the column", notes)
 
 
 @pytest.mark.parametrize(

@@ -81,11 +81,11 @@ def test_a_long_wait_is_rounded_to_two_units(simulate, wait, shown):
     assert waits.split()[-1] == shown
 
 
-def test_an_ignored_column_that_looks_like_a_request_gets_a_hint_that_works(simulate):
+def test_an_ignored_column_is_listed_and_counts_once_it_is_mapped(simulate):
     Path("t.csv").write_text("arrival,duration,CPU,tenant,memory,request.memory\n0,1,8,a,,\n0,1,8,b,,\n")
     one_pod = ("--trace", "t.csv", "--pods", "1")
     options = "--column request.cpu=CPU --column label.tenant=tenant"
-    assert f"'memory': did you mean {options}?\n" in simulate(*one_pod)[2]
+    assert "ignored the columns 'CPU', 'tenant', 'memory'\n" in simulate(*one_pod)[2]
     assert lives(simulate, *one_pod, *options.split()) == [(0, 1, "py-0"), (1, 2, "py-0")]
 
 

@@ -1,7 +1,6 @@
 """The exports of CI systems and of Slurm give the jobs that ran, and say which rows were left out."""
 
 import re
-import shlex
 import subprocess
 
 import pytest
@@ -52,25 +51,29 @@ def test_a_start_and_an_end_give_the_duration_and_the_real_wait(read):
 
 
 @pytest.mark.parametrize(
-    ("content", "expected"),
+    ("content", "columns", "expected"),
     [
-        (GITHUB, [(0, 90, 4), (10, 30, None)]),
-        ("Created At,Started At,Finished At\n1,2,4.5\n", [(0, 2.5, 1)]),
-        ("startedAt,completedAt\n12/02/2026 23:59,13/02/2026 00:01\n", [(0, 120, None)]),
-        ("created_at,runnable_at,started_at,finished_at\n0,50,51,60\n0,,,\n", [(0, 9, 1)]),
+        (
+            "startedAt,completedAt\n12/02/2026 23:59,13/02/2026 00:01\n",
+            {"arrival": "startedAt", "start": "startedAt", "end": "completedAt"},
+            [(0, 120, None)],
+        ),
+        (
+            "created_at,runnable_at,started_at,finished_at\n0,50,51,60\n0,,,\n",
+            {"arrival": "runnable_at", "start": "started_at", "end": "finished_at"},
+            [(0, 9, 1)],
+        ),
         (
             "created_at,queued_duration,started_at,finished_at\n0,1,51,60\n0,2,62,70\n",
+            {"real_wait": "queued_duration", "start": "started_at", "end": "finished_at"},
             [(0, 9, 1), (10, 8, 2)],
         ),
-        ("created_at,queued_duration,started_at,duration\n0,1,51,9\n0,2,62,8\n", [(0, 9, 1), (10, 8, 2)]),
-        ("Submit,Eligible,Start,End\n0,50,51,60\n", [(0, 9, 1)]),
     ],
 )
-def test_the_options_that_the_error_suggests_read_the_export(read, content, expected):
-    with pytest.raises(InputError) as error:
+def test_an_export_is_read_once_its_columns_are_mapped(read, content, columns, expected):
+    with pytest.raises(InputError, match=r"no column arrival among '\w+', .* --column arrival=HEADER$"):
         read(content)
-    words = shlex.split(re.search(r"did you mean (.*)\?", str(error.value))[1])
-    assert times(read(content, **dict(word.split("=") for word in words[1::2]))) == expected
+    assert times(read(content, **columns)) == expected
 
 
 @pytest.mark.parametrize(
@@ -151,7 +154,7 @@ def test_the_advice_about_earlier_stages_gives_the_time_from_which_a_job_could_r
 def test_a_start_and_an_end_are_read_only_when_they_are_mapped(read):
     content = "arrival,start,end\n0,1000,3000\n"
     assert times(read(content)) == [(0, 7, None)]
-    assert read(content).notes[0].endswith("did you mean --column start=start --column end=end?")
+    assert read(content).notes == ["t.csv: ignored the columns 'start', 'end'"]
     assert times(read(content, start_ms="start", end_ms="end")) == [(0, 2, 1)]
 
 
@@ -204,28 +207,7 @@ def test_slurm_gives_the_request_of_the_whole_job(read, resource, titles, cells,
 def test_memory_for_each_of_an_unknown_number_of_nodes_is_noted(read):
     trace = read("arrival|ReqMem\n0|4Gn\n", **{"request.memory": "ReqMem"})
     assert trace.arrivals(lambda: 1)[0].template.request["memory"] == 4 * GI
-    assert "add the column NNodes" in trace.notes[0]
-
-
-@pytest.mark.parametrize(
-    ("content", "columns"),
-    [
-        ("arrival,runtime\n0,1.5\n1,2\n", {}),
-        ("timestamp,duration\n1767225600000,1500\n1767225601000,2000\n", {"arrival (ms)": "timestamp"}),
-    ],
-    ids=["Celery", "Jenkins"],
-)
-def test_a_column_that_may_be_misread_gets_a_remedy_that_works(read, content, columns):
-    (note,) = (one for one in read(content, **columns).notes if "--column" in one)
-    name, title = shlex.split(note.partition("--column")[2])[0].split("=")
-    trace = read(content, **columns, **{name: title})
-    assert (times(trace), trace.pools) == ([(0, 1.5, None), (1, 2, None)], [("default", "py")])
-    assert not any("--column" in one for one in trace.notes)
-
-
-def test_versions_as_runtimes_and_cells_with_units_get_no_warning(read):
-    notes = read("arrival (ms),duration,runtime\n0,1s,3.11\n1,2s,3.12\n").notes
-    assert not any("--column" in one for one in notes)
+    assert "add the column NNodes" in trace.notes[-1]
 
 
 def test_the_recipe_for_argo_workflows_keeps_only_pods():

@@ -92,15 +92,28 @@ def test_every_way_of_saving_a_trace_gives_the_same_runs(read, way):
         ),
         (CLEAN.replace("node,,", "node"), "read the missing cells of 1 line as empty (first on line 3)"),
         (f"{HEADER},cost,owner\n{BODY}", "ignored the columns 'cost', 'owner'"),
-        (
-            CLEAN.replace("timeout", "Timeout (ms)").replace("60", "60000"),
-            "a bare 1 in the column 'Timeout (ms)' is 0.001 seconds",
-        ),
     ],
 )
 def test_skipped_lines_and_assumptions_are_reported_in_a_note(read, content, note):
     trace = read(content)
     assert (trace.arrivals(None), trace.notes) == (RUNS, [f"t.csv: {note}"])
+
+
+def test_beside_a_time_with_a_unit_the_numbers_without_one_are_listed(read):
+    trace = read("arrival,duration,Timeout (ms),real_wait\n0,2,60000,1s\n")
+    assert trace.arrivals(None) == [Arrival(0, 2, "1", template(), 60, 1)]
+    assert trace.notes == [
+        "t.csv: read the numbers in the columns 'arrival', 'duration' as seconds:"
+        " if that is wrong, give the unit, as in --column 'duration (ms)=HEADER'",
+        "t.csv: a bare 1 in the column 'Timeout (ms)' is 0.001 seconds",
+    ]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "cp1252", "utf-16-le"])
+@pytest.mark.parametrize("name", ["€5", "ÄÖÜ", "ñ"])
+def test_a_short_text_keeps_its_letters(read, name, encoding):
+    (run,) = read(f"arrival,duration,name\n0,1,{name}\n".encode(encoding)).arrivals(None)
+    assert run.name == name
 
 
 def test_quotes_that_swallow_a_row_are_pointed_out(read):
@@ -217,7 +230,7 @@ def test_a_unit_in_a_cell_is_a_whole_word(read, cell, seconds):
 
 
 @pytest.mark.parametrize(
-    ("title", "seconds", "warns"),
+    ("title", "seconds", "listed"),
     [
         ("took_days", 172_800, False),
         ("Took (day)", 172_800, False),
@@ -229,11 +242,10 @@ def test_a_unit_in_a_cell_is_a_whole_word(read, cell, seconds):
         ("seconds_of_day", 2, True),
     ],
 )
-def test_a_mapped_title_gives_its_unit_or_a_warning(read, title, seconds, warns):
+def test_a_mapped_title_gives_its_unit_or_is_listed(read, title, seconds, listed):
     trace = read(f"arrival,{title}\n0,2\n", duration=title)
     assert trace.arrivals(None)[0].duration == seconds
-    advice = f"is ignored: give its unit, as in --column 'duration (s)={title}'"
-    assert any(note.endswith(advice) for note in trace.notes) == warns
+    assert any(f"'{title}' as seconds" in note for note in trace.notes) == listed
 
 
 def advised(message):
@@ -242,23 +254,13 @@ def advised(message):
     return dict([option.split("=")])
 
 
-@pytest.mark.parametrize(("word", "cpus"), [("vCPU", 2000), ("m", 2), ("max", 2000), ("M", 2000)])
-def test_the_advice_for_a_column_of_cpus_reads_it_rightly(read, word, cpus):
-    mapped = f"arrival,duration,cpu ({word})\n0,1,2000\n"
-    (warning,) = read(mapped, **{"request.cpu": f"cpu ({word})"}).notes
-    titled = f"arrival,duration,request.cpu ({word})\n0,1,2000\n"
-    with pytest.raises(InputError) as refusal:
-        read(titled)
-    for content, message in ((mapped, warning), (titled, refusal.value)):
-        assert "cores or milli" in str(message)
-        trace = read(content, **advised(message))
-        assert trace.arrivals(None) == [Arrival(0, 1, "1", template(cpu=cpus))]
-        assert not [note for note in trace.notes if "warning" in note]
-
-
-def test_another_resource_is_not_said_to_need_a_unit(read):
-    (warning,) = read("arrival,gpus (A100)\n0,2\n", **{"request.gpu": "gpus (A100)"}).notes
-    assert "'A100' is ignored: if that is a unit, give it" in warning
+def test_a_mapped_request_without_a_known_unit_is_listed_with_the_option_that_gives_one(read):
+    content = "arrival,duration,cpu (m)\n0s,1s,2000\n"
+    (note,) = read(content, **{"request.cpu": "cpu (m)"}).notes
+    assert "read the numbers in the column 'cpu (m)' without a unit" in note
+    trace = read(content, **dict.fromkeys(advised(note), "cpu (m)"))
+    assert trace.arrivals(None) == [Arrival(0, 1, "1", template(cpu=2))]
+    assert not any("without a unit" in note for note in trace.notes)
 
 
 def test_the_refusal_of_a_word_that_is_no_unit_names_the_option_that_reads_the_column(read):
@@ -404,7 +406,7 @@ REFUSED = {
     "arrival\n2026-01-01 00:00Z\n2026-01-01 00:01\n": ":3: column 'arrival': '2026-01-01 00:01' has no time",
     "arrival\n1\0\n": ":2: this is not text",
     b"arrival,name\n1,\x81\n": ":2: this is not valid UTF-8",
-    b"PK\x03\x04\0": " is a workbook or a zip archive",
+    b"PK\x03\x04\0": ":1: this is not text: it has a null byte: save a table as CSV",
     gzip.compress(b"arrival\n1\n", mtime=0)[:-6]: " is a damaged or incomplete gzip file",
 }
 

@@ -62,7 +62,6 @@ _TOTALS = frozenset({"total", "totals", "grand total", "subtotal", "sum", "summe
 _NO_TIME = frozenset({"UNLIMITED", "INFINITE", "Partition_Limit", "INVALID", "NOT_SET"})
 """What Slurm writes instead of a time span."""
 _BARE_NUMBER = re.compile(r"[0-9][0-9.,]*(?:[eE][-+]?[0-9]+)?")
-_FEW_RUNTIMES = 5
 _SERIAL_DATES = (36_526, 55_000)
 """The numbers by which spreadsheets store the dates from 2000 to 2050."""
 
@@ -77,6 +76,10 @@ def read_delimited(file: TraceFile, columns: Mapping[str, str], pool: Pool) -> T
 
 def _has_unit(column: str) -> bool:
     return column in (*TIMES, *MOMENTS) or column.startswith(REQUEST)
+
+
+def _the_columns(titles: Sequence[str]) -> str:
+    return f"the {plural(len(titles), 'column')} {listed(titles)}"
 
 
 class _Table:
@@ -105,7 +108,7 @@ class _Table:
         self._measured = self._measure_spans() if START in header.indexes else {}
         """The durations and real waits that follow from the start and the end."""
         self._note_what_is_ignored()
-        self._note_what_may_be_misread()
+        self._note_assumed_units()
 
     def trace(self, pool: Pool) -> Trace:
         """Convert the rows to Runs, and return them as a trace."""
@@ -158,29 +161,31 @@ class _Table:
             used.add(header.titles.index(ESTIMATED))
         ignored = [title for index, title in enumerate(header.titles) if title and index not in used]
         if ignored:
-            self._file.note(
-                f"ignored the {plural(len(ignored), 'column')} {listed(ignored)}{header.hint(ignored)}"
-            )
+            self._file.note(f"ignored {_the_columns(ignored)}")
 
-    def _note_what_may_be_misread(self) -> None:
-        """Add notes about columns that seem to lack a unit, and about Runtimes that look like durations."""
+    def _note_assumed_units(self) -> None:
+        """List the columns whose numbers have no unit, unless the file plainly follows our own format."""
         header = self._header
-        for column in (DURATION, TIMEOUT, REAL_WAIT):
-            advice = header.note_on_missing_unit(column) if column in self._cells else None
-            if advice and any(map(_BARE_NUMBER.fullmatch, self._cells[column])):
-                self._file.note(advice)
-        for column in header.indexes:
-            advice = header.note_on_unknown_unit(column) if _has_unit(column) else None
-            if advice and any(map(_BARE_NUMBER.fullmatch, self._cells[column])):
-                self._file.note(advice)
-        if header.recorded or RUNTIME in header.spellings:
+        if not header.spellings and not any(map(header.has_known_unit, header.indexes.keys() & TIMES)):
             return
-        runtimes = set(self._cells.get(RUNTIME, ())) - {"", "None", "null"}
-        # A few numbers beside real durations are names, such as 3.11 and 3.12.
-        has_durations = DURATION in self._cells or DURATION in self._measured
-        most_names = _FEW_RUNTIMES if has_durations else 0
-        if len(runtimes) > most_names and all(map(_BARE_NUMBER.fullmatch, runtimes)):
-            self._file.note(header.note_on_numbers_as_runtimes())
+        times: list[str] = []
+        requests: list[str] = []
+        for column in sorted(filter(_has_unit, header.indexes), key=header.indexes.__getitem__):
+            cells = self._cells[column]
+            if header.has_known_unit(column) or has_date(cells[0]):
+                continue
+            if any(map(_BARE_NUMBER.fullmatch, cells)):
+                titles = requests if column.startswith(REQUEST) else times
+                titles.append(header.title(column))
+        for titles, how, example in (
+            (times, "as seconds", f"{DURATION} (ms)"),
+            (requests, "without a unit", f"{REQUEST}cpu (milli)"),
+        ):
+            if titles:
+                self._file.note(
+                    f"read the numbers in {_the_columns(list(dict.fromkeys(titles)))} {how}:"
+                    f" if that is wrong, give the unit, as in --column '{example}=HEADER'"
+                )
 
     def _note_similar_runtimes(self, default: str) -> None:
         """Warn about Runtimes whose names differ only in case."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import gzip
 import io
+import json
 import sys
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
@@ -20,11 +21,7 @@ HEAD_LINES = 200
 """How many lines may stand above the first row."""
 _CHUNK_BYTES = 1 << 20
 _GZIP = b"\x1f\x8b"
-_NOT_TEXT = {
-    (b"PK\x03\x04", b"\xd0\xcf\x11\xe0"): "a workbook or a zip archive: save the table as CSV",
-    (b"BZh9", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd", _GZIP): "compressed, and not just with gzip: unpack it",
-    (b"PAR1",): "a Parquet file: export it as CSV",
-}
+_NOT_TEXT = "this is not text: it has a null byte: save a table as CSV, and unpack an archive"
 
 
 class TraceFile:
@@ -94,33 +91,31 @@ class TraceFile:
     def _checked(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
         """Yield the chunks and count `line_ends`. Raise `InputError` unless they are text within limits."""
         line_feeds = carriage_returns = 0
-        wide = False
         for number, chunk in enumerate(self._bounded(chunks)):
             if number == 0:
-                wide = _wide_encoding(chunk) is not None
-                for starts, what in _NOT_TEXT.items():
-                    if chunk.startswith(starts):
-                        raise InputError(f"{self.name} is {what}")
-            if not wide and b"\0" in chunk:
-                line = 1 + line_feeds + chunk.count(b"\n", 0, chunk.index(b"\0"))
-                raise InputError(f"{self.name}:{line}: this is not text: it has a null byte: name a trace")
-            if len(chunk) == _CHUNK_BYTES and b"\n" not in chunk and b"\r" not in chunk:
+                decoder = codecs.getincrementaldecoder(json.detect_encoding(chunk))("replace")
+            text = decoder.decode(chunk)
+            if "\0" in text:
+                line = 1 + line_feeds + text.count("\n", 0, text.index("\0"))
+                raise InputError(f"{self.name}:{line}: {_NOT_TEXT}")
+            if len(chunk) == _CHUNK_BYTES and "\n" not in text and "\r" not in text:
                 raise InputError(f"{self.name}:{line_feeds + 1}: the line is longer than 1 MiB: name a trace")
-            line_feeds += chunk.count(b"\n")
-            carriage_returns += 0 if line_feeds else chunk.count(b"\r")
+            line_feeds += text.count("\n")
+            carriage_returns += 0 if line_feeds else text.count("\r")
             self.line_ends = max(line_feeds, carriage_returns)
             self.check_rows(self.line_ends - HEAD_LINES)
             yield chunk
 
     def _find_encoding(self) -> str:
-        """Return the encoding that the first bytes show, or else UTF-8, or else Windows-1252."""
-        start = self._unpacked().read(4)
-        declared = _wide_encoding(start) or ("utf-8-sig" if start.startswith(codecs.BOM_UTF8) else None)
-        encoding = declared or "utf-8"
+        """Return the encoding that the first bytes show, or else UTF-8, or else Windows-1252.
+
+        A statistical detector will not do, because it takes some valid UTF-8, such as `€5`, for Windows-1252.
+        """
+        encoding = json.detect_encoding(self._unpacked().read(4))
         line = self._undecodable_line(encoding)
         if line is None:
             return encoding
-        if declared or self._undecodable_line("cp1252") is not None:
+        if encoding != "utf-8" or self._undecodable_line("cp1252") is not None:
             name = encoding.removesuffix("-sig").upper()
             raise InputError(f"{self.name}:{line}: this is not valid {name}: save the file as UTF-8")
         self.note(f"line {line} is not UTF-8, so the file is read as Windows-1252")
@@ -144,17 +139,3 @@ def _read_chunks(stream: BinaryIO) -> Iterator[bytes]:
         yield chunk
         chunk = stream.read(_CHUNK_BYTES)
     yield chunk
-
-
-def _wide_encoding(start: bytes) -> str | None:
-    """Detect UTF-16 or UTF-32 from a byte order mark or from null bytes. Return None for other text."""
-    if start.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
-        return "utf-32"
-    if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return "utf-16"
-    nulls = [index for index, byte in enumerate(start[:4]) if byte == 0]
-    if nulls == [1, 3]:
-        return "utf-16-le"
-    if nulls == [0, 2]:
-        return "utf-16-be"
-    return None

@@ -65,7 +65,6 @@ def _ending_in(units: Iterable[str]) -> re.Pattern[str]:
 
 _WITH_TIME_UNIT = _ending_in(word for word in SECONDS if word not in _ONLY_IN_BRACKETS)
 WITH_AMOUNT_UNIT = _ending_in(word for word in AMOUNTS if word not in _ONLY_IN_BRACKETS)
-_WITH_DOUBTFUL_UNIT = _ending_in(word for word in SECONDS if word in _ONLY_IN_BRACKETS)
 
 
 def time_unit_in(title: str) -> str | None:
@@ -102,15 +101,6 @@ def without_amount_unit(title: str) -> str:
         return parts[0]
     match = WITH_AMOUNT_UNIT.fullmatch(title)
     return match[1] if match and title[match.end(1)] in " ([" else title
-
-
-def possible_unit_in(title: str) -> str | None:
-    """Return the word that may be meant as the unit of a title without a known one, or None."""
-    match = _IN_BRACKETS.search(title)
-    if match:
-        return match[1]
-    match = _WITH_DOUBTFUL_UNIT.fullmatch(title)
-    return match[2] if match else None
 
 
 def split_brackets(title: str) -> tuple[str, str] | None:
