@@ -22,7 +22,7 @@ from kruntimes_core import __version__
 from kruntimes_core.cli.options import ClusterOptions
 from kruntimes_core.cli.port_forward import port_forward
 from kruntimes_core.cluster.client.connection import Connection, connect, connect_by_kubeconfig
-from kruntimes_core.cluster.client.errors import ApiFailure
+from kruntimes_core.cluster.client.errors import ApiFailure, redirect_text
 from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.client.kubeconfig import existing_files, has_default_kubeconfig, read_context
 from kruntimes_core.cluster.client.retries import RetryingTransport
@@ -240,7 +240,9 @@ class ClusterAccess:
             async with HttpTransport(
                 connection, user_agent=f"kruntimes/{__version__}", connections=2
             ) as http:
-                transport = RetryingTransport(http, self._clock)
+                # `scale` and `drain` must notice each outage, because the scheduler may lag after it, and a
+                # Pod that looks empty may then still get a Run. They repeat their reads themselves.
+                transport = RetryingTransport(http, self._clock, repeats_lost_reads=not may_write)
                 return await use(transport if may_write else ReadOnlyTransport(transport))
 
         return self._runner.run(connected(self.connection))
@@ -271,6 +273,8 @@ def _fetch_document(address: str, path: str, query: Mapping[str, str]) -> Any:
         connection.request("GET", f"{path}?{urlencode(query)}")
         response = connection.getresponse()
         text = response.read().decode(errors="replace")
+    if redirect := redirect_text(response.status, response.headers.get("location")):
+        raise HTTPException(f"the response ({response.status}) is {redirect}: name the debug port")
     if text in (NO_SUCH_PAGE, _NOT_FOUND_IN_GO):
         raise HTTPException("there is no such page: name the debug port, or upgrade the scheduler")
     if response.status != 200 and response.headers.get_content_type() == "text/plain":

@@ -6,7 +6,9 @@ import json
 import os
 import signal
 import subprocess
+import threading
 from datetime import UTC, datetime, timedelta
+from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 
 import pytest
@@ -19,9 +21,10 @@ from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, Schedule
 from kruntimes_core.cli.main import main
 from kruntimes_core.cli.options import ClusterOptions
 from kruntimes_core.cli.scheduler import scheduler as scheduler_command
+from kruntimes_core.cluster.client import retries
 from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.client.resources import LEASE
-from kruntimes_core.cluster.client.transport import Call, Response
+from kruntimes_core.cluster.client.transport import Call, ConnectionLostError, Response
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.leader_election.leader_lookup import debug_port
 from kruntimes_core.engine.clock import Now
@@ -117,6 +120,19 @@ def test_a_debug_address_from_the_option_or_the_dev_kubeconfig_needs_no_api_serv
     assert leader(debug_address=here.address) == here.address
     with kubeconfig(here.folder / "config", "http://127.0.0.1:1", here.address):
         assert leader() == here.address
+
+
+def test_the_error_for_a_debug_address_that_redirects_names_the_target() -> None:
+    class Redirect(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            self.send_response(302)
+            self.send_header("Location", "/login?code=s3cret")
+            self.end_headers()
+
+    with HTTPServer(("127.0.0.1", 0), Redirect) as server:
+        threading.Thread(target=server.handle_request, daemon=True).start()
+        problem = leader(debug_address=f"127.0.0.1:{server.server_port}")
+    assert problem.endswith("the response (302) is a redirect to /login: name the debug port")
 
 
 def test_a_debug_page_that_an_older_scheduler_lacks_gives_advice_to_upgrade(here: Workstation) -> None:
@@ -448,6 +464,25 @@ def test_a_live_command_outlasts_a_busy_api_server(
     here.create("runs", "team-a", run_body())
     assert planned(capsys) == {"r1": "py-0"}
     assert not busy
+
+
+@pytest.mark.usefixtures("here")
+@pytest.mark.parametrize(("may_write", "tries"), [(False, 11), (True, 1)])
+def test_a_lost_connection_is_hidden_only_from_a_command_that_does_not_write(
+    monkeypatch: pytest.MonkeyPatch, may_write: bool, tries: int
+) -> None:
+    sent = []
+
+    async def lose(_: HttpTransport, call: Call) -> Response:
+        sent.append(call)
+        raise ConnectionLostError("reset")
+
+    monkeypatch.setattr(HttpTransport, "request", lose)
+    monkeypatch.setattr(retries, "_SECONDS_AFTER_LOSS", 0)
+    read = Call(method="GET", path="/api", timeout_seconds=1)
+    with ClusterAccess(ClusterOptions()) as access, pytest.raises(ConnectionLostError):
+        access.call(lambda transport: transport.request(read), may_write=may_write)
+    assert len(sent) == tries
 
 
 @pytest.mark.parametrize("arguments", ["--live -f x", "-f x --context c"])

@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 import pydantic_core
 
 from kruntimes_core.cluster.client.credentials import KubeconfigCredentials, TokenFile
+from kruntimes_core.cluster.client.errors import redirect_text
 from kruntimes_core.cluster.client.kubeconfig import Context, address_problem, existing_files, extension
 from kruntimes_core.cluster.client.tls import RotatingTls, TlsSettings
 from kruntimes_core.cluster.client.transport import Call, Response, Transport, TransportError
@@ -193,7 +194,8 @@ async def try_connection(
         raise InputError(f"{where} does not accept the credentials: {connection.advice_for_401}")
     if response.status in _NO_API_SERVER or (response.status < 400 and not _is_version(response)):
         excerpt = " ".join(response.body[:_QUOTED_BYTES].decode(errors="replace").split())
-        received = f"{response.status}: {excerpt}" if excerpt else f"{response.status}"
+        detail = redirect_text(response.status, response.headers.get("location")) or excerpt
+        received = f"{response.status}: {detail}" if detail else f"{response.status}"
         raise InputError(f"{where} does not respond like an API server ({received}): name the right server")
 
 

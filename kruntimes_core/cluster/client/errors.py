@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from enum import Enum
+from urllib.parse import urlsplit, urlunsplit
 
 from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.transport import Response, TransportError
@@ -54,6 +55,9 @@ def status_of(response: Response, wall: datetime) -> Status:
     wall: the current time, for a Retry-After that is a date.
     """
     seconds = retry_after(response.headers.get("retry-after"), wall)
+    if redirect := redirect_text(response.status, response.headers.get("location")):
+        # The body is left out, because it often repeats the whole address.
+        return Status(response.status, message=redirect, retry_after=seconds)
     try:
         body = read_json(response.body)
     except ValueError:
@@ -64,6 +68,25 @@ def status_of(response: Response, wall: datetime) -> Status:
         message = _line(response.body.decode("utf-8", "replace"))
         status = Status(response.status, message=message, retry_after=seconds)
     return replace(status, advice=response.advice)
+
+
+def redirect_text(code: int, location: str | None) -> str | None:
+    """Describe a redirect by its target. Return None for a response that is no redirect.
+
+    location: the header Location. Its user, password, parameters, query and fragment are left out, because
+    the address of a login page often has a secret in one of them.
+    """
+    if not 300 <= code < 400 or not location:
+        return None
+    try:
+        url = urlsplit(location)
+        url.port  # noqa: B018 - it raises if an unescaped password was split into a host and a port
+    except ValueError:
+        return "a redirect to an address that is not valid"
+    host = url.netloc.rpartition("@")[2]
+    path = url.path.partition(";")[0]
+    target = urlunsplit((url.scheme, host, path, "", ""))
+    return _line(f"a redirect to {target or 'the same path'}")
 
 
 def status_object(body: Mapping[str, object], code: int = 0, header: float | None = None) -> Status:

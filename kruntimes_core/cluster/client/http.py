@@ -29,6 +29,7 @@ from kruntimes_core.cluster.client.tls import RotatingTls
 from kruntimes_core.cluster.client.tls_context import was_made_here
 from kruntimes_core.cluster.client.transport import (
     Call,
+    ConnectionLostError,
     Gate,
     MaybeSentError,
     NotSentError,
@@ -281,7 +282,18 @@ def _transport_error(error: Exception, call: Call, *, sent: bool) -> TransportEr
     kind = MaybeSentError if sent else NotSentError
     if problem := _lasting_problem(error):
         return kind(problem, lasting=True)
+    if sent and _is_connection_lost(error):
+        kind = ConnectionLostError
     return kind(_transient_problem(error, call))
+
+
+def _is_connection_lost(error: Exception) -> bool:
+    """Return whether the other end reset or closed the connection, during the TLS handshake or after it."""
+    if isinstance(error, aiohttp.ClientConnectorError):
+        error = error.os_error
+    if isinstance(error, aiohttp.ServerDisconnectedError | ConnectionResetError):
+        return True
+    return isinstance(error, OSError) and error.errno == errno.ECONNRESET
 
 
 def _lasting_problem(error: Exception) -> str | None:

@@ -7,31 +7,55 @@ from collections.abc import AsyncGenerator
 from contextlib import aclosing
 
 from kruntimes_core.cluster.client.errors import status_of
-from kruntimes_core.cluster.client.transport import Call, Response, StreamRefusedError, Transport
+from kruntimes_core.cluster.client.transport import (
+    Call,
+    ConnectionLostError,
+    Response,
+    StreamRefusedError,
+    Transport,
+)
 from kruntimes_core.cluster.clock import Clock
 
 _RETRIES = 10
-_LONGEST_SECONDS = 30.0
+_LONGEST_SECONDS = 32.0
+"""The longest Retry-After that an overloaded API server sends."""
+_SECONDS_AFTER_LOSS = 1.0
 
 
 class RetryingTransport:
-    """A `Transport` that repeats a request that got 429 or 5xx with a Retry-After, as client-go does."""
+    """A `Transport` that repeats a request up to 10 times, as client-go does.
 
-    def __init__(self, transport: Transport, clock: Clock) -> None:
+    It repeats any request that got 429 or 5xx with a Retry-After.
+    """
+
+    def __init__(self, transport: Transport, clock: Clock, *, repeats_lost_reads: bool = False) -> None:
+        """Wrap a transport.
+
+        repeats_lost_reads: whether to repeat a read whose connection was lost, too. The caller then does not
+        notice a short outage of the API server.
+        """
         self._transport = transport
+        self._repeats_lost_reads = repeats_lost_reads
         self._clock = clock
 
     async def request(self, call: Call) -> Response:
-        """Send the call, repeat it up to 10 times if the server asks, and return the last response."""
+        """Send the call, repeat it if necessary, and return the last response."""
         retries = 0
         while True:
-            response = await self._transport.request(call)
-            if not await self._wait_for_retry(response, retries):
-                return response
+            try:
+                response = await self._transport.request(call)
+            except ConnectionLostError:
+                # The server may have applied a write, so only the caller can decide to send it again.
+                if call.method != "GET" or not self._repeats_lost_reads or retries >= _RETRIES:
+                    raise
+                await asyncio.sleep(_SECONDS_AFTER_LOSS)
+            else:
+                if not await self._wait_for_retry(response, retries):
+                    return response
             retries += 1
 
     async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
-        """Yield the chunks of a response. A refused request is repeated as in `request`."""
+        """Yield the chunks of a response. Only a request that was refused with a Retry-After is repeated."""
         for retries in range(_RETRIES + 1):
             try:
                 async with aclosing(self._transport.stream(call)) as chunks:

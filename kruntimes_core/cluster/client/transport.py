@@ -59,6 +59,10 @@ class MaybeSentError(TransportError):
     """The server may have acted on the request."""
 
 
+class ConnectionLostError(MaybeSentError):
+    """The other end reset or closed the connection before a response began."""
+
+
 class ResponseTooLongError(MaybeSentError):
     """The response has more bytes than the call allows."""
 

@@ -784,6 +784,10 @@ def test_a_forbidden_version_request_does_not_prevent_the_start() -> None:
         ),
         (Response(400, b"Client sent HTTP to HTTPS"), r".400: Client sent HTTP to HTTPS.: name the right"),
         (Response(302), r"does not respond like an API server .302.: name the right server"),
+        (
+            Response(302, b"/login?code=s3cret", {"location": "/login?code=s3cret"}),
+            r"API server .302: a redirect to /login.: name the right server",
+        ),
         (Response(200, b"<html>"), r"does not respond like an API server .200: <html>."),
         (Response(201, VERSION), r"does not respond like an API server .201: "),
         (Response(200, b"[]"), r"does not respond like an API server .200: \[\]."),

@@ -191,3 +191,8 @@ def test_an_exec_plugin_that_hangs_times_out(tmp_path, monkeypatch):
     monkeypatch.setattr(child_process, "_SECONDS", 0.05)
     with pytest.raises(InputError, match=r"no credentials after 0\.05 s"):
         asyncio.run(child_process.output_of(["sleep", "600"], {"PATH": os.defpath}, None))
+
+
+def test_an_exec_plugin_that_prints_without_end_is_stopped():
+    with pytest.raises(InputError, match="printed more than 1 MiB"):
+        asyncio.run(child_process.output_of(["yes"], {"PATH": os.defpath}, None))

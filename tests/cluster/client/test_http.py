@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import socket
+import struct
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import replace
@@ -23,6 +24,7 @@ from kruntimes_core.cluster.client.connection import Connection
 from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.client.transport import (
     Call,
+    ConnectionLostError,
     Gate,
     MaybeSentError,
     NotSentError,
@@ -123,6 +125,26 @@ def test_a_call_arrives_as_it_was_made() -> None:
     assert (response.status, response.body, response.headers["retry-after"]) == (409, b"no", "3")
     assert seen[0] == ("PATCH", "/apis/x", {"a": "1 2", "labelSelector": "x in (y)"}, b"{}")
     assert seen[1] == ("Bearer 0", "test/1", "application/merge-patch+json", "identity")
+
+
+@pytest.mark.parametrize("scheme", ["http", "https"])
+@pytest.mark.parametrize("reset", [True, False], ids=["reset", "closed"])
+def test_a_connection_that_ends_before_the_response_is_reported_as_lost(scheme: str, reset: bool) -> None:
+    async def hang_up(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.read(2**16)
+        if reset:
+            no_lingering = struct.pack("ii", 1, 0)
+            writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, no_lingering)
+        writer.close()
+
+    async def main() -> None:
+        async with await asyncio.start_server(hang_up, "127.0.0.1") as server:
+            port = server.sockets[0].getsockname()[1]
+            async with connected(f"{scheme}://127.0.0.1:{port}") as transport:
+                await transport.request(call())
+
+    with pytest.raises(ConnectionLostError):
+        asyncio.run(main())
 
 
 def test_no_redirect_is_followed() -> None:
