@@ -24,7 +24,7 @@ def start() -> int:
         return _BAD_INPUT
     _end_quietly()
     _open_own_streams()
-    environment = _user_environment()
+    environment = dict(os.environ)
     # By default pydantic searches all installed distributions for pydantic plugins when it is imported. Then
     # a distribution with broken metadata, although it has nothing to do with kruntimes, would end every
     # command.
@@ -53,18 +53,6 @@ def start() -> int:
         return _BAD_INPUT
     finally:
         _end_quietly()
-
-
-def _user_environment() -> dict[str, str]:
-    """Return the environment without the `LC_CTYPE` that Python sets when it starts in the C locale."""
-    environment = dict(os.environ)
-    try:
-        with open("/proc/self/environ", "rb") as file:
-            given = os.fsdecode(file.read()).split("\0")
-    except OSError:  # only Linux has this file
-        return environment
-    environment.pop("LC_CTYPE", None)
-    return environment | dict(entry.split("=", 1) for entry in given if entry.startswith("LC_CTYPE="))
 
 
 def _open_own_streams() -> None:

@@ -23,8 +23,6 @@ if TYPE_CHECKING:
     from rich.progress import Progress
 
 _CLOSED_EVENTS = select.POLLERR | select.POLLHUP | select.POLLNVAL
-# A pipe without a reader gives EPIPE. A closed terminal gives EIO, but so does a broken disk.
-_CAN_MEAN_NO_READER = (errno.EPIPE, errno.EIO)
 _SECONDS_WITHOUT_BAR = 1.0
 _DEFAULT_COLUMNS = 80
 OWN_OUTPUT = "kruntimes.own_output"
@@ -138,7 +136,8 @@ def lost_its_reader(error: OSError, streams: Iterable[IO[str]]) -> bool:
     """Return whether `error` only means that one of `streams` has lost its reader."""
     if isinstance(error, BrokenPipeError):
         return True
-    return error.errno in _CAN_MEAN_NO_READER and any(has_no_reader(stream) for stream in streams)
+    # A closed terminal gives EIO, but so does a broken disk.
+    return error.errno == errno.EIO and any(has_no_reader(stream) for stream in streams)
 
 
 class Terminal:

@@ -217,7 +217,8 @@ def test_the_command_run_by_drain_inherits_the_environment_descriptors_and_ignor
     )
     line = 'trap "" HUP; "${@:3}" bash -c "exec >$1; $2" probe <(echo rendered)'
     given = {name: os.environ[name] for name in ("PATH", "KUBECONFIG")}
-    given |= {"COLUMNS": "0", "PROMETHEUS_MULTIPROC_DIR": "metrics"}
+    # Without a locale, Python would add LC_CTYPE.
+    given |= {"COLUMNS": "0", "PROMETHEUS_MULTIPROC_DIR": "metrics", "LANG": "C.UTF-8"}
     for file, words in (("env", ["env"]), ("drain", DRAIN)):
         subprocess.run(["/bin/bash", "-c", line, "-", tmp_path / file, probe, *words], env=given, check=True)
     seen = (tmp_path / "drain").read_text()

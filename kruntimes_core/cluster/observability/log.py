@@ -110,7 +110,7 @@ class Log:
         moment = self._clock.now().wall.isoformat(timespec="milliseconds").replace("+00:00", "Z")
         if self._form is Format.JSON:
             head = {"time": moment, "level": level.name.lower(), "message": _without_surrogates(message)}
-            return f"{_dumped({**head, **_texts(fields)})}\n"
+            return f"{json.dumps({**head, **_texts(fields)})}\n"
         pairs = "".join(f" {name}={_quoted(value)}" for name, value in _texts(fields).items())
         return f"{moment} {level.name:<7} {_escaped(message)}{pairs}\n"
 
@@ -279,17 +279,12 @@ def _without_surrogates(text: str) -> str:
     return text if text.isascii() else text.encode("utf-16", "surrogatepass").decode("utf-16", "replace")
 
 
-def _dumped(value: object) -> str:
-    """Return JSON in printable ASCII. `json` alone leaves DEL, which a terminal does not show."""
-    return json.dumps(value).replace("\x7f", "\\u007f")
-
-
 def _escaped(text: str) -> str:
     """Escape a message. It gets quotes only if it could be mistaken for fields."""
-    dumped = _dumped(_without_surrogates(text))
+    dumped = json.dumps(_without_surrogates(text))
     return dumped if "=" in text else dumped[1:-1].replace('\\"', '"')
 
 
 def _quoted(value: object) -> str:
     text = str(value)
-    return text if _PLAIN.fullmatch(text) else _dumped(text)
+    return text if _PLAIN.fullmatch(text) else json.dumps(text)
