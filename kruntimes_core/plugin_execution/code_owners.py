@@ -21,7 +21,7 @@ class PluginOwners:
     """The installed plugins, by the packages of their entry points."""
 
     def __init__(self) -> None:
-        # The imports are late, because most processes exit in time and never need them.
+        # The imports are late, because most processes never need them.
         from kruntimes_core.framework.plugin_registry.bundled import with_bundled
         from kruntimes_core.framework.plugin_registry.discovery import discover
 
@@ -29,21 +29,6 @@ class PluginOwners:
         for plugin in with_bundled(discover()):
             if plugin.entry_point is not None and plugin.shadowed_by is None:
                 self._plugins_by_package.setdefault(package_of(plugin.entry_point.module), []).append(plugin)
-
-    def location(self, stack: Iterable[Function]) -> str | None:
-        """Describe the innermost function on the stack that belongs to a plugin.
-
-        Without one, describe the outermost function that belongs to neither the standard library nor the
-        scheduler. Return None if there is no such function either.
-        """
-        outermost = None
-        for module, function in stack:
-            description = self._describe(module, function)
-            if description:
-                return description
-            if package_of(module) not in sys.stdlib_module_names | {CORE_PACKAGE}:
-                outermost = f"{module}.{function}"
-        return outermost
 
     def plugin_function(self, stack: Iterable[Function]) -> str | None:
         """Describe the innermost function that belongs to a plugin, or return None if there is none."""
