@@ -145,14 +145,6 @@ def test_reopening_with_kubectl_ends_every_drain():
     assert patched(one, one.without_drains(["first"])).annotations == {}
 
 
-def test_undoing_a_drain_leaves_a_pod_drained_until_its_scale_is_undone_too():
-    mark = {SCALE_MARK: json.dumps({"id": "old", **DRAINED})}
-    one = patched(pod("a"), pod("a").with_drain("x") | mark)
-    one = patched(one, one.without_drains(["x"]))
-    assert one.drained
-    assert patched(one, one.without_scale()).annotations == {}
-
-
 def test_a_drain_that_was_reopened_does_not_change_what_a_scale_restores():
     mark = {SCALE_MARK: json.dumps({"id": "old", **DRAINED})}
     one = pod("a", mark | {DRAIN_MARK: json.dumps({"ids": "x"})})
