@@ -976,19 +976,9 @@ def test_a_prefilter_that_tries_to_reject_is_told_how_to_do_it_correctly(
     assert finding.advice.endswith(advice)
 
 
-def test_a_thread_that_would_delay_the_process_exit_is_reported(checked: Checked) -> None:
-    body = """
-        stop = threading.Event()
-        threading.Thread(target=stop.wait, name="refresh").start()
-        hook score(self): return self.stop.set() or 0
-        """
-    assert [one.problem for one in checked(body).findings()] == ["it starts the thread 'refresh'"]
-
-
 @pytest.mark.heavy
 @pytest.mark.parametrize("stateful", [False, True])
-def test_a_thread_that_refreshes_data_needs_stateful(checked: Checked, stateful: bool, monkeypatch) -> None:
-    monkeypatch.setattr(f"{CONFORMANCE}.own_threads._GRACE_SECONDS", 0)
+def test_a_thread_that_refreshes_data_needs_stateful(checked: Checked, stateful: bool) -> None:
     body = f"""
         stateful, stop, began = {stateful}, threading.Event(), threading.Event()
         def __init__(self):

@@ -236,32 +236,6 @@ def test_other_keys_get_no_note(checked, body):
     assert (report.notes, report.findings()) == ([], [])
 
 
-READS_FREE = {
-    "without the request": (True, reject_if('pod.free("runs") <= 1')),
-    "in a helper": (True, 'def full(self, pod): return not pod.free("runs")\n' + reject_if("self.full(pod)")),
-    "with the Run's request": (False, reject_if('pod.free("runs") <= run.request["runs"]', "run, pod")),
-    "with the request of prefilter": (
-        False,
-        'hook prefilter(self, request): return request["runs"]\n'
-        + reject_if('pod.free("runs") <= state', "pod, state"),
-    ),
-    "only in a score": (
-        False,
-        reject_if("pod.drained") + 'hook score(self, pod): return int(pod.free("runs") > 1)',
-    ),
-    "as an attribute of its own": (False, "free = 1\n" + reject_if("len(pod.usage) > self.free")),
-}
-
-
-@pytest.mark.parametrize(("noted", "body"), table(READS_FREE, fast=["without the request"]))
-def test_a_filter_that_reads_free_slots_but_no_request_gets_a_note(checked, noted, body):
-    report = checked(body)
-    assert ["several slots: if the rule keeps capacity free" in note for note in report.notes] == [
-        True
-    ] * noted
-    assert report.passes(strict=True)
-
-
 # Errors
 
 MISTAKES = {

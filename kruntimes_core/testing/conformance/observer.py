@@ -11,17 +11,15 @@ import random
 import socket
 import sys
 import traceback
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import date
 from enum import Enum
 from functools import cache
-from numbers import Number
 from types import CodeType, FrameType
 from typing import Any
 
 from kruntimes_core.model.frozen import FrozenMap
-from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 from kruntimes_core.testing.conformance.own_code import OwnCode
 from kruntimes_core.testing.conformance.watched_objects import Texts
@@ -114,14 +112,8 @@ class CallObserver:
         """The side effects of the last call."""
         self.returned_at: tuple[str, int] | None = None
         """The file and line at which the last call left the plugin's code."""
-        self.read_free = False
-        """Whether the last call read `pod.free`."""
         self.keys: dict[tuple[type, str], None] = {}
         """What all calls looked up in labels, annotations and resources, with the type of the mapping."""
-        self.resources: set[str] = set()
-        """What all calls looked up in requests, capacities and usages, apart from `offered_resources`."""
-        self.offered_resources: Collection[str] = ()
-        """The resources that the check has put into the cases. Any loop over a request looks them up."""
         self.executed: dict[CodeType, None] = {}
         """The plugin's functions that all calls ran."""
 
@@ -129,7 +121,6 @@ class CallObserver:
         """Call `function`, record what it does, and return its result. Its exceptions pass through."""
         self.effects = []
         self.returned_at = None
-        self.read_free = False
         self._seeded.clear()
         former = sys.getprofile()
         # Finalizers of other code would be blamed on the plugin.
@@ -163,22 +154,14 @@ class CallObserver:
         self.effects.append(SideEffect(effect, by, self._own.location(*own_line) if own_line else ""))
 
     def _python_call(self, frame: FrameType) -> None:
-        """Record a call of the plugin's code or of `pod.free`, a lookup, or the seeding of a generator."""
+        """Record a call of the plugin's code, a lookup, or the seeding of a generator."""
         code = frame.f_code
         if self._own.has(code):
             self.executed[code] = None
-        elif code is RuntimePod.free.__code__:
-            self.read_free = True
         elif code in _LOOKUPS and isinstance(frame.f_locals["key"], str):
-            self._lookup(frame.f_locals["self"], str.__str__(frame.f_locals["key"]))
+            self.keys[type(frame.f_locals["self"]), str.__str__(frame.f_locals["key"])] = None
         elif code is random.Random.seed.__code__ and frame.f_locals["a"] is not None:
             self._seeded.add(id(frame.f_locals["self"]))
-
-    def _lookup(self, mapping: Mapping[str, object], key: str) -> None:
-        self.keys[type(mapping), key] = None
-        # Annotations and a Pod's usage have the same type, but only resources have a number of Runs.
-        if isinstance(mapping.get("runs"), Number) and key not in self.offered_resources:
-            self.resources.add(key)
 
     def _c_call(self, frame: FrameType, function: Any) -> None:
         """Record the side effect of calling a function that is written in C, if it has one."""

@@ -71,8 +71,7 @@ class Check(StrEnum):
     """
     THREADS = "threads"
     """Fails if a second instance cannot be built, or if two instances on two threads disturb each other.
-    Warns if the plugin starts a thread that is not a daemon, if a thread of its constructor still runs 2 s
-    after the instance was dropped, or if two profiles that share a module disturb each other.
+    Warns if two profiles that share a module disturb each other.
     """
     SPEED = "speed"
     """Warns if one decision on 1,000 new or old Pods takes 0.2 s of CPU time, and fails at 2.5 s. Also

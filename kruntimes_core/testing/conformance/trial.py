@@ -113,8 +113,6 @@ class Trial:
     reads_of_all: dict[tuple[str, str], HookCall] = field(default_factory=dict)
     """The first call that looped over a watch or counted its objects, by the names of watch and hook."""
     unknown_watches: UnknownWatches = field(default_factory=dict)
-    filter_reads_free: bool = False
-    """Whether an observed call of `filter` has read `pod.free`."""
     _calls: int = 0
     _elapsed_seconds: float = 0.0
     _processor_seconds: float = 0.0
@@ -374,8 +372,6 @@ class Trial:
         """Make a call and return its result. Report its side effects, and any change to `state`."""
         before = self.own.contents(state)
         result = attempt()
-        if hook == "filter" and observer.read_free:
-            self.filter_reads_free = True
         effects = {observed.effect for observed in observer.effects}
         if hook not in _RESERVING_HOOKS and effects == {Effect.FILE}:
             attempt()  # a file that is read once and remembered, as a time zone is, does no harm

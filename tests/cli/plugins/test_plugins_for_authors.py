@@ -173,8 +173,7 @@ def test_notes_go_to_standard_error_and_do_not_fail_strict(plugins: Plugins) -> 
     )
     code, out, errors = plugins("check", "noted.py", "--strict", "-o", "json")
     assert (code, json.loads(out)["plugins"][0]["findings"]) == (0, [])
-    about_label, about_free = errors.splitlines()
-    assert about_free.startswith("note: Noted has a filter that reads pod.free but never the request")
+    (about_label,) = errors.splitlines()
     assert about_label.startswith("note: Noted depends on the label spot of a Pod")
 
 
