@@ -12,13 +12,14 @@ from typing import NamedTuple
 from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.decisions import Cause
 from kruntimes_core.engine.scheduling_queue import BucketMember
+from kruntimes_core.framework.competing_hookspecs import USAGE_ARGUMENTS
 from kruntimes_core.framework.configuration import SUPPLIED
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.model.pod import is_paused, offers_capacity
 
 _REJECTING_HOOKS = ("prefilter", "admit", "filter", "reserve")
 """The hooks that can reject, and `prefilter`, whose result they get."""
-_PARAMETERS_WITH_RUNS = frozenset({"usage", "targets", "snapshot"})
+_PARAMETERS_WITH_RUNS = frozenset({*USAGE_ARGUMENTS, "targets", "snapshot"})
 
 
 class StallCheck(NamedTuple):

@@ -27,7 +27,7 @@ class CompetingHooks:
     def admit(
         self,
         state: Any,
-        usage: Usage,
+        namespace_usage: Usage,
         watched: Mapping[str, Mapping[str, Any]],
         namespace: str,
         runtime: str,
@@ -39,9 +39,9 @@ class CompetingHooks:
         A Run that is rejected here gets no hold.
 
         state: what this plugin's `prefilter` returned.
-        usage: what the Runs of the namespace use now. The scheduler notes what the plugin reads of it and of
-            `watched`. It places the Run only if that is unchanged, and tries a rejected Run again if it
-            changes.
+        namespace_usage: what the Runs of the Run's namespace use now. The scheduler notes what the plugin
+            reads of it and of `watched`. It places the Run only if that is unchanged, and tries a rejected
+            Run again if it changes.
         watched: as for `prefilter`.
         namespace: the Run's namespace.
         runtime: the name of the Run's Runtime.
@@ -181,6 +181,8 @@ class CompetingHooks:
         """
 
 
+USAGE_ARGUMENTS = frozenset({"namespace_usage"})
+"""The arguments of `admit` that make a plugin a quota."""
 GROUP_HOOKS = ("group_key", "group_cost")
 FLOW_ARGUMENTS = frozenset({"last_in_order", "overtaken"})
 """The arguments of `queue_key` for which the scheduler has to track flows."""

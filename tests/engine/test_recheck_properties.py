@@ -92,9 +92,9 @@ def plugin_of(rule, label, outside):
             return None
         return NO if pod.name in closed(state, "filter") else None
 
-    def admit(state, usage):
+    def admit(state, namespace_usage):
         # A correct rule that rejected for good would keep a third of the Runs from all other hooks.
-        applies = rule.outside_data_in or usage.of("app", "a")
+        applies = rule.outside_data_in or namespace_usage.of("app", "a")
         return NO if applies and "admit" in closed(state, "admit") else None
 
     hooks = {

@@ -81,7 +81,7 @@ def test_a_failure_of_reserve_concerns_only_the_chosen_pod():
 
 
 def test_after_a_failure_of_admit_no_pod_is_a_candidate():
-    decision = decided(admit=lambda usage: fail()).engine.journal.latest[-1]
+    decision = decided(admit=lambda namespace_usage: fail()).engine.journal.latest[-1]
     assert decision.error.hook == "admit"
     assert candidates_document(decision, Explainer) == []
 

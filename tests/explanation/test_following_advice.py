@@ -44,8 +44,12 @@ def with_rule(profiles, name, **hooks):
 
 
 def licences(seats, profiles):
-    def admit(state, usage):
-        return Reject("Refused") if state + usage.of("licence", "solver").get("runs", 0) > seats else None
+    def admit(state, namespace_usage):
+        return (
+            Reject("Refused")
+            if state + namespace_usage.of("licence", "solver").get("runs", 0) > seats
+            else None
+        )
 
     return with_rule(profiles, "Seats", prefilter=lambda request: request["runs"], admit=admit)
 

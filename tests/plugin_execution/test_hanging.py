@@ -79,7 +79,7 @@ def test_the_watchdog_names_the_plugin_in_every_kind_of_call(hook: str) -> None:
         # A `keep` need not be a function.
         "keep": {"watches": {"nodes": Watch("nodes", keep=partial(next, iter(hang, 0)))}},
         "group_key": {"group_label": "tenant", "group_key": lambda group: hang()},
-        "admit": {"admit": lambda usage: hang()},
+        "admit": {"admit": lambda namespace_usage: hang()},
         "postfilter": {"postfilter": lambda run: hang()},
     }
     full = fake_plugin("Full", reasons=["Full"], filter=lambda pod: Reject("Full"))

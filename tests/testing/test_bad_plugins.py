@@ -198,24 +198,28 @@ BAD = {
     ),
     "usage that is taken for granted": (
         "failed (objects): admit raises KeyError: 'runs'",
-        'hook admit(self, usage): return NO if usage.of("team", "")["runs"] > 9 else None  # here',
+        "hook admit(self, namespace_usage):"
+        ' return NO if namespace_usage.of("team", "")["runs"] > 9 else None  # here',
     ),
     "None for a missing tenant": (
         "failed (objects): admit raises TypeError",
         """
         hook prefilter(self, labels): return labels.get("team")
-        hook admit(self, state, usage): return NO if usage.of("team", state) else None  # here
+        hook admit(self, state, namespace_usage):
+            return NO if namespace_usage.of("team", state) else None  # here
         """,
     ),
     "a used quota that is called permanent": (
         "failed (answers): admit calls a rejection permanent",
-        'hook admit(self, usage): return Reject("No", permanent=True) if usage.of("a", "") else None',
+        "hook admit(self, namespace_usage):"
+        ' return Reject("No", permanent=True) if namespace_usage.of("a", "") else None',
     ),
     "a Run above the quota that is told to wait": (
         "warning (answers): admit rejects a Run even if nothing is in use",
         """
         hook prefilter(self, request): return request["runs"]
-        hook admit(self, state, usage): return NO if usage.of("a", "").get("runs", 0) + state > 3 else None
+        hook admit(self, state, namespace_usage):
+            return NO if namespace_usage.of("a", "").get("runs", 0) + state > 3 else None
         """,
     ),
     "a quota that counts for itself": (

@@ -109,7 +109,7 @@ def test_a_timeout_that_the_scheduler_would_ignore_is_refused(cluster: Cluster, 
 
 def test_make_usage_builds_the_same_usage_that_admit_gets(cluster: Cluster) -> None:
     seen = []
-    cluster.enable(fake_plugin(admit=lambda usage: seen.append(usage)))
+    cluster.enable(fake_plugin(admit=lambda namespace_usage: seen.append(namespace_usage)))
     cluster.pods("py-0", runs=8)
     runs = {"a": {"labels": {"team": "red"}, "request": {"runs": 2}}, "b": {"timeout": 5}}
     for name, fields in runs.items():

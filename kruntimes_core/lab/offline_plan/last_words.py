@@ -20,6 +20,7 @@ from kruntimes_core.engine.decisions import HOST, INSUFFICIENT_CAPACITY, Cause, 
 from kruntimes_core.engine.events import ObjectsUnavailable
 from kruntimes_core.engine.watches import missing_objects_in
 from kruntimes_core.explanation.advice import FOR_OPERATOR, PERMANENT_REASONS
+from kruntimes_core.framework.competing_hookspecs import USAGE_ARGUMENTS
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
 from kruntimes_core.framework.profile import PluginError, Profile, Profiles
 from kruntimes_core.framework.runtime import BASE_COMPLETION, ROOM_HELD, waiting_text
@@ -179,7 +180,7 @@ def _known_words(
     declared = [(plugin.name, plugin.reasons, plugin.hooks, True) for plugin in profile.plugins]
     declared += [(plugin.name, plugin.declaration.reasons, plugin.hooks, False) for plugin in installed]
     for name, reasons, hooks, active in declared:
-        limit = "admit" in hooks and "usage" in hooks["admit"].names
+        limit = "admit" in hooks and not USAGE_ARGUMENTS.isdisjoint(hooks["admit"].names)
         for reason, completion in reasons.items():
             add(completion, reason, name, active=active, limit=limit)
     add(BASE_COMPLETION, INSUFFICIENT_CAPACITY, HOST, active=True)

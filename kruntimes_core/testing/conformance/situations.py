@@ -12,13 +12,14 @@ from datetime import datetime, timedelta
 from types import MappingProxyType
 from typing import Any
 
+from kruntimes_core.framework.competing_hookspecs import USAGE_ARGUMENTS
 from kruntimes_core.framework.runtime.admission import ReadUsage
 from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.pod import Capacity, RuntimePod, offers_capacity
 from kruntimes_core.model.run import Request, Run
-from kruntimes_core.model.usage import NO_USAGE, added
+from kruntimes_core.model.usage import NO_USAGE, Usage, added
 from kruntimes_core.testing.conformance.cases import Case
 from kruntimes_core.testing.conformance.watched_objects import Texts
 
@@ -80,12 +81,21 @@ class _ObservedUsage(ReadUsage):
         return MappingProxyType(_Amounts(amounts))
 
 
+def _usage_arguments(usage: Usage) -> dict[str, Any]:
+    return {name: _ObservedUsage(usage) for name in USAGE_ARGUMENTS}
+
+
+def idle_usage() -> dict[str, Any]:
+    """Return the usage arguments of `admit` for a cluster without active Runs."""
+    return _usage_arguments(NO_USAGE)
+
+
 def usages(case: Case) -> Situations:
     """Build the situations for `admit`, in which more and more Runs like that of the case are active."""
     labels = case.run.labels
     request = case.run.request
     return {
-        about: {"usage": _ObservedUsage(NO_USAGE.changed_by(labels, request, number) if number else NO_USAGE)}
+        about: _usage_arguments(NO_USAGE.changed_by(labels, request, number) if number else NO_USAGE)
         for about, number in _ACTIVE_RUN_COUNTS.items()
     }
 
@@ -93,8 +103,7 @@ def usages(case: Case) -> Situations:
 def usages_and_times(case: Case) -> Situations:
     """Build the situations for an `admit` that takes `now`: `usages`, and `LATER_TIMES` without usage."""
     return usages(case) | {
-        about: {"usage": ReadUsage(NO_USAGE), "now": case.snapshot.now + delay}
-        for about, delay in LATER_TIMES.items()
+        about: {**idle_usage(), "now": case.snapshot.now + delay} for about, delay in LATER_TIMES.items()
     }
 
 

@@ -12,13 +12,11 @@ from itertools import combinations
 from typing import Any
 
 from kruntimes_core.framework.hook_results import Reject
-from kruntimes_core.framework.runtime.admission import ReadUsage
 from kruntimes_core.model.messages import counted
-from kruntimes_core.model.usage import NO_USAGE
 from kruntimes_core.testing.conformance.cases import Case
 from kruntimes_core.testing.conformance.hook_rules import FORGOTTEN_AFTER, check_reservations
 from kruntimes_core.testing.conformance.report import Check
-from kruntimes_core.testing.conformance.situations import IDLE, LATER_TIMES
+from kruntimes_core.testing.conformance.situations import IDLE, LATER_TIMES, idle_usage
 from kruntimes_core.testing.conformance.trial import CaseResults, Trial
 
 _MOST_STARTS = 256
@@ -77,7 +75,7 @@ def _check_rate_limit(trial: Trial, results: CaseResults) -> None:
     state = results.state
 
     def admit(now: datetime) -> Any:
-        return trial.call("admit", case, state=state, usage=ReadUsage(NO_USAGE), now=now)
+        return trial.call("admit", case, state=state, now=now, **idle_usage())
 
     now = case.snapshot.now
     started: list[Case] = []
@@ -99,5 +97,8 @@ def _check_rate_limit(trial: Trial, results: CaseResults) -> None:
         _check_end(trial, reject, now, now + FORGOTTEN_AFTER, example)
     elif reject.retry_at is None:
         problem = "reserve changes what admit returns, and the rejection has no retry_at"
-        advice = "count active Runs with `usage`, give the rejection a retry_at, or declare stateful = True"
+        advice = (
+            "count active Runs with `namespace_usage` or `cluster_usage`, give the rejection a retry_at, or"
+            " declare stateful = True"
+        )
         trial.report.warn(Check.DETERMINISM, trial.location("admit"), problem, advice, example)

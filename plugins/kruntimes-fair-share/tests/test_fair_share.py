@@ -171,5 +171,5 @@ def test_a_resource_name_in_the_style_of_a_resource_quota_is_refused(name: str) 
 
 class TestContract(PluginContract):
     plugin = "FairShare"
-    host_api = "1.2"
+    host_api = "1.7"
     strict = True

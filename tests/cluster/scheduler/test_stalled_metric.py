@@ -82,7 +82,7 @@ def test_a_full_pool_beside_an_idle_one_is_no_stall(hook):
 @pytest.mark.parametrize(
     "hooks",
     [
-        {"admit": lambda usage: NO},
+        {"admit": lambda namespace_usage: NO},
         {"filter": lambda snapshot: NO},
         {"prefilter": lambda targets: 1, "filter": lambda state: NO},
         {"filter": lambda watched: NO, "watches": {"runs": Watch("runs.kruntimes.io", keep=lambda run: 1)}},

@@ -142,8 +142,8 @@ def _quota_signatures(seconds):
         spend(seconds)
         return Reject("QuotaUsed") if is_used else None
 
-    def admit(state, usage):
-        return decide(state == "quota" and usage.of("pool", "quota"))
+    def admit(state, namespace_usage):
+        return decide(state == "quota" and namespace_usage.of("pool", "quota"))
 
     def by_snapshot(run, snapshot):
         return run.labels["pool"] == "quota" and snapshot.targets.any(users)

@@ -336,10 +336,10 @@ def test_short_bursts_of_retries_do_not_add_up_to_an_overload():
 
 @pytest.mark.parametrize("verdict", [None, Reject("Closed")], ids=["with a Pod", "without a Pod"])
 def test_a_cycle_gives_way_if_the_usage_that_admit_reads_keeps_changing(verdict):
-    def admit(state, usage):
+    def admit(state, namespace_usage):
         if not state:
             return None
-        usage.of("tenant", "a")
+        namespace_usage.of("tenant", "a")
         spend(0.2)
         return verdict
 
@@ -392,9 +392,9 @@ def test_a_cycle_does_not_give_way_because_reserve_refuses_many_pods():
 def test_a_scan_gives_a_run_four_plans_if_they_are_outdated(outdated, in_one_scan):
     plans = []
 
-    def admit(state, usage):
+    def admit(state, namespace_usage):
         if state:
-            usage.of("tenant", "a")
+            namespace_usage.of("tenant", "a")
             plans.append(scheduler.engine.queue.overload.loads["default"].scan)
             if len(plans) <= outdated:
                 scheduler.end(f"old-{len(plans)}")

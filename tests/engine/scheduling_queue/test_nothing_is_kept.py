@@ -57,7 +57,11 @@ READERS = {
     "workspace": {"prefilter": lambda workspace: workspace is None},
     "snapshot": {"prefilter": lambda snapshot: 0},
     "snapshot in filter": {"filter": lambda snapshot: closed()},
-    "usage": {"admit": lambda usage: closed(usage.of("tenant", "a"), usage.of("tenant", "b"))},
+    "usage": {
+        "admit": lambda namespace_usage: closed(
+            namespace_usage.of("tenant", "a"), namespace_usage.of("tenant", "b")
+        )
+    },
     "watched by prefilter": {"prefilter": lambda watched: "n0" in watched["nodes"]},
     "watched by filter": {"filter": lambda watched: closed("n0" in watched["nodes"])},
 }
@@ -110,9 +114,9 @@ def test_classes_and_groups_are_dropped_while_another_run_of_the_runtime_waits_o
 
 
 def test_a_class_is_freed_although_admit_read_different_usage_in_an_earlier_plan():
-    def admit(usage):
-        if usage.of("tenant", "a"):
-            usage.of("tenant", "b")
+    def admit(namespace_usage):
+        if namespace_usage.of("tenant", "a"):
+            namespace_usage.of("tenant", "b")
 
     scheduler = scheduler_with(fake_plugin(admit=admit))
     submit(scheduler, "on", 8, pod="py-0")

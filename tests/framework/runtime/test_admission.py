@@ -4,7 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from kruntimes_core import Reject, Watch
+from kruntimes_core import Reject, Watch, hookimpl
+from kruntimes_core.framework.plugin_registry.checks import check_plugin
+from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
 from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime.admission import Admission, ReadUsage
 from kruntimes_core.framework.runtime.runner import Runner
@@ -57,3 +59,13 @@ def test_watched_cannot_be_read_after_the_call_because_no_change_would_wake_the_
     Admission(Profile(plugins=(plugin,))).run(SimpleNamespace(states=[None]), make_snapshot())
     with pytest.raises(RuntimeError, match="was read after its call"):
         kept[0].get("quota")
+
+
+def test_the_parameter_usage_is_refused_with_the_names_of_both_scopes():
+    class Quota:
+        @hookimpl
+        def admit(self, usage):
+            return None
+
+    with pytest.raises(InvalidPlugin, match=r"take `namespace_usage` .* or `cluster_usage`"):
+        check_plugin(Quota)

@@ -93,7 +93,7 @@ class FairShare:
             _refuse_quota_names(given or ())
             return given
 
-    host_api: ClassVar[str] = ">=1.2,<2"
+    host_api: ClassVar[str] = ">=1.7,<2"
     on_by_default: ClassVar[bool] = False
     reasons: ClassVar[Mapping[str, str]] = MappingProxyType(
         {
@@ -132,7 +132,7 @@ class FairShare:
         )
 
     @hookimpl
-    def admit(self, state: tuple[Claim, ...], usage: Usage) -> Reject | None:
+    def admit(self, state: tuple[Claim, ...], namespace_usage: Usage) -> Reject | None:
         """Reject the Run if it would exceed a limit, and permanently if it exceeds one on its own."""
         for _, resource, amount, limit in state:
             if amount > limit:
@@ -140,7 +140,7 @@ class FairShare:
                     "LargerThanLimit", f"{resource}: {amount} requested > limit {limit}", permanent=True
                 )
         for tenant, resource, amount, limit in state:
-            used = usage.of(self.group_label, tenant).get(resource, 0)
+            used = namespace_usage.of(self.group_label, tenant).get(resource, 0)
             if used + amount > limit:
                 return Reject(
                     "LimitReached", f"{resource}: {used} in use + {amount} requested > limit {limit}"

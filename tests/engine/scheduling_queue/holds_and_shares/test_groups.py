@@ -111,8 +111,8 @@ def test_the_keys_of_groups_go_first_again_after_they_have_given_way_to_one_run(
 
 
 def test_two_plans_on_one_snapshot_do_not_exceed_a_limit():
-    def one_at_a_time(usage):
-        return Reject("Quota") if usage.of("tenant", "a") else None
+    def one_at_a_time(namespace_usage):
+        return Reject("Quota") if namespace_usage.of("tenant", "a") else None
 
     scheduler = scheduler_with(fake_plugin(reasons=["Quota"], admit=one_at_a_time))
     scheduler.pod("js-0", runtime="js", capacity={"cpu": "8"})

@@ -242,8 +242,10 @@ def test_objects_that_arrive_for_one_profile_leave_the_runs_of_another_asleep():
 
 
 def test_a_class_that_admit_lets_through_is_no_longer_woken_by_what_admit_read_before():
-    def admit(usage):
-        return Reject("No") if usage.of("tenant", "a") and usage.of("tenant", "b") else None
+    def admit(namespace_usage):
+        return (
+            Reject("No") if namespace_usage.of("tenant", "a") and namespace_usage.of("tenant", "b") else None
+        )
 
     scheduler = filled(fake_plugin(reasons=["No"], admit=admit))
     for tenant in "ab":

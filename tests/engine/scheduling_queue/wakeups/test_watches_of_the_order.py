@@ -108,15 +108,15 @@ def test_a_changed_value_begins_and_ends_a_hold():
 
 @pytest.mark.parametrize("hook", ["admit", "prefilter"])
 def test_a_quota_by_namespace_costs_no_plan_for_each_waiting_run(hook):
-    def quota(namespace, runtime, usage):
-        full = (namespace, runtime) == ("team-a", "py") and usage.of("", "").get("runs", 0) >= 1
+    def quota(namespace, runtime, namespace_usage):
+        full = (namespace, runtime) == ("team-a", "py") and namespace_usage.of("", "").get("runs", 0) >= 1
         return Reject("Quota") if full else None
 
     hooks = {"admit": quota}
     if hook == "prefilter":
         hooks = {
             "prefilter": lambda namespace, runtime: (namespace, runtime),
-            "admit": lambda state, usage: quota(*state, usage),
+            "admit": lambda state, namespace_usage: quota(*state, namespace_usage),
         }
     scheduler = scheduler_with(fake_plugin(reasons=["Quota"], **hooks))
     for number in range(30):
