@@ -6,8 +6,7 @@ from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.hold import Hold, needed_holds
 from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
-from kruntimes_core.model.quantity import Ratio
-from kruntimes_core.model.quantity import request_amount as parse_amount
+from kruntimes_core.model.quantity import Ratio, parse_amount
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.selectors import (
     Affinity,

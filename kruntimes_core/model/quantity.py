@@ -74,6 +74,19 @@ def read_quantity(value: object) -> int | Fraction:
     raise QuantityError(f"{quoted(value)} is not a quantity: write a string such as '2'", unreadable=True)
 
 
+def parse_amount(value: object) -> int | Fraction:
+    """Convert a whole number, or a quantity such as `8Gi`, `1.2Gi` or `500m`, to an exact number.
+
+    The result is an `int` if it is whole, and otherwise a `Fraction`, which needs host API 1.7.
+    Raises `ValueError` unless the value is a quantity from 0 to 2^63-1.
+    """
+    amount = read_quantity(value)
+    if not 0 <= amount <= MAX_AMOUNT:
+        problem = "negative" if amount < 0 else "too large"
+        raise QuantityError(f"{quoted(value)} is {problem}: write 0 to {MAX_AMOUNT}", unreadable=False)
+    return amount
+
+
 def request_amount(value: object) -> int:
     """Convert a number, or a quantity such as `8Gi`, to an int, as the scheduler does for a request.
 

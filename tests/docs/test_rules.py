@@ -8,7 +8,7 @@ from string import Template
 
 import pytest
 
-from kruntimes_core import hookimpl, parse_amount
+from kruntimes_core import hookimpl
 from kruntimes_core.testing import Cluster
 from tests.docs.pages import ROOT, blocks_of, page
 
@@ -193,12 +193,6 @@ def test_least_loaded_outweighs_close_scores_with_the_weight_2() -> None:
     cluster.enable(Packing, weight=2)
     cluster.pods("py-0", "py-1", "py-2", runs=8)
     assert len({cluster.place(name).pod for name in "abcd"}) == 3
-
-
-def test_parse_amount_refuses_the_quantity_in_the_table_of_mistakes() -> None:
-    (quantity,) = re.findall(r"`([\d.]+Gi)`", section("writing", "Common mistakes"))
-    with pytest.raises(ValueError, match="not a whole number"):
-        parse_amount(quantity)
 
 
 def test_the_readme_of_a_new_package_leads_to_the_table_of_mistakes() -> None:

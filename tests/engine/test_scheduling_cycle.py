@@ -152,7 +152,7 @@ def test_a_filter_that_takes_the_snapshot_is_called_again_before_reserving() -> 
     """It can read everything, so any change in the namespace outdates its result, even on another Pod."""
 
     def alone(pod: RuntimePod, snapshot: Snapshot) -> Reject | None:
-        return Reject("Busy") if sum(snapshot.targets.values()) else None
+        return Reject("Busy") if len(snapshot.targets) else None
 
     def wished(pod: RuntimePod, state: str | None) -> int:
         return 100 if pod.name == state else 0

@@ -53,8 +53,7 @@ def test_a_full_pod_has_a_usage_that_equals_its_capacity() -> None:
     assert full.usage == full.capacity
     assert full.usage in {full.capacity}
     idle = make_pod()
-    assert idle.usage == idle.targets == idle.usage
-    assert idle.usage in {idle.targets}
+    assert idle.usage == {} == idle.targets
 
 
 def test_equal_states_of_different_classes_share_no_results() -> None:

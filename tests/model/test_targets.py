@@ -49,7 +49,7 @@ def test_counts_follow_the_changes_and_old_multisets_stay_as_they_were(
         expected = {one: n for one, n in expected.items() if n}
         history.append((targets, dict(expected)))
     for before, sets in history:
-        assert dict(before) == sets
+        assert dict(before.items()) == sets
         assert before == Targets(sets)
         assert hash(before) == hash(Targets(sets))
         for selector in SELECTORS:

@@ -62,7 +62,7 @@ def test_affinity_keeps_weights_and_order() -> None:
 
 def test_a_pod_counts_its_targets_and_has_the_runtime_label() -> None:
     pod = make_pod(runtime="js", labels={"zone": "z"}, targets=[{"app": "a"}, {"app": "a"}, {}])
-    assert dict(pod.targets) == {LabelSet({"app": "a"}): 2, LabelSet(): 1}
+    assert dict(pod.targets.items()) == {LabelSet({"app": "a"}): 2, LabelSet(): 1}
     assert dict(pod.labels) == {"runtime": "js", "zone": "z"}
     assert pod.available
     assert not make_pod(unavailable=Unavailability.NOT_READY).available

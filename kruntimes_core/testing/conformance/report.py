@@ -40,7 +40,7 @@ class Check(StrEnum):
     Warns if a result changes with time but has no `retry_at` or a wrong one, if
     `admit` always rejects without `permanent`, if a group's key falls as it uses more, or if `postfilter`
     gives up a new hold at once. Also warns if `prefilter` returns a rejection, but the Run is placed all the
-    same, or if a result depends on whether Runs have equal labels, as a loop that counts `targets` does.
+    same.
     """
     SCORES = "scores"
     """Fails if raw scores cannot be ordered, or if the promise `normalize_keeps_best` is broken. Warns if

@@ -53,7 +53,7 @@ def closed(*_):
 READERS = {
     "one selector": {"prefilter": lambda targets: targets.any(matching(app="a"))},
     "own selectors": {"prefilter": lambda targets, labels: targets.count(matching(app=labels["name"]))},
-    "all targets": {"prefilter": lambda targets: len(targets)},
+    "all targets": {"prefilter": lambda targets: len(list(targets))},
     "workspace": {"prefilter": lambda workspace: workspace is None},
     "snapshot": {"prefilter": lambda snapshot: 0},
     "snapshot in filter": {"filter": lambda snapshot: closed()},

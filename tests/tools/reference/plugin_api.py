@@ -20,10 +20,10 @@ _KINDS = {**dict.fromkeys(CORE_HOOKS, "**core**"), "unreserve": "companion of `r
 SCHEDULER_ONLY = {
     "Pods": ("mark", "replacing", "detached", "changed_since"),
     "Snapshot": ("watched",),
-    "Targets": ("changed_by",),
+    "Targets": ("changed_by", "get", "keys", "values"),
     "Usage": ("changed_by",),
 }
-"""The public members with which the scheduler maintains its cache. A plugin has no use for them."""
+"""The public members with which the scheduler maintains its cache, or that only raise an error."""
 
 
 def hook_table() -> str:

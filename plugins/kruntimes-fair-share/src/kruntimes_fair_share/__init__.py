@@ -32,7 +32,16 @@ _LABEL = f"^([a-z0-9.-]+/)?{_NAME}$"
 _NO_TENANT = '""'
 _LONGEST_RESOURCE = 54
 _log = logging.getLogger(__name__)
-Amount = Annotated[int, BeforeValidator(parse_amount, json_schema_input_type=int | str)]
+
+
+def _whole_amount(value: object) -> int:
+    amount = parse_amount(value)
+    if not isinstance(amount, int):
+        raise ValueError(f"{value!r} is not a whole number: Runs request whole units")
+    return amount
+
+
+Amount = Annotated[int, BeforeValidator(_whole_amount, json_schema_input_type=int | str)]
 Weight = Annotated[float, Field(ge=1e-6, le=1e6, strict=True)]
 
 

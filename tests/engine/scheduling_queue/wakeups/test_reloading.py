@@ -169,7 +169,7 @@ def test_a_reloaded_profile_of_the_same_name_gets_its_own_wakeup_conditions() ->
     """A new profile may reuse the memory address of an old one, so nothing may be cached by `id`."""
 
     def by_snapshot(pod: RuntimePod, snapshot: Snapshot) -> Reject | None:
-        return None if sum(snapshot.targets.values()) else Reject("Alone")
+        return None if len(snapshot.targets) else Reject("Alone")
 
     scheduler = SteppedScheduler(
         profiles_of(fake_plugin(filter=lambda pod: Reject("Closed"), reasons=["Closed"]))
@@ -199,7 +199,7 @@ def test_after_a_reload_no_run_joins_an_old_class_that_is_still_being_planned() 
     """The wakeup conditions of that class come from the former plugins."""
 
     def by_snapshot(pod: RuntimePod, snapshot: Snapshot) -> Reject | None:
-        return None if sum(snapshot.targets.values()) else Reject("Alone")
+        return None if len(snapshot.targets) else Reject("Alone")
 
     scheduler = SteppedScheduler(
         profiles_of(fake_plugin(filter=lambda pod: Reject("Closed"), reasons=["Closed"]))
