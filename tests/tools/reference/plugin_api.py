@@ -20,10 +20,10 @@ _KINDS = {**dict.fromkeys(CORE_HOOKS, "**core**"), "unreserve": "companion of `r
 SCHEDULER_ONLY = {
     "Pods": ("mark", "replacing", "detached", "changed_since"),
     "Snapshot": ("watched",),
-    "Targets": ("changed_by", "get", "keys", "values"),
+    "Targets": ("changed_by",),
     "Usage": ("changed_by",),
 }
-"""The public members with which the scheduler maintains its cache, or that only raise an error."""
+"""The public members with which the scheduler maintains its cache. A plugin has no use for them."""
 
 
 def hook_table() -> str:
@@ -100,6 +100,8 @@ def _members(kind: type) -> Iterator[tuple[list[str], str]]:
         if name[0] == "_" or not (isinstance(value, property) or inspect.isroutine(value)):
             continue
         member = getattr(kind, name)
+        if getattr(member, "__name__", name)[0] == "_":
+            continue  # such as `Targets.get`, which only raises an error
         text = inspect.getdoc(member) or ""
         if isinstance(value, property):
             yield [f"{name}: {value.fget.__annotations__['return']}"], text
