@@ -7,7 +7,7 @@ and the queue must exist before `Watches`, which wakes its Runs.
 from __future__ import annotations
 
 from kruntimes_core.engine.current_profiles import CurrentProfiles
-from kruntimes_core.model.kept_values import NOTHING_WATCHED, Watched, WrongKeys
+from kruntimes_core.model.kept_values import NOTHING_WATCHED, Watched
 
 
 class WatchedValues:
@@ -19,8 +19,6 @@ class WatchedValues:
         """The values by the name of the profile. It is empty if no plugin watches anything."""
         self.for_queue_key = NOTHING_WATCHED
         """The values that `queue_key` receives."""
-        self.wrong_keys: WrongKeys = {}
-        """Hooks add to this, on their own threads."""
 
     def of(self, runtime: str) -> Watched:
         """Return the kept values of the Runtime's profile. The object is the same until a value changes."""

@@ -131,7 +131,6 @@ class Watches:
         self._timers = timers
         self._counters = counters
         self._journal = journal
-        self.wrong_keys = values.wrong_keys
         self.stores: list[WatchStore] = []
         self.reload()
 
@@ -402,4 +401,4 @@ class Watches:
         # Report what needs an operator before a list that is merely under way.
         lacking.sort(key=lambda missing: (missing.reason == NOT_LISTED, missing))
         values = {(store.plugin.name, store.name): store.values for store in stores}
-        return Watched(values, lacking[0] if lacking else None, tuple(lacking[1:]), self.wrong_keys)
+        return Watched(values, lacking[0] if lacking else None, tuple(lacking[1:]))

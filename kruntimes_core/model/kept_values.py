@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from kruntimes_core.model.bounded import KIB
 from kruntimes_core.model.change_log import ChangeMark
-from kruntimes_core.model.frozen import FrozenMap, interned
+from kruntimes_core.model.frozen_json import FrozenDict, frozen
 from kruntimes_core.model.sorted_map import SortedMap
 
 LARGEST_VALUE = 64 * KIB
@@ -29,25 +29,6 @@ class KeepFailure(NamedTuple):
     """The string under the index, if `keep` returned one in a value that cannot be stored."""
 
 
-class KeptDict(FrozenMap[str, Any]):
-    """A JSON object that cannot be changed. It equals the dict that `keep` returned."""
-
-    __slots__ = ()
-
-
-class KeptList(tuple[Any, ...]):
-    """A JSON array that cannot be changed. It equals the list that `keep` returned."""
-
-    __slots__ = ()
-    __hash__ = tuple.__hash__
-
-    def __eq__(self, other: object) -> bool:
-        return tuple.__eq__(self, tuple(other) if isinstance(other, list) else other)
-
-    def __ne__(self, other: object) -> bool:
-        return not self == other
-
-
 def frozen_value(value: object) -> Any:
     """Return an immutable, hashable copy of a JSON value, which can be a part of a plugin's state.
 
@@ -56,12 +37,7 @@ def frozen_value(value: object) -> Any:
     encoded = json.dumps(value, sort_keys=True, allow_nan=False, default=_as_dict)
     if len(encoded) > LARGEST_VALUE:
         raise ValueError(f"it has more than {LARGEST_VALUE:,} characters")
-    return _freeze(json.loads(encoded))
-
-
-def plain_value(value: object) -> Any:
-    """Return a copy of a frozen value that consists of dicts and lists again."""
-    return json.loads(json.dumps(value, default=_as_dict))
+    return frozen(json.loads(encoded))
 
 
 def same_value(value: object, other: object) -> bool:
@@ -76,21 +52,13 @@ def _as_dict(value: object) -> dict[Any, Any]:
     return dict(value)
 
 
-def _freeze(value: Any) -> Any:
-    if isinstance(value, dict):
-        return KeptDict({interned(key): _freeze(member) for key, member in value.items()})
-    if isinstance(value, list):
-        return KeptList(map(_freeze, value))
-    return interned(value) if isinstance(value, str) else value
-
-
 def checked_for_index(value: Any, index: str | None) -> Any:
     """Return a frozen value as it is, or a `KeepFailure` if a watch with this index cannot store it."""
     if index is None or value is None or type(value) is KeepFailure:
         return value
-    if type(value) is KeptDict and isinstance(value.get(index), str):
+    if type(value) is FrozenDict and isinstance(value.get(index), str):
         return value
-    text = repr(plain_value(value))
+    text = repr(value)
     shown = text if len(text) <= _LONGEST_SHOWN else f"{text[:_LONGEST_SHOWN]}..."
     return KeepFailure(f"returned {shown}; return None, or a dict with a string under the index {index!r}")
 
@@ -192,11 +160,6 @@ class KeptValues:
 
 NO_VALUES = KeptValues()
 
-WrongKeys = dict[tuple[str, str], str]
-"""The type of the first key that was neither a string nor None, by the names of the plugin and its watch."""
-WRONG_KEY = "looks up a key of type {kind} in the watch {watch}, which never finds anything"
-USE_A_STRING = 'keys are strings: join several fields into one, as in f"{pod.namespace}/{pod.name}"'
-
 
 class MissingObjects(NamedTuple):
     """Why the values of a watch are not known."""
@@ -217,8 +180,6 @@ class Watched:
     """If set, the profile decides nothing."""
     also_missing: tuple[MissingObjects, ...] = ()
     """The other watches whose values are not known. Runs wait for them after `missing`."""
-    wrong_keys: WrongKeys | None = None
-    """Where lookups that can never match are noted, or None if nobody reports them."""
 
     @property
     def all_missing(self) -> tuple[MissingObjects, ...]:
@@ -230,7 +191,7 @@ class Watched:
         remaining = tuple(missing for missing in self.all_missing if missing.plugin not in plugins)
         if remaining == self.all_missing:
             return self
-        return Watched(self.values, remaining[0] if remaining else None, remaining[1:], self.wrong_keys)
+        return Watched(self.values, remaining[0] if remaining else None, remaining[1:])
 
 
 NOTHING_WATCHED = Watched()

@@ -94,7 +94,10 @@ class Watch:
     prefers. The attribute is `v1` in both cases.
     """
     namespace: str | None = None
-    """The namespace to watch. Use None for all namespaces, and for a resource without namespaces."""
+    """The namespace to watch. Use None for all namespaces, and for a resource without namespaces.
+
+    If it is set, hooks may look an object up by its name alone, which needs host API 1.7.
+    """
     selector: str = ""
     """A label selector, as for `kubectl -l`. There is no field selector: look an object up by its key."""
     kind: str | None = None

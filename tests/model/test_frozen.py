@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from kruntimes_core.framework.runtime.state_equality import share_key
 from kruntimes_core.model.frozen import FrozenMap
-from kruntimes_core.model.kept_values import KeptDict
+from kruntimes_core.model.frozen_json import FrozenDict
 from kruntimes_core.model.pod import Capacity
 from kruntimes_core.model.run import Request
 from kruntimes_core.testing.builders import make_pod
@@ -40,7 +40,7 @@ def test_a_frozen_map_is_not_affected_by_changes_to_its_source_dict() -> None:
     assert frozen.get("cpu", 7) == 7
 
 
-@pytest.mark.parametrize("kind", [dict, FrozenMap, Request, Capacity, KeptDict, MappingProxyType, UserDict])
+@pytest.mark.parametrize("kind", [dict, FrozenMap, Request, Capacity, FrozenDict, MappingProxyType, UserDict])
 def test_mappings_are_equal_if_their_items_are(kind) -> None:
     capacity = Capacity({"runs": 2})
     assert capacity == kind({"runs": 2}) == capacity

@@ -30,11 +30,11 @@ def of_runs(when, value):
 
 BAD = {
     "a tuple as a key": (
-        "failed (objects): filter looks up a key of type tuple in the watch it",
+        "failed (objects): filter raises TypeError: a key of type tuple never finds anything",
         indexed('return NO if watched["it"].get((pod.namespace, pod.name), ()) else None  # here'),
     ),
     "a Pod as a key": (
-        "failed (objects): filter looks up a key of type RuntimePod in the watch it",
+        "failed (objects): filter raises TypeError: a key of type RuntimePod never finds anything",
         rule(hook='return NO if pod in watched["it"] else None  # here'),
     ),
     "a namespace in the key of a Node": (
@@ -166,16 +166,16 @@ BAD = {
         rule(hook='watched["its"].get(pod.node)  # here'),
     ),
     "a lookup without the name of the watch": (
-        "warning (objects): a hook looks up 'node-1' in `watched`, whose keys are the names of the watches",
+        "failed (objects): filter raises LookupError: the plugin has no watch 'node-1'",
         rule(hook="return None if watched.get(pod.node) else NO  # here"),
     ),
     "a test without the name of the watch": (
-        'help: write watched["it"].get(KEY)',
+        "write watched['it'].get(KEY)",
         rule(hook='return NO if "node-7" in watched else None  # here'),
     ),
     "a key without its namespace": (
         "help: write the key as namespace/name, such as ops/switches",
-        rule('return obj.get("data")', 'watched["it"].get("switches") and None', SWITCH),
+        rule('return obj.get("data")', 'watched["it"].get("switches") and None', '"configmaps"'),
     ),
     "watches that no hook takes": (
         "warning (load): it declares watches, but no hook takes `watched`",
@@ -212,6 +212,9 @@ HONEST = {
     "the conditions of Runs": rule(f'return {STATUS}.get("conditions")', ANY, RUNS),
     "the end of failed Runs": of_runs('status["phase"] == "Failed"', 'status["completionTime"]'),
     "a label": rule(),
+    "a bare name in a watch of one namespace": rule(
+        'return obj.get("data")', 'watched["it"].get("switches") and None', SWITCH
+    ),
     "the hooks that order the queue": rule(
         more="""group_label = "tenant"
         hook queue_key(self, watched): return len(watched["it"])
@@ -226,7 +229,7 @@ HONEST = {
         'return [one["status"] for one in obj["status"].get("conditions", ()) if one["type"] == "Ready"]'
     ),
     "a watch that its constructor left out": rule(
-        hook='return NO if "racks" in watched or watched.get("it").get(pod.node) else None'
+        hook='return NO if "racks" in self.watches or watched.get("it").get(pod.node) else None'
     )
     .replace("watches = ", "def __init__(self): from kruntimes_core import Watch; self.watches = ")
     .replace("keep=keep", "keep=Rule.keep"),

@@ -36,7 +36,7 @@ from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork, Work, Wo
 from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import PluginFailure
-from kruntimes_core.model.kept_values import USE_A_STRING, WRONG_KEY, KeepFailure
+from kruntimes_core.model.kept_values import KeepFailure
 from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
 # The timers of asyncio stop while the machine is suspended, but the engine's clock goes on. So the loop
@@ -145,7 +145,6 @@ class SchedulingLoop:
         self._early_retries = EarlyRetries(engine.counters, log, clock)
         self._keep_failures = KeepFailures(log)
         self._log = log
-        self._wrong_keys_logged = 0
         self._wakeup = wakeup
         self._background_work = background_work
         self._timer: asyncio.TimerHandle | None = None
@@ -229,19 +228,7 @@ class SchedulingLoop:
         self._turns.finished(work, began, now.ticks)
         self._engine.finish(work, result, now)
         self._early_retries.check()
-        if len(self._engine.watches.wrong_keys) > self._wrong_keys_logged:
-            self._log_wrong_keys()
         self._wakeup.set()
-
-    def _log_wrong_keys(self) -> None:
-        """Log each watch in which a hook has made a lookup that can never match, once."""
-        # A hook on another thread may add to the table meanwhile, so this reads a copy.
-        wrong_keys = self._engine.watches.wrong_keys.copy()
-        noted = list(wrong_keys.items())
-        for (plugin, watch), kind in noted[self._wrong_keys_logged :]:
-            problem = WRONG_KEY.format(kind=kind, watch=watch)
-            self._log.warning(f"plugin {plugin} {problem}; {USE_A_STRING}")
-        self._wrong_keys_logged = len(noted)
 
     # Sleeping
 

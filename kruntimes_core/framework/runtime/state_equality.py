@@ -4,9 +4,9 @@ Equality is not enough: `1 == True` and `(1,) == (1.0,)`, but a plugin may tell 
 if its type defines equality and hash by value, and equal values have equal types throughout.
 
 `share_key` therefore turns a state into a key that has the type of each part beside its value. It takes
-tuples, frozensets, `FrozenMap`s, enums and frozen dataclasses apart. A value of another type is compared by
-its own `==` if it defines that and a hash. Anything else, such as a list, gets a key that equals no other.
-`StateKey` wraps such a key for the caches, which also need to know its size.
+tuples, frozensets, `FrozenMap`s, frozen JSON, enums and frozen dataclasses apart. A value of another type is
+compared by its own `==` if it defines that and a hash. Anything else, such as an ordinary list, gets a key
+that equals no other. `StateKey` wraps such a key for the caches, which also need its size.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from types import BuiltinMethodType, MethodType, MethodWrapperType
 from typing import Any
 
 from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.model.frozen_json import FrozenDict, FrozenList
 from kruntimes_core.model.selectors import AffinityTerm, LabelSelector, WeightedTerm
 from kruntimes_core.model.targets import Targets
 
@@ -118,7 +119,7 @@ def share_key(state: Any) -> Hashable:
     kind = type(state)
     if kind in _PLAIN or kind in _MODEL_VALUES:
         return (kind, state)
-    if isinstance(state, tuple):
+    if isinstance(state, tuple) or kind is FrozenList:
         return (kind, *_members(state, tuple))
     if kind is frozenset:
         return (kind, *_members(state, frozenset))
@@ -129,6 +130,8 @@ def share_key(state: Any) -> Hashable:
             return (kind, plain_types, state)
         items = [(share_key(key), share_key(value)) for key, value in state.items()]
         return (kind, frozenset(items))
+    if kind is FrozenDict:
+        return (kind, share_key(FrozenMap(state)))
     if isinstance(state, Enum):
         if kind.__members__.get(state.name) is state:
             return (kind, state.name)

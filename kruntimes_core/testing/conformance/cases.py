@@ -27,7 +27,7 @@ from typing import Any, NamedTuple
 from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.fields import is_dns_1035_label, is_label_value, is_qualified_name
 from kruntimes_core.model.frozen import FrozenMap
-from kruntimes_core.model.kept_values import KeptDict
+from kruntimes_core.model.frozen_json import FrozenDict
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
 from kruntimes_core.model.run import Request, Run
@@ -145,7 +145,7 @@ class Vocabulary:
             words=_first_distinct(_MOST_WORDS, label_values) if usable_lookups else (),
             names=_valid_names(texts) if reads_names else (),
             # The function `keep` of a watch may return all labels, in which a hook then looks up a key.
-            fields=looked_up_in(Texts, FrozenMap, KeptDict),
+            fields=looked_up_in(Texts, FrozenMap, FrozenDict),
         )
 
 

@@ -27,10 +27,9 @@ class Check(StrEnum):
     IMPORT = "import"
     """Warns if the import takes more than 1 s of CPU time."""
     OBJECTS = "objects"
-    """Fails if a hook or `keep` raises for a test object, or if a hook looks up a key in a watch that is
-    neither a string nor None. Warns if `prefilter` raises `InvalidRun` for every Run, if a lookup in
-    `watched` omits the name of the watch, if its key lacks a namespace or has one that it must not have, or
-    if `keep` needs a field of a kind that the check does not know.
+    """Fails if a hook or `keep` raises for a test object. Warns if `prefilter` raises `InvalidRun` for every
+    Run, if a key that a hook looks up in a watch lacks a namespace or has one that it must not have, or if
+    `keep` needs a field of a kind that the check does not know.
     """
     ANSWERS = "answers"
     """Fails if a result breaks the contract of its hook, as an undeclared reason or a score above 100 does.

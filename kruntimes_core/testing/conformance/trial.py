@@ -15,7 +15,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
-from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import check_key
@@ -31,7 +30,7 @@ from kruntimes_core.framework.profile import (
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.watch_reads import WatchedArgument, WatchReads
 from kruntimes_core.model.active_runs import ActiveRun
-from kruntimes_core.model.kept_values import USE_A_STRING, WRONG_KEY, WrongKeys, frozen_value
+from kruntimes_core.model.kept_values import frozen_value
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS
@@ -40,7 +39,6 @@ from kruntimes_core.testing.conformance.cases import NODES, Case
 from kruntimes_core.testing.conformance.observer import CallObserver, Effect, SideEffect
 from kruntimes_core.testing.conformance.own_code import OwnCode
 from kruntimes_core.testing.conformance.report import GENERAL_ADVICE, Check, ConformanceReport
-from kruntimes_core.testing.conformance.watch_names import NotingWatched, UnknownWatches
 
 NO_RESULT: Any = object()
 """Stands in for a result if the call failed (the report says so), or if the Run is invalid."""
@@ -55,7 +53,7 @@ _RESERVING_HOOKS = ("reserve", "unreserve")
 _ALLOWED_WHEN_RESERVING = frozenset({Effect.FILE, Effect.NETWORK, Effect.RANDOM})
 """`reserve` may use files and the network: its purpose is to claim external resources."""
 _MUTATION_ERROR = re.compile(
-    r"^FrozenInstanceError|support item (assignment|deletion)|'tuple' .* '(sort|reverse)'"
+    r"^FrozenInstanceError|support item (assignment|deletion)|'tuple' .* '(sort|reverse)'|is read-only, "
 )
 _COPY_ADVICE = "the scheduler shares the arguments of a hook with other calls: change a copy"
 _NODE_ADVICE = (
@@ -112,7 +110,6 @@ class Trial:
     """What all calls read of `watched`."""
     reads_of_all: dict[tuple[str, str], HookCall] = field(default_factory=dict)
     """The first call that looped over a watch or counted its objects, by the names of watch and hook."""
-    unknown_watches: UnknownWatches = field(default_factory=dict)
     _calls: int = 0
     _elapsed_seconds: float = 0.0
     _processor_seconds: float = 0.0
@@ -212,19 +209,14 @@ class Trial:
         """
         if hook not in self.plugin.hooks:
             return None
-        wrong_keys: WrongKeys = {}
-        watched = WatchedArgument(self.plugin, replace(case.snapshot.watched, wrong_keys=wrong_keys))
-        noting = MappingProxyType(NotingWatched(watched.value, self.unknown_watches))
-        given = case.arguments | {"pod": pod, "watched": noting} | more
+        watched = WatchedArgument(self.plugin, case.snapshot.watched)
+        given = case.arguments | {"pod": pod, "watched": watched.value} | more
         arguments = [given[name] for name in self.plugin.hooks[hook].names]
         example = f"the scores {brief(list(more['scores']))}" if "scores" in more else case.example(pod)
         if more.get("situation"):
             example += f"; {more['situation']}"
         with closing(watched):
             result = self.call_with(hook, arguments, more, example)
-        for (_, watch), kind in wrong_keys.items():
-            problem = f"{hook} {WRONG_KEY.format(kind=kind, watch=watch)}"
-            self.report.fail(Check.OBJECTS, self.location(hook), problem, USE_A_STRING, example)
         self.reads.update(watched.reads)
         for _, watch, key in watched.reads:
             if key is None:

@@ -18,7 +18,6 @@ from kruntimes_core.model.kept_values import (
     Watched,
     checked_for_index,
     frozen_value,
-    plain_value,
     same_value,
 )
 from kruntimes_core.model.snapshot import Snapshot
@@ -86,9 +85,9 @@ def check_keys(trial: Trial) -> None:
         keys = _keys_read(trial, name)
         if not keys or watch.index is not None:
             continue
-        if is_namespaced(watch) and not any("/" in key for key in keys):
+        if is_namespaced(watch) and watch.namespace is None and not any("/" in key for key in keys):
             problem = f"a hook looks up {brief(keys[0])} in the watch {name}, where no key is a bare name"
-            advice = f"write the key as namespace/name, such as {watch.namespace or 'ops'}/{keys[0]}"
+            advice = f"write the key as namespace/name, such as ops/{keys[0]}, or watch one namespace"
         elif watch.resource in CORE_WITHOUT_NAMESPACE and all("/" in key for key in keys):
             problem = f"a hook looks up {brief(keys[0])} in the watch {name}, where no key has a namespace"
             advice = f"{watch.resource} are in no namespace: write the name alone"
@@ -202,7 +201,7 @@ def _check_stability(keep_trial: Trial, sample: Sample, value: Any, report: Conf
             report.fail(
                 Check.DETERMINISM, location, problem, "compute it from the object alone", sample.about
             )
-    elif plain_value(value) == sample.decoded():
+    elif value == sample.decoded():
         report.warn(Check.REUSE, location, "keep returns the whole object", _KEEP_LESS_ADVICE)
     elif not same_value(value, later):
         problem = "what keep returns changes with each heartbeat or resourceVersion of the object"

@@ -265,19 +265,3 @@ def test_a_reload_starts_new_watches_relists_changed_ones_and_stops_unused_ones(
             assert (watching(), site.pod_of(f"r{number}") is not None) == (expected, placed)
 
     play(gated(), scene)
-
-
-def test_a_key_that_is_no_string_is_logged_once_and_runs_are_still_placed():
-    def lookup(pod, watched):
-        return watched["leases"].get(None) or watched["leases"].get((pod.namespace, pod.name))
-
-    async def scene(site):
-        begin(site)
-        await site.passes(1)
-        site.run("later")
-        await site.passes(100)
-        assert (site.pod_of("r"), site.pod_of("later")) == ("py-0", "py-0")
-        (line,) = [line for line in site.log.splitlines() if "looks up a key" in line]
-        assert "plugin Gate looks up a key of type tuple in the watch leases" in line
-
-    play(gated(fake_plugin("Gate", watches={"leases": leases()}, filter=lookup)), scene)

@@ -145,7 +145,7 @@ def test_values_are_frozen_and_true_differs_from_the_number_1():
     scheduler.run("r")
     for value in ({"a": [1]}, {"a": [True]}):
         change(scheduler, node("n0", value))
-    assert [repr(dict(value)) for value in seen] == ["{'a': (1,)}", "{'a': (True,)}"]
+    assert [repr(dict(value)) for value in seen] == ["{'a': [1]}", "{'a': [True]}"]
     assert seen[0] == {"a": [1]}
     assert seen[0] != {"a": [2]}
     assert len({*seen, seen[0]["a"]}) == 2
