@@ -53,7 +53,7 @@ class CompetingHooks:
     def queue_key(
         self,
         run: Run,
-        now: datetime,
+        queued_at: datetime,
         last: Any,
         last_of_runtime: Any,
         group: str | None,
@@ -70,11 +70,12 @@ class CompetingHooks:
         waits, and after wakeups and errors. At most one plugin may implement this hook, and it may keep
         state. Without such a plugin, Runs leave the queue in order of arrival.
 
-        Most orders need only `run` and `now`. The other arguments are for
+        Most orders need only `run` and `queued_at`. The other arguments are for
         [advanced plugins](../plugins/advanced.md#let-tenants-take-turns).
 
         run: the Run.
-        now: the time, aware and UTC.
+        queued_at: the time at which the Run gets this key, aware and UTC. It is later than `run.created`
+            after a restart, a reload or a change of labels. Needs host API 1.7.
         last: the greatest key of the Runs placed so far, or None.
         last_of_runtime: the same among the Runs of this Run's namespace and Runtime, which share its Pods.
             The scheduler keeps it for at least the 8,192 Runtimes and groups that placed a Run most recently.

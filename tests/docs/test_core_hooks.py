@@ -23,7 +23,6 @@ def test_pack_scales_its_scores() -> None:
 def test_pack_fills_one_pod_before_the_next() -> None:
     cluster = Cluster()
     cluster.enable(example("Pack"))
-    cluster.disable("LeastLoaded")
     cluster.pods("py-0", "py-1", runs=3)
     assert [cluster.place(name).pod for name in "abcd"] == ["py-0", "py-0", "py-0", "py-1"]
 

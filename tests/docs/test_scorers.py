@@ -8,10 +8,9 @@ import re
 from string import Template
 
 import pytest
-import yaml
 
 from kruntimes_core.testing import Cluster
-from tests.docs.pages import ROOT, all_pages, blocks_of, page
+from tests.docs.pages import ROOT, all_pages
 
 
 def sources():
@@ -34,11 +33,7 @@ def scorers():
 
 
 def pack(cluster, plugin, fuller, emptier):
-    blocks = blocks_of(page("docs/plugins/writing.md").section("Scorers"))
-    (configuration,) = (yaml.safe_load(block.text) for block in blocks if block.language == "yaml")
     cluster.enable(plugin)
-    for name in configuration["plugins"]["disabled"]:
-        cluster.disable(name)
 
 
 def same_label(cluster, plugin, fuller, emptier):

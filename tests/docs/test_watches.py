@@ -34,8 +34,8 @@ def example(name: str) -> dict:
     return runpy.run_path(str(ROOT / f"docs/examples/watches/{name}.py"))
 
 
-@pytest.mark.parametrize(("weight", "pod"), [(1, "py-0"), (2, "py-1")])
-def test_same_repo_needs_a_weight_of_2_to_win_against_least_loaded(weight: int, pod: str) -> None:
+@pytest.mark.parametrize(("weight", "pod"), [(1, "py-0"), (None, "py-1")])
+def test_same_repo_wins_against_least_loaded_without_a_weight(weight: int | None, pod: str) -> None:
     plugin = example("same_repo")["SameRepo"]
     cluster = Cluster()
     cluster.enable(plugin, weight=weight)

@@ -14,7 +14,7 @@ from kruntimes_core.framework.hookspecs import SchedulerHooks, argument_names, h
 PROMISED = {
     "queue_key": (
         "run",
-        "now",
+        "queued_at",
         "last",
         "last_of_runtime",
         "group",

@@ -48,38 +48,10 @@ BAD = {
         "hook unreserve(self, run): pass  # here",
     ),
     "a misspelt attribute": (
-        "warning (load): the scheduler ignores the attribute statefull\n  help: write stateful",
+        "failed (load): the attribute statefull would be ignored",
         """
-        statefull = True  # here
+        statefull = True
         hook score(self): return 0
-        """,
-    ),
-    "a misspelt attribute that the constructor sets": (
-        "warning (load): the scheduler ignores the attribute onByDefault\n  help: write on_by_default",
-        """
-        def __init__(self): self.onByDefault = False  # here
-        hook score(self): return 0
-        """,
-    ),
-    "a weight under the configuration's name": (
-        "warning (load): the scheduler ignores the attribute weight\n  help: write default_weight",
-        """
-        weight = 2  # here
-        hook score(self): return 0
-        """,
-    ),
-    "a weight that the constructor sets": (
-        "warning (load): the scheduler ignores a default_weight that a method sets",
-        """
-        def __init__(self): self.default_weight = 2  # here
-        hook score(self): return 0
-        """,
-    ),
-    "a weight of a filter": (
-        "warning (load): default_weight has no effect without the hook score",
-        """
-        default_weight = 2  # here
-        hook filter(self): return None
         """,
     ),
     "a Pod that must have a creation time": (
@@ -100,14 +72,6 @@ BAD = {
         hook score(self, pod, snapshot):
             if len(snapshot.pods) > 500 and (snapshot.now - pod.created).days > 0: sum(range(10_000))
             return 0
-        """,
-    ),
-    "a declaration outside of the class": (
-        "warning (load): the scheduler ignores stateful outside of the class",
-        """
-        global stateful
-        stateful = True  # here
-        hook score(self): return 0
         """,
     ),
     "a score that reads what unreserve wrote": (

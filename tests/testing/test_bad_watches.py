@@ -178,7 +178,7 @@ BAD = {
         rule('return obj.get("data")', 'watched["it"].get("switches") and None', '"configmaps"'),
     ),
     "watches that no hook takes": (
-        "warning (load): it declares watches, but no hook takes `watched`",
+        "failed (load): it declares watches, but no hook takes `watched`",
         rule(hook="pass").replace(", watched", ""),
     ),
     "watched without watches": (

@@ -20,7 +20,9 @@ class MeasuredCpu:
     """Prefers the Pods that use the least CPU."""
 
     host_api = ">=1.6,<2"
-    default_weight = 3  # so that an idle Pod beats one that has fewer Runs but uses a whole core
+    # Measurements are late, so without a weight, a whole burst of Runs would go to one Pod. With 3, the load
+    # counts too, and an idle Pod still beats one that has fewer Runs but uses a whole core.
+    default_weight = 3
     watches = {"cpu": Watch("pods.metrics.k8s.io", keep=used_cores)}
 
     @hookimpl

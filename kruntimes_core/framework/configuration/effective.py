@@ -15,6 +15,7 @@ from kruntimes_core.framework.configuration.active_plugins import (
     ConfiguredPlugin,
     configured_plugins,
     is_active,
+    weights_of,
 )
 from kruntimes_core.framework.configuration.arguments import masked, with_defaults
 from kruntimes_core.framework.configuration.models import (
@@ -81,9 +82,10 @@ def active_entries(
     scheduler's event loop must not do. Raises `LoadError` for a plugin that cannot be loaded.
     """
     for profile in configured_profiles(configuration):
-        for plugin in configured_plugins(profile, registry):
-            if is_active(plugin, registry):
-                yield _entry(profile, plugin, registry, configuration.origin, defaults)
+        active = [plugin for plugin in configured_plugins(profile, registry) if is_active(plugin, registry)]
+        weights = weights_of(active, registry)
+        for plugin in active:
+            yield _entry(profile, plugin, weights.get(plugin.name), registry, configuration.origin, defaults)
 
 
 def effective_document(
@@ -125,6 +127,7 @@ def _settings(section: Section, path: Path, origin: Origin) -> Iterator[Setting]
 def _entry(
     profile: ConfiguredProfile,
     plugin: ConfiguredPlugin,
+    weight: int | None,
     registry: PluginRegistry,
     origin: Origin,
     defaults: bool,
@@ -143,7 +146,7 @@ def _entry(
         name=plugin.name,
         distribution=loaded.distribution,
         version=loaded.version,
-        weight=loaded.weight(plugin.weight) if "score" in loaded.hooks else None,
+        weight=weight,
         arguments=arguments,
         masked=arguments != given,
         origin=origin.location(plugin.path) if plugin.path is not None else DEFAULT,

@@ -149,8 +149,9 @@ class EnabledPlugin(Section):
 
     configured_weight: int | None = Field(default=None, alias="weight", ge=1, le=MAX_PLUGIN_WEIGHT)
     """The factor of a scorer's normalized score (0..100) in a Pod's total. Without it, the plugin's
-    `default_weight` counts. At 1,000, one point of this scorer outweighs the full score of nine others at 1,
-    so a higher weight would change nothing.
+    `default_weight` counts, or else [the default](../operate/configure.md#choose-weights). At 1,000, one
+    point of this scorer outweighs the full score of nine others at 1, so a higher weight would change
+    nothing.
     """
 
     arguments: dict[str, Any] | None = Field(default=None, repr=False)
@@ -158,11 +159,6 @@ class EnabledPlugin(Section):
     refused. Only JSON values are allowed: text, finite numbers, booleans, null, lists, and mappings with text
     as keys.
     """
-
-    @property
-    def weight(self) -> int:
-        """The weight of a plugin that declares no `default_weight`."""
-        return self.configured_weight or 1
 
 
 NameOrPlugin = Annotated[EnabledPlugin, BeforeValidator(named, json_schema_input_type=str | EnabledPlugin)]

@@ -70,7 +70,7 @@ POSTFILTER = ("run", "hold", "holds", "candidates", "now", "durations", "watched
 GROUP = ("group", "used", "capacity", "watched")
 QUEUE_KEY = (
     "run",
-    "now",
+    "queued_at",
     "last",
     "last_of_runtime",
     "group",

@@ -194,6 +194,7 @@ class Case:
             "targets": snapshot.targets,
             "snapshot": snapshot,
             "now": snapshot.now,
+            "queued_at": snapshot.now,
         }
 
     def later(self, delay: timedelta) -> Case:

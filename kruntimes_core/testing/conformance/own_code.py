@@ -25,9 +25,9 @@ from types import CodeType, MemberDescriptorType, ModuleType, SimpleNamespace
 from typing import Any
 
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
+from kruntimes_core.framework.plugin_registry.sources import own_modules, syntax_tree
 from kruntimes_core.plugin_execution.code_owners import CORE_PACKAGE
 from kruntimes_core.plugin_execution.gc_pause import current_frames
-from kruntimes_core.testing.conformance.sources import own_modules, syntax_tree
 
 _MAX_DEPTH = 30
 

@@ -20,9 +20,8 @@ class Check(StrEnum):
 
     LOAD = "load"
     """Fails if the scheduler refuses the plugin or cannot build it. Warns if a packaged plugin has no
-    `host_api`. Also warns of code that has no effect: `unreserve` without `reserve`, unused `watches`, or a
-    misspelt or misplaced attribute. Warns of a global name that a file uses but never defines, as pyflakes
-    finds it.
+    `host_api`. Also warns of `unreserve` without `reserve`, and of a global name that a file uses but never
+    defines, as pyflakes finds it.
     """
     IMPORT = "import"
     """Warns if the import takes more than 1 s of CPU time."""

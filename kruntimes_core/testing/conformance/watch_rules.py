@@ -6,7 +6,6 @@ hooks were seen to look up, so that the hooks are also checked with lookups that
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
@@ -47,22 +46,6 @@ _LONGEST_ROW = 3
 _KEEP_LESS_ADVICE = (
     "return only the fields that the hooks need: each change of the value wakes the Runs that read it"
 )
-
-
-def check_declaration(trial: Trial, declared_by: object) -> None:
-    """Warn if the plugin declares `watches` that are ignored, because no hook takes `watched`.
-
-    declared_by: the class, module or object.
-    """
-    hooks = trial.plugin.hooks
-    owner = getattr(next(iter(hooks.values())).function, "__self__", declared_by)
-    declared = inspect.getattr_static(owner, "watches", None)
-    members = declared.values() if isinstance(declared, dict) else declared
-    found = list(members) if isinstance(declared, dict | list | tuple) else [declared]
-    if any(type(member) is Watch for member in found) and not trial.plugin.watches:
-        problem = "it declares watches, but no hook takes `watched`, so nothing is watched"
-        advice = "add the argument `watched` to a hook such as filter, or remove watches"
-        trial.report.warn(Check.LOAD, "", problem, advice)
 
 
 def check_versions(trial: Trial) -> None:

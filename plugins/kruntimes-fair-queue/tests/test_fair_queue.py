@@ -200,5 +200,5 @@ def test_the_error_for_a_bad_argument_reports_its_name(arguments: dict[str, Any]
 
 class TestContract(PluginContract):
     plugin = "FairQueue"
-    host_api = "1.3"
+    host_api = "1.7"
     strict = True

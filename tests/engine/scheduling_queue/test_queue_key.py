@@ -166,11 +166,11 @@ def test_last_is_the_greatest_key_placed_so_far(asked: Asked) -> None:
     assert asked[-1] == ("d", -2)
 
 
-def test_queue_key_gets_the_current_time_as_now() -> None:
+def test_queue_key_gets_the_current_time_as_queued_at() -> None:
     times = []
 
-    def queue_key(now: Any) -> int:
-        times.append(now)
+    def queue_key(queued_at: Any) -> int:
+        times.append(queued_at)
         return 0
 
     scheduler = scheduler_of(queue_key)

@@ -1,4 +1,4 @@
-"""A scorer declares its weight, and a configuration overrides it. An older plugin may use the name itself."""
+"""A scorer declares its weight, and a configuration overrides it."""
 
 import pytest
 import yaml
@@ -15,9 +15,9 @@ NEW = "host_api = '>=1.6,<2'"
 OLD = "host_api = '>=1,<2'"
 
 
-def scorer(*lines, hook="score"):
+def scorer(*lines):
     body = "".join(f"    {line}\n" for line in lines)
-    return f"class Warm:\n{body}    @hookimpl\n    def {hook}(self, pod): return 7\n"
+    return f"class Warm:\n{body}    @hookimpl\n    def score(self, pod): return 7\n"
 
 
 def weights(configuration, registry):
@@ -62,13 +62,6 @@ def test_a_weight_of_1_is_a_change_of_the_configuration():
     assert configured("Warm") != configured("{name: Warm, weight: 1}")
 
 
-def test_a_constructor_cannot_make_the_commands_disagree(environment):
-    environment.install(
-        "Warm", scorer(NEW, "default_weight = 3", "def __init__(self): self.default_weight = 5")
-    )
-    assert weights(configured(""), environment.registry()) == [3, 3, 3]
-
-
 @pytest.mark.parametrize("value", ["0", "1001", "2.0", "True", "'2'", "None"])
 def test_an_invalid_weight_is_refused(environment, value):
     environment.install("Warm", scorer(OLD, f"default_weight = {value}"))
@@ -80,10 +73,3 @@ def test_an_invalid_weight_is_refused(environment, value):
 def test_a_module_declares_its_weight_like_a_class(environment, result):
     environment.install("Warm", f"default_weight = 4\n@hookimpl\ndef score(pod): return {result}", value="")
     assert build_plugin(environment.registry().load("Warm")).weight == 4
-
-
-@pytest.mark.parametrize("value", ["3", "'heavy'"])
-def test_the_attribute_means_nothing_without_score(environment, caplog, value):
-    environment.install("Warm", scorer(NEW, f"default_weight = {value}", hook="filter"))
-    assert build_profiles(configured(""), environment.registry()).all[0].plugins[0].weight == 1
-    assert caplog.messages == []

@@ -47,8 +47,8 @@ def test_every_field_is_read(text: str | bytes) -> None:
     read = load(text)
     assert read.plugins.disabled == ("RunAffinity",)
     first, second = read.plugins.enabled
-    assert (first.name, first.weight, first.arguments) == ("LeastLoaded", 2, {"limit": 3})
-    assert (second.name, second.weight, second.arguments) == ("Other", 1, None)
+    assert (first.name, first.configured_weight, first.arguments) == ("LeastLoaded", 2, {"limit": 3})
+    assert (second.name, second.configured_weight, second.arguments) == ("Other", None, None)
     [gpu] = read.profiles
     assert (gpu.name, gpu.runtimes, gpu.plugins.disabled) == ("gpu", ("gpu-torch",), ("*",))
     assert (read.heartbeat_staleness_seconds, read.sweep_interval_seconds) == (20, 60)
@@ -194,7 +194,7 @@ def test_a_mistake_is_reported_in_one_line_with_its_location(text: str | bytes, 
 
 @pytest.mark.parametrize("weight", [1, 1000])
 def test_weights_go_from_1_to_1000(weight: int) -> None:
-    assert load(entry(f"weight: {weight}")).plugins.enabled[0].weight == weight
+    assert load(entry(f"weight: {weight}")).plugins.enabled[0].configured_weight == weight
 
 
 def test_json_is_as_good_as_yaml() -> None:

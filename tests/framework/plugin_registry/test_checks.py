@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from kruntimes_core.framework.host_api import HOST_APIS
+from kruntimes_core.framework.plugin_registry import LoadError
 
 LONG = "x" * 1_025
 
@@ -170,7 +171,7 @@ ACCEPTED = [
     "def prefilter(self, workspace: Workspace, labels: Mapping[str, str], request: Hashable): ...",
     "def prefilter(self, workspace: Workspace | None) -> tuple[int, ...]: ...",
     "def score(self) -> bool: ...",
-    "def queue_key(self, run: Run, now, last: tuple[int, str] | None) -> tuple[int, str]: ...",
+    "def queue_key(self, run: Run, queued_at, last: tuple[int, str] | None) -> tuple[int, str]: ...",
     "def unreserve(self, bound: int) -> None: ...",
     "def filter(cls, pod): ...",
 ]
@@ -227,3 +228,9 @@ def test_reserve_needs_no_unreserve_and_the_other_way_round(environment: Any) ->
     for name, hook in (("One", "reserve"), ("Two", "unreserve")):
         environment.install(name, f"class {name}:\n    @hookimpl\n    def {hook}(self, pod): ...\n")
         assert environment.registry().error(name) is None
+
+
+def test_now_of_queue_key_is_refused_with_the_recipe_for_aging(environment):
+    environment.install("Aging", "class Aging:\n  @hookimpl\n  def queue_key(self, run, now): return 0\n")
+    with pytest.raises(LoadError, match=r"take `queued_at`.*return `run.created or queued_at`, and subtract"):
+        environment.registry().load("Aging")

@@ -9,7 +9,7 @@ import pytest
 from kruntimes_core.framework.plugin_registry import PluginFile
 from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
 from kruntimes_core.framework.plugin_registry.parsing import parse_quietly
-from kruntimes_core.testing.conformance.sources import syntax_tree
+from kruntimes_core.framework.plugin_registry.sources import syntax_tree
 from kruntimes_core.testing.conformance.undefined_names import undefined_names
 
 # The parser warns of the escape.

@@ -87,7 +87,7 @@ class FairQueue:
         aging_seconds: float | None = Field(default=None, gt=0, allow_inf_nan=False)
         """A Run that has waited this long goes before all Runs that arrive from then on."""
 
-    host_api: ClassVar[str] = ">=1.3,<2"
+    host_api: ClassVar[str] = ">=1.7,<2"
     on_by_default: ClassVar[bool] = False
     stateful: ClassVar[bool] = True
 
@@ -107,7 +107,7 @@ class FairQueue:
     def queue_key(
         self,
         run: Run,
-        now: datetime,
+        queued_at: datetime,
         last_of_group: int | None,
         group: str | None,
         last_in_order: int | None,
@@ -119,7 +119,7 @@ class FairQueue:
         last_placed = last_in_order if overtaken else last_of_group
         time.reached = max(time.reached, last_placed or 0)
         if arguments.aging_seconds is not None:
-            time.age(now, arguments.aging_seconds)
+            time.age(queued_at, arguments.aging_seconds)
         tenant = run.labels.get(arguments.tenant_label, "")
         priority = self._priority(run)
         weight = arguments.shares.get(tenant, 1) * arguments.priority_factor**priority
@@ -130,7 +130,7 @@ class FairQueue:
         next_turn = overtaken[index] - self._round if index < len(overtaken) else (last_of_group or 0)
         flow.finish = max(start, next_turn) + self._round // weight
         if arguments.aging_seconds is not None:
-            time.note(now, flow.finish)
+            time.note(queued_at, flow.finish)
         return flow.finish
 
     def _priority(self, run: Run) -> int:

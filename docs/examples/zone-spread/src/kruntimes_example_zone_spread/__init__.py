@@ -68,8 +68,7 @@ class ZoneSpread:
 
     on_by_default: ClassVar[bool] = False
     normalize_keeps_best: ClassVar[bool] = True
-    default_weight: ClassVar[int] = 2
-    host_api: ClassVar[str] = ">=1.6,<2"
+    host_api: ClassVar[str] = ">=1.7,<2"
     watches: ClassVar[Mapping[str, Watch]] = {"zones": Watch("nodes", keep=zone_of_node)}
 
     def __init__(self, arguments: Arguments) -> None:

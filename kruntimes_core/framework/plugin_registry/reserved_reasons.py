@@ -1,0 +1,51 @@
+"""The reasons to which explanations and alerts give a meaning, and which plugins may use them.
+
+A rule that took such a name for something else would get wrong advice from `why`, or set off an alert.
+"""
+
+from __future__ import annotations
+
+from kruntimes_core.framework.plugin_registry.checks import CAPACITY, Declaration
+from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
+from kruntimes_core.model.pod import Unavailability
+
+OF_THE_SCHEDULER = frozenset(
+    {
+        "Assigned",
+        "FailedUpdateStatus",
+        "NoRuntimePods",
+        "PluginError",
+        "PodGone",
+        "PodPaused",
+        "Queued",
+        "RetryDelay",
+        "RoomHeld",
+        "WatchForbidden",
+        "WatchNotListed",
+        "WatchNotServed",
+        "WriteConflict",
+        "WriteRefused",
+    }
+)
+OF_CAPACITY = frozenset({"InsufficientCapacity", "PodDrained", *Unavailability})
+"""The reasons of a plugin that provides capacity."""
+OF_ONE_PLUGIN = {"LargerThanLimit": "FairShare", "WorkspaceForbidden": "WorkspacePlacement"}
+"""The reasons of a supplied plugin, each with the name of its class. A subclass may use them too."""
+
+
+def check_reasons(plugin: object, declaration: Declaration) -> None:
+    """Raise `InvalidPlugin` if a built plugin declares a reason that is reserved for somebody else."""
+    classes = {base.__name__ for base in type(plugin).__mro__}
+    for reason in declaration.reasons:
+        if reason in OF_THE_SCHEDULER:
+            owner = "the scheduler"
+        elif reason in OF_CAPACITY and CAPACITY not in declaration.provides:
+            owner = f'a plugin with provides = {{"{CAPACITY}"}}'
+        elif reason in OF_ONE_PLUGIN and OF_ONE_PLUGIN[reason] not in classes:
+            owner = OF_ONE_PLUGIN[reason]
+        else:
+            continue
+        raise InvalidPlugin(
+            f"the reason {reason} is reserved for {owner}, because explanations or alerts give it a meaning:"
+            " choose another name"
+        )
