@@ -20,6 +20,7 @@ from dataclasses import dataclass, replace
 from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.explanation.backlog import Backlog, Waiter
 from kruntimes_core.explanation.changes import Situation, carried, new_pod_names
+from kruntimes_core.explanation.node_loads import joining_its_node
 from kruntimes_core.explanation.replay_queue import ReplayQueue, Turn
 from kruntimes_core.explanation.survey import Surveyor, in_time
 from kruntimes_core.framework.profile import PluginError
@@ -99,6 +100,9 @@ class Replay:
         self._sees_all = self._queue.needs.holds or any("snapshot" in hook.names for hook in hooks)
         # A pause keeps a Run off a Pod only if the plan sees another Pod for it, which may be full.
         self._sees_all |= any(map(is_paused, snapshot.pods.values()))
+        # A Run changes all Pods of its Node, and `_open_pods` follows only the Run's own Pod.
+        self._takes_node = self._runner.profile.takes_node
+        self._sees_all |= self._takes_node
         self._new_pod_names = new_pod_names(snapshot.runtime, snapshot.pods)
         self._queue.visits += len(snapshot.pods)
 
@@ -150,7 +154,7 @@ class Replay:
         """Add a copy of an idle Pod, and call `settle`. Return how many other Runs that places."""
         name = next(self._new_pod_names)
         before = len(self.placed)
-        pod = replace(model, name=name, uid=name)
+        pod = joining_its_node(replace(model, name=name, uid=name), self.snapshot.pods)
         self._update_snapshot(replace(self.snapshot, pods=self.snapshot.pods.replacing(name, pod)), name)
         self._queue.pod_started(pod, self.snapshot)
         yield from self.settle()
@@ -207,6 +211,8 @@ class Replay:
         before = self.snapshot
         self._update_snapshot(carried(before, allocation, sign), allocation.pod_name)
         self._queue.allocated(allocation, sign, before, self.snapshot)
+        if self._takes_node:
+            self._queue.visits += len(before.pods)
 
     def _update_snapshot(self, snapshot: Snapshot, name: str) -> None:
         """Replace the snapshot with one in which the Pod `name` differs, and update the open Pods."""

@@ -204,11 +204,14 @@ class ReplayQueue:
         """
         self._current.pods = after.pods
         namespace = allocation.namespace
-        name = allocation.pod_name
         waiting = self._queue.unschedulable
         if allocation.runtime == after.runtime:
             self._queue.groups.allocated(allocation, sign)
-        if name in after.pods:
+        # If a hook takes `node`, the Run has changed all Pods of its Node.
+        changed = after.pods.changed_since(before.pods.mark)
+        if changed is None:
+            changed = [name for name, pod in after.pods.items() if pod is not before.pods[name]]
+        for name in dict.fromkeys(changed):
             waiting.pod_changed(*self._runtime, name, after.pods[name], _WAKEUP_SOURCE)
         waiting.usage_changed(namespace, allocation.labels, after.usage, _WAKEUP_SOURCE)
         waiting.targets_changed(namespace, allocation.labels, before.targets, after.targets, _WAKEUP_SOURCE)

@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from kruntimes_core.explanation.backlog import Backlog
 from kruntimes_core.explanation.changes import AddPod, Situation, after_warm_up
+from kruntimes_core.explanation.node_loads import joining_its_node
 from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays
 from kruntimes_core.explanation.survey import in_time
 from kruntimes_core.framework.profile import PluginError
@@ -41,7 +42,8 @@ def after_start(snapshot: Snapshot, new: AddPod) -> Snapshot:
     pods = snapshot.pods.detached()
     for name in starting_pods(snapshot):
         pod = pods[name]
-        pods = pods.replacing(name, replace(pod, unavailable=None, node=pod.node or node))
+        ready = replace(pod, unavailable=None, node=pod.node or node)
+        pods = pods.replacing(name, joining_its_node(ready, pods))
     return after_warm_up(replace(snapshot, pods=pods), new)
 
 

@@ -5,6 +5,7 @@ from kruntimes_core.framework.hookspecs import hookimpl
 from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.hold import Hold, needed_holds
+from kruntimes_core.model.node import Node
 from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
 from kruntimes_core.model.quantity import Ratio, parse_amount
 from kruntimes_core.model.run import Request, Run
@@ -33,6 +34,7 @@ __all__ = [
     "InvalidRun",
     "LabelSelector",
     "LabelSet",
+    "Node",
     "Nomination",
     "Operator",
     "Pods",

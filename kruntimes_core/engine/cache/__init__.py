@@ -3,6 +3,7 @@
 from kruntimes_core.engine.cache.cache import Cache, CacheEventHandler, offered_capacity
 from kruntimes_core.engine.cache.heartbeats import next_heartbeat
 from kruntimes_core.engine.cache.namespaces import Namespaces
+from kruntimes_core.engine.cache.nodes import NodeLoads
 from kruntimes_core.engine.cache.pods import (
     Allocation,
     Allocations,
@@ -12,6 +13,7 @@ from kruntimes_core.engine.cache.pods import (
     PodKey,
     RunKey,
     carrying,
+    with_node_load,
 )
 
 __all__ = [
@@ -21,6 +23,7 @@ __all__ = [
     "CacheEventHandler",
     "CachedPod",
     "Namespaces",
+    "NodeLoads",
     "PodAllocations",
     "PodCache",
     "PodKey",
@@ -28,4 +31,5 @@ __all__ = [
     "carrying",
     "next_heartbeat",
     "offered_capacity",
+    "with_node_load",
 ]

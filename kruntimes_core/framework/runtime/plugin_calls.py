@@ -35,7 +35,7 @@ from kruntimes_core.framework.profile import (
 )
 from kruntimes_core.model.declared_secrets import without_secrets
 from kruntimes_core.model.messages import counted
-from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.pod import RuntimePod, node_of
 from kruntimes_core.model.quantity import Ratio
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.validation import whole
@@ -83,7 +83,19 @@ QUEUE_KEY = (
 
 
 def positional(hook: Hook, canonical: Sequence[str]) -> Callable[..., Any]:
-    """Return a function that takes all `canonical` arguments, and calls `hook` with those that it takes."""
+    """Return a function that takes all `canonical` arguments, and calls `hook` with those that it takes.
+
+    The argument `node` follows from the Pod, so callers do not pass it.
+    """
+    if "node" in hook.names:
+        with_node = [(*canonical, "node").index(name) for name in hook.names]
+        pod_index = canonical.index("pod")
+
+        def call_with_node(*arguments: Any) -> Any:
+            given = (*arguments, node_of(arguments[pod_index]))
+            return hook.function(*[given[index] for index in with_node])
+
+        return call_with_node
     indexes = [canonical.index(name) for name in hook.names]
     return lambda *arguments: hook.function(*[arguments[index] for index in indexes])
 

@@ -29,6 +29,7 @@ from kruntimes_core.model.fields import is_dns_1035_label, is_label_value, is_qu
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.frozen_json import FrozenDict
 from kruntimes_core.model.messages import counted
+from kruntimes_core.model.node import Node
 from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.selectors import LabelSelector, LabelSet, Operator, Requirement
@@ -196,6 +197,15 @@ class Case:
             "now": snapshot.now,
             "queued_at": snapshot.now,
         }
+
+    def node_of(self, pod: RuntimePod) -> Node:
+        """Return the argument `node` for a Pod: its own Runs, and those of the other Pods on its Node."""
+        targets = pod.targets
+        for other in self.pods:
+            if pod.node is not None and other.node == pod.node and other.name != pod.name:
+                for labels, number in other.targets.items():
+                    targets = targets.changed_by(labels, number)
+        return Node(name=pod.node, targets=targets)
 
     def later(self, delay: timedelta) -> Case:
         """Return the same case at a later time."""

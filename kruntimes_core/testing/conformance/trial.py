@@ -58,7 +58,7 @@ _MUTATION_ERROR = re.compile(
 _COPY_ADVICE = "the scheduler shares the arguments of a hook with other calls: change a copy"
 _NODE_ADVICE = (
     "pod.node is only a name: read the Node through a watch of Nodes,"
-    " as the template of `kruntimes plugins new NAME --hook watch` does"
+    " as the template of `kruntimes plugins new NAME --hook watch` does, or take `node` to count its Runs"
 )
 _KEEP_TIMES_ADVICE = "keep the times that the object has, and compare them with snapshot.now in a hook"
 
@@ -211,6 +211,8 @@ class Trial:
             return None
         watched = WatchedArgument(self.plugin, case.snapshot.watched)
         given = case.arguments | {"pod": pod, "watched": watched.value} | more
+        if pod is not None and "node" in self.plugin.hooks[hook].names:
+            given["node"] = case.node_of(pod)
         arguments = [given[name] for name in self.plugin.hooks[hook].names]
         example = f"the scores {brief(list(more['scores']))}" if "scores" in more else case.example(pod)
         if more.get("situation"):
