@@ -32,6 +32,7 @@ from kruntimes_core.framework.runtime.watch_reads import WatchedArgument, WatchR
 from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.kept_values import frozen_value
 from kruntimes_core.model.messages import counted
+from kruntimes_core.model.node import Node
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS
 from kruntimes_core.testing.conformance import situations
@@ -58,7 +59,7 @@ _MUTATION_ERROR = re.compile(
 _COPY_ADVICE = "the scheduler shares the arguments of a hook with other calls: change a copy"
 _NODE_ADVICE = (
     "pod.node is only a name: read the Node through a watch of Nodes,"
-    " as the template of `kruntimes plugins new NAME --hook watch` does, or take `node` to count its Runs"
+    " as the template of `kruntimes plugins new NAME --hook watch` does"
 )
 _KEEP_TIMES_ADVICE = "keep the times that the object has, and compare them with snapshot.now in a hook"
 
@@ -351,6 +352,8 @@ class Trial:
             advice = "write watched[NAME].get(KEY): NAME is one in `watches`, and an object may be missing"
         elif isinstance(error, AttributeError) and isinstance(error.obj, str) and error.obj in NODES:
             advice = _NODE_ADVICE
+        elif isinstance(error, AttributeError) and isinstance(error.obj, Node):
+            advice = "node has only name and targets: read anything else through a watch of Nodes"
         elif (
             isinstance(error, AttributeError) and isinstance(error.obj, ActiveRun) and error.name == "labels"
         ):

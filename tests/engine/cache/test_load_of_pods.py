@@ -8,7 +8,7 @@ from datetime import timedelta
 from kruntimes_core import ActiveRun, FrozenMap, RuntimePod, Unavailability
 from kruntimes_core.engine.cache import PodAllocations, carrying
 from kruntimes_core.model.active_runs import Stays
-from kruntimes_core.model.pod import Failures
+from kruntimes_core.model.pod import NO_NODE, Failures
 from kruntimes_core.testing import make_pod, make_run, make_targets
 from kruntimes_core.testing.builders import NOW
 
@@ -25,7 +25,7 @@ def test_adding_allocations_to_a_pod_keeps_every_other_field() -> None:
         capacity={"runs": 7},
         unavailable=Unavailability.NOT_READY,
     )
-    pod = replace(pod, _ended=True, _failures=Failures(2))
+    pod = replace(pod, _ended=True, _failures=Failures(2), _node_load=NO_NODE)
     default = RuntimePod(namespace="", name="", uid="", runtime="")
     carried = ("usage", "targets", "runs", "latest_ends")
     named = [field.name for field in fields(RuntimePod) if field.name not in carried]

@@ -34,8 +34,8 @@ REFUSED = [
     ("@hookimpl\ndef bind(self): ...", "'bind', which is not a hook: known are admit, filter"),
     ("@hookimpl\ndef filter(self, pood): ...", "'pood', which this hook does not provide: did you mean pod?"),
     (
-        "@hookimpl\ndef score(self, node): ...",
-        "'node', which this hook does not provide: known are pod, run, snapshot, state",
+        "@hookimpl\ndef score(self, zone): ...",
+        "'zone', which this hook does not provide: known are node, pod, run, snapshot, state",
     ),
     ("@hookimpl\ndef filter(self, pod, labels): ...", "does not provide: take it in prefilter"),
     ("@hookimpl\ndef filter(self, bound): ...", "filter takes an argument 'bound'"),
