@@ -1,12 +1,12 @@
 """What-ifs and replays give a rule the `node` that it would get in the cluster."""
 
-from tests.explanation.asking import ask, helps
 from harness import SteppedScheduler
 from kruntimes_core import Reject
 from kruntimes_core.explanation import BasisSource, Questions
 from kruntimes_core.model.pod import node_of
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
+from tests.explanation.asking import ask, helps
 
 
 def two_on_a_node(*pods):
