@@ -58,7 +58,7 @@ _MUTATION_ERROR = re.compile(
 )
 _COPY_ADVICE = "the scheduler shares the arguments of a hook with other calls: change a copy"
 _NODE_ADVICE = (
-    "pod.node is only a name: read the Node through a watch of Nodes,"
+    "pod.node is only a name, and node only adds targets: read the Node itself through a watch of Nodes,"
     " as the template of `kruntimes plugins new NAME --hook watch` does"
 )
 _KEEP_TIMES_ADVICE = "keep the times that the object has, and compare them with snapshot.now in a hook"
@@ -350,10 +350,8 @@ class Trial:
             )
         elif isinstance(error, KeyError) and frames[-1][0].f_globals["__name__"] == WatchReads.__module__:
             advice = "write watched[NAME].get(KEY): NAME is one in `watches`, and an object may be missing"
-        elif isinstance(error, AttributeError) and isinstance(error.obj, str) and error.obj in NODES:
+        elif isinstance(error, AttributeError) and _stands_for_a_node(error.obj):
             advice = _NODE_ADVICE
-        elif isinstance(error, AttributeError) and isinstance(error.obj, Node):
-            advice = "node has only name and targets: read anything else through a watch of Nodes"
         elif (
             isinstance(error, AttributeError) and isinstance(error.obj, ActiveRun) and error.name == "labels"
         ):
@@ -404,6 +402,10 @@ class Trial:
 def _reasons(results: dict[str, Any]) -> dict[str, Any]:
     """Return the results with each rejection replaced by its reason."""
     return {key: result.reason if isinstance(result, Reject) else result for key, result in results.items()}
+
+
+def _stands_for_a_node(value: object) -> bool:
+    return isinstance(value, Node) or (isinstance(value, str) and value in NODES)
 
 
 def brief(value: object) -> str:
