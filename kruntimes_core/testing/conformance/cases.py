@@ -7,7 +7,7 @@ any Pods, or have a name of 253 characters.
 A hook that reads the label `priority` shows its mistakes only if that label is there. So the cases are built
 from a `Vocabulary`: the keys that the plugin was seen to look up, and the strings in its code and arguments.
 Each key is tried with odd values and with these strings. If a hook reads `namespace`, `runtime` or `node`,
-the strings are tried as such names too.
+the strings are tried as such names too. `combinations.py` finds the values that keys must have together.
 
 A `_Variant` says how one Run or Pod differs from the default. `make_cases` combines variants into cases.
 """
@@ -94,6 +94,10 @@ class MetadataKey(NamedTuple):
     name: str
 
 
+Combination = tuple[tuple[MetadataKey, str], ...]
+"""Labels and annotations with their values."""
+
+
 @dataclass(frozen=True, slots=True)
 class Vocabulary:
     """The keys that a plugin looks up, and the texts that it may compare values with."""
@@ -107,6 +111,14 @@ class Vocabulary:
     """The names to try for namespaces, Runtimes and nodes."""
     fields: tuple[str, ...] = ()
     """The keys for the labels, annotations and data of watched objects."""
+    combinations: tuple[Combination, ...] = ()
+    """The values that the plugin's comparisons accept together."""
+
+    @property
+    def keys(self) -> list[MetadataKey]:
+        """The keys of the labels and of the annotations."""
+        labels = [MetadataKey("labels", name) for name in self.labels]
+        return labels + [MetadataKey("annotations", name) for name in self.annotations]
 
     @property
     def values(self) -> list[str]:
@@ -232,6 +244,12 @@ def make_cases(vocabulary: Vocabulary) -> list[Case]:
     return [_build_case(number, draft) for number, draft in enumerate(_drafts(vocabulary))]
 
 
+def case_with(values: Mapping[MetadataKey, str]) -> Case:
+    """Build a case of one Run and one idle Pod, which both have these labels and annotations."""
+    variant = _metadata_variant(values)
+    return _build_case(0, _Draft(variant, _build_pods(variant)))
+
+
 def _drafts(vocabulary: Vocabulary) -> Iterator[_Draft]:
     """Yield the Run and the Pods of each case."""
     rng = Random(0)  # noqa: S311 - test data
@@ -335,9 +353,7 @@ def _build_snapshot(run: Run, pods: Sequence[RuntimePod], now: datetime) -> Snap
 
 def _metadata_variants(vocabulary: Vocabulary, rng: Random) -> Iterator[_Variant]:
     """Yield variants with the plugin's labels and annotations, for both Runs and Pods."""
-    labels = [MetadataKey("labels", name) for name in vocabulary.labels]
-    annotations = [MetadataKey("annotations", name) for name in vocabulary.annotations]
-    keys = labels + annotations
+    keys = vocabulary.keys
     if not keys:
         return
     values = vocabulary.values
@@ -351,9 +367,11 @@ def _metadata_variants(vocabulary: Vocabulary, rng: Random) -> Iterator[_Variant
         for _ in range(_RANDOM_COMBINATIONS):
             yield _metadata_variant({key: rng.choice(values) for key in keys})
     # An annotation can have values that no label can have.
-    for key in annotations:
+    for name in vocabulary.annotations:
         for value in ("-1", "{ü\n"):
-            yield _metadata_variant({key: value})
+            yield _metadata_variant({MetadataKey("annotations", name): value})
+    for combination in vocabulary.combinations:
+        yield _metadata_variant(dict(combination))
 
 
 def _metadata_variant(values: Mapping[MetadataKey, str]) -> _Variant:
