@@ -40,7 +40,8 @@ HIDDEN = {
     ),
     "an attribute in queue_key": (
         "no attribute 'created_at'",
-        f"hook queue_key(self, run, last):\n    labels = run.labels\n    return run.created_at if {THREE} else 0",
+        "hook queue_key(self, run, last):\n    labels = run.labels\n"
+        f"    return run.created_at if {THREE} else 0",
     ),
     "a reason in admit": (
         "Frozen",
@@ -49,7 +50,13 @@ HIDDEN = {
     ),
     "a reason in reserve": (
         "Frozen",
-        f'hook reserve(self, run):\n    labels = run.labels\n    return Reject("Frozen") if {THREE} else None',
+        "hook reserve(self, run):\n    labels = run.labels\n"
+        f'    return Reject("Frozen") if {THREE} else None',
+    ),
+    "a selector of the class": (
+        "Frozen",
+        'only = LabelSelector.parse("kind=deploy,env=prod,team=web")\n'
+        'hook filter(self, run): return Reject("Frozen") if run.labels.satisfies(self.only) else None',
     ),
     "no retry_at": (
         "does not say when",

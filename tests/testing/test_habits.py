@@ -93,7 +93,9 @@ MISTAKES = {
     "the name of a busy Pod's Node": ("--hook watch", reject_if('pod.usage and pod.node.name == "a"')),
     "the labels of a Pod's first Run": ("in pod.targets", reject_if('pod.runs[0].labels.get("app")')),
     "the labels of a Pod's Runs": ("in pod.targets", reject_if("any(run.labels for run in pod.runs)")),
-    "another attribute of a Pod's Runs": ("return a result", reject_if("any(run.size for run in pod.runs)")),
+    "another attribute of a Pod's Runs": ("known are", reject_if("any(run.size for run in pod.runs)")),
+    "a misspelt attribute": ("did you mean created?", reject_if("run.created_at", "run")),
+    "a count of a usage": ("of(label, value)", "hook admit(self, namespace_usage): namespace_usage.count()"),
     "a map as the state": (
         "a tuple or a frozenset",
         'hook prefilter(self, labels): return map(str.strip, labels.get("avoid", "").split("."))\n'
@@ -124,6 +126,7 @@ MISTAKES = {
         MISTAKES,
         fast=[
             "the labels of a Node",
+            "a misspelt attribute",
             "the labels of a Pod's first Run",
             "Arguments outside of the class",
             "a map as the state",

@@ -33,11 +33,11 @@ from kruntimes_core.framework.profile import (
     InvalidResultError,
     PluginError,
 )
+from kruntimes_core.framework.runtime.missing_attributes import missing_attribute
 from kruntimes_core.model.declared_secrets import without_secrets
 from kruntimes_core.model.messages import counted
-from kruntimes_core.model.pod import RuntimePod, node_of
+from kruntimes_core.model.pod import node_of
 from kruntimes_core.model.quantity import Ratio
-from kruntimes_core.model.run import Run
 from kruntimes_core.model.validation import whole
 
 MAX_SCORE = 100
@@ -49,15 +49,6 @@ _SIGNAL_ERROR_TEXT = "only works in main thread"
 _ORDERED = frozenset({int, str, Ratio})
 # The form of a reason: CamelCase as in Kubernetes, and no longer than a metav1.Condition allows.
 CAMEL_CASE = re.compile(r"[A-Z][A-Za-z0-9]{0,1023}")
-# What a hook reads instead of each part of a Kubernetes object.
-_ALTERNATIVE_ATTRIBUTES = {
-    (RuntimePod, "metadata"): "pod.labels, pod.annotations or pod.name",
-    (RuntimePod, "spec"): "pod.node or pod.capacity",
-    (RuntimePod, "status"): "pod.available or pod.usage",
-    (Run, "metadata"): "run.labels, run.annotations or run.name",
-    (Run, "spec"): "run.request, run.runtime or run.timeout",
-    (Run, "status"): "run.attempt",
-}
 
 # All arguments of each hook, in the order in which the scheduler passes them to `positional`. `score` has the
 # same as `filter`. The arguments of `prefilter` are looked up by name instead.
@@ -381,17 +372,10 @@ def describe(error: BaseException) -> str:
         # Plugins run on threads of their own, so that a hook that hangs can be abandoned.
         return "it handles signals, which belong to the scheduler: remove that"
     name = _type_name(error)
-    return one_line(f"{name}: {text}{_attribute_hint(error)}" if text else name)
-
-
-def _attribute_hint(error: BaseException) -> str:
-    """Return what to read instead if a plugin took a Pod or a Run for a Kubernetes object, or else ""."""
-    # Only exact types are accepted, so that no code of the plugin runs here.
-    if type(error) is AttributeError and type(error.name) is str:
-        for (kind, part), alternatives in _ALTERNATIVE_ATTRIBUTES.items():
-            if type(error.obj) is kind and error.name == part:
-                return f"; use an attribute such as {alternatives}"
-    return ""
+    missing = missing_attribute(error)
+    if missing is not None:
+        text = f"{missing.problem}; {missing.advice}"
+    return one_line(f"{name}: {text}" if text else name)
 
 
 def safe_repr(value: object) -> str:

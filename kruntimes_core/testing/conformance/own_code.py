@@ -11,6 +11,7 @@ import dis
 import inspect
 import linecache
 import os
+import re
 import sys
 import traceback
 from collections import Counter, defaultdict, deque
@@ -26,6 +27,7 @@ from typing import Any
 
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
 from kruntimes_core.framework.plugin_registry.sources import own_modules, syntax_tree
+from kruntimes_core.model.selectors import LabelSelector
 from kruntimes_core.plugin_execution.code_owners import CORE_PACKAGE
 from kruntimes_core.plugin_execution.gc_pause import current_frames
 
@@ -192,6 +194,8 @@ def texts_in(value: object) -> Iterator[str]:
     """Yield all strings in nested collections, in an order that is the same in each process."""
     if isinstance(value, str):
         yield str.__str__(value)
+    elif isinstance(value, LabelSelector):
+        yield from re.findall(r"[-\w./]+", str(value))
     elif isinstance(value, frozenset):
         yield from sorted(texts_in(list(value)))
     elif isinstance(value, dict | list | tuple):

@@ -28,6 +28,7 @@ from kruntimes_core.framework.profile import (
     PluginError,
 )
 from kruntimes_core.framework.runtime import plugin_calls
+from kruntimes_core.framework.runtime.missing_attributes import missing_attribute
 from kruntimes_core.framework.runtime.watch_reads import WatchedArgument, WatchReads
 from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.kept_values import frozen_value
@@ -333,8 +334,9 @@ class Trial:
         own = [(frame.f_code.co_filename, line) for frame, line in frames if self.own.has(frame.f_code)]
         location = self.own.location(*own[-1]) if own else self.location(hook)
         check = self.blamed
-        described = plugin_calls.describe(error)
-        advice = GENERAL_ADVICE
+        missing = missing_attribute(error)
+        described = f"AttributeError: {missing.problem}" if missing else plugin_calls.describe(error)
+        advice = missing.advice if missing else GENERAL_ADVICE
         if _MUTATION_ERROR.search(described):
             check = Check.MUTATION
             advice = _COPY_ADVICE

@@ -1,0 +1,59 @@
+"""Explains an `AttributeError` about an argument of a hook in the terms of the plugin API."""
+
+from __future__ import annotations
+
+from abc import ABCMeta
+from typing import NamedTuple
+
+from kruntimes_core.framework import public
+from kruntimes_core.model.messages import did_you_mean
+
+_CORE_PREFIX = "kruntimes_core."
+_BY_LABEL = "of(label, value), which sums requests; targets.count(selector) counts Runs"
+_ALTERNATIVES: dict[tuple[type, str], str] = {
+    (public.RuntimePod, "metadata"): "pod.labels, pod.annotations or pod.name",
+    (public.RuntimePod, "spec"): "pod.node or pod.capacity",
+    (public.RuntimePod, "status"): "pod.available or pod.usage",
+    (public.Run, "metadata"): "run.labels, run.annotations or run.name",
+    (public.Run, "spec"): "run.request, run.runtime or run.timeout",
+    (public.Run, "status"): "run.attempt",
+    (public.Usage, "count"): _BY_LABEL,
+    (public.Usage, "total"): _BY_LABEL,
+}
+"""What a hook reads instead of the names that authors expect, and that resemble no real attribute."""
+
+
+class MissingAttribute(NamedTuple):
+    """Python's message with the name of a public class, and what to read instead."""
+
+    problem: str
+    advice: str
+
+
+def missing_attribute(error: BaseException) -> MissingAttribute | None:
+    """Explain the error if it is about an attribute that one of the scheduler's objects lacks."""
+    # Only exact types are accepted, so that no code of the plugin runs here.
+    if type(error) is not AttributeError or type(error.name) is not str:
+        return None
+    name = error.name
+    kind = type(error.obj)
+    if type(kind) not in (type, ABCMeta) or not _is_ours(kind) or name in dir(kind):
+        return None
+    shown = next(base for base in kind.__mro__ if _is_public(base))
+    known = [attribute for attribute in dir(shown) if not attribute.startswith("_")]
+    if not known:
+        return None
+    problem = f"{shown.__name__!r} object has no attribute {name!r}"
+    if (shown, name) in _ALTERNATIVES:
+        return MissingAttribute(problem, f"use an attribute such as {_ALTERNATIVES[shown, name]}")
+    return MissingAttribute(problem, did_you_mean(name, known).removeprefix(": "))
+
+
+def _is_public(kind: type) -> bool:
+    """Return whether this is a class of the plugin API or of Python."""
+    return getattr(public, kind.__name__, None) is kind or not _is_ours(kind)
+
+
+def _is_ours(kind: type) -> bool:
+    module = kind.__module__
+    return type(module) is str and module.startswith(_CORE_PREFIX)
