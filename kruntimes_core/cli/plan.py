@@ -396,7 +396,7 @@ def _read_files(filenames: Sequence[str], recursive: bool, namespace: str | None
     from kruntimes_core.lab.offline_plan.manifest_reader import Reader
     from kruntimes_core.model.decode import Decoder
 
-    reader = Reader(Decoder(), namespace or "default")
+    reader = Reader(Decoder(keeps_specs=True), namespace or "default")
     follow(_read_all(reader, filenames, recursive), "reading")
     reading = reader.reading()
     _check_has_relevant_objects(reading)

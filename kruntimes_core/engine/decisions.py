@@ -24,7 +24,7 @@ from kruntimes_core.engine.decision_format import (
 from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.profile import ActivePlugin, PluginError, Profile
 from kruntimes_core.framework.runtime import Explainer, PodScores, Verdict, WaitingMessage
-from kruntimes_core.framework.runtime.plugin_calls import safe_str
+from kruntimes_core.framework.runtime.plugin_calls import shown_score
 from kruntimes_core.model.bounded import KIB, MIB
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.pod import Capacity, RuntimePod, typical_pods
@@ -471,7 +471,7 @@ def candidate_document(
 
 def _scores(scored: PodScores, profile: Profile) -> dict[str, ScoreDocument]:
     return {
-        plugin.name: {"raw": safe_str(raw), "normalized": normalized, "weight": plugin.weight}
+        plugin.name: {"raw": shown_score(plugin, raw), "normalized": normalized, "weight": plugin.weight}
         for plugin, raw, normalized in zip(
             profile.implementing("score"), scored.raw, scored.normalized, strict=True
         )

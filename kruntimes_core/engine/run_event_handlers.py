@@ -140,7 +140,9 @@ class RunEventHandlers:
         accepted; for any other observation, queue such a read and return False.
         """
         if observation.version == entry.observation.version:
-            return consistent and observation != entry.observation
+            # After a reload, a watch may bring the spec of a version that the scheduler's own write made.
+            brings_spec = observation.run._spec is not None and entry.run._spec is None
+            return brings_spec or (consistent and observation != entry.observation)
         if older(observation.version, entry.floor):
             return False
         ordered = version_number(observation.version) is not None and version_number(entry.floor) is not None

@@ -17,7 +17,7 @@ from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import PreFilterState
 from kruntimes_core.model.bounded import KIB
 from kruntimes_core.model.pod import RuntimePod
-from kruntimes_core.model.run import TERMINAL_PHASES, Phase, Run, RunObservation, run_identity
+from kruntimes_core.model.run import TERMINAL_PHASES, Phase, Run, RunObservation, run_identity, with_spec
 from kruntimes_core.model.selectors import affinity_size
 from kruntimes_core.model.snapshot import Snapshot
 
@@ -352,9 +352,9 @@ class RunEntry:
     def stop(self) -> None:
         """Free the data that only scheduling needs, now that scheduling is over for this Run.
 
-        This includes a decision that refers to a snapshot, the history if the Run has ended, and a large
-        affinity unless the Run is Pending. A snapshot of the Pods takes twice as much memory as the Run
-        itself, and most Runs have ended. The journal keeps the latest decisions anyway.
+        This includes a decision that refers to a snapshot, the history if the Run has ended, and the spec
+        and a large affinity unless the Run is Pending. A snapshot of the Pods takes twice as much memory as
+        the Run itself, and most Runs have ended. The journal keeps the latest decisions anyway.
         """
         self.waiting_text = self.prefilter_state = self.write_failure = None
         if self.decision is not None and self.decision.snapshot is not None:
@@ -367,6 +367,12 @@ class RunEntry:
             and affinity_size(observation.run.affinity) > _LARGE_AFFINITY
         ):
             self.observation = observation.without_affinity()
+        if observation.phase is not Phase.PENDING:
+            # After the scheduler's own write of a terminal status, the Run is not decoded again.
+            if self.run._spec is not None:
+                self.observation = replace(self.observation, run=with_spec(self.run, None))
+            if self.decision is not None and self.decision.run._spec is not None:
+                self.decision = replace(self.decision, run=with_spec(self.decision.run, None))
 
     def forget(self) -> None:
         """Free the data of a deleted Run and keep only its identity.

@@ -17,9 +17,17 @@ class Decoder:
     `kept_annotations`).
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *, keeps_specs: bool = False) -> None:
+        """Create a decoder. With `keeps_specs`, Pending Runs keep their `spec`."""
         metadata = SharedMetadata()
         self._runs = RunDecoder(metadata)
+        self._runs.keeps_specs = keeps_specs
         self.run = self._runs.decode
         self.pod = PodDecoder(metadata).decode
         self.workspace = decode_workspace
+
+    def keep_specs(self, keep: bool) -> bool:
+        """Set whether Pending Runs keep their `spec`. If this returns True, the Runs must be listed again."""
+        changed = keep != self._runs.keeps_specs
+        self._runs.keeps_specs = keep
+        return changed

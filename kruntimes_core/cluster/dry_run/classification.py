@@ -22,7 +22,7 @@ from kruntimes_core.engine.plugin_work import EvaluateWork, Evaluation, Evaluati
 from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import PluginFailure, PodScores
-from kruntimes_core.framework.runtime.plugin_calls import safe_str
+from kruntimes_core.framework.runtime.plugin_calls import shown_score
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
@@ -262,8 +262,8 @@ def _score_pairs(
         ScorePair(
             plugin.name,
             plugin.weight,
-            Score(safe_str(chosen_raw), chosen_score),
-            Score(safe_str(other_raw), other_score),
+            Score(shown_score(plugin, chosen_raw), chosen_score),
+            Score(shown_score(plugin, other_raw), other_score),
         )
         for plugin, chosen_raw, chosen_score, other_raw, other_score in zip(
             profile.implementing("score"),

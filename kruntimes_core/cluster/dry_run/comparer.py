@@ -39,7 +39,7 @@ from kruntimes_core.engine.dry_run import SKIPPED, DryRun
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.model.metadata import older
-from kruntimes_core.model.run import Phase, RunObservation
+from kruntimes_core.model.run import Phase, RunObservation, with_spec
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
@@ -92,9 +92,13 @@ class ComparedRun:
     @property
     def same_request(self) -> bool:
         """Whether the Run is unchanged since the decision."""
-        return all(
+        former = self.former.run
+        if former._spec is not None and self.seen.phase is not Phase.PENDING:
+            # Only a Pending Run keeps its spec.
+            former = with_spec(former, None)
+        return former == self.seen.run and all(
             getattr(self.former, name) == getattr(self.seen, name)
-            for name in ("run", "cancel_requested", "deleting", "invalid")
+            for name in ("cancel_requested", "deleting", "invalid")
         )
 
 

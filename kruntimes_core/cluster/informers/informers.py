@@ -100,6 +100,12 @@ class Informers:
             self._spawn(reflector.run(catch_up=reflector in large)) for reflector in self.reflectors
         ]
 
+    def list_again(self) -> None:
+        """Do the same as `refresh`, but always by lists, so that every object is decoded again."""
+        for reflector in self.reflectors:
+            reflector.require_list()
+        self.refresh()
+
     def stop(self) -> None:
         """Stop listing and watching."""
         for task in self._tasks:

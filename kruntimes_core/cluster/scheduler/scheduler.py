@@ -132,7 +132,7 @@ class Scheduler:
         self.metrics = Metrics(self.engine.counters, profiles, runtime_label=runtime_label)
         self.namespaces = namespaces
         self._grouping = asyncio.Lock()
-        decoder = Decoder()
+        self._decoder = decoder = Decoder(keeps_specs=profiles.take_specs)
 
         self._repeat = (events.settings if events is not None else EventSettings()).repeat
         self.event_recorder = None
@@ -397,6 +397,10 @@ class Scheduler:
         # The former watches are judged first, so that a reload cannot make a healthy replica unready.
         self._plugin_watch_check.passes()
         self.engine.reload(profiles, self._clock.now())
+        if self._decoder.keep_specs(profiles.take_specs):
+            # As after a takeover, nothing is decided until the list has arrived.
+            self._informers.list_again()
+            self.leadership.changed()
         self._plugin_informers.reload()
         self._permissions.require_watches(profiles.sources)
         self._end_former_profiles()

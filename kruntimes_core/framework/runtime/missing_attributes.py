@@ -15,7 +15,7 @@ _ALTERNATIVES: dict[tuple[type, str], str] = {
     (public.RuntimePod, "spec"): "pod.node or pod.capacity",
     (public.RuntimePod, "status"): "pod.available or pod.usage",
     (public.Run, "metadata"): "run.labels, run.annotations or run.name",
-    (public.Run, "spec"): "run.request, run.runtime or run.timeout",
+    (public.Run, "spec"): "run.request, run.runtime or run.timeout, or take `spec` in prefilter",
     (public.Run, "status"): "run.attempt",
     (public.Usage, "count"): _BY_LABEL,
     (public.Usage, "total"): _BY_LABEL,

@@ -33,6 +33,7 @@ from kruntimes_core.framework.profile import (
     InvalidResultError,
     PluginError,
 )
+from kruntimes_core.framework.runtime.judged_run import JudgedRunLookupError
 from kruntimes_core.framework.runtime.missing_attributes import missing_attribute
 from kruntimes_core.model.declared_secrets import without_secrets
 from kruntimes_core.model.messages import counted
@@ -112,13 +113,20 @@ def plugin_error(plugin: ActivePlugin, hook: str, error: BaseException, pod: str
     problem = None
     if overtime and current_call is not None:
         problem = current_call.added_up()
+    # Python's own messages quote values, as that of `int("...")` does.
+    if plugin.takes_spec and not overtime and type(error) is not JudgedRunLookupError:
+        problem = f"{_type_name(error)} (its message is not shown, because it may quote the Run's spec)"
     if not problem:
         problem = describe(error)
     attributed = plugin.error(hook, problem, overtime, location)
     if not overtime:  # the calls for other Pods may have used up the time
         attributed.pod = pod
     if os.environ.get("KRUNTIMES_DEBUG"):
-        attributed.traceback = without_secrets("".join(traceback.format_exception(error)))
+        if plugin.takes_spec:
+            lines = traceback.format_tb(error.__traceback__)
+        else:
+            lines = traceback.format_exception(error)
+        attributed.traceback = without_secrets("".join(lines))
     return attributed
 
 
@@ -386,6 +394,13 @@ def safe_repr(value: object) -> str:
 def safe_str(value: object) -> str:
     """Return `str(value)` as one short line, or a line about its type if its `__str__` fails."""
     return one_line(_safe_text(str, value, f"a {_type_name(value)} that cannot be shown"))
+
+
+def shown_score(plugin: ActivePlugin, raw: object) -> str:
+    """Return a raw score as text. One that may have a part of a Run's spec is shown only by its type."""
+    if plugin.takes_spec and not issubclass(type(raw), Real | Ratio):
+        return f"a {_type_name(raw)}"
+    return safe_str(raw)
 
 
 def _safe_text(show: Callable[[object], str], value: object, otherwise: str) -> str:

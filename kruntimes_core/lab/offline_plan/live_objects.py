@@ -35,7 +35,8 @@ async def read_live(transport: Transport, namespace: str | None, clock: Clock) -
 
     It needs the verb `list` in that namespace alone; for workspaces only if a Pending Run refers to one.
     """
-    handlers = resource_event_handlers(Decoder(), [namespace] if namespace else None, lambda _: None)
+    decoder = Decoder(keeps_specs=True)  # the plugins are not loaded yet
+    handlers = resource_event_handlers(decoder, [namespace] if namespace else None, lambda _: None)
     listers = {handler.resource: ListerWatcher(transport, handler, clock) for handler in handlers}
 
     async def listed(resource: ApiResource, *empty_if: FailureKind) -> tuple[Any, ...]:

@@ -32,6 +32,7 @@ from kruntimes_core.model.messages import counted
 from kruntimes_core.model.node import Node
 from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
 from kruntimes_core.model.run import Request, Run
+from kruntimes_core.model.run_spec import unpacked_spec
 from kruntimes_core.model.selectors import LabelSelector, LabelSet, Operator, Requirement
 from kruntimes_core.model.snapshot import Pods, Snapshot
 from kruntimes_core.model.workspace import WorkspacePhase
@@ -45,6 +46,7 @@ from kruntimes_core.testing.builders import (
     matching,
 )
 from kruntimes_core.testing.conformance.platform_samples import OLD_AGE, pod_samples
+from kruntimes_core.testing.conformance.run_specs import spec_changes, with_fitting_spec
 from kruntimes_core.testing.conformance.watched_objects import Texts
 
 NODES = ("node-1", "node-2")
@@ -55,6 +57,7 @@ _MISSING_WORKSPACE = make_workspace(
 )
 _MOST_KEYS = 8
 _MOST_WORDS = 16
+_LONGEST_SPEC_TEXT = 100
 _RANDOM_COMBINATIONS = 12
 """How many variants give a random value to each of the plugin's keys."""
 _RANDOM_PODS = 3
@@ -113,6 +116,13 @@ class Vocabulary:
     """The keys for the labels, annotations and data of watched objects."""
     combinations: tuple[Combination, ...] = ()
     """The values that the plugin's comparisons accept together."""
+    spec_texts: tuple[str, ...] | None = None
+    """The strings to try in the specs of Runs, or None if the plugin does not take `spec`."""
+
+    def with_specs(self, texts: Iterable[str]) -> Vocabulary:
+        """Return a copy for a plugin that takes `spec`, and has these strings."""
+        short = (text for text in texts if 0 < len(text) <= _LONGEST_SPEC_TEXT)
+        return replace(self, spec_texts=_first_distinct(_MOST_WORDS, short))
 
     @property
     def keys(self) -> list[MetadataKey]:
@@ -203,6 +213,7 @@ class Case:
             "request": run.request,
             "labels": run.labels,
             "affinity": run.affinity,
+            "spec": unpacked_spec(run._spec) if run._spec else None,
             "workspace": workspace,
             "targets": snapshot.targets,
             "snapshot": snapshot,
@@ -241,13 +252,22 @@ class Case:
 
 def make_cases(vocabulary: Vocabulary) -> list[Case]:
     """Build the cases for a plugin, the plainest first. Equal vocabularies give equal cases."""
-    return [_build_case(number, draft) for number, draft in enumerate(_drafts(vocabulary))]
+    cases = [_build_case(number, draft) for number, draft in enumerate(_drafts(vocabulary))]
+    if vocabulary.spec_texts is None:
+        return cases
+    cases = [replace(case, run=with_fitting_spec(case.run, {})) for case in cases]
+    pods = _build_pods(*_pod_variants(vocabulary))[:4]
+    for description, changes in spec_changes(vocabulary.spec_texts):
+        case = _build_case(len(cases), _Draft(_Variant(description, {}), pods))
+        cases.append(replace(case, run=with_fitting_spec(case.run, changes)))
+    return cases
 
 
 def case_with(values: Mapping[MetadataKey, str]) -> Case:
     """Build a case of one Run and one idle Pod, which both have these labels and annotations."""
     variant = _metadata_variant(values)
-    return _build_case(0, _Draft(variant, _build_pods(variant)))
+    case = _build_case(0, _Draft(variant, _build_pods(variant)))
+    return replace(case, run=with_fitting_spec(case.run, {}))
 
 
 def _drafts(vocabulary: Vocabulary) -> Iterator[_Draft]:

@@ -28,6 +28,7 @@ from kruntimes_core.framework.profile import (
     PluginError,
 )
 from kruntimes_core.framework.runtime import plugin_calls
+from kruntimes_core.framework.runtime.judged_run import JudgedRunLookupError
 from kruntimes_core.framework.runtime.missing_attributes import missing_attribute
 from kruntimes_core.framework.runtime.watch_reads import WatchedArgument, WatchReads
 from kruntimes_core.model.active_runs import ActiveRun
@@ -211,7 +212,8 @@ class Trial:
         """
         if hook not in self.plugin.hooks:
             return None
-        watched = WatchedArgument(self.plugin, case.snapshot.watched)
+        judged = case.run if hook in ("prefilter", "admit", "filter", "score") else None
+        watched = WatchedArgument(self.plugin, case.snapshot.watched, judged=judged)
         given = case.arguments | {"pod": pod, "watched": watched.value} | more
         if pod is not None and "node" in self.plugin.hooks[hook].names:
             given["node"] = case.node_of(pod)
@@ -336,7 +338,8 @@ class Trial:
         check = self.blamed
         missing = missing_attribute(error)
         described = f"AttributeError: {missing.problem}" if missing else plugin_calls.describe(error)
-        advice = missing.advice if missing else GENERAL_ADVICE
+        general = "" if isinstance(error, JudgedRunLookupError) else GENERAL_ADVICE  # that error has advice
+        advice = missing.advice if missing else general
         if _MUTATION_ERROR.search(described):
             check = Check.MUTATION
             advice = _COPY_ADVICE

@@ -131,6 +131,8 @@ class VirtualScheduler(SimulatedCluster, VirtualTimeDriver):
         """
         SimulatedCluster.__init__(self, server or ObjectTracker(), lambda: self.now.wall)
         VirtualTimeDriver.__init__(self, profiles, settings or Settings(), NOW, reuse=reuse)
+        if profiles.take_specs:
+            self.server.decoder.keep_specs(True)
         self.server.invariants.now = lambda: self.now.wall
         self.transport: WriteFault = apply
         """What happens to each write for which `disturb` sets no fault."""

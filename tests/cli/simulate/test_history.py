@@ -126,7 +126,7 @@ def test_plugins_see_a_run_without_an_end_as_a_function(command):
         "    watches = {'runs': Watch('runs.kruntimes.io', keep=lambda run: list(run['spec']['mode']))}\n"
         "    @hookimpl\n"
         "    def prefilter(self, run, watched):\n"
-        "        assert ('function' in watched['runs'][f'default/{run.name}']) == run.function\n"
+        "        assert ('function' in dict(watched['runs'])[f'default/{run.name}']) == run.function\n"
         "        return run.function\n"
         "    @hookimpl\n"
         "    def admit(self, state):\n"

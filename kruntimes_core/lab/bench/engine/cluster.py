@@ -94,7 +94,7 @@ class MeasuredCluster:
         self.full = full
         self.pods_in_all = max(shape.pods // len(self.pools), 1) * len(self.pools)
         """The total number of Pods. All pools have the same number, at least one."""
-        self._decoder = Decoder()
+        self._decoder = Decoder(keeps_specs=profiles.take_specs)
         self._versions = count(1)
         self._names = count()
         # Provide twice the capacity that one repeat and the first Run of each cohort need, so that no
