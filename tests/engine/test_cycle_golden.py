@@ -37,6 +37,8 @@ A: normalize [5] -> [100]
 B: normalize [5] -> [100]
 A: filter py-2
 B: filter py-2
+A: prefilter -> state of A
+B: prefilter -> state of B
 A: reserve py-2
 B: reserve py-2
 API server: bind r to py-2
@@ -100,6 +102,7 @@ def one_cycle() -> list[str]:
     """A Run, three Pods: the first is rejected by a filter, the second turned down by a reserve.
 
     The second plan calls the filters for py-1, which has changed, and to confirm the Pod that it chooses.
+    It has used the cached states, so it repeats the prefilters before the reservation.
     """
     lines: list[str] = []
     scheduler = SteppedScheduler(

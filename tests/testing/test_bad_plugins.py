@@ -85,11 +85,11 @@ BAD = {
         """,
     ),
     "a prefilter that rejects, as in kube-scheduler": (
-        "warning (answers): prefilter returns Reject('No'), but the Run is placed all the same",
+        "failed (answers): prefilter returned a Reject",
         """hook prefilter(self, labels): return NO if labels.get("team") == "red" else None  # here""",
     ),
     "a rejection from prefilter that the filter ignores": (
-        "warning (answers): prefilter returns Reject('No')",
+        "failed (answers): prefilter returned a Reject",
         """
         hook prefilter(self, labels): return NO if "team" in labels else None  # here
         hook filter(self, pod, state): return None if pod.available else state
@@ -706,17 +706,6 @@ HONEST = {
         """,
     "a deadline after which no Run starts": """
         hook admit(self, now): return Reject("No", permanent=True) if now.day > 3 else None
-        """,
-    **{
-        f"{hook} returns the rejection that prefilter made": f"""
-        hook prefilter(self, labels): return NO if labels.get("team") == "red" else None
-        hook {hook}(self, state): return state
-        """
-        for hook in ("filter", "reserve")
-    },
-    "admit returns the rejection that prefilter made": """
-        hook prefilter(self, labels): return Reject("No", permanent=True) if "team" in labels else None
-        hook admit(self, state): return state
         """,
     "the Runs of a Pod add up to its usage": """
         hook filter(self, pod):

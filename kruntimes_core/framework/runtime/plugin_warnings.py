@@ -8,10 +8,6 @@ OUTSIDE_DATA = (
     "it now gives another result for the same arguments, and the scheduler may notice that only after five"
     " minutes or more: read outside data through a watch, or declare the plugin `stateful`"
 )
-IGNORED_REJECT = (
-    "its prefilter returned a Reject, which has no effect because no hook takes `state`: return the Reject"
-    " from `admit` to make the Run wait"
-)
 
 
 class PluginWarnings:

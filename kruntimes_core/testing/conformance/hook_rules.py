@@ -5,14 +5,15 @@ from __future__ import annotations
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from datetime import timedelta
-from itertools import count, cycle, pairwise, product
+from itertools import cycle, pairwise, product
 from typing import Any
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import greatest
 from kruntimes_core.framework.competing_hookspecs import GROUP_HOOKS
-from kruntimes_core.framework.hook_results import InvalidRun, Nomination, Reject
+from kruntimes_core.framework.hook_results import Nomination, Reject
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.runtime.plugin_calls import describe
+from kruntimes_core.framework.runtime.state_checks import can_be_used_up
 from kruntimes_core.model.messages import counted
 from kruntimes_core.testing.conformance.cases import Case
 from kruntimes_core.testing.conformance.report import Check
@@ -67,30 +68,21 @@ def check_queue_keys(trial: Trial, cases: Sequence[Case]) -> None:
 def check_prefilter_result(trial: Trial, results: CaseResults) -> None:
     """Fail for a state with an iterator. Warn if `prefilter` seems to reject a Run, but the Run is placed.
 
-    A `Reject` rejects the Run in kube-scheduler. Here it is a valid state as long as a later hook returns it.
+    Unlike `check_state`, this also finds an iterator in an object of one of the plugin's own classes.
     """
     state = results.state
     hooks = trial.plugin.hooks
     is_taken = any("state" in hook.names for hook in hooks.values())
-    if is_taken and any(map(_can_be_used_up, trial.own.members(state))):
+    if is_taken and any(map(can_be_used_up, trial.own.members(state))):
         problem = "the state is or has an iterator, such as a map or a generator, which the first Pods use up"
         advice = "turn it into a tuple or a frozenset"
         trial.report.fail(Check.ANSWERS, trial.location("prefilter"), problem, advice, results.case.example())
-    if isinstance(state, InvalidRun):
-        advice = "raise it, so that the Run fails"
-    elif isinstance(state, Reject):
-        advice = "its result is only the `state` of later hooks: return the Reject from admit"
-    elif not is_taken and _resembles_a_verdict(state):
-        advice = "no hook takes its result as `state`: reject the Run in admit, or single Pods in filter"
-    else:
+    if is_taken or not _resembles_a_verdict(state):
         return
+    advice = "no hook takes its result as `state`: reject the Run in admit, or single Pods in filter"
     if results.feasible and ("reserve" not in hooks or Reservations(trial, results, False).accepts_one()):
         problem = f"prefilter returns {brief(state)}, but the Run is placed all the same"
         trial.report.warn(Check.ANSWERS, trial.location("prefilter"), problem, advice, results.case.example())
-
-
-def _can_be_used_up(value: object) -> bool:
-    return isinstance(value, Iterator) and not isinstance(value, count | cycle)
 
 
 def _resembles_a_verdict(state: object) -> bool:

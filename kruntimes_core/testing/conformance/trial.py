@@ -30,6 +30,7 @@ from kruntimes_core.framework.profile import (
 from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.judged_run import JudgedRunLookupError
 from kruntimes_core.framework.runtime.missing_attributes import missing_attribute
+from kruntimes_core.framework.runtime.state_checks import check_state
 from kruntimes_core.framework.runtime.watch_reads import WatchedArgument, WatchReads
 from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.kept_values import frozen_value
@@ -295,6 +296,8 @@ class Trial:
 
     def _validate(self, hook: str, result: Any, more: dict[str, Any]) -> Any:
         """Validate a result as the scheduler does, and return it. Raise `PluginError` if it is invalid."""
+        if hook == "prefilter":
+            check_state(self.plugin, result)
         if hook in ("admit", "filter", "reserve"):
             return plugin_calls.check_rejection(self.plugin, result, hook)
         if hook == "group_key":

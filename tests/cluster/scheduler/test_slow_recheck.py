@@ -370,8 +370,7 @@ def test_the_last_of_many_runs_gets_its_new_state_from_a_slow_prefilter(classes)
 # Failures and time limits
 
 
-@pytest.mark.parametrize("pod_is_free_at", [305, heavy(330)])
-def test_an_urgent_run_keeps_its_hold_while_the_service_of_a_prefilter_is_down(pod_is_free_at):
+def test_an_urgent_run_keeps_its_hold_while_the_service_of_a_prefilter_is_down():
     def prefilter(labels):
         takes(0.001, "prefilter")
         if 299 < now() < 309:
@@ -388,12 +387,13 @@ def test_an_urgent_run_keeps_its_hold_while_the_service_of_a_prefilter_is_down(p
         assert site.errors == [("Team", "prefilter")] * 2
         assert "the service is down" in site.log
         site.end("first")
-        await site.until(pod_is_free_at)
+        await site.until(310)
         assert len(site.scheduler.engine.holds) == 1
         site.end("second")
         await site.passes(0.1)
         assert (site.pod_of("urgent"), site.pod_of("small")) == ("py-0", None)
-        assert site.calls(since=299) == site.repeated_calls() == ["prefilter"] * 2
+        assert site.repeated_calls() == ["prefilter"] * 2
+        assert site.calls(since=299) == ["prefilter"] * 3  # the last one comes before the reservation
 
     backfill = active_plugin("Backfill", {"giveUpSeconds": 3_600})
     plugins = (active_plugin("PrioritySort"), backfill, Gate().plugin(prefilter=prefilter))

@@ -44,8 +44,8 @@ def reader(hook, index):
 
     hooks = {
         "prefilter": {
-            "prefilter": lambda labels, watched: verdict(labels["gpu"], watched),
-            "filter": lambda state: state,
+            "prefilter": lambda labels, watched: (verdict(labels["gpu"], watched),),
+            "filter": lambda state: state[0],
         },
         "admit": {
             "prefilter": lambda labels: labels["gpu"],

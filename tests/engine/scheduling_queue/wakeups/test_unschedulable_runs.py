@@ -135,7 +135,10 @@ def needs_n0(watched):
 
 @pytest.mark.parametrize(
     "hooks",
-    [{"filter": needs_n0}, {"prefilter": needs_n0, "filter": lambda state: state}],
+    [
+        {"filter": needs_n0},
+        {"prefilter": lambda watched: (needs_n0(watched),), "filter": lambda state: state[0]},
+    ],
     ids=["filter", "prefilter"],
 )
 def test_a_watched_key_wakes_each_of_its_readers_once(hooks):

@@ -79,7 +79,7 @@ def gpu_on_n1(watched):
         {"filter": needs_gpu},
         {"filter": lambda watched: None if any(watched["nodes"].values()) else Reject("NoGpu")},
         {"filter": lambda pod, watched, snapshot: needs_gpu(pod, watched)},
-        {"prefilter": gpu_on_n1, "filter": lambda state: state},
+        {"prefilter": lambda watched: (gpu_on_n1(watched),), "filter": lambda state: state[0]},
         {
             "prefilter": lambda watched: len(watched["nodes"]),
             "filter": lambda state: None if state else Reject("NoGpu"),
