@@ -45,11 +45,10 @@ class Check(StrEnum):
     `normalize` changes the order of the scores.
     """
     PURITY = "purity"
-    """Fails if a hook or `keep` uses a clock, a random value, a file or a socket, or if it sleeps, calls
-    `breakpoint()` or starts a program or thread. Warns of `hash`. In `reserve`, `unreserve` and most hooks of
-    a `stateful` plugin, failures become warnings, and the first two may use files, sockets and random values.
-    Logging, printing, Prometheus metrics, `time.perf_counter`, imports, a file that is read only at the first
-    call, and a `random.Random` seeded from the arguments are allowed.
+    """Fails if a hook or `keep` uses a clock, a random value, a file or a socket, or if it sleeps or starts a
+    program or thread. In `reserve`, `unreserve` and most hooks of a `stateful` plugin, these are warnings,
+    and the first two may use files, sockets and random values. Logging, metrics and a `random.Random` seeded
+    from the arguments are allowed.
     """
     GLOBALS = "globals"
     """Fails if a hook changes a global or a class attribute of the plugin's package. `functools.cache` and a
@@ -59,9 +58,8 @@ class Check(StrEnum):
     """Fails if a hook or `keep` tries to change its arguments."""
     DETERMINISM = "determinism"
     """Fails if equal arguments give different results, for example in a new instance, in another order of
-    calls, or after a reservation in a plugin that is not `stateful`. Warns if such a plugin runs a background
-    thread, or if `unreserve` changes its results. Counters and correct caches in `self` are allowed, and so
-    is an `admit` that reads the starts which its `reserve` recorded with `now`, if it gives a `retry_at`.
+    calls, or after a reservation in a plugin that is not `stateful`. Counters and correct caches in `self`
+    are allowed, and so is an `admit` that reads the starts which its `reserve` recorded with `now`.
     """
     UNRESERVE = "unreserve"
     """Fails if `unreserve` does not give back what `reserve` took, or if it changes the plugin when it is
@@ -72,15 +70,12 @@ class Check(StrEnum):
     Warns if two profiles that share a module disturb each other.
     """
     SPEED = "speed"
-    """Warns if one decision on 1,000 new or old Pods takes 0.2 s of CPU time, and fails at 2.5 s. Also
-    fails if the hooks compute or wait for 20 s over all test objects. Warns if a hook loops over or counts a
-    whole watch of Runs, of Events or of all Pods, and reports the time of that call with up to 10,000
-    objects.
+    """Warns if one decision on 1,000 Pods takes 0.2 s of CPU time, and fails at 2.5 s. Also fails if the
+    hooks take 20 s over all test objects. Warns if a hook loops over a whole watch of Runs, Events or Pods.
     """
     REUSE = "reuse"
     """Warns if a hook takes `run` or `snapshot` without using it, if Runs cannot share the state of
-    `prefilter`, or if `keep` returns a whole object or a heartbeat. It also reports the calls for a second,
-    equal Run after one of 1,000 Pods has changed, and how many of 1,000 candidates `postfilter` reads.
+    `prefilter`, or if `keep` returns a whole object or a heartbeat.
     """
     TEMPLATE = "template"
     """Warns if the code still has the comment with which `plugins new` marks its example rule."""

@@ -36,3 +36,8 @@ def test_the_error_suggests_a_public_attribute(owner, name, kind, ending):
     with pytest.raises(AttributeError) as raised:
         getattr(owner, name)
     assert describe(raised.value) == f"AttributeError: {kind!r} object has no attribute {name!r}{ending}"
+
+
+def test_other_errors_name_the_public_class_too():
+    with pytest.raises(TypeError, match=r"^'Usage' object is not subscriptable"):
+        ReadUsage(NO_USAGE)["runs"]
