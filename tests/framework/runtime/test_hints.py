@@ -35,8 +35,8 @@ def test_a_part_of_a_kubernetes_object_points_to_attributes_that_exist(word, mak
     assert ("labels" in advised) == (part == "metadata")
 
 
-@pytest.mark.parametrize(("value", "name"), [({}, "metadata"), (make_pod("a"), "colour")])
-def test_other_missing_attributes_get_no_hint(value, name):
+@pytest.mark.parametrize(("value", "name"), [({}, "metadata"), ("node-1", "labels")])
+def test_a_missing_attribute_of_another_object_gets_no_hint(value, name):
     with pytest.raises(AttributeError) as raised:
         getattr(value, name)
     assert describe(raised.value) == f"AttributeError: {raised.value}"
