@@ -190,13 +190,14 @@ class ObstacleSearch:
 
     def _note_drain(self, pod: RuntimePod) -> None:
         """Record whether a Pod is retired, which command drained it, and whether that can be undone."""
+        kept = set(pod.annotations)  # the lookup of an annotation that was left out would raise
         if pod.unavailable is not Unavailability.TERMINATING:
             if is_retired(pod.labels):
                 self._obstacles.retired.append(pod.name)
-            elif pod.drained and DRAIN_MARK in pod.annotations:
+            elif pod.drained and DRAIN_MARK in kept:
                 self._obstacles.undoable.append(pod.name)
         for mark, command in _COMMAND_BY_MARK.items():
-            if pod.drained and mark in pod.annotations:
+            if pod.drained and mark in kept:
                 self._obstacles.drains.setdefault(command, []).append(pod.name)
 
     def _examine_pod(self, pod: RuntimePod) -> None:

@@ -19,8 +19,8 @@ from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.fields import is_label_value, is_qualified_name, is_subdomain
 from kruntimes_core.model.messages import InputError, object_hint, quoted
-from kruntimes_core.model.metadata import can_be_advertised
 from kruntimes_core.model.quantity import QuantityError, request_amount
+from kruntimes_core.model.resources import can_be_advertised
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ from kruntimes_core.model.hold import Hold, needed_holds
 from kruntimes_core.model.node import Node
 from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
 from kruntimes_core.model.quantity import Ratio, parse_amount
+from kruntimes_core.model.resources import can_be_advertised
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.selectors import (
     Affinity,
@@ -52,6 +53,7 @@ __all__ = [
     "WeightedTerm",
     "Workspace",
     "WorkspacePhase",
+    "can_be_advertised",
     "hookimpl",
     "needed_holds",
     "parse_amount",

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import lru_cache
+from typing import Any
+from weakref import WeakValueDictionary
 
-from kruntimes_core.model.fields import is_qualified_name, texts
+from kruntimes_core.model.fields import texts
 from kruntimes_core.model.frozen import FrozenMap, InternedMaps, interned
+from kruntimes_core.model.messages import quoted
 from kruntimes_core.model.selectors import LabelSet
 
 UNSCHEDULABLE = "kruntimes.io/unschedulable"
@@ -25,6 +28,10 @@ CAPACITY_PREFIX = "kruntimes.io/capacity."
 _LONGEST_VERSION = 40
 """The most digits of a version. No store needs more, and parsing thousands of digits would be slow."""
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+_LEFT_OUT = "kruntimes.io/annotations-left-out"
+"""In a state dump: the names of the annotations that were left out for their size, separated by commas."""
+_ANY_NAME = "*"
+"""Stands for the names of the annotations that were left out, if these are too long to keep as well."""
 _MAX_ANNOTATION_BYTES = 4_096
 _MAX_UTF8 = 4  # bytes that a character can take
 
@@ -67,12 +74,81 @@ def within_list(version: str, listed: str) -> bool:
     return left is not None and right is not None and left <= right
 
 
+class CutAnnotations(FrozenMap[str, str]):
+    """Annotations of which some were left out for their size. Looking up one of those raises `LookupError`.
+
+    That is no `KeyError` or `ValueError`, which a rule may catch for an absent or malformed annotation.
+    """
+
+    __slots__ = ("left_out",)
+
+    def __init__(self, kept: Mapping[str, str], left_out: str) -> None:
+        super().__init__(kept)
+        self.left_out = left_out
+        """The sorted names, separated by commas, or `*`. One string takes far less memory than a set."""
+
+    def _check(self, key: object) -> None:
+        # A Pod's drain is always kept, so a Pod that lacks it is not drained.
+        if key in self._items or key == UNSCHEDULABLE:
+            return
+        if self.left_out == _ANY_NAME or f",{key}," in f",{self.left_out},":
+            raise LookupError(
+                f"the annotation {quoted(key)} cannot be read, because the scheduler keeps only 4 KiB of an"
+                " object's annotations: make them smaller, or read this one through a watch"
+            )
+
+    def __getitem__(self, key: str) -> str:
+        self._check(key)
+        return self._items[key]
+
+    def __contains__(self, key: object) -> bool:
+        self._check(key)
+        return key in self._items
+
+    def get(self, key: str, default: Any = None, /) -> Any:
+        """Return the value of `key`, or `default` if the object does not have that annotation."""
+        self._check(key)
+        return self._items.get(key, default)
+
+    def __bool__(self) -> bool:
+        """Return True even if nothing was kept, so that `run.annotations or {}` hides no error."""
+        return True
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, CutAnnotations) and encode_annotations(self) == encode_annotations(other)
+
+    __hash__ = FrozenMap.__hash__
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return CutAnnotations, (self._items, self.left_out)
+
+    def __repr__(self) -> str:
+        return f"CutAnnotations({self._items!r}, {self.left_out!r})"
+
+
+def encode_annotations(annotations: Mapping[str, str]) -> dict[str, str]:
+    """Return the annotations of an API object that `SharedMetadata` decodes to these."""
+    encoded = dict(annotations.items())
+    if isinstance(annotations, CutAnnotations):
+        encoded[_LEFT_OUT] = annotations.left_out
+    return encoded
+
+
+def without_drain(annotations: FrozenMap[str, str]) -> FrozenMap[str, str]:
+    """Return the annotations of a Pod without the one that drains it."""
+    kept = {key: value for key, value in annotations.items() if key != UNSCHEDULABLE}
+    if isinstance(annotations, CutAnnotations):
+        return CutAnnotations(kept, annotations.left_out)
+    return FrozenMap(kept)
+
+
 class SharedMetadata:
     """Labels and annotations, shared by all Runs and Pods that have equal ones."""
 
     def __init__(self) -> None:
         self._labels: InternedMaps[str, LabelSet] = InternedMaps(LabelSet)
         self._annotations: InternedMaps[str, FrozenMap[str, str]] = InternedMaps(FrozenMap)
+        self._cut: WeakValueDictionary[object, CutAnnotations] = WeakValueDictionary()
 
     def labels(self, value: object) -> LabelSet:
         """Return the shared `LabelSet` with the string members of `metadata.labels`."""
@@ -83,7 +159,20 @@ class SharedMetadata:
 
     def annotations(self, annotations: Mapping[str, str]) -> FrozenMap[str, str]:
         """Return the shared map of those annotations that a `Run` or `RuntimePod` keeps."""
-        return self._annotations.of(kept_annotations(annotations))
+        kept = kept_annotations(annotations)
+        left_out = "" if kept is annotations else _names_left_out(annotations, kept)
+        if not left_out:
+            return self._annotations.of(kept)
+        cut = CutAnnotations(dict(sorted(kept.items())), left_out)
+        return self._cut.setdefault((frozenset(kept.items()), left_out), cut)
+
+
+def _names_left_out(annotations: Mapping[str, str], kept: Mapping[str, str]) -> str:
+    """Return the value for `CutAnnotations.left_out`, which is empty if nothing is missing for its size."""
+    names = {*annotations, *annotations.get(_LEFT_OUT, "").split(",")}
+    names -= {*kept, _LAST_APPLIED, _LEFT_OUT, ""}
+    joined = ",".join(sorted(names))
+    return _ANY_NAME if _ANY_NAME in names or _size(joined) > _MAX_ANNOTATION_BYTES else joined
 
 
 def is_drained(annotations: Mapping[str, str]) -> bool:
@@ -104,8 +193,9 @@ def kept_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
     those of its capacity, and then the others from the smallest to the largest. So a large annotation never
     pushes out a small one.
     """
-    if _LAST_APPLIED in annotations:
-        annotations = {key: value for key, value in annotations.items() if key != _LAST_APPLIED}
+    if _LAST_APPLIED in annotations or _LEFT_OUT in annotations:
+        unwanted = (_LAST_APPLIED, _LEFT_OUT)
+        annotations = {key: value for key, value in annotations.items() if key not in unwanted}
     characters = sum(map(len, annotations)) + sum(map(len, annotations.values()))
     if characters * _MAX_UTF8 <= _MAX_ANNOTATION_BYTES:
         return annotations
@@ -125,11 +215,3 @@ def kept_annotations(annotations: Mapping[str, str]) -> Mapping[str, str]:
 
 def _size(text: str) -> int:
     return len(text.encode("utf-8", "surrogatepass"))
-
-
-def can_be_advertised(resource: str) -> bool:
-    """Return whether a Pod can advertise a resource, whose name must then end the key of an annotation.
-
-    The platform's controller does not check that. It fails to update the Runtime's Deployment instead.
-    """
-    return is_qualified_name(CAPACITY_PREFIX + resource)

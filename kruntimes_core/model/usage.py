@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from types import MappingProxyType
 from typing import Any
 
 from kruntimes_core.model.persistent_map import PersistentMap
+from kruntimes_core.model.resources import ResourceMap
 
 Amounts = Mapping[str, int]
-NO_AMOUNTS: Amounts = MappingProxyType({})
+NO_AMOUNTS: Amounts = ResourceMap({})
 
 
 def added(totals: Mapping[str, Any], amounts: Mapping[str, Any], sign: int = 1) -> dict[str, Any]:
@@ -44,7 +44,7 @@ class Usage:
         totals = self._totals
         if value:
             return totals.get((label, value), NO_AMOUNTS)
-        return MappingProxyType(added(totals.get((), NO_AMOUNTS), totals.get((label,), NO_AMOUNTS), -1))
+        return ResourceMap(added(totals.get((), NO_AMOUNTS), totals.get((label,), NO_AMOUNTS), -1))
 
     def changed_by(self, labels: Mapping[str, str], request: Mapping[str, int], sign: int) -> Usage:
         """Return a copy with one more (`sign` 1) or one fewer (-1) Run with these labels and this request.
@@ -55,7 +55,7 @@ class Usage:
         keys = [key for label, value in labels.items() if value for key in ((label,), (label, value))]
         for key in [(), *keys]:
             total = added(totals.get(key, NO_AMOUNTS), request, sign)
-            totals = totals.set(key, MappingProxyType(total)) if total else totals.delete(key)
+            totals = totals.set(key, ResourceMap(total)) if total else totals.delete(key)
         changed = Usage()
         changed._totals = totals
         return changed

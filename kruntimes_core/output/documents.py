@@ -14,6 +14,7 @@ try:
 except ImportError:  # pragma: no cover - depends on how PyYAML was built
     from yaml import SafeDumper as BaseDumper  # type: ignore[assignment]
 
+from kruntimes_core.model.resources import ImpossibleName
 from kruntimes_core.output.screen import write_output
 
 # Text that other readers of YAML (Go's among them) take for a number or a truth value, and PyYAML does not.
@@ -38,6 +39,7 @@ def _represent_string(dumper: _Dumper, text: str) -> yaml.ScalarNode:
 
 
 _Dumper.add_representer(str, _represent_string)
+_Dumper.add_representer(ImpossibleName, lambda dumper, name: _represent_string(dumper, str(name)))
 
 
 def write_json(document: Mapping[str, Any]) -> None:

@@ -164,7 +164,7 @@ def test_a_whole_number_counts_by_its_value(two: Any) -> None:
     values: list[object] = [
         Request({"cpu": two})["cpu"],
         Capacity({"cpu": two})["cpu"],
-        Targets({LabelSet(): two})[LabelSet()],
+        dict(Targets({LabelSet(): two}).items())[LabelSet()],
         Run(**IDENTITY, attempt=two).attempt,
         RuntimePod(**IDENTITY, usage=FrozenMap({"cpu": two})).usage["cpu"],
         WeightedTerm(two, TERM).weight,

@@ -12,6 +12,7 @@ from kruntimes_core.lab.simulation.simulation_format import Simulation, Utilizat
 from kruntimes_core.lab.simulation.simulator import CapacityChange, SimulatedRun, Simulator
 from kruntimes_core.lab.simulation.workloads import Workloads
 from kruntimes_core.model.messages import InputError, counted
+from kruntimes_core.model.resources import marked_name
 from kruntimes_core.server.web.rendering import render
 
 MOST_USE_CHARTS = 12
@@ -83,8 +84,9 @@ def _use_charts(
     entries: Sequence[Utilization], use: series.ResourceUse, buckets: series.Buckets
 ) -> Iterator[tuple[Utilization, dict[str, object]]]:
     for entry in sorted(entries, key=lambda entry: (entry["runtime"], entry["resource"])):
-        used = use.used(entry["runtime"], entry["resource"])
-        capacity = use.capacity(entry["runtime"], entry["resource"]).peak
+        resource = marked_name(entry["resource"])
+        used = use.used(entry["runtime"], resource)
+        capacity = use.capacity(entry["runtime"], resource).peak
         unit = next((candidate for candidate in _BINARY_UNITS if max(capacity) >= 4 * candidate[1]), ("", 1))
         yield entry, _time_chart(buckets, {"peak": used.peak, "mean": used.mean, "capacity": capacity}, unit)
 

@@ -21,9 +21,10 @@ from kruntimes_core.framework.runtime.run_reads import RunReads
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.kept_values import Watched
 from kruntimes_core.model.pod import offers_capacity
+from kruntimes_core.model.resources import ResourceMap
 from kruntimes_core.model.snapshot import Pods
 
-_IDLE: FrozenMap[str, int] = FrozenMap()
+_IDLE: FrozenMap[str, int] = ResourceMap()
 
 
 @dataclass(slots=True, eq=False)

@@ -20,15 +20,17 @@ from typing import Any
 
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.frozen_json import FrozenDict, FrozenList
+from kruntimes_core.model.metadata import CutAnnotations
+from kruntimes_core.model.resources import ImpossibleName
 from kruntimes_core.model.selectors import AffinityTerm, LabelSelector, WeightedTerm
 from kruntimes_core.model.targets import Targets
 
 # Types whose equal values are indistinguishable. A float is not one of them: 0.0 == -0.0.
-_PLAIN = (str, bytes, int, bool, type(None))
+_PLAIN = (str, ImpossibleName, bytes, int, bool, type(None))
 # Built-in types whose equal values can differ (zeros, ranges, time zones). They are compared by repr.
 _COMPARED_BY_REPR = (float, complex, range, date, datetime, time, timedelta, timezone)
 # Values of this project that are compared by value, and whose parts have one type each.
-_MODEL_VALUES = (LabelSelector, AffinityTerm, WeightedTerm)
+_MODEL_VALUES = (LabelSelector, AffinityTerm, WeightedTerm, CutAnnotations)
 _METHODS = (MethodType, BuiltinMethodType, MethodWrapperType)
 # The estimated size of an object, and of each further member of a tuple or set.
 _OBJECT_BYTES = 64

@@ -90,7 +90,7 @@ class _Scope:
         selector, request, capacity = subject
         if next(self._matching(selector), None) is None:
             return self._unmatched(selector)
-        if request is not None and not any(request in run.request for run in self._matching(selector)):
+        if request is not None and not any(request in set(run.request) for run in self._matching(selector)):
             if request not in self._requested:
                 return f"no Run requests {request}{_hint(request, self._requested)}"
             return f"no Run that matches {selector!s} has a request for {request}"

@@ -31,6 +31,7 @@ from kruntimes_core.model.frozen_json import FrozenDict
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.node import Node
 from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
+from kruntimes_core.model.resources import ResourceMap, can_be_advertised
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.run_spec import unpacked_spec
 from kruntimes_core.model.selectors import LabelSelector, LabelSet, Operator, Requirement
@@ -162,9 +163,8 @@ class Vocabulary:
         reads_names = not attributes.isdisjoint({"namespace", "runtime", "node"})
         return cls(
             labels=looked_up_in(LabelSet),
-            # Annotations and usage are both a plain FrozenMap, so its keys are tried as both.
             annotations=looked_up_in(FrozenMap),
-            resources=looked_up_in(Request, Capacity, FrozenMap),
+            resources=tuple(filter(can_be_advertised, looked_up_in(Request, Capacity, ResourceMap))),
             words=_first_distinct(_MOST_WORDS, label_values) if usable_lookups else (),
             names=_valid_names(texts) if reads_names else (),
             # The function `keep` of a watch may return all labels, in which a hook then looks up a key.

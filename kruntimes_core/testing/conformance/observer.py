@@ -21,6 +21,7 @@ from typing import Any
 
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.frozen_json import FrozenDict
+from kruntimes_core.model.resources import ResourceMap
 from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 from kruntimes_core.testing.conformance.own_code import OwnCode
 from kruntimes_core.testing.conformance.watched_objects import Texts
@@ -96,7 +97,7 @@ _HARMLESS_PACKAGES = frozenset(
 )
 _LOOKUPS = frozenset(
     vars(kind)[name].__code__
-    for kind in (FrozenMap, FrozenDict, Texts)
+    for kind in (FrozenMap, FrozenDict, ResourceMap, Texts)
     for name in ("get", "__getitem__", "__contains__")
 )
 

@@ -18,6 +18,7 @@ from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.pod import Capacity, RuntimePod, offers_capacity
+from kruntimes_core.model.resources import ResourceMap
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.usage import NO_USAGE, Usage, added
 from kruntimes_core.testing.conformance.cases import Case
@@ -118,7 +119,7 @@ def shares(hook: str, group_label: str, case: Case) -> Situations:
             total = added(total, pod.capacity)
     given = {"group": case.run.labels.get(group_label, ""), "capacity": Capacity(total)}
     return {
-        about: given | {"used": FrozenMap(added({}, case.run.request, number))}
+        about: given | {"used": ResourceMap(added({}, case.run.request, number))}
         for about, number in _ACTIVE_RUN_COUNTS.items()
         if number or hook == "group_key"  # a group that uses nothing has no cost
     }

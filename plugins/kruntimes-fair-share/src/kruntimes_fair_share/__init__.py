@@ -123,7 +123,7 @@ class FairShare:
     def group_cost(self, group: str, used: Mapping[str, int], capacity: Capacity) -> float:
         """Return the tenant's dominant share of the resources that count, divided by its weight."""
         weight = self._weights.get(group, 1)
-        counted = [name for name in self._resources or capacity if name in capacity]
+        counted = [name for name in capacity if not self._resources or name in self._resources]
         return max([used.get(name, 0) / (capacity[name] * weight) for name in counted], default=0)
 
     @_NoHook
@@ -136,8 +136,10 @@ class FairShare:
         """Return a claim for each requested resource for which the Run's tenant has a limit."""
         tenant = labels.get(self.group_label, "")
         limits = self._limits.get(tenant, {})
+        # A dict, because a request refuses the lookup of a name that no Pod can advertise.
+        amounts = dict(request.items())
         return tuple(
-            Claim(tenant, name, request[name], limit) for name, limit in limits.items() if name in request
+            Claim(tenant, name, amounts[name], limit) for name, limit in limits.items() if name in amounts
         )
 
     @hookimpl

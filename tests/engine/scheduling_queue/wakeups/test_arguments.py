@@ -74,8 +74,12 @@ def test_after_targets_count_a_run_is_woken_by_each_matching_target(
 
 @pytest.mark.parametrize(
     "read",
-    [lambda t: sum(t.values()) >= 2, lambda t: len(t) >= 2, lambda t: any(k.get("app") == "b" for k in t)],
-    ids=["values", "len", "iteration"],
+    [
+        lambda t: sum(n for _, n in t.items()) >= 2,
+        lambda t: len(t) >= 2,
+        lambda t: any(k.get("app") == "b" for k in t),
+    ],
+    ids=["items", "len", "iteration"],
 )
 def test_after_reading_all_targets_a_run_is_woken_by_any_new_target(
     asking: Callable[..., SteppedScheduler], read: Callable[[Targets], bool]
