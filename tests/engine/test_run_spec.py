@@ -11,6 +11,7 @@ from kruntimes_core.cli.main import main
 from kruntimes_core.cluster.dry_run.comparer import DryRunSettings
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime.prefilter import PreFilters
+from kruntimes_core.lab.offline_plan.live_objects import read_live
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.encode import encode_run
 from kruntimes_core.model.run import run_size, with_spec
@@ -153,6 +154,15 @@ def test_a_dry_run_compares_a_run_that_loses_its_spec_at_the_bind():
         assert other.counts() == (1, 0, {})
 
     play(profiles_of(*supplied_plugins(), no_env()), scene, dry_run=DryRunSettings())
+
+
+def test_a_live_plan_reads_the_specs():
+    async def scene(site):
+        site.run("r", spec=ENV)
+        (seen,) = (await read_live(site.scheduler.transport, None, site.clock)).world.runs
+        assert PRIVATE.encode() in seen.run._spec
+
+    play(profiles_of(), scene)
 
 
 RULE = """

@@ -26,8 +26,8 @@ def read(monkeypatch: pytest.MonkeyPatch) -> Counter[str]:
     class Counted(Decoder):
         """Counts only the scheduler's decoding. The test's server has its own decoder."""
 
-        def __init__(self) -> None:
-            super().__init__()
+        def __init__(self, *, keeps_specs: bool) -> None:
+            super().__init__(keeps_specs=keeps_specs)
             for name in ("run", "pod", "workspace"):
                 setattr(self, name, _counted(counts, name, getattr(self, name)))
 
