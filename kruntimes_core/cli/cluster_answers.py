@@ -106,7 +106,11 @@ class ClusterAnswers:
         run = world.find(namespace, name)
         planner, last_words = self._local_planner.planned(self._access, world, namespace, run)
         answer = self._local_planner.calls.call(lambda: planner.answer(run, self._options, BasisSource.LIVE))
-        answer["basis"]["notes"] += [*planner.skipped_reserves, *last_words.events_note(run)]
+        answer["basis"]["notes"] += [
+            *planner.skipped_reserves,
+            *planner.partial_usage,
+            *last_words.events_note(run),
+        ]
         trial = self._local_planner.is_trial or bool(self._options.what_if.changes)
         unreported = run.uid in last_words.silent and run.uid not in last_words.reported
         return last_words.completed(answer, run, self._options, trial), unreported

@@ -364,6 +364,7 @@ def _make_plan(
         world, profiles, configuration, plan_time, namespace, registry.current, live=access is not None
     )
     print_notes(f"warning: {note}" for note in planner.skipped_reserves)
+    print_notes(f"warning: {note}; give -A to read all" for note in planner.partial_usage)
     follow(calls.values(planner.decisions()), "planning", pending)
     return reading, planner, calls, last_words
 

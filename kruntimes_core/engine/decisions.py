@@ -25,6 +25,7 @@ from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.profile import ActivePlugin, PluginError, Profile
 from kruntimes_core.framework.runtime import Explainer, PodScores, Verdict, WaitingMessage
 from kruntimes_core.framework.runtime.plugin_calls import shown_score
+from kruntimes_core.framework.runtime.waiting_message import USAGE_NOT_LISTED
 from kruntimes_core.model.bounded import KIB, MIB
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.pod import Capacity, RuntimePod, typical_pods
@@ -317,14 +318,16 @@ class NeverFits:
 def tier_of(decision: Decision) -> Tier | None:
     """Return the tier of a decision, or None unless the Run waits or a plugin failed.
 
-    It is `ERROR` if a plugin failed or watched objects are missing, `NEVER` if `NeverFits` says so, and
-    otherwise `NOW`.
+    It is `ERROR` if a plugin failed or the scheduler lacks data for one, `NEVER` if `NeverFits` says so,
+    and otherwise `NOW`.
     """
     if decision.error is not None:
         return Tier.ERROR
     if decision.outcome is not Outcome.WAITING:
         return None
     if decision.snapshot is not None and decision.snapshot.watched.missing is not None:
+        return Tier.ERROR
+    if decision.reason == USAGE_NOT_LISTED:
         return Tier.ERROR
     return Tier.NEVER if NeverFits().of(decision) else Tier.NOW
 

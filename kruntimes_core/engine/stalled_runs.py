@@ -15,6 +15,7 @@ from kruntimes_core.engine.scheduling_queue import BucketMember
 from kruntimes_core.framework.competing_hookspecs import USAGE_ARGUMENTS
 from kruntimes_core.framework.configuration import SUPPLIED
 from kruntimes_core.framework.profile import ActivePlugin, Profile
+from kruntimes_core.framework.runtime.admission import takes_cluster_usage
 from kruntimes_core.model.pod import is_paused, node_of, offers_capacity
 
 _REJECTING_HOOKS = ("prefilter", "admit", "filter", "reserve")
@@ -46,6 +47,8 @@ class StallCheck(NamedTuple):
             suspects = [plugin for plugin in suspects if not _sees_runs_of_other_pods(plugin)]
         if any(node_of(pod).targets for pod in idle):
             suspects = [plugin for plugin in suspects if not plugin.takes_node]
+        if cache.allocations:
+            suspects = [plugin for plugin in suspects if not takes_cluster_usage(plugin)]
         return cls(frozenset(plugin.name for plugin in suspects), len(usable), len(idle))
 
     def is_stalled(self, member: BucketMember, cause: Cause) -> bool:

@@ -389,14 +389,14 @@ class ObstacleSearch:
         counting = self._counting_against_limit()
         staying: dict[str, Stay | Run] = {
             allocation.run_name: allocation.stay
-            for allocation in counting
+            for allocation in self._in_own_namespace(counting)
             if allocation.stay and self._stays(allocation)
         }
         if not staying:
             return {}
         snapshot = replace(self._situation.snapshot, pods=self._situation.snapshot.pods.detached())
         for allocation in counting:
-            if allocation.run_name not in staying:
+            if allocation.namespace != self._run.namespace or allocation.run_name not in staying:
                 snapshot = carried(snapshot, allocation, -1)
             yield
         after = replace(self._situation, snapshot=snapshot)
@@ -410,13 +410,12 @@ class ObstacleSearch:
         admission = self._survey.admission
         if admission.rejection is None or not admission.reads:
             return []
-        limit = FreeLimit((), tuple(admission.reads))
-        namespace = self._run.namespace
-        return [
-            allocation
-            for allocation in self._allocations
-            if allocation.namespace == namespace and limit.covers(allocation)
-        ]
+        limit = FreeLimit((), frozenset(admission.reads))
+        return list(filter(limit.covers, self._allocations))
+
+    def _in_own_namespace(self, allocations: Sequence[Allocation]) -> list[Allocation]:
+        """Return those of the Runs that an explanation may name."""
+        return [allocation for allocation in allocations if allocation.namespace == self._run.namespace]
 
     # Runs that pass
 
@@ -443,7 +442,7 @@ class ObstacleSearch:
             if first.run.request == run.request:
                 oldest = min(oldest, age_order(first.run, first.arrival))
             yield
-        rivals = self._counting_against_limit() if at_limit else self._runs_on_pods()
+        rivals = self._in_own_namespace(self._counting_against_limit()) if at_limit else self._runs_on_pods()
         passed = [rival for rival in rivals if self._question.age_orders.get(rival.run_name, oldest) > oldest]
         others: list[Allocation | Run] = [*passed, *later]
         passing = sum(not fits(rival.request, {}, run.request) for rival in others)

@@ -198,13 +198,17 @@ class ReplayQueue:
         self._queue.unschedulable.pod_changed(*self._runtime, pod.name, pod, WakeupSource.RUNTIME_POD)
 
     def allocated(self, allocation: Allocation, sign: int, before: Snapshot, after: Snapshot) -> None:
-        """Record that a Run of the namespace has started (`sign` 1) or ended (-1).
+        """Record that a Run has started (`sign` 1) or ended (-1).
 
         This updates the usage of its group, and wakes the Runs that the change may help.
         """
         self._current.pods = after.pods
         namespace = allocation.namespace
         waiting = self._queue.unschedulable
+        if after._cluster_usage is not None:
+            waiting.usage_changed(None, allocation.labels, after._cluster_usage, _WAKEUP_SOURCE)
+        if namespace != after.namespace:
+            return
         if allocation.runtime == after.runtime:
             self._queue.groups.allocated(allocation, sign)
         # If a hook takes `node`, the Run has changed all Pods of its Node.

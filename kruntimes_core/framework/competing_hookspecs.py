@@ -28,6 +28,7 @@ class CompetingHooks:
         self,
         state: Any,
         namespace_usage: Usage,
+        cluster_usage: Usage,
         watched: Mapping[str, Mapping[str, Any]],
         namespace: str,
         runtime: str,
@@ -41,7 +42,10 @@ class CompetingHooks:
         state: what this plugin's `prefilter` returned.
         namespace_usage: what the Runs of the Run's namespace use now. The scheduler notes what the plugin
             reads of it and of `watched`. It places the Run only if that is unchanged, and tries a rejected
-            Run again if it changes.
+            Run again if it changes. It needs host API 1.7.
+        cluster_usage: the same for all namespaces that the scheduler serves. Until the Runs of each have been
+            listed once, a Run for which the hook reads it waits with the reason `UsageNotListed`. A namespace
+            that is paused later counts with its last known usage. It needs host API 1.7.
         watched: as for `prefilter`.
         namespace: the Run's namespace.
         runtime: the name of the Run's Runtime.
@@ -182,7 +186,7 @@ class CompetingHooks:
         """
 
 
-USAGE_ARGUMENTS = frozenset({"namespace_usage"})
+USAGE_ARGUMENTS = frozenset({"namespace_usage", "cluster_usage"})
 """The arguments of `admit` that make a plugin a quota."""
 GROUP_HOOKS = ("group_key", "group_cost")
 FLOW_ARGUMENTS = frozenset({"last_in_order", "overtaken"})

@@ -109,6 +109,11 @@ class Snapshot:
     """The durations in seconds of the last 200 Runs that ended in the Runtime, the most recent last."""
     watched: Watched = field(default_factory=lambda: NOTHING_WATCHED, compare=False, repr=False)
     """Not for plugins. A hook takes the parameter `watched` instead, so that changes wake its Runs."""
+    _cluster_usage: Usage | None = field(default=None, compare=False, repr=False)
+    """The usage of all served namespaces, or `UNKNOWN_USAGE`. It is None unless an `admit` takes it.
+
+    It is private because changes in other namespaces do not wake a Run whose hook takes `snapshot`.
+    """
 
     def __post_init__(self) -> None:
         """Check the fields. Raises: `TypeError` for a wrong type, `ValueError` for a time without a zone."""

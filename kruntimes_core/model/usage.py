@@ -1,4 +1,4 @@
-"""Sums the requests of the active and assumed Runs of a namespace, by each of their labels."""
+"""Sums the requests of the active and assumed Runs of a namespace or the cluster, by their labels."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ def added(totals: Mapping[str, Any], amounts: Mapping[str, Any], sign: int = 1) 
 
 
 class Usage:
-    """What the active and assumed Runs of a namespace use now, over all Runtimes. Immutable."""
+    """What the active and assumed Runs of a namespace or of the cluster use now, over all Runtimes.
+
+    It is immutable.
+    """
 
     __slots__ = ("_totals",)
 
@@ -65,3 +68,5 @@ class Usage:
 
 
 NO_USAGE = Usage()
+UNKNOWN_USAGE = Usage()
+"""Stands for the usage of the cluster while the Runs of a served namespace have never been listed."""

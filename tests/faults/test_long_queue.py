@@ -34,7 +34,7 @@ def all_selectors_compared(patch):
 def woken_classes_checked_again(patch):
     def usage_changed(self, namespace, labels, usage, cause):
         for waiting in self._reading_usage.reading(namespace, labels):
-            if not waiting.usage_reads.is_valid_for(usage):
+            if not waiting.usage_reads.is_valid_for(namespace, usage):
                 self._wake(waiting, cause)
 
     patch.setattr(UnschedulableRuns, "usage_changed", usage_changed)

@@ -38,7 +38,7 @@ PROMISED = {
         "namespace",
         "runtime",
     ),
-    "admit": ("state", "namespace_usage", "watched", "namespace", "runtime", "now"),
+    "admit": ("state", "namespace_usage", "cluster_usage", "watched", "namespace", "runtime", "now"),
     "filter": ("pod", "state", "run", "snapshot", "watched", "node"),
     "postfilter": ("run", "hold", "holds", "candidates", "now", "durations", "watched", "replaceable"),
     "score": ("pod", "state", "run", "snapshot", "watched", "node"),

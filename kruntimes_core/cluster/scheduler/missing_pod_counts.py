@@ -111,7 +111,14 @@ class MissingPodCounts:
         for runtime in waiting_runtimes(groups):
             profile = self._engine.profiles.of(runtime[1])
             watched = self._engine.watches.of(runtime[1])
-            state = (self._engine.cache.version(runtime[0]), ref(profile), watched, *waiting[runtime])
+            cache = self._engine.cache
+            state = (
+                cache.version(runtime[0]),
+                cache.cluster_usage(),
+                ref(profile),
+                watched,
+                *waiting[runtime],
+            )
             if runtime not in self._counts or self._counts[runtime][0] != state:
                 outdated[runtime] = state
         return outdated

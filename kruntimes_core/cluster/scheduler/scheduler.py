@@ -129,6 +129,7 @@ class Scheduler:
         self._permissions.require_watches(profiles.sources)
         self.transport = PermissionTransport(transport, self._permissions)
         self.engine = Engine(profiles, settings, clock.now())
+        self.engine.serve(namespaces or ())
         self.metrics = Metrics(self.engine.counters, profiles, runtime_label=runtime_label)
         self.namespaces = namespaces
         self._grouping = asyncio.Lock()

@@ -30,7 +30,7 @@ from kruntimes_core.model.pod import Capacity, RuntimePod, offers_capacity
 from kruntimes_core.model.selectors import LabelSet
 from kruntimes_core.model.snapshot import Pods, Snapshot
 from kruntimes_core.model.targets import Targets
-from kruntimes_core.model.usage import NO_USAGE, Usage
+from kruntimes_core.model.usage import NO_USAGE, UNKNOWN_USAGE, Usage
 from kruntimes_core.model.workspace import Workspace, WorkspaceObservation
 
 
@@ -47,8 +47,13 @@ class CacheEventHandler(Protocol):
     ) -> None:
         """Handle the addition or removal of a target with these labels."""
 
-    def usage_changed(self, namespace: str, labels: LabelSet, usage: Usage, cause: WakeupSource) -> None:
-        """Handle the usage after a Run with these labels began or ended, if usage is counted."""
+    def usage_changed(
+        self, namespace: str | None, labels: LabelSet, usage: Usage, cause: WakeupSource
+    ) -> None:
+        """Handle the usage after a Run with these labels began or ended, if usage is counted.
+
+        namespace: None for the usage of the whole cluster.
+        """
 
     def workspace_changed(self, namespace: str, name: str) -> None:
         """Handle a workspace that was added, changed or removed."""
@@ -92,6 +97,10 @@ class Cache:
         self._counters = counters
         self._allocations = Allocations()
         self._usage_handler: UsageHandler | None = None
+        self._cluster_total: Usage | None = None
+        """The usage of all known Runs, or None if that is not counted."""
+        self._unlisted: set[str] = set()
+        """The served namespaces whose Runs have never been listed."""
         self.pods = PodCache(self._put_pod, self._allocations, heartbeat_staleness)
         self.pauses = Pauses(self.pods, clock, timers, pause_failing_pods)
         self.durations = RecentDurations()
@@ -122,6 +131,7 @@ class Cache:
             usage=info.usage,
             durations=self.durations.of(namespace, runtime),
             watched=self.watched(runtime),
+            _cluster_usage=self._cluster_total and self.cluster_usage(),
         )
 
     def pods_of(self, namespace: str, runtime: str) -> Pods:
@@ -143,6 +153,12 @@ class Cache:
     def usage(self, namespace: str) -> Usage:
         """Return what the active and assumed Runs of a namespace use. It is empty unless usage is counted."""
         return self._namespaces.of(namespace).usage
+
+    def cluster_usage(self) -> Usage:
+        """Return the usage of all served namespaces: `UNKNOWN_USAGE` if it is incomplete or not counted."""
+        if self._unlisted or self._cluster_total is None:
+            return UNKNOWN_USAGE
+        return self._cluster_total
 
     def version(self, namespace: str) -> int:
         """Return a number that changes whenever a Pod, target or workspace in the namespace changes.
@@ -200,13 +216,31 @@ class Cache:
             if sign < 0 and run in self.pauses.trials:
                 self.pauses.end_trial(run)
 
-    def count_usage(self, handler: UsageHandler | None) -> None:
+    def expect_runs_of(self, namespaces: Iterable[str]) -> None:
+        """Record that the usage of the cluster is unknown until each of these namespaces has been listed."""
+        self._unlisted = set(namespaces)
+
+    def runs_listed(self, namespace: str | None) -> None:
+        """Record that the Runs of a namespace were listed, or of all if it is None.
+
+        If the usage of the cluster is counted and has now become known, all waiting Runs are queued again.
+        """
+        if not self._unlisted:
+            return
+        self._unlisted = set() if namespace is None else self._unlisted - {namespace}
+        if not self._unlisted and self._cluster_total is not None:
+            self._handler.activate_all(WakeupSource.WATCH)
+
+    def count_usage(self, handler: UsageHandler | None, of_cluster: bool = False) -> None:
         """Count usage again from zero, and report all current Pod capacities and allocations to `handler`.
 
         The handler then receives every later change too. None clears the usage and stops counting, which
         saves its cost.
+
+        of_cluster: whether to count the usage of the whole cluster too.
         """
         self._usage_handler = handler
+        self._cluster_total = NO_USAGE if of_cluster else None
         for info in self._namespaces.infos.values():
             info.usage = NO_USAGE
         if handler is None:
@@ -227,6 +261,9 @@ class Cache:
         info.usage = info.usage.changed_by(allocation.labels, allocation.request, sign)
         handler.allocated(allocation, sign)
         self._handler.usage_changed(allocation.namespace, allocation.labels, info.usage, cause)
+        if self._cluster_total is not None:
+            self._cluster_total = self._cluster_total.changed_by(allocation.labels, allocation.request, sign)
+            self._handler.usage_changed(None, allocation.labels, self.cluster_usage(), cause)
 
     def forbid_workspaces(self, namespace: str | None, forbidden: bool) -> None:
         """Record whether the scheduler is forbidden to read the workspaces of a namespace.

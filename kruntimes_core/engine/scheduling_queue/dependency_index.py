@@ -23,25 +23,24 @@ class UsageIndex:
     """An index of classes by the usage that `admit` read for them."""
 
     def __init__(self) -> None:
-        self._classes: dict[str, dict[str, dict[str, dict[EquivalenceClass, None]]]] = {}
-        """The classes by namespace, label and value."""
+        self._classes: dict[str | None, dict[str, dict[str, dict[EquivalenceClass, None]]]] = {}
+        """The classes by namespace, label and value. The namespace None stands for the whole cluster."""
 
     def add(self, waiting: EquivalenceClass) -> None:
         """Index a class by its `usage_reads`."""
-        for label, value in waiting.usage_reads or ():
-            labels = self._classes.setdefault(waiting.key.namespace, {})
+        for namespace, label, value in waiting.usage_reads or ():
+            labels = self._classes.setdefault(namespace, {})
             labels.setdefault(label, {}).setdefault(value, {})[waiting] = None
 
     def remove(self, waiting: EquivalenceClass) -> None:
         """Remove a class from the index. Call this before its `usage_reads` change."""
-        namespace = waiting.key.namespace
-        for label, value in waiting.usage_reads or ():
+        for namespace, label, value in waiting.usage_reads or ():
             values = self._classes.get(namespace, {}).get(label, {})
             discard(values, value, waiting)
             if not values:
                 discard(self._classes, namespace, label)
 
-    def reading(self, namespace: str, labels: LabelSet) -> list[EquivalenceClass]:
+    def reading(self, namespace: str | None, labels: LabelSet) -> list[EquivalenceClass]:
         """Return the classes for which `admit` read a usage sum that includes Runs with these labels."""
         read = self._classes.get(namespace, {})
         return [

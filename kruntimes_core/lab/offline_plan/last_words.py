@@ -24,11 +24,14 @@ from kruntimes_core.framework.competing_hookspecs import USAGE_ARGUMENTS
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
 from kruntimes_core.framework.profile import PluginError, Profile, Profiles
 from kruntimes_core.framework.runtime import BASE_COMPLETION, ROOM_HELD, waiting_text
+from kruntimes_core.framework.runtime.admission import takes_cluster_usage
 from kruntimes_core.framework.runtime.waiting_message import (
     HELD_COMPLETION,
     PAUSED_COMPLETION,
     POD_PAUSED,
+    USAGE_NOT_LISTED,
     choose_waiting_message,
+    usage_not_listed,
 )
 from kruntimes_core.lab.offline_plan.live_events import ERRORS, RunEvent
 from kruntimes_core.lab.offline_plan.planner import PlanInput
@@ -102,7 +105,11 @@ def last_words(
         for event in current
     }
     unlisted = {listing.source for listing in world.watched.listed if isinstance(listing, ObjectsUnavailable)}
-    known_words = cache(lambda runtime: _known_words(runtime, profiles.of(runtime), installed, unlisted))
+    known_words = cache(
+        lambda runtime: _known_words(
+            runtime, profiles.of(runtime), installed, unlisted, world.only_namespace is not None
+        )
+    )
     reported = {}
     for uid, observation in pending.items():
         own_event = latest.get(uid)
@@ -155,14 +162,22 @@ def _runtime(run: Run) -> tuple[str, str]:
 
 
 def _known_words(
-    runtime: str, profile: Profile, installed: Sequence[LoadedPlugin], unlisted: Collection[Source]
+    runtime: str,
+    profile: Profile,
+    installed: Sequence[LoadedPlugin],
+    unlisted: Collection[Source],
+    has_one_namespace: bool,
 ) -> dict[str, LastWord]:
     """Return the meaning of each message that a Run of this Runtime is known to get, by the message.
 
     unlisted: what the user may not list. If the profile watches any of it, the plan can give no other reason.
+    has_one_namespace: if so, the plan cannot judge a limit on the usage of the whole cluster.
     """
     watches = (watch for plugin in profile.plugins for watch in plugin.watches.values())
     lacks_objects = any(source_of(watch) in unlisted for watch in watches)
+    lacks_usage = {
+        plugin.name for plugin in profile.plugins if has_one_namespace and takes_cluster_usage(plugin)
+    }
     words: dict[str, LastWord] = {}
 
     def add(completion: str, reason: str, plugin: str | None, *, active: bool, limit: bool = False) -> None:
@@ -173,7 +188,7 @@ def _known_words(
             plugin=plugin,
             tier=Tier.NEVER if reason in PERMANENT_REASONS else Tier.NOW,
             limits_usage=limit,
-            overrules=lacks_objects or not active or reason in FOR_OPERATOR,
+            overrules=lacks_objects or not active or plugin in lacks_usage or reason in FOR_OPERATOR,
         )
         words.setdefault(message, word)
 
@@ -186,6 +201,8 @@ def _known_words(
     add(BASE_COMPLETION, INSUFFICIENT_CAPACITY, HOST, active=True)
     add(PAUSED_COMPLETION, POD_PAUSED, HOST, active=True)
     add(HELD_COMPLETION, ROOM_HELD, None, active=bool(profile.implementing("postfilter")))
+    not_listed = usage_not_listed(HOST).text
+    words[not_listed] = LastWord(message=not_listed, reason=USAGE_NOT_LISTED, plugin=HOST, tier=Tier.ERROR)
     no_pods = choose_waiting_message((), (), runtime)
     words[no_pods.text] = LastWord(
         message=no_pods.text, reason=no_pods.reason, plugin=HOST, overrules=lacks_objects

@@ -57,7 +57,7 @@ async def read_live(transport: Transport, namespace: str | None, clock: Clock) -
     time = DumpTime(taken=await _server_time(transport) or clock.now().wall)
     pods = await listed(PODS)
     return Reading(
-        world=PlanInput(runs=runs, pods=pods, workspaces=workspaces, time=time),
+        world=PlanInput(runs=runs, pods=pods, workspaces=workspaces, time=time, only_namespace=namespace),
         unreadable=tuple(
             Unreadable(observation, "the cluster")
             for observation in runs

@@ -13,7 +13,7 @@ from types import MappingProxyType
 from typing import Any
 
 from kruntimes_core.framework.competing_hookspecs import USAGE_ARGUMENTS
-from kruntimes_core.framework.runtime.admission import ReadUsage
+from kruntimes_core.framework.runtime.admission import ReadUsage, UsageReads
 from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.hold import Hold
@@ -83,7 +83,7 @@ class _ObservedUsage(ReadUsage):
 
 
 def _usage_arguments(usage: Usage) -> dict[str, Any]:
-    return {name: _ObservedUsage(usage) for name in USAGE_ARGUMENTS}
+    return {name: _ObservedUsage(usage, None, UsageReads()) for name in USAGE_ARGUMENTS}
 
 
 def idle_usage() -> dict[str, Any]:

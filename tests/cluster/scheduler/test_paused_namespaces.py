@@ -6,9 +6,11 @@ import pytest
 from virtual.calls import always, cut, status, target, without_role
 from virtual.scheduler_cluster import play
 
+from kruntimes_core import Reject
 from kruntimes_core.cluster.client.transport import NotSentError
 from kruntimes_core.cluster.observability.endpoints import probe_text
 from kruntimes_core.testing.harness import PODS
+from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 from tests.cluster.event_recorder.scene import EventWay
 from tests.cluster.played import election_scene, scheduler_scene
 from tests.cluster.why_and_queue.terminal import Terminal
@@ -428,3 +430,44 @@ async def test_a_namespace_with_very_slow_lists_delays_a_start_only_briefly_and_
     assert (site.pod_of("r", "a"), site.scheduler.paused) == ("py-0", {"c"})
     await site.passes(45)
     assert site.pod_of("r", "c") == "py-0"
+
+
+SEAT = {"licence": "solver"}
+
+
+def one_seat(profiles):
+    def admit(cluster_usage):
+        return Reject("NoSeat") if cluster_usage.of("licence", "solver") else None
+
+    return profiles_of(*profiles.all[0].plugins, fake_plugin("Seats", reasons=["NoSeat"], admit=admit))
+
+
+def test_a_namespace_that_was_never_listed_does_not_count_as_empty(profiles):
+    async def scene(site):
+        site.api.faults.append(without_role("c"))
+        site.run("seated", namespace="c", pod="py-0", labels=SEAT)
+        await started(site)
+        site.run("r", namespace="a", uid="run-in-a", labels=SEAT)
+        await site.passes(20)
+        entry = site.scheduler.engine.find("a", "r")
+        assert entry.decision.reason == "UsageNotListed"
+        await resume(site)
+        assert entry.decision.reason == "NoSeat"
+        site.end("seated", "c")
+        await site.passes(1)
+        assert site.pod_of("r", "a") == "py-0"
+
+    play(one_seat(profiles), scene, namespaces=BOTH)
+
+
+def test_a_paused_namespace_keeps_its_seat(profiles):
+    async def scene(site):
+        await started(site)
+        site.run("seated", namespace="c", labels=SEAT)
+        await site.passes(1)
+        await pause(site)
+        site.run("r", namespace="a", uid="run-in-a", labels=SEAT)
+        await site.passes(1)
+        assert site.scheduler.engine.find("a", "r").decision.reason == "NoSeat"
+
+    play(one_seat(profiles), scene, namespaces=BOTH)

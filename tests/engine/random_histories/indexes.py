@@ -95,7 +95,7 @@ def _check_wakeups(waiting_runs, classes):
     usage = _usage_rows(waiting_runs._reading_usage)
     for waiting in classes:
         assert not waiting.watch_reads or waiting in waiting_runs._reading_watched[waiting.key.profile]
-        own = {(waiting.key.namespace, label, value, waiting) for label, value in waiting.usage_reads or ()}
+        own = {(*key, waiting) for key in waiting.usage_reads or ()}
         assert waiting.awake or own <= usage, "a change of usage would not wake a class"
         usage -= own
     assert not usage, "the index of usage has an outdated row"

@@ -8,7 +8,7 @@ from kruntimes_core import Reject, Watch, hookimpl
 from kruntimes_core.framework.plugin_registry.checks import check_plugin
 from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
 from kruntimes_core.framework.profile import PluginError, Profile
-from kruntimes_core.framework.runtime.admission import Admission, ReadUsage
+from kruntimes_core.framework.runtime.admission import Admission, ReadUsage, UsageReads
 from kruntimes_core.framework.runtime.runner import Runner
 from kruntimes_core.testing.builders import make_pod, make_run, make_snapshot, make_usage
 from kruntimes_core.testing.plugins import fake_plugin, supplied_plugins
@@ -40,17 +40,17 @@ def test_a_plugin_that_raises_admits_nothing():
     [(["a", ""], True), (["a", "", "b"], True), ([""], False), (["a"], False), (["a", "", ""], False)],
 )
 def test_reads_stay_valid_until_one_of_the_sums_differs(later, valid):
-    usage = ReadUsage(usage_of("a", ""))
+    usage = ReadUsage(usage_of("a", ""), "team-a", UsageReads())
     assert [usage.of("tenant", tenant) for tenant in ("a", "")] == [{"runs": 1}] * 2
-    assert usage.reads.is_valid_for(usage_of(*later)) is valid
+    assert usage.reads.is_valid_for("team-a", usage_of(*later)) is valid
 
 
 def test_a_read_of_a_changed_copy_is_recorded_as_a_read_of_the_real_usage():
-    usage = copy = ReadUsage(usage_of("a"))
+    usage = copy = ReadUsage(usage_of("a"), "team-a", UsageReads())
     for _ in range(2):
         copy = copy.changed_by({"tenant": "a"}, {"runs": 1}, 1)
     assert copy.of("tenant", "a") == {"runs": 3}
-    assert usage.reads == {("tenant", "a"): {"runs": 1}}
+    assert usage.reads == {("team-a", "tenant", "a"): {"runs": 1}}
 
 
 def test_watched_cannot_be_read_after_the_call_because_no_change_would_wake_the_run():
