@@ -385,3 +385,26 @@ def test_a_simulation_builds_no_object_that_nobody_watches(command, monkeypatch)
     for name in ("encode_run", "encode_pod"):
         monkeypatch.setattr(f"kruntimes_core.lab.simulation.own_objects.{name}", None)
     assert command("simulate s.yaml")[0] == 0
+
+
+def test_a_plan_of_a_dump_does_not_count_a_namespace_that_was_never_listed_as_empty(
+    tmp_path, monkeypatch, capsys
+):
+    monkeypatch.chdir(tmp_path)
+    Path("seats.py").write_text(
+        "from kruntimes_core import Reject, hookimpl\n"
+        "reasons = {'NoSeat': 'a seat'}\n"
+        "@hookimpl\n"
+        "def admit(cluster_usage): return Reject('NoSeat') if cluster_usage.of('', '') else None\n"
+    )
+    scheduler = SteppedScheduler(build_profiles(Configuration(), PluginRegistry()))
+    scheduler.pod("py-0")
+    scheduler.settle()
+    scheduler.run("r")
+    scheduler.observe()
+    for unlisted, reason in (([], "Assigned"), (["team-b"], "UsageNotListed")):
+        scheduler.engine.serve(unlisted)
+        Path("dump.json").write_text("".join(scheduler.engine.dump(scheduler.now).json_pieces({})))
+        main(["plan", "-f", "dump.json", "--plugin", "seats.py", "-o", "json"])
+        (decision,) = json.loads(capsys.readouterr().out)["decisions"]
+        assert decision["reason"] == reason

@@ -99,7 +99,7 @@ class Cache:
         self._usage_handler: UsageHandler | None = None
         self._cluster_total: Usage | None = None
         """The usage of all known Runs, or None if that is not counted."""
-        self._unlisted: set[str] = set()
+        self.unlisted: frozenset[str] = frozenset()
         """The served namespaces whose Runs have never been listed."""
         self.pods = PodCache(self._put_pod, self._allocations, heartbeat_staleness)
         self.pauses = Pauses(self.pods, clock, timers, pause_failing_pods)
@@ -156,7 +156,7 @@ class Cache:
 
     def cluster_usage(self) -> Usage:
         """Return the usage of all served namespaces: `UNKNOWN_USAGE` if it is incomplete or not counted."""
-        if self._unlisted or self._cluster_total is None:
+        if self.unlisted or self._cluster_total is None:
             return UNKNOWN_USAGE
         return self._cluster_total
 
@@ -218,17 +218,17 @@ class Cache:
 
     def expect_runs_of(self, namespaces: Iterable[str]) -> None:
         """Record that the usage of the cluster is unknown until each of these namespaces has been listed."""
-        self._unlisted = set(namespaces)
+        self.unlisted = frozenset(namespaces)
 
     def runs_listed(self, namespace: str | None) -> None:
         """Record that the Runs of a namespace were listed, or of all if it is None.
 
         If the usage of the cluster is counted and has now become known, all waiting Runs are queued again.
         """
-        if not self._unlisted:
+        if not self.unlisted:
             return
-        self._unlisted = set() if namespace is None else self._unlisted - {namespace}
-        if not self._unlisted and self._cluster_total is not None:
+        self.unlisted = frozenset() if namespace is None else self.unlisted - {namespace}
+        if not self.unlisted and self._cluster_total is not None:
             self._handler.activate_all(WakeupSource.WATCH)
 
     def count_usage(self, handler: UsageHandler | None, of_cluster: bool = False) -> None:

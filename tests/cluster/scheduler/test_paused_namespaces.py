@@ -12,6 +12,7 @@ from kruntimes_core.cluster.observability.endpoints import probe_text
 from kruntimes_core.testing.harness import PODS
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 from tests.cluster.event_recorder.scene import EventWay
+from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 from tests.cluster.played import election_scene, scheduler_scene
 from tests.cluster.why_and_queue.terminal import Terminal
 
@@ -471,3 +472,20 @@ def test_a_paused_namespace_keeps_its_seat(profiles):
         assert site.scheduler.engine.find("a", "r").decision.reason == "NoSeat"
 
     play(one_seat(profiles), scene, namespaces=BOTH)
+
+
+def test_a_new_leader_counts_the_seat_that_the_former_one_gave_in_another_namespace(profiles):
+    async def scene(site):
+        for namespace in BOTH:
+            site.pod(uid=f"pod-in-{namespace}", namespace=namespace)
+        first = site.replica("first", namespaces=BOTH)
+        await site.passes(5)
+        second = site.replica("second", namespaces=BOTH)
+        site.run("seated", namespace="c", labels=SEAT)
+        await site.until(lambda: site.pod_of("seated", "c"), 5)
+        await first.crash()
+        site.run("r", namespace="a", uid="run-in-a", labels=SEAT)
+        await site.passes(30)
+        assert second.scheduler.engine.find("a", "r").decision.reason == "NoSeat"
+
+    play(one_seat(profiles), scene, on=ReplicatedCluster)

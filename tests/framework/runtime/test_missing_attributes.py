@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from kruntimes_core.framework.runtime.admission import ReadUsage
+from kruntimes_core.framework.runtime.admission import ReadUsage, UsageReads
 from kruntimes_core.framework.runtime.plugin_calls import describe
 from kruntimes_core.framework.runtime.run_reads import RunReads
 from kruntimes_core.model.usage import NO_USAGE
@@ -21,9 +21,9 @@ VIEW = RunReads().view(make_run("a"), "Rule")
         (VIEW, "maxAttempts", "Run", "; write max_attempts"),
         (VIEW.labels, "has", "LabelSet", "; known are get, items, keys, satisfies, values"),
         (make_pod("py-0"), "label", "RuntimePod", "; did you mean labels?"),
-        (ReadUsage(NO_USAGE), "off", "Usage", "; did you mean of?"),
+        (ReadUsage(NO_USAGE, None, UsageReads()), "off", "Usage", "; did you mean of?"),
         (
-            ReadUsage(NO_USAGE),
+            ReadUsage(NO_USAGE, None, UsageReads()),
             "count",
             "Usage",
             "; use an attribute such as of(label, value), which sums requests;"
@@ -40,4 +40,4 @@ def test_the_error_suggests_a_public_attribute(owner, name, kind, ending):
 
 def test_other_errors_name_the_public_class_too():
     with pytest.raises(TypeError, match=r"^'Usage' object is not subscriptable"):
-        ReadUsage(NO_USAGE)["runs"]
+        ReadUsage(NO_USAGE, None, UsageReads())["runs"]
