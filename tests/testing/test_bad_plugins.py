@@ -26,8 +26,8 @@ BAD = {
         "def filter(self, pod): return None",
     ),
     "an argument of kube-scheduler": (
-        "failed (load): filter takes an argument 'node'",
-        "hook filter(self, node): return None",
+        "failed (load): filter takes an argument 'node_info'",
+        "hook filter(self, node_info): return None",
     ),
     "a constructor that needs an argument": (
         "failed (load): it cannot be built: TypeError",
