@@ -81,9 +81,10 @@ def parse_amount(value: object) -> int | Fraction:
     Raises `ValueError` unless the value is a quantity from 0 to 2^63-1.
     """
     amount = read_quantity(value)
-    if not 0 <= amount <= MAX_AMOUNT:
-        problem = "negative" if amount < 0 else "too large"
-        raise QuantityError(f"{quoted(value)} is {problem}: write 0 to {MAX_AMOUNT}", unreadable=False)
+    if amount < 0:
+        raise QuantityError(f"{quoted(value)} is negative: request 0 or more", unreadable=False)
+    if amount > MAX_AMOUNT:
+        raise QuantityError(f"{quoted(value)} is too large: request at most {MAX_AMOUNT}", unreadable=False)
     return amount
 
 
@@ -92,13 +93,9 @@ def request_amount(value: object) -> int:
 
     Raises `QuantityError`, a `ValueError`, unless the amount is a whole number from 0 to 2^63-1.
     """
-    amount = read_quantity(value)
-    if amount < 0:
-        raise QuantityError(f"{quoted(value)} is negative: request 0 or more", unreadable=False)
+    amount = parse_amount(value)
     if not isinstance(amount, int):
         raise QuantityError(f"{quoted(value)} is not a whole number: request whole units", unreadable=False)
-    if amount > MAX_AMOUNT:
-        raise QuantityError(f"{quoted(value)} is too large: request at most {MAX_AMOUNT}", unreadable=False)
     return amount
 
 

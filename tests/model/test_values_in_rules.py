@@ -67,7 +67,7 @@ def test_parse_amount_is_exact(quantity, amount):
 
 @pytest.mark.parametrize("quantity", ["-1m", "8Ei", "1K", None])
 def test_parse_amount_refuses_what_is_no_amount(quantity):
-    with pytest.raises(ValueError, match="write"):
+    with pytest.raises(ValueError, match=r"negative|too large|not a .*quantity"):
         parse_amount(quantity)
 
 

@@ -37,7 +37,7 @@ _log = logging.getLogger(__name__)
 def _whole_amount(value: object) -> int:
     amount = parse_amount(value)
     if not isinstance(amount, int):
-        raise ValueError(f"{value!r} is not a whole number: Runs request whole units")
+        raise ValueError(f"{value!r} is not a whole number: request whole units")
     return amount
 
 
