@@ -34,6 +34,10 @@ _COMPILED_FACTOR = 4
 _LONGEST_INTERNED = 256
 
 
+class RefusedLookupError(LookupError):
+    """A lookup that can never succeed. The message says what to write instead."""
+
+
 class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
     """An immutable, hashable mapping, equal to any mapping with the same items.
 

@@ -8,7 +8,7 @@ from typing import Any
 from weakref import WeakValueDictionary
 
 from kruntimes_core.model.fields import texts
-from kruntimes_core.model.frozen import FrozenMap, InternedMaps, interned
+from kruntimes_core.model.frozen import FrozenMap, InternedMaps, RefusedLookupError, interned
 from kruntimes_core.model.messages import quoted
 from kruntimes_core.model.selectors import LabelSet
 
@@ -92,7 +92,7 @@ class CutAnnotations(FrozenMap[str, str]):
         if key in self._items or key == UNSCHEDULABLE:
             return
         if self.left_out == _ANY_NAME or f",{key}," in f",{self.left_out},":
-            raise LookupError(
+            raise RefusedLookupError(
                 f"the annotation {quoted(key)} cannot be read, because the scheduler keeps only 4 KiB of an"
                 " object's annotations: make them smaller, or read this one through a watch"
             )

@@ -12,7 +12,7 @@ from functools import lru_cache
 from typing import Any, TypeVar, overload
 
 from kruntimes_core.model.fields import is_qualified_name
-from kruntimes_core.model.frozen import FrozenMap
+from kruntimes_core.model.frozen import FrozenMap, RefusedLookupError
 from kruntimes_core.model.messages import quoted
 from kruntimes_core.model.metadata import CAPACITY_PREFIX
 
@@ -49,7 +49,7 @@ def marked(amounts: Mapping[str, Any]) -> dict[str, Any]:
 @lru_cache(maxsize=256)  # a filter looks up the same absent name for each Pod
 def _check_name(name: object) -> None:
     if isinstance(name, str) and not can_be_advertised(name):
-        raise LookupError(
+        raise RefusedLookupError(
             f"no Pod can advertise the resource {quoted(name)}, so no placed Run uses it: write the name that"
             " the Runtime's spec.capacity has, such as 'gpu' for 'nvidia.com/gpu'"
         )

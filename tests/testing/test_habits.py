@@ -8,6 +8,13 @@ from tests.testing.watching_plugins import LABELS, rule
 
 __all__ = ["checked"]
 
+
+def test_a_resource_that_no_pod_can_advertise_fails_with_the_advice_of_its_error(checked):
+    (finding,) = checked(reject_if('pod.free("nvidia.com/gpu")')).findings()
+    assert "such as 'gpu' for 'nvidia.com/gpu'" in finding.problem
+    assert not finding.advice
+
+
 # Notes
 
 ZONE = "topology.kubernetes.io/zone"

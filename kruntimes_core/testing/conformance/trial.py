@@ -33,6 +33,7 @@ from kruntimes_core.framework.runtime.missing_attributes import missing_attribut
 from kruntimes_core.framework.runtime.state_checks import check_state
 from kruntimes_core.framework.runtime.watch_reads import WatchedArgument, WatchReads
 from kruntimes_core.model.active_runs import ActiveRun
+from kruntimes_core.model.frozen import RefusedLookupError
 from kruntimes_core.model.kept_values import frozen_value
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.node import Node
@@ -341,7 +342,8 @@ class Trial:
         check = self.blamed
         missing = missing_attribute(error)
         described = f"AttributeError: {missing.problem}" if missing else plugin_calls.describe(error)
-        general = "" if isinstance(error, JudgedRunLookupError) else GENERAL_ADVICE  # that error has advice
+        has_advice = isinstance(error, JudgedRunLookupError | RefusedLookupError)
+        general = "" if has_advice else GENERAL_ADVICE
         advice = missing.advice if missing else general
         if _MUTATION_ERROR.search(described):
             check = Check.MUTATION
