@@ -135,6 +135,8 @@ class ValuesGiven:
     plugin: str
     watch: str
     values: Mapping[str, Any]
+    seen: tuple[str, ...] | None = None
+    """The Nodes that a watch of all Nodes has seen. If it is None, each Node counts as seen."""
 
 
 WatchEvent = ObjectChanged | ObjectsListed | ObjectsUnavailable | ObjectsGiven | ValuesGiven

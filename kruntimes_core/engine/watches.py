@@ -14,7 +14,7 @@ permission for them blocks only the Runs that use a workspace, not a whole profi
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Set
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import islice
 
 from kruntimes_core.engine import events
@@ -28,9 +28,18 @@ from kruntimes_core.engine.watched_values import WatchedValues
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.model.fields import Object
-from kruntimes_core.model.kept_values import KeepFailure, KeptValues, MissingObjects, Watched, WholeWatch
+from kruntimes_core.model.kept_values import KeepFailure, KeptValues, Key, MissingObjects, Watched
+from kruntimes_core.model.sorted_map import SortedMap
 from kruntimes_core.model.status_patches import WAITING_PREFIX
-from kruntimes_core.model.watch import RBAC_COMMAND, Source, Watch, object_key, selects, source_of
+from kruntimes_core.model.watch import (
+    RBAC_COMMAND,
+    Source,
+    Watch,
+    has_all_nodes,
+    object_key,
+    selects,
+    source_of,
+)
 
 NOT_LISTED = "WatchNotListed"
 FORBIDDEN = "WatchForbidden"
@@ -197,7 +206,10 @@ class Watches:
                     store.pending = {}
                     store.current_work = None
                     store.keep_has_worked = True
-                    self._apply(store, {**dict.fromkeys(store.values.by_key), **event.values})
+                    known = event.seen is not None and has_all_nodes(store.watch)
+                    store.values = replace(store.values, seen=SortedMap() if known else None)
+                    values = {**dict.fromkeys(store.values.by_key), **event.values}
+                    self._apply(store, values, dict.fromkeys(event.seen or (), True))
             elif event.source != source_of(store.watch):
                 continue
             elif isinstance(event, events.ObjectsListed):
@@ -260,7 +272,8 @@ class Watches:
                 self._counters.plugin_failed(work.plugin, "keep")
             elif obj is not None:
                 store.keep_has_worked = True
-        self._apply(store, {key: value for (key, _), value in zip(work.objects, values, strict=False)})
+        by_key = {key: value for (key, _), value in zip(work.objects, values, strict=False)}
+        self._apply(store, by_key, {key: obj is not None for key, obj in work.objects[: len(values)]})
 
     # Inside
 
@@ -306,12 +319,14 @@ class Watches:
 
     def _listed(self, store: WatchStore, objects: Mapping[str, Object]) -> None:
         """Queue all objects of a new list for `keep`, and the removal of those that the list lacks."""
-        gone = [key for key in store.values.by_key if key not in objects]
+        if store.values.seen is None and has_all_nodes(store.watch):
+            store.values = replace(store.values, seen=SortedMap())
+        gone = [key for key in (*store.values.by_key, *(store.values.seen or ())) if key not in objects]
         store.listed = True
         store.current_work = None
         store.timed_out = {}
         store.pending = {**dict.fromkeys(gone), **objects}
-        self._apply(store, {})
+        self._apply(store, {}, {})
 
     def _mark_unavailable(self, store: WatchStore, event: events.ObjectsUnavailable) -> None:
         """Discard the objects and values of a store whose source is unavailable, and publish the reason."""
@@ -332,9 +347,14 @@ class Watches:
             store.values = KeptValues(store.watch.index)
             self._publish(store, [])
 
-    def _apply(self, store: WatchStore, values: Mapping[str, object]) -> None:
-        """Store these values, of which None removes a key. Publish them unless the store is incomplete."""
+    def _apply(self, store: WatchStore, values: Mapping[str, object], exist: Mapping[str, bool]) -> None:
+        """Store these values, of which None removes a key. Publish them unless the store is incomplete.
+
+        exist: whether each object exists, which a value of None does not tell.
+        """
         former = store.values
+        for key, exists in exist.items():
+            store.values = store.values.seeing(key, exists)
         for key, value in values.items():
             before = store.values
             store.values = store.values.replacing(key, value)
@@ -349,7 +369,7 @@ class Watches:
             store.missing = None
             self._publish(store, [])
 
-    def _publish(self, store: WatchStore, changed: list[str | WholeWatch]) -> None:
+    def _publish(self, store: WatchStore, changed: list[Key]) -> None:
         """Make the store's values visible to plans, and wake the Runs that depend on the `changed` keys.
 
         If the reason why objects are missing has changed, wake all Runs of the profile. The keys of the

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Container, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Any, NamedTuple
 
@@ -70,6 +70,16 @@ class WholeWatch(Enum):
     """The failures of `keep` whose row is unknown. Each read of an index needs this."""
 
 
+class Seen(NamedTuple):
+    """The key by which a result depends on whether a watch of all Nodes has seen this Node."""
+
+    node: str
+
+
+Key = str | WholeWatch | Seen
+"""What `KeptValues.read` can look up."""
+
+
 @dataclass(frozen=True, slots=True, eq=False, weakref_slot=True)
 class KeptValues:
     """The values of one watch of one plugin, and a log of the keys that changed lately.
@@ -89,17 +99,24 @@ class KeptValues:
     mark: ChangeMark = field(default_factory=lambda: ChangeMark([], 0))
     failures_in_rows: int = 0
     """How many `KeepFailure`s the rows have. Without any, a lookup need not search its row for one."""
+    seen: SortedMap[bool] | None = None
+    """In a watch of all Nodes, the name of each, even if nothing is kept of it.
+
+    It is None in any other watch, and if a tool's input does not tell. Then each Node counts as seen.
+    """
 
     @property
     def for_hooks(self) -> SortedMap[Any]:
         """The map in which hooks look up their keys."""
         return self.by_key if self.index is None else self.rows
 
-    def read(self, key: str | WholeWatch) -> Any:
+    def read(self, key: Key) -> Any:
         """Return the value, `KeepFailure` or row of `key`, or None if it has none.
 
-        For `WholeWatch.FAILURES`, return the failures that are in no row.
+        For `WholeWatch.FAILURES`, return the failures that are in no row. For `Seen`, return a bool.
         """
+        if isinstance(key, Seen):
+            return self.seen is None or self.seen.get(key.node) is not None
         return self.failures if key is WholeWatch.FAILURES else self.for_hooks.get(key)
 
     def replacing(self, key: str, value: Any) -> KeptValues:
@@ -125,7 +142,7 @@ class KeptValues:
         if (failed_before and old_row is None) or (fails and new_row is None):
             failures = failures.replacing(key, value if fails and new_row is None else None)
         if index is None:
-            return KeptValues(index, by_key, failures, rows, mark.after(key, len(by_key)))
+            return KeptValues(index, by_key, failures, rows, mark.after(key, len(by_key)), seen=self.seen)
         # If the object stays in its row, the second entry replaces the first.
         changes = {row: new for row, new in ((old_row, None), (new_row, value)) if row is not None}
         for row, new in changes.items():
@@ -137,7 +154,14 @@ class KeptValues:
             in_rows -= 1
         if fails and new_row is not None:
             in_rows += 1
-        return KeptValues(index, by_key, failures, rows, mark, in_rows)
+        return KeptValues(index, by_key, failures, rows, mark, in_rows, self.seen)
+
+    def seeing(self, key: str, exists: bool) -> KeptValues:
+        """Return these values, with `seen` changed if necessary to tell whether an object exists."""
+        if self.seen is None or (self.seen.get(key) is not None) == exists:
+            return self
+        seen = self.seen.replacing(key, exists or None)
+        return replace(self, seen=seen, mark=self.mark.after(key, len(seen)))
 
     def _row_of(self, value: Any) -> str | None:
         """Return the key of the row to which a value or `KeepFailure` belongs, or None if it has no row."""
@@ -146,16 +170,20 @@ class KeptValues:
         row: str | None = value.row if type(value) is KeepFailure else value[self.index]
         return row
 
-    def changed_since(self, former: KeptValues) -> list[str | WholeWatch]:
+    def changed_since(self, former: KeptValues) -> list[Key]:
         """Return the keys for which `read` may return something else than it does for `former`."""
         changed = self.mark.since(former.mark)
         if changed is None:
             now = self.for_hooks
             before = former.for_hooks
             changed = sorted(key for key in {*now, *before} if not same_value(now.get(key), before.get(key)))
-        if self.failures is former.failures:
-            return [*changed]
-        return [*changed, WholeWatch.FAILURES]
+            changed += sorted({*(self.seen or ())} ^ {*(former.seen or ())})
+        keys: list[Key] = [*changed]
+        if self.seen is not former.seen:
+            keys += [key for key in map(Seen, changed) if self.read(key) != former.read(key)]
+        if self.failures is not former.failures:
+            keys.append(WholeWatch.FAILURES)
+        return keys
 
 
 NO_VALUES = KeptValues()

@@ -166,6 +166,11 @@ def source_of(watch: Watch) -> Source:
     return Source(watch.resource, "" if discovered else str(watch.version), watch.namespace, watch.selector)
 
 
+def has_all_nodes(watch: Watch) -> bool:
+    """Return whether a watch gets every Node, so that a Node which it lacks is late or gone."""
+    return watch.resource == "nodes" and not watch.selector
+
+
 def declaration_of(watch: Watch) -> dict[str, str | None]:
     """Return the resource, version, namespace and selector of a watch, as dumps and other documents do."""
     return source_of(watch)._replace(version=str(watch.version))._asdict()

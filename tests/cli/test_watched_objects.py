@@ -202,7 +202,7 @@ def test_a_dump_keeps_the_row_of_a_value_that_was_too_large(command, gpu, expect
         build_profiles(Configuration(), PluginRegistry(files=[PluginFile.read("gpu.py")]))
     )
     scheduler.tell(ObjectsGiven(tuple(NODES)))
-    scheduler.pod("py-0")
+    scheduler.pod("py-0", node="n0")
     scheduler.settle()
     scheduler.run("r", labels={"gpu": gpu})
     while scheduler.deliver():
@@ -408,3 +408,43 @@ def test_a_plan_of_a_dump_does_not_count_a_namespace_that_was_never_listed_as_em
         main(["plan", "-f", "dump.json", "--plugin", "seats.py", "-o", "json"])
         (decision,) = json.loads(capsys.readouterr().out)["decisions"]
         assert decision["reason"] == reason
+
+
+UNTAINTED = """
+from kruntimes_core import Reject, Watch, hookimpl
+
+class Untainted:
+    reasons = {"Tainted": "a Node without taints"}
+    watches = {"taints": Watch("nodes", keep=lambda node: node.get("spec", {}).get("taints"))}
+
+    @hookimpl
+    def filter(self, pod, watched):
+        return Reject("Tainted") if watched["taints"].get(pod.node) else None
+"""
+
+
+def test_a_plan_waits_for_a_node_that_its_input_lacks_unless_the_input_cannot_tell(command):
+    Path("gpu.py").write_text(UNTAINTED)
+    save("other.yaml", {**BARE, "metadata": {"name": "other"}})
+    save("n1.yaml", NODES[1])
+    assert decided(command, "-f pods.yaml") == "py-0"
+    assert decided(command, "-f pods.yaml -f other.yaml") == "NodeNotSeen"
+    assert decided(command, "-f pods.yaml -f n1.yaml") == "py-1"
+
+    scheduler = SteppedScheduler(
+        build_profiles(Configuration(), PluginRegistry(files=[PluginFile.read("gpu.py")]))
+    )
+    scheduler.tell(ObjectsGiven((NODES[1],)))
+    scheduler.settle()
+    dump = json.loads("".join(scheduler.engine.dump(scheduler.now).json_pieces({})))
+    (watch,) = dump["watches"]
+    assert (watch["seen"], watch["values"]) == (["n1"], {})
+    save("dump.yaml", dump)
+    assert decided(command, "-f pods.yaml -f dump.yaml") == "py-1"
+    watch["seen"] = []
+    save("dump.yaml", dump)
+    assert decided(command, "-f pods.yaml -f dump.yaml") == "NodeNotSeen"
+    assert decided(command, "-f pods.yaml -f dump.yaml -f n1.yaml") == "py-1"
+    del watch["seen"]  # as in the dumps of earlier releases
+    save("dump.yaml", dump)
+    assert decided(command, "-f pods.yaml -f dump.yaml") == "py-0"

@@ -190,6 +190,7 @@ def test_a_changed_argument_after_a_round_is_not_reported(change, most_reads, ca
             ),
         )
     )
+    cluster.node("node-1")
     cluster.pods("py-0")
     cluster.pods("py-1", labels={"open": ""}, runs=5)
     assert cluster.place("a").pod == cluster.place("other", labels={"a": "b"}).pod == "py-1"

@@ -100,7 +100,7 @@ def test_the_explanation_reports_the_key_for_which_keep_failed():
 )
 def test_the_explanation_reports_the_objects_by_which_the_run_is_rejected(hooks, objects):
     other = watching(name="Other", filter=lambda watched: watched["nodes"].get("other"))
-    scheduler = scheduler_with(other, watching(**hooks), nodes=[])
+    scheduler = scheduler_with(other, watching(**hooks), nodes=[node(f"n{n}") for n in range(4)])
     scheduler.pod("py-2", node="n2")
     scheduler.pod("py-3", node="n3")
     scheduler.run("r")

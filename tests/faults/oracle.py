@@ -16,7 +16,7 @@ from kruntimes_core.testing.harness import PODS, RUNS
 from tests.faults.cluster import FaultCluster
 from tests.faults.plugins import BUDGET, EMBARGO_ENDS
 from tests.faults.scenario import NEVER_PLACED, OPEN, RUNTIMES, WANTED, Rules, RunSpec
-from tests.faults.watched import BAD, Kept, kept_by, values_of
+from tests.faults.watched import BAD, Kept, kept_by, seen_key, values_of
 
 ACTIVE = ("Scheduled", "Running")
 _AT_ONCE = datetime.min.replace(tzinfo=UTC)
@@ -147,7 +147,7 @@ class View:
 
 
 def _in_pool(app: str, pod: Pod, kept: Kept | None) -> bool:
-    if kept is None:
+    if kept is None or seen_key(pod.node) not in kept:
         return False
     if app == "a":
         return kept.get(pod.node) not in (None, BAD) and kept.get(WANTED) in (None, kept[pod.node])

@@ -17,7 +17,12 @@ from tests.faults.scenario import LABELS, OBJECTS, RUNTIMES, Rules
 BAD = "bad"
 """The value of a label for which `keep` raises."""
 Kept = Mapping[str, str]
-"""By the keys of `OBJECTS`. `BAD` stands for any failure of `keep`."""
+"""By the keys of `OBJECTS`. `BAD` stands for any failure of `keep`. See also `seen_key`."""
+
+
+def seen_key(node: str) -> str:
+    """The key that `Kept` has for each Node that exists, whatever is kept of it."""
+    return f"seen {node}"
 
 
 class WatchedObjects:
@@ -57,7 +62,8 @@ class WatchedObjects:
 
 def values_of(objects: Mapping[str, ObjectDict], label: str | None) -> Kept:
     labels = {key: obj["metadata"]["labels"] for key, obj in objects.items()}
-    return {key: found[label] for key, found in labels.items() if label in found}
+    nodes = {seen_key(key): "" for key in objects if label and OBJECTS.get(key) == "nodes"}
+    return nodes | {key: found[label] for key, found in labels.items() if label in found}
 
 
 def kept_by(engine: Engine, runtime: str) -> Kept | None:
@@ -65,6 +71,7 @@ def kept_by(engine: Engine, runtime: str) -> Kept | None:
     watched = engine.watches.of(runtime)
     values = (item for kept in watched.values.values() for item in kept.by_key.items())
     kept = {key: BAD if isinstance(value, KeepFailure) else value for key, value in values}
+    kept |= {seen_key(node): "" for one in watched.values.values() for node in one.seen or ()}
     return kept if watched.missing is None else None
 
 

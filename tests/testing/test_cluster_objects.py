@@ -13,11 +13,13 @@ def gpu_of(node):
 
 def test_a_node_comes_and_goes():
     cluster = cluster_with(requiring(Watch("nodes", keep=gpu_of)))
-    assert cluster.place("a").reason == "Absent"
+    assert cluster.place("a").reason == "NodeNotSeen"
+    cluster.node("node-1", {"gpu": ""})
+    assert cluster.run("a").reason == "Absent"
     cluster.node("node-1", {"gpu": "a100"})
     assert cluster.run("a").pod == "py-0"
     cluster.delete("Node", "node-1")
-    assert cluster.place("b").reason == "Absent"
+    assert cluster.place("b").reason == "NodeNotSeen"
 
 
 def test_a_plugin_enabled_later_gets_existing_objects_unchanged_by_other_plugins():
@@ -119,6 +121,7 @@ def test_watches_see_workspaces():
 )
 def test_an_object_gets_the_key_that_kubectl_apply_gives_it(resource, version, kind, scope, namespace, key):
     cluster = cluster_with(requiring(Watch(resource, keep=lambda _: True), key))
+    cluster.node("node-1")
     definition = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
     spec = {"group": "example.com", "names": {"kind": "Rack"}, "scope": scope}
     cluster.apply(definition | {"metadata": {"name": "racks.example.com"}, "spec": spec})

@@ -62,6 +62,7 @@ class _DumpedWatch(NamedTuple):
     """The plugin, the name of its watch, and the source."""
     missing: str
     values: Mapping[str, Any]
+    seen: tuple[str, ...] | None
     configuration: Mapping[str, Any]
     """The configuration of the scheduler that wrote the dump."""
 
@@ -102,7 +103,10 @@ class WatchedInput:
             objects = self._objects(declared.watch)
             if dumped is None or not dumped.missing or objects or not self.follows_dump:
                 values = dumped.values if dumped is not None else {}
-                given.append(events.ValuesGiven(declared.profile, declared.plugin, declared.name, values))
+                seen = _seen_nodes(dumped, has_objects=bool(objects))
+                given.append(
+                    events.ValuesGiven(declared.profile, declared.plugin, declared.name, values, seen)
+                )
             elif dumped.missing != NOT_LISTED:
                 lacking.append(events.ObjectsUnavailable(source, forbidden=dumped.missing == FORBIDDEN))
             for manifest in objects:
@@ -268,6 +272,16 @@ class WatchedInput:
         return _Contents(manifests, dumped)
 
 
+def _seen_nodes(dumped: _DumpedWatch | None, has_objects: bool) -> tuple[str, ...] | None:
+    """Return the Nodes that a watch has seen before it gets the input's objects, or None if that is unknown.
+
+    An input without any Node says nothing about the Nodes of its Pods, and `absent` reports that.
+    """
+    if dumped is not None and not dumped.missing:
+        return dumped.seen
+    return () if has_objects else None
+
+
 def _listing(watch: Watch) -> str:
     everywhere = "" if watch.resource in CORE_WITHOUT_NAMESPACE else " -A"
     where = f" -n {watch.namespace}" if watch.namespace else everywhere
@@ -307,7 +321,13 @@ def _dumped_watches(dump: DumpDocument, location: Location) -> Iterator[_DumpedW
                 values[key] = KeepFailure(text(failure["problem"]), text(failure["place"]), row=row)
             source = (entry["resource"], entry["version"], entry["namespace"], entry["selector"])
             identity = (entry["plugin"], entry["name"], *source)
-            yield _DumpedWatch(entry["profile"], identity, text(entry["missing"]), values, configuration)
+            names = entry.get("seen")
+            if not isinstance(names, list | None):
+                raise TypeError
+            seen = None if names is None else tuple(map(str.__str__, names))
+            yield _DumpedWatch(
+                entry["profile"], identity, text(entry["missing"]), values, seen, configuration
+            )
     except (TypeError, KeyError, AttributeError, ValueError) as error:
         problem = "watches is not as a scheduler writes it: take another dump"
         raise InputError(f"{name_location(location)}: {problem}") from error

@@ -101,7 +101,7 @@ def on_nodes(cluster: Cluster) -> Cluster:
 def test_node_rules_reject_pods_by_the_labels_of_their_nodes(
     on_nodes: Cluster, labels: dict[str, str], rejections: dict[str, str]
 ) -> None:
-    unknown = {"lost": "NodeUnknown", "nowhere": "NodeUnknown"}
+    unknown = {"lost": "NodeNotSeen", "nowhere": "NodeUnknown"}
     assert on_nodes.place("a", labels=labels).rejections == rejections | unknown
 
 

@@ -117,7 +117,7 @@ def test_a_value_that_changes_during_a_plan_is_honoured():
     scheduler.run("r")
     scheduler.observe()
     plan = scheduler.take()
-    scheduler.tell(ObjectChanged(NODES, "n0", None))
+    scheduler.tell(ObjectChanged(NODES, "n0", node("n0")))
     scheduler.work_once()
     scheduler.finish(plan)
     assert decision(scheduler).reason == "NoGpu"
@@ -285,7 +285,7 @@ def test_a_reload_needs_a_new_list_only_for_another_watch():
 
 def test_a_state_cannot_carry_watched_into_a_later_hook():
     plugin = watching(prefilter=lambda watched: [watched["nodes"]], filter=lambda state: state[0].get("n0"))
-    scheduler = scheduler_with(plugin, nodes=[])
+    scheduler = scheduler_with(plugin, nodes=[node("n0"), node("n1")])
     scheduler.run("r")
     assert "take it as an argument of this hook" in str(decision(scheduler).error)
 
