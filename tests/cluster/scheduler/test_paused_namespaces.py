@@ -489,3 +489,23 @@ def test_a_new_leader_counts_the_seat_that_the_former_one_gave_in_another_namesp
         assert second.scheduler.engine.find("a", "r").decision.reason == "NoSeat"
 
     play(one_seat(profiles), scene, on=ReplicatedCluster)
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize(("listed", "reason"), [(True, "NoSeat"), (False, "UsageNotListed")])
+def test_why_and_queue_name_nothing_of_the_namespace_that_has_the_seat(profiles, capsys, listed, reason):
+    async def scene(site):
+        if not listed:
+            site.api.faults.append(without_role("secret"))
+        for namespace in ("a", "secret"):
+            site.pod(uid=f"pod-in-{namespace}", namespace=namespace)
+        site.run("secret-run", namespace="secret", pod="py-0", pod_uid="pod-in-secret", labels=SEAT)
+        site.run("r", namespace="a", uid="run-in-a", labels=SEAT)
+        site.start()
+        await site.passes(20)
+        for line in ("why r -n a", "queue -n a", "why r -n a -o json", "queue -n a -o json"):
+            _, out, err = await Terminal(site, capsys).kruntimes(line)
+            assert reason in out or line == "why r -n a", line  # its text may have only the message
+            assert "secret" not in out + err, line
+
+    play(one_seat(profiles), scene, namespaces=["a", "secret"])

@@ -161,3 +161,18 @@ def test_the_line_about_waiting_runs_names_only_the_added_plugins_that_block_the
     log = play(profiles_of(*supplied_plugins(), POOL_A, rule(filter=lambda: NO)), scene)
     (line,) = [line for line in log.splitlines() if "runs wait runs=3" in line]
     assert " plugins=Rule oldest=" in line
+
+
+def test_a_limit_for_the_cluster_is_no_stall_while_another_namespace_has_an_active_run():
+    async def scene(site):
+        site.pod("a")
+        site.run("seated", namespace="other", pod="far")
+        site.run("r")
+        site.start()
+        await site.passes(0.5)
+        assert sum(shown(site, "waiting_runs").values()) == 1
+        assert not any(shown(site, "stalled_runs").values())
+
+    limit = rule(admit=lambda cluster_usage: NO)
+    play(profiles_of(*supplied_plugins(), limit), scene)
+    assert stalled(limit) == {"Rule": 3}
