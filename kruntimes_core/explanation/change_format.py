@@ -39,6 +39,16 @@ class FreeLimitDocument(CommonChangeKeys):
     """As for `IdlePod`."""
 
 
+class FreeNodeDocument(CommonChangeKeys):
+    """The Runs on a Node end, in all Runtimes and namespaces."""
+
+    kind: Literal["FreeNode"]
+    node: str
+    """The name of the Node."""
+    later: int
+    """As for `IdlePod`."""
+
+
 class EndTargetsDocument(CommonChangeKeys):
     """The targets of a required affinity term end, which are all on other Runtimes."""
 
@@ -156,6 +166,7 @@ class WithoutPluginDocument(CommonChangeKeys):
 ChangeDocument = (
     IdlePodDocument
     | FreeLimitDocument
+    | FreeNodeDocument
     | EndTargetsDocument
     | WaitUntilDocument
     | StartTargetsDocument

@@ -35,14 +35,16 @@ def joining_its_node(pod: RuntimePod, pods: Pods) -> RuntimePod:
     return with_node_load(pod, node_load(beside))
 
 
+def is_on_node_of(allocation: Allocation, pod: RuntimePod) -> bool:
+    """Return whether the load of the Pod's Node counts this Run."""
+    load = node_load(pod)
+    uid = None if load is None else load.pods.get((allocation.namespace, allocation.pod_name))
+    return uid is not None and allocation.pod_uid in (None, uid)
+
+
 def _any_pod_beside(pods: Pods, allocation: Allocation) -> RuntimePod | None:
     """Return one of the Pods whose Node counts the Run, or None."""
-    key = (allocation.namespace, allocation.pod_name)
     own = pods.get(allocation.pod_name)
     if own is not None and own.namespace == allocation.namespace:
         return own if allocation.is_on(own) else None
-    for pod in pods.values():
-        load = node_load(pod)
-        if load is not None and key in load.pods and allocation.pod_uid in (None, load.pods[key]):
-            return pod
-    return None
+    return next((pod for pod in pods.values() if is_on_node_of(allocation, pod)), None)
