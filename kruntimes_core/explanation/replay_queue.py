@@ -207,9 +207,7 @@ class ReplayQueue:
         waiting = self._queue.unschedulable
         if after._cluster_usage is not None:
             waiting.usage_changed(None, allocation.labels, after._cluster_usage, _WAKEUP_SOURCE)
-        if namespace != after.namespace:
-            return
-        if allocation.runtime == after.runtime:
+        if (namespace, allocation.runtime) == (after.namespace, after.runtime):
             self._queue.groups.allocated(allocation, sign)
         # If a hook takes `node`, the Run has changed all Pods of its Node.
         changed = after.pods.changed_since(before.pods.mark)
@@ -217,6 +215,8 @@ class ReplayQueue:
             changed = [name for name, pod in after.pods.items() if pod is not before.pods[name]]
         for name in dict.fromkeys(changed):
             waiting.pod_changed(*self._runtime, name, after.pods[name], _WAKEUP_SOURCE)
+        if namespace != after.namespace:
+            return
         waiting.usage_changed(namespace, allocation.labels, after.usage, _WAKEUP_SOURCE)
         waiting.targets_changed(namespace, allocation.labels, before.targets, after.targets, _WAKEUP_SOURCE)
 

@@ -109,6 +109,8 @@ class Snapshot:
     """The durations in seconds of the last 200 Runs that ended in the Runtime, the most recent last."""
     watched: Watched = field(default_factory=lambda: NOTHING_WATCHED, compare=False, repr=False)
     """Not for plugins. A hook takes the parameter `watched` instead, so that changes wake its Runs."""
+    _nodes_unknown: bool = field(default=False, compare=False, repr=False)
+    """Not for plugins. Whether the Runs or the Pods of a served namespace have never been listed."""
     _cluster_usage: Usage | None = field(default=None, compare=False, repr=False)
     """The usage of all served namespaces, or `UNKNOWN_USAGE`. It is None unless an `admit` takes it.
 

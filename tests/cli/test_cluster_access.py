@@ -397,14 +397,19 @@ def test_live_plans_list_what_plugins_watch_or_name_the_users_permission(
         assert "your permission to list configmaps in team-a" in " ".join(capsys.readouterr().out.split())
 
 
+@pytest.mark.parametrize(
+    "hook",
+    [
+        "def admit(cluster_usage): return Reject('NoSeat') if cluster_usage.of('', '') else None",
+        "def filter(node): return Reject('NoSeat') if node.targets else None",
+    ],
+    ids=["cluster_usage", "node"],
+)
 def test_a_command_that_reads_one_namespace_says_that_a_limit_covers_all(
-    here: Workstation, capsys: pytest.CaptureFixture[str]
+    here: Workstation, capsys: pytest.CaptureFixture[str], hook: str
 ) -> None:
     (plugin := here.folder / "seats.py").write_text(
-        "from kruntimes_core import Reject, hookimpl\n"
-        "reasons = {'NoSeat': 'a seat'}\n"
-        "@hookimpl\n"
-        "def admit(cluster_usage): return Reject('NoSeat') if cluster_usage.of('', '') else None\n"
+        f"from kruntimes_core import Reject, hookimpl\nreasons = {{'NoSeat': 'a seat'}}\n@hookimpl\n{hook}\n"
     )
     here.runtime_pod()
     here.create("runs", "team-a", run_body("ours"))

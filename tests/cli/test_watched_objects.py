@@ -448,3 +448,20 @@ def test_a_plan_waits_for_a_node_that_its_input_lacks_unless_the_input_cannot_te
     del watch["seen"]  # as in the dumps of earlier releases
     save("dump.yaml", dump)
     assert decided(command, "-f pods.yaml -f dump.yaml") == "py-0"
+
+
+def test_a_simulation_counts_the_runs_of_a_node(command):
+    Path("gpu.py").write_text(
+        "from kruntimes_core import Reject, hookimpl\n"
+        "name, reasons = 'Alone', {'NodeBusy': 'an idle Node'}\n"
+        "@hookimpl\n"
+        "def filter(node): return Reject('NodeBusy') if node.targets else None\n"
+    )
+    Path("s.yaml").write_text(SCENARIO.replace("pods: 2", "pods: 8"))
+    assert json.loads(command("simulate s.yaml -o json")[1])["waitSeconds"]["max"] == 10
+    (answer,) = json.loads(command("simulate s.yaml -o json --pods-for waitSeconds.max<=10")[1])["podsFor"]
+    assert answer["pods"] == 2
+    Path("s.yaml").write_text(SCENARIO.replace(", nodes: [n0, n1]", ""))
+    assert "counts the Runs of a Node, but no Pod is on a Node" in " ".join(
+        command("simulate s.yaml")[2].split()
+    )

@@ -1,5 +1,7 @@
 """What-ifs and replays give a rule the `node` that it would get in the cluster."""
 
+import json
+
 from harness import SteppedScheduler
 from kruntimes_core import Reject
 from kruntimes_core.explanation import BasisSource, Questions
@@ -52,3 +54,23 @@ def test_copies_of_a_pod_share_its_node():
     assert "the fleet: one more Pod like py-0 starts" in helps(ask(scheduler, "b"))
     submit(scheduler, "r")
     assert not [one for one in helps(ask(scheduler)) if "like py-0" in one]
+
+
+def test_a_node_that_another_namespace_fills_is_waited_for_and_nothing_there_is_named():
+    scheduler = two_on_a_node("py-0", "py-1")
+    scheduler.pod("py-0", namespace="secret", capacity={"runs": "2"}, node="node-1")
+    submit(scheduler, "secret-1", "secret-2", namespace="secret")
+    submit(scheduler, "ahead", "r")
+    answer = ask(scheduler)
+    assert helps(answer) == ["wait: the Runs on the Node node-1 end; 1 other Run would start before it"]
+    assert "secret" not in json.dumps(answer)
+
+
+def test_a_namespace_that_was_never_listed_is_the_reason():
+    scheduler = two_on_a_node("py-0")
+    scheduler.settle()
+    scheduler.engine.serve(["secret"])
+    submit(scheduler, "r")
+    answer = ask(scheduler)
+    assert (answer["reason"], answer["tier"], answer["plugin"]) == ("UsageNotListed", "error", "Limit")
+    assert "secret" not in json.dumps(answer)

@@ -136,8 +136,10 @@ def simulate(
     print_notes(lacking_resources(sample))
     runner = SimulationRunner(configuration, plugin_files)
     if targets:
-        label = tenant_label_of([runner.next_profiles()])
-        sample, simulator, findings = size_runtimes(sample, targets, runner.simulate, label)
+        profiles = runner.next_profiles()
+        label = tenant_label_of([profiles])
+        takes_node = any(profile.takes_node for profile in profiles.all)
+        sample, simulator, findings = size_runtimes(sample, targets, runner.simulate, label, takes_node)
         workloads = replace(workloads, cluster=replace(workloads.cluster, pods=sample.pods))
     else:
         simulator = runner.simulate(sample, "simulating")

@@ -82,12 +82,13 @@ def _missing_object_notes(workload: Workload, profiles: Profiles) -> Iterator[st
     """Yield notes about the objects that plugins watch and the workload lacks."""
     yield from workload.watched.absent(profiles, lambda watch: supplies(workload, watch))
     yield from workload.watched.guessed_keys(profiles)
-    plugins = [
-        declared.plugin for declared in declared_watches(profiles) if declared.watch.resource == "nodes"
-    ]
-    if plugins and not any(observation.pod.node for observation in workload.pods):
+    watches = [declared for declared in declared_watches(profiles) if declared.watch.resource == "nodes"]
+    needs = [f"{declared.plugin} watches nodes" for declared in watches]
+    plugins = (plugin for profile in profiles.all for plugin in profile.plugins)
+    needs += [f"{plugin.name} counts the Runs of a Node" for plugin in plugins if plugin.takes_node]
+    if needs and not any(observation.pod.node for observation in workload.pods):
         remedy = "set nodes under fleet in the scenario, or give Pods with -f"
-        yield f"the plugin {plugins[0]} watches nodes, but no Pod is on a Node: {remedy}"
+        yield f"the plugin {needs[0]}, but no Pod is on a Node: {remedy}"
 
 
 def _start_time_note(workload: Workload, profiles: Profiles) -> Iterator[str]:

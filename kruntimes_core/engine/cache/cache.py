@@ -101,6 +101,10 @@ class Cache:
         """The usage of all known Runs, or None if that is not counted."""
         self.unlisted: frozenset[str] = frozenset()
         """The served namespaces whose Runs have never been listed."""
+        self._pods_unlisted: set[str] = set()
+        """The same for Pods, without which nobody knows the Node of a Run."""
+        self.nodes_unknown = False
+        """Whether a Node may have Runs that the cache lacks, because of one of these namespaces."""
         self.pods = PodCache(self._put_pod, self._allocations, heartbeat_staleness)
         self.pauses = Pauses(self.pods, clock, timers, pause_failing_pods)
         self.durations = RecentDurations()
@@ -131,6 +135,7 @@ class Cache:
             usage=info.usage,
             durations=self.durations.of(namespace, runtime),
             watched=self.watched(runtime),
+            _nodes_unknown=self.nodes_unknown,
             _cluster_usage=self._cluster_total and self.cluster_usage(),
         )
 
@@ -219,6 +224,8 @@ class Cache:
     def expect_runs_of(self, namespaces: Iterable[str]) -> None:
         """Record that the usage of the cluster is unknown until each of these namespaces has been listed."""
         self.unlisted = frozenset(namespaces)
+        self._pods_unlisted = set(self.unlisted)
+        self.nodes_unknown = bool(self.unlisted)
 
     def runs_listed(self, namespace: str | None) -> None:
         """Record that the Runs of a namespace were listed, or of all if it is None.
@@ -230,6 +237,19 @@ class Cache:
         self.unlisted = frozenset() if namespace is None else self.unlisted - {namespace}
         if not self.unlisted and self._cluster_total is not None:
             self._handler.activate_all(WakeupSource.WATCH)
+        self._note_if_nodes_are_known()
+
+    def pods_listed(self, namespace: str | None) -> None:
+        """Record that the Pods of a namespace were listed, or of all if it is None."""
+        self._pods_unlisted = set() if namespace is None else self._pods_unlisted - {namespace}
+        self._note_if_nodes_are_known()
+
+    def _note_if_nodes_are_known(self) -> None:
+        """After the last first list, queue all waiting Runs again if a hook takes `node`."""
+        if self.nodes_unknown and not (self.unlisted or self._pods_unlisted):
+            self.nodes_unknown = False
+            if self.pods.counts_nodes:
+                self._handler.activate_all(WakeupSource.WATCH)
 
     def count_usage(self, handler: UsageHandler | None, of_cluster: bool = False) -> None:
         """Count usage again from zero, and report all current Pod capacities and allocations to `handler`.

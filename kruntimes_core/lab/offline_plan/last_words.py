@@ -24,7 +24,7 @@ from kruntimes_core.framework.competing_hookspecs import USAGE_ARGUMENTS
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
 from kruntimes_core.framework.profile import PluginError, Profile, Profiles
 from kruntimes_core.framework.runtime import BASE_COMPLETION, ROOM_HELD, waiting_text
-from kruntimes_core.framework.runtime.admission import takes_cluster_usage
+from kruntimes_core.framework.runtime.admission import counts_all_namespaces
 from kruntimes_core.framework.runtime.waiting_message import (
     HELD_COMPLETION,
     PAUSED_COMPLETION,
@@ -176,7 +176,7 @@ def _known_words(
     watches = (watch for plugin in profile.plugins for watch in plugin.watches.values())
     lacks_objects = any(source_of(watch) in unlisted for watch in watches)
     lacks_usage = {
-        plugin.name for plugin in profile.plugins if has_one_namespace and takes_cluster_usage(plugin)
+        plugin.name for plugin in profile.plugins if has_one_namespace and counts_all_namespaces(plugin)
     }
     words: dict[str, LastWord] = {}
 

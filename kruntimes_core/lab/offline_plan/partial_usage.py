@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from kruntimes_core.framework.configuration import Profiles
-from kruntimes_core.framework.runtime.admission import takes_cluster_usage
+from kruntimes_core.framework.runtime.admission import counts_all_namespaces
 
 
 def cluster_usage_takers(configurations: Iterable[Profiles]) -> list[str]:
-    """Return the sorted names of the active plugins that take `cluster_usage`."""
+    """Return the sorted names of the active plugins that take `cluster_usage` or `node`."""
     profiles = (profile for configuration in configurations for profile in configuration.all)
     plugins = (plugin for profile in profiles for plugin in profile.plugins)
-    return sorted({plugin.name for plugin in plugins if takes_cluster_usage(plugin)})
+    return sorted({plugin.name for plugin in plugins if counts_all_namespaces(plugin)})
 
 
 def partial_usage_notes(configurations: Iterable[Profiles], namespace: str | None) -> list[str]:
-    """Return a note for each plugin that takes `cluster_usage`.
+    """Return a note for each plugin that takes `cluster_usage` or `node`.
 
     namespace: the only one that was read. If it is None, all were read, and there are no notes.
     """

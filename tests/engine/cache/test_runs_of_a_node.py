@@ -7,7 +7,10 @@ import pytest
 
 from harness import SteppedScheduler
 from kruntimes_core import Reject, hookimpl
+from kruntimes_core.engine.events import PodsListed, RunsListed
+from kruntimes_core.framework.configuration import Configuration
 from kruntimes_core.framework.profile import Profile, Profiles
+from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import node_load, node_of
 from kruntimes_core.testing import Cluster
@@ -125,6 +128,47 @@ def test_a_new_leader_counts_the_runs_that_the_former_one_placed():
     leader = limited(server=former.server)
     leader.settle()
     assert leader.status("a")["phase"] == "Pending"
+
+
+@pytest.mark.parametrize("during_plan", [False, True])
+@pytest.mark.parametrize("lists", [(RunsListed, PodsListed), (PodsListed, RunsListed)])
+def test_a_namespace_that_was_never_listed_does_not_count_as_empty(lists, during_plan):
+    scheduler = limited()
+    add_pod(scheduler, "py-0", "node-1")
+    scheduler.settle()
+    scheduler.engine.serve(["unlisted"])
+    first, second = (kind(observations=(), namespace="unlisted") for kind in lists)
+    scheduler.tell(first)
+    scheduler.run("a")
+    scheduler.observe()
+    work = scheduler.take()
+    if not during_plan:
+        scheduler.finish(work)
+        scheduler.settle()
+        assert scheduler.engine.find("team-a", "a").decision.reason == "UsageNotListed"
+    scheduler.tell(second)
+    if during_plan:
+        scheduler.finish(work)
+    scheduler.settle()
+    assert scheduler.pod_of("a") == "py-0"
+
+
+def test_a_plan_for_one_namespace_counts_the_runs_that_its_input_has_in_others():
+    cluster = limited()
+    add_pod(cluster, "py-0", "node-1")
+    add_pod(cluster, "go-0", "node-1", runtime="go", namespace="team-b")
+    for name in ("b1", "b2"):
+        cluster.run(name, runtime="go", namespace="team-b")
+    cluster.settle()
+    cluster.run("a")
+    cluster.settle()
+    world = PlanInput(
+        runs=tuple(entry.observation for entry in cluster.engine.runs),
+        pods=tuple(cached.observation for cached in cluster.engine.cache.pods.all(cluster.now)),
+    )
+    planner = Planner(world, cluster.engine.profiles, Configuration(), cluster.now.wall, "team-a")
+    list(planner.decisions())
+    assert [(made["run"], made["reason"]) for made in planner.decision_documents()] == [("a", "NodeFull")]
 
 
 def test_a_profile_without_such_a_hook_is_counted_but_its_pods_do_not_change():
