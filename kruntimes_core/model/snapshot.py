@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from inspect import Signature, signature
 from typing import TypeVar, overload
 
 from kruntimes_core.model.change_log import ChangeMark
@@ -136,6 +137,10 @@ class Snapshot:
         check_instance("Snapshot.workspaces", self.workspaces, Mapping)
         check_time("Snapshot.now", self.now)
 
+
+# The private fields are arguments only for the scheduler, so the reference leaves them out.
+_public = [one for one in signature(Snapshot).parameters.values() if not one.name.startswith("_")]
+Snapshot.__signature__ = Signature(_public)  # type: ignore[attr-defined]
 
 _USUAL_TYPES = (str, str, Pods, Targets, PersistentMap)
 
