@@ -28,6 +28,7 @@ QUIET = {
     "its own Node, and the load of the other Pods": reject_if(
         'pod.node == "a" and any(not p.usage for p in snapshot.pods.values() if p != pod)', "pod, snapshot"
     ),
+    "the Runs of its Node": reject_if("node.targets.total() > 1", "node"),
     "a set of the other Pods": reject_if("len(set(snapshot.pods.values())) > 9", "snapshot"),
     "an attempt of its own": "attempt = 1\n" + reject_if("run.max_attempts > self.attempt", "run"),
 }
