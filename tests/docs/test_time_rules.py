@@ -95,7 +95,8 @@ def test_the_calls_of_the_rate_limit_grow_linearly_with_the_queue(profiles: Prof
     scheduler.settle()
     scheduler.advance(6 * runs)
     assert scheduler.usage() == {"runs": runs}
-    assert runs < len(calls) <= 4 * runs
+    # One call for each Run is the `prefilter` that is repeated before its reservation.
+    assert runs < len(calls) <= 5 * runs
     assert not scheduler.engine.counters.rescues
 
 

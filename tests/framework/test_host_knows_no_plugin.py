@@ -12,7 +12,7 @@ from kruntimes_core.model.pod import Unavailability
 CORE = Path(kruntimes_core.__file__).parent
 MAY_KNOW = (
     "explanation/advice.py",
-    "framework/configuration/active_plugins.py",  # the list of the supplied plugins
+    "framework/supplied_plugins.py",
     # These use the host, as a user does.
     "cli/dev/",
     "lab/bench/",
@@ -20,11 +20,13 @@ MAY_KNOW = (
     "testing/",
 )
 ONLY_PRINTED = {
-    # Examples of a name, in a help text and in an error.
+    # Examples of a name, in a help text and in errors.
+    "framework/configuration/active_plugins.py: RuntimePodAvailability",
     "cli/plugins/info.py: RunAffinity",
     "framework/plugin_registry/discovery.py: RunAffinity",
-    # The state of a Pod, which `plan` takes from its annotation.
+    # The state of a Pod, which `plan` takes from its annotation. Only a check of capacity may report it.
     "cli/plan_output.py: PodDrained",
+    "framework/plugin_registry/reserved_reasons.py: PodDrained",
 }
 
 

@@ -1,7 +1,6 @@
 """The configuration: which plugins are active, in which order, with which weights and arguments."""
 
 from kruntimes_core.framework.configuration.active_plugins import (
-    SUPPLIED,
     ActivationState,
     BuildAttempts,
     PluginState,
@@ -22,6 +21,7 @@ from kruntimes_core.framework.configuration.files import configuration_from, loa
 from kruntimes_core.framework.configuration.models import Configuration, ConfigurationError
 from kruntimes_core.framework.configuration.schema import configuration_schema
 from kruntimes_core.framework.profile import Profiles
+from kruntimes_core.framework.supplied_plugins import SUPPLIED
 
 __all__ = [
     "SUPPLIED",

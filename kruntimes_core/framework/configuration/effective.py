@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from kruntimes_core.framework.configuration.active_plugins import (
-    SUPPLIED,
     ConfiguredPlugin,
     configured_plugins,
     is_active,
@@ -28,6 +27,7 @@ from kruntimes_core.framework.configuration.models import (
     configured_profiles,
 )
 from kruntimes_core.framework.plugin_registry import PluginRegistry
+from kruntimes_core.framework.supplied_plugins import SUPPLIED
 from kruntimes_core.model.messages import dotted
 
 DEFAULT = "default"

@@ -10,9 +10,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from kruntimes_core.framework.profile import ActivePlugin
+from kruntimes_core.framework.supplied_plugins import SUPPLIED, TIE_BREAKER
 
-_LOAD = "LeastLoaded"
-_DEFAULT_SCORERS = {"PreferredRunAffinity", _LOAD}
 DECIDING_WEIGHT = 101
 """With this weight, one point outweighs the full score of a plugin that has the weight 1."""
 
@@ -22,10 +21,10 @@ def scorer_weights(stated: Mapping[str, int | None]) -> dict[str, int]:
 
     stated: for each scorer, its weight in the configuration or its `default_weight`, or None without either.
     """
-    has_added_scorer = bool(stated.keys() - _DEFAULT_SCORERS)
+    has_added_scorer = bool(stated.keys() - set(SUPPLIED))
     none_is_stated = all(weight is None for weight in stated.values())
-    if has_added_scorer and none_is_stated and _LOAD in stated:
-        return {name: 1 if name == _LOAD else DECIDING_WEIGHT for name in stated}
+    if has_added_scorer and none_is_stated and TIE_BREAKER in stated:
+        return {name: 1 if name == TIE_BREAKER else DECIDING_WEIGHT for name in stated}
     return {name: weight or 1 for name, weight in stated.items()}
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from kruntimes_core.framework.plugin_registry.checks import CAPACITY, Declaration
 from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
+from kruntimes_core.framework.supplied_plugins import OF_ONE_PLUGIN
 from kruntimes_core.model.pod import Unavailability
 
 OF_THE_SCHEDULER = frozenset(
@@ -31,8 +32,6 @@ OF_THE_SCHEDULER = frozenset(
 )
 OF_CAPACITY = frozenset({"InsufficientCapacity", "PodDrained", *Unavailability})
 """The reasons of a plugin that provides capacity."""
-OF_ONE_PLUGIN = {"LargerThanLimit": "FairShare", "WorkspaceForbidden": "WorkspacePlacement"}
-"""The reasons of a supplied plugin, each with the name of its class. A subclass may use them too."""
 
 
 def check_reasons(plugin: object, declaration: Declaration) -> None:

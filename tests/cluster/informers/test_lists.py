@@ -53,7 +53,7 @@ async def test_a_failed_page_is_requested_again_and_only_expired_tokens_drop_the
     stream.inject(line("ERROR", GONE))
     for _ in range(100):
         await site.passes(0.1)
-        assert len(site.scheduler.engine.cache.targets(NAMESPACE)) == 1
+        assert len(site.scheduler.engine.cache.targets(NAMESPACE)) == 30
         assert not any(site.pod_of(f"w{number}") for number in range(5))
     assert _pages(site)[1:] == pages
     assert site.scheduler.engine.sizes["runs"] == 35

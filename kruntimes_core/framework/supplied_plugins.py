@@ -1,0 +1,22 @@
+"""The names of the supplied plugins that the defaults refer to. The host imports none of these plugins."""
+
+SUPPLIED = (
+    "RuntimePodAvailability",
+    "RunAffinity",
+    "WorkspacePlacement",
+    "PreferredRunAffinity",
+    "LeastLoaded",
+)
+"""The default plugins in their order: cheap and informative filters first, then the scorers."""
+
+TIE_BREAKER = "LeastLoaded"
+"""The default scorer that only breaks ties once another scorer is added without a weight."""
+
+CONSTRAINTS = {"RunAffinity": "their required affinity", "WorkspacePlacement": "their workspace"}
+"""The plugins that enforce a constraint of Runs. A profile may lack one only if it disables it explicitly."""
+
+OPPOSITES = {"MostLoaded": "LeastLoaded"}
+"""For a scorer that is off by default, the default scorer that prefers the opposite Pods."""
+
+OF_ONE_PLUGIN = {"LargerThanLimit": "FairShare", "WorkspaceForbidden": "WorkspacePlacement"}
+"""The reasons that only one supplied plugin may use, each with the name of its class. So may a subclass."""
