@@ -37,6 +37,7 @@ PROMISED = {
         "watched",
         "namespace",
         "runtime",
+        "spec",
     ),
     "admit": ("state", "namespace_usage", "cluster_usage", "watched", "namespace", "runtime", "now"),
     "filter": ("pod", "state", "run", "snapshot", "watched", "node"),

@@ -85,8 +85,9 @@ def test_each_mapping_in_the_arguments_of_all_hooks_compares_like_a_dict(left_ou
         "run.labels",
         "pod.usage",
         "used",
-        "usage.of",
-        "snapshot.pods[].targets.key",
+        "namespace_usage.of",
+        "cluster_usage.of",
+        "snapshot.pods[].targets[]",
         "candidates[].pod.capacity",
         "watched[][][][][]",
     }
