@@ -2,6 +2,7 @@
 
 from kruntimes_core.framework.hook_results import InvalidRun, Nomination, Reject
 from kruntimes_core.framework.hookspecs import hookimpl
+from kruntimes_core.framework.limits import Claim, Limits
 from kruntimes_core.model.active_runs import ActiveRun
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.hold import Hold, needed_holds
@@ -30,11 +31,13 @@ __all__ = [
     "Affinity",
     "AffinityTerm",
     "Capacity",
+    "Claim",
     "FrozenMap",
     "Hold",
     "InvalidRun",
     "LabelSelector",
     "LabelSet",
+    "Limits",
     "Node",
     "Nomination",
     "Operator",

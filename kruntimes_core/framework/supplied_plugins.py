@@ -18,5 +18,5 @@ CONSTRAINTS = {"RunAffinity": "their required affinity", "WorkspacePlacement": "
 OPPOSITES = {"MostLoaded": "LeastLoaded"}
 """For a scorer that is off by default, the default scorer that prefers the opposite Pods."""
 
-OF_ONE_PLUGIN = {"LargerThanLimit": "FairShare", "WorkspaceForbidden": "WorkspacePlacement"}
-"""The reasons that only one supplied plugin may use, each with the name of its class. So may a subclass."""
+REASON_OWNERS = {"LargerThanLimit": ("FairShare", "Quota"), "WorkspaceForbidden": ("WorkspacePlacement",)}
+"""The reasons that only supplied plugins may use, each with the names of their classes. So may a subclass."""

@@ -16,7 +16,16 @@ from kruntimes_core import __version__
 from kruntimes_core.framework.configuration import SUPPLIED
 from tests.deploy.image import Image
 
-PLUGINS = [*SUPPLIED, "Backfill", "FairQueue", "FairShare", "LabelFilter", "MostLoaded", "PrioritySort"]
+PLUGINS = [
+    *SUPPLIED,
+    "Backfill",
+    "FairQueue",
+    "FairShare",
+    "LabelFilter",
+    "MostLoaded",
+    "PrioritySort",
+    "Quota",
+]
 pytestmark = [pytest.mark.xdist_group("image"), pytest.mark.timeout(600)]
 PYTHON = "/opt/kruntimes/bin/python"
 

@@ -20,6 +20,7 @@ PLUGINS = {
     "LabelFilter": "kruntimes-label-filter",
     "MostLoaded": "kruntimes-most-loaded",
     "PrioritySort": "kruntimes-priority-sort",
+    "Quota": "kruntimes-quota",
     "ZoneSpread": "kruntimes-example-zone-spread",
 }
 PACKAGES = ["kruntimes_core", *(name.replace("-", "_") for name in PLUGINS.values())]

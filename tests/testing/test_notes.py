@@ -61,7 +61,7 @@ def test_a_similar_rule_gets_no_note(checked, body):
             "PreferredRunAffinity",
             "LeastLoaded",
         ),
-        *("Backfill", "FairQueue", "FairShare", "LabelFilter", "MostLoaded", "PrioritySort"),
+        *("Backfill", "FairQueue", "FairShare", "LabelFilter", "MostLoaded", "PrioritySort", "Quota"),
     ],
 )
 def test_a_supplied_plugin_and_its_subclass_get_no_note(name):

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from kruntimes_core.framework.plugin_registry.checks import CAPACITY, Declaration
 from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
-from kruntimes_core.framework.supplied_plugins import OF_ONE_PLUGIN
+from kruntimes_core.framework.supplied_plugins import REASON_OWNERS
 from kruntimes_core.model.pod import Unavailability
 
 OF_THE_SCHEDULER = frozenset(
@@ -42,8 +42,8 @@ def check_reasons(plugin: object, declaration: Declaration) -> None:
             owner = "the scheduler"
         elif reason in OF_CAPACITY and CAPACITY not in declaration.provides:
             owner = f'a plugin with provides = {{"{CAPACITY}"}}'
-        elif reason in OF_ONE_PLUGIN and OF_ONE_PLUGIN[reason] not in classes:
-            owner = OF_ONE_PLUGIN[reason]
+        elif reason in REASON_OWNERS and classes.isdisjoint(REASON_OWNERS[reason]):
+            owner = " and ".join(REASON_OWNERS[reason])
         else:
             continue
         raise InvalidPlugin(

@@ -39,6 +39,7 @@ OPTIONAL = (
     "kruntimes-label-filter",
     "kruntimes-most-loaded",
     "kruntimes-priority-sort",
+    "kruntimes-quota",
 )
 EXAMPLE = "kruntimes-example-zone-spread"
 

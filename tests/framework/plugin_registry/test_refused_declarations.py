@@ -9,12 +9,12 @@ from kruntimes_core.explanation.advice import FOR_OPERATOR, PERMANENT_REASONS
 from kruntimes_core.framework.plugin_registry import LoadError, build_plugin
 from kruntimes_core.framework.plugin_registry.reserved_reasons import (
     OF_CAPACITY,
-    OF_ONE_PLUGIN,
     OF_THE_SCHEDULER,
+    REASON_OWNERS,
 )
 
 ROOT = Path(__file__).parents[3]
-RESERVED = {*OF_THE_SCHEDULER, *OF_CAPACITY, *OF_ONE_PLUGIN}
+RESERVED = {*OF_THE_SCHEDULER, *OF_CAPACITY, *REASON_OWNERS}
 
 
 def built(environment, line, hook="filter", result="None"):
@@ -28,7 +28,7 @@ def built(environment, line, hook="filter", result="None"):
     [
         ("RoomHeld", "the scheduler"),
         ("PodNotReady", "a plugin with provides"),
-        ("LargerThanLimit", "FairShare"),
+        ("LargerThanLimit", "FairShare and Quota"),
     ],
 )
 def test_a_reserved_reason_is_refused(environment, reason, owner):

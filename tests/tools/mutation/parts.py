@@ -14,7 +14,8 @@ PARTS = {
     "holds": f"{_QUEUE}/holds.py {_QUEUE}/hold_search.py model/hold.py framework/runtime/postfilter.py"
     f" {_PLUGIN}-backfill/src",
     "shares": f"{_QUEUE}/shares.py {_QUEUE}/groups.py {_QUEUE}/group_order.py framework/runtime/admission.py"
-    f" {_PLUGIN}-fair-share/src {_PLUGIN}-fair-queue/src {_PLUGIN}-priority-sort/src",
+    f" {_PLUGIN}-fair-share/src {_PLUGIN}-fair-queue/src {_PLUGIN}-priority-sort/src"
+    f" framework/limits.py {_PLUGIN}-quota/src",
     "scaling": "cluster/scaling",
     "election": "cluster/leader_election/elector.py cluster/leader_election/lease_lock.py",
     "explanation": "explanation",

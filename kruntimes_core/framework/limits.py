@@ -1,0 +1,149 @@
+"""Limits on what the Runs with each value of a label use together, for plugins that enforce quotas."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Annotated, NamedTuple, TypeAlias
+
+from pydantic import AfterValidator, BeforeValidator
+
+from kruntimes_core.framework.hook_results import Reject
+from kruntimes_core.model.fields import is_label_value, is_qualified_name
+from kruntimes_core.model.quantity import parse_amount
+from kruntimes_core.model.resources import can_be_advertised
+from kruntimes_core.model.selectors import LabelSelector, Operator, Requirement
+from kruntimes_core.model.usage import Usage
+
+EACH_UNLISTED = "*"
+
+
+class Claim(NamedTuple):
+    """What a Run requests of a resource that is limited for its value of a label. See `Limits`."""
+
+    label: str
+    value: str
+    resource: str
+    amount: int
+    limit: int
+
+
+def _whole_amount(value: object) -> int:
+    amount = parse_amount(value)
+    if not isinstance(amount, int):
+        raise ValueError(f"{value!r} is not a whole number: request whole units")
+    return amount
+
+
+def _checked_table(table: dict[str, dict[str, int]]) -> dict[str, dict[str, int]]:
+    """Return the table. Raises `ValueError` for a value or a resource whose limit would apply to nothing."""
+    for value, amounts in table.items():
+        if value != EACH_UNLISTED and not is_label_value(value):
+            raise ValueError(f"{value!r} is no label value, so no Run has it: write a whole value, or '*'")
+        for resource in amounts:
+            _check_resource(resource)
+    return table
+
+
+def _check_resource(resource: str) -> None:
+    if found := re.fullmatch(r"(?:requests|limits)\.(.+)", resource):
+        vendor, _, name = found[1].rpartition("/")
+        vendor_advice = ""
+        if vendor:
+            vendor_advice = ", and without the vendor, because no Pod can advertise a name with a slash"
+        raise ValueError(
+            f"no Run requests a resource called {resource!r}: write {name!r},"
+            f" without the prefix that a ResourceQuota uses{vendor_advice}"
+        )
+    if not can_be_advertised(resource):
+        raise ValueError(
+            f"no Pod can advertise {resource!r}, so it would limit nothing: write the name that the"
+            " Runtime's spec.capacity has, such as 'gpu' for 'nvidia.com/gpu'"
+        )
+
+
+def _checked_label(label: str) -> str:
+    if not is_qualified_name(label):
+        raise ValueError(f"{label!r} is no name of a label, so no Run has it")
+    return label
+
+
+_Amount = Annotated[int, BeforeValidator(_whole_amount, json_schema_input_type=int | str)]
+
+
+class Limits:
+    """The most that the Runs with each value of one label may use together. It needs host API 1.7.
+
+    `table` has the amounts by value and resource, as in `{"ml": {"gpu": 8}}`. The value `"*"` gives each
+    unlisted value a limit of its own, and `""` limits the Runs without a value together. In a plugin's
+    `Arguments`, the types `Limits.Label` and `Limits.Table` refuse what could apply to no Run.
+    """
+
+    Label: TypeAlias = Annotated[str, AfterValidator(_checked_label)]
+    Table: TypeAlias = Annotated[dict[str, dict[str, _Amount]], AfterValidator(_checked_table)]
+
+    def __init__(self, label: str, table: Mapping[str, Mapping[str, int]]) -> None:
+        self._label = label
+        self._table = table
+
+    def of(self, value: str) -> Mapping[str, int]:
+        """Return the limits, by resource, of the Runs whose label has this value."""
+        is_unlisted = value and value not in self._table
+        return self._table.get(EACH_UNLISTED if is_unlisted else value, {})
+
+    def claims(self, labels: Mapping[str, str], request: Mapping[str, int]) -> tuple[Claim, ...]:
+        """Return a claim for each limited resource that a Run requests, as the state of `prefilter`."""
+        value = labels.get(self._label, "")
+        return tuple(
+            Claim(self._label, value, resource, request[resource], limit)
+            for resource, limit in self.of(value).items()
+            if resource in request
+        )
+
+    @staticmethod
+    def rejection(
+        claims: Sequence[Claim], usage: Usage, *, reached: str, too_large: str, with_label: bool = False
+    ) -> Reject | None:
+        """Return the result of `admit` for these claims.
+
+        The reason is `reached`. If the Run alone exceeds a limit, it is `too_large`, and the rejection is
+        permanent. The detail has the numbers, and `with_label` adds the label and its value.
+        """
+        # A limit that waiting cannot meet goes first, whichever limits are reached now.
+        for claim in claims:
+            if claim.amount > claim.limit:
+                return Reject(too_large, _detail(claim, "", with_label), permanent=True)
+        for claim in claims:
+            used = usage.of(claim.label, claim.value).get(claim.resource, 0)
+            if used + claim.amount > claim.limit:
+                return Reject(reached, _detail(claim, f"{used} in use + ", with_label))
+        return None
+
+    def applies_to(self, argument: str) -> dict[str, dict[str, object]]:
+        """Return the entries of a plugin's `applies_to`, if `argument` is the path of the table."""
+        subjects: dict[str, dict[str, object]] = {}
+        for value, amounts in self._table.items():
+            shown = f'"{value}"' if value in ("", EACH_UNLISTED) else value
+            runs = self._runs_with(value)
+            for resource in amounts:
+                subjects[f"{argument}.{shown}.{resource}"] = {"runs": runs, "request": resource}
+        return subjects
+
+    def _runs_with(self, value: str) -> LabelSelector:
+        """Return a selector for the Runs that an entry of the table limits."""
+        if not value:
+            return LabelSelector([Requirement(self._label, Operator.DOES_NOT_EXIST)])
+        if value != EACH_UNLISTED:
+            return LabelSelector.of({self._label: value})
+        requirements = [Requirement(self._label, Operator.EXISTS)]
+        if listed := frozenset(self._table) - {"", EACH_UNLISTED}:
+            requirements.append(Requirement(self._label, Operator.NOT_IN, listed))
+        return LabelSelector(requirements)
+
+
+def _detail(claim: Claim, in_use: str, with_label: bool) -> str:
+    numbers = f"{claim.resource}: {in_use}{claim.amount} requested > limit {claim.limit}"
+    if not with_label:
+        return numbers
+    runs = f"{claim.label}={claim.value}" if claim.value else f"Runs without {claim.label}"
+    return f"{numbers} for {runs}"
