@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
-from typing import Annotated, NamedTuple, TypeAlias
+from dataclasses import dataclass
+from typing import Annotated, TypeAlias
 
 from pydantic import AfterValidator, BeforeValidator
 
@@ -18,7 +19,8 @@ from kruntimes_core.model.usage import Usage
 EACH_UNLISTED = "*"
 
 
-class Claim(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Claim:
     """What a Run requests of a resource that is limited for its value of a label. See `Limits`."""
 
     label: str
@@ -39,27 +41,10 @@ def _checked_table(table: dict[str, dict[str, int]]) -> dict[str, dict[str, int]
     """Return the table. Raises `ValueError` for a value or a resource whose limit would apply to nothing."""
     for value, amounts in table.items():
         if value != EACH_UNLISTED and not is_label_value(value):
-            raise ValueError(f"{value!r} is no label value, so no Run has it: write a whole value, or '*'")
+            raise ValueError(f"{value!r} is no label value, so no Run has it")
         for resource in amounts:
-            _check_resource(resource)
+            Limits.check_resource(resource)
     return table
-
-
-def _check_resource(resource: str) -> None:
-    if found := re.fullmatch(r"(?:requests|limits)\.(.+)", resource):
-        vendor, _, name = found[1].rpartition("/")
-        vendor_advice = ""
-        if vendor:
-            vendor_advice = ", and without the vendor, because no Pod can advertise a name with a slash"
-        raise ValueError(
-            f"no Run requests a resource called {resource!r}: write {name!r},"
-            f" without the prefix that a ResourceQuota uses{vendor_advice}"
-        )
-    if not can_be_advertised(resource):
-        raise ValueError(
-            f"no Pod can advertise {resource!r}, so it would limit nothing: write the name that the"
-            " Runtime's spec.capacity has, such as 'gpu' for 'nvidia.com/gpu'"
-        )
 
 
 def _checked_label(label: str) -> str:
@@ -118,6 +103,24 @@ class Limits:
             if used + claim.amount > claim.limit:
                 return Reject(reached, _detail(claim, f"{used} in use + ", with_label))
         return None
+
+    @staticmethod
+    def check_resource(resource: str) -> None:
+        """Raise `ValueError` for a name such as `requests.cpu` or `nvidia.com/gpu`, which limits nothing."""
+        if found := re.fullmatch(r"(?:requests|limits)\.(.+)", resource):
+            vendor, _, name = found[1].rpartition("/")
+            vendor_advice = ""
+            if vendor:
+                vendor_advice = ", and without the vendor, because no Pod can advertise a name with a slash"
+            raise ValueError(
+                f"no Run requests a resource called {resource!r}: write {name!r},"
+                f" without the prefix that a ResourceQuota uses{vendor_advice}"
+            )
+        if not can_be_advertised(resource):
+            raise ValueError(
+                f"no Pod can advertise {resource!r}, so it would limit nothing: write the name that the"
+                " Runtime's spec.capacity has, such as 'gpu' for 'nvidia.com/gpu'"
+            )
 
     def applies_to(self, argument: str) -> dict[str, dict[str, object]]:
         """Return the entries of a plugin's `applies_to`, if `argument` is the path of the table."""

@@ -4,15 +4,13 @@ import pytest
 
 from kruntimes_core.cli.main import main
 
-NO_TENANT = "is no label value, so no Run has this tenant"
-
 
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [
         ("limits: {a: {cpu: -1}}", "limits.a.cpu: -1 is negative: request 0 or more"),
-        ("limits: {'*': {runs: 2}}", f"limits: '*' {NO_TENANT}"),
-        ("weights: {team a: 2}", f"weights: 'team a' {NO_TENANT}"),
+        ("limits: {'a*': {runs: 2}}", "limits: 'a*' is no label value, so no Run has it"),
+        ("weights: {team a: 2}", "weights: 'team a' is no label value, so no Run has this tenant"),
     ],
 )
 def test_an_argument_error_reports_the_invalid_value_once(tmp_path, capsys, arguments, said):

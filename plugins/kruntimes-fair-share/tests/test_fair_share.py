@@ -152,15 +152,19 @@ def test_bad_arguments_are_refused(arguments: dict[str, Any]) -> None:
 @pytest.mark.parametrize(
     ("name", "warns"), [("nvidia.com/gpu", True), ("x" * 55, True), ("x" * 54, False), ("gpu", False)]
 )
-@pytest.mark.parametrize("argument", ["limits", "resources"])
-def test_a_name_that_no_pod_can_advertise_loads_with_a_warning(
-    caplog: pytest.LogCaptureFixture, argument: str, name: str, warns: bool
+def test_resources_that_no_pod_can_advertise_load_with_a_warning(
+    caplog: pytest.LogCaptureFixture, name: str, warns: bool
 ) -> None:
-    given: dict[str, Any] = {argument: {"a": {name: 1}} if argument == "limits" else [name]}
-    cluster = sharing(**given)
+    cluster = sharing(resources=[name])
     burst(cluster, "a", 1)
     assert placed(cluster) == {"a": 1}
     assert (f"no Pod can advertise {name!r}" in caplog.text) == warns
+
+
+@pytest.mark.parametrize("name", ["nvidia.com/gpu", "x" * 55])
+def test_a_limit_on_a_resource_that_no_pod_can_advertise_is_refused(name: str) -> None:
+    with pytest.raises(InputError, match=f"no Pod can advertise '{name}'"):
+        sharing(limits={"a": {name: 1}})
 
 
 @pytest.mark.parametrize("name", ["requests.nvidia.com/gpu", "limits.nvidia.com/gpu"])

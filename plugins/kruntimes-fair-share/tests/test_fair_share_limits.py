@@ -76,13 +76,17 @@ def test_the_cost_is_the_dominant_share_divided_by_the_weight(
     assert fair_share(weights={"a": 4}).group_cost(tenant, used, Capacity(capacity)) == cost
 
 
-def test_a_subclass_can_still_get_the_cost_from_group_key() -> None:
-    assert fair_share().group_key("a", {"runs": 1}, Capacity({"runs": 4})) == 0.25
+def test_the_star_gives_each_unlisted_tenant_a_limit_of_its_own() -> None:
+    cluster = limited(limits={"*": {"runs": 1}, "ml": {"runs": 2}})
+    for tenant in ("a", "b", "ml", ""):
+        cluster.submit(*(f"of-{tenant}-{number}" for number in range(3)), labels={"tenant": tenant})
+    assert sorted(cluster.waiting) == ["of-a-1", "of-a-2", "of-b-1", "of-b-2", "of-ml-2"]
 
 
-def test_a_tenant_that_is_not_a_valid_label_value_is_refused() -> None:
+@pytest.mark.parametrize("arguments", [{"limits": {"team-*": {"runs": 1}}}, {"weights": {"*": 2}}], ids=str)
+def test_a_tenant_that_is_not_a_valid_label_value_is_refused(arguments: dict[str, Any]) -> None:
     with pytest.raises(ValueError, match="is no label value"):
-        fair_share(limits={"*": {"runs": 1}})
+        fair_share(**arguments)
 
 
 def test_each_argument_declares_the_runs_that_it_applies_to() -> None:
