@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Iterator, Set
-from typing import Generic, TypeVar
+from collections.abc import Callable, Iterator, Set
+from typing import Any, Generic, TypeVar
 
 T = TypeVar("T")
 
@@ -50,6 +50,17 @@ class ProfileQueue(Generic[T]):
                 if not row:
                     del self._rows[profile]
                 return
+
+    def sort(self, key: Callable[[T], Any]) -> None:
+        """Put the items of all profiles in the order of their keys. Equal items keep their order."""
+        queued = [
+            (key(item), number, profile, item)
+            for profile, row in self._rows.items()
+            for number, item in row.values()
+        ]
+        self._rows = {}
+        for _, _, profile, item in sorted(queued):
+            self.add(profile, item)
 
     def pop(self, without: Set[str] = NO_PROFILES) -> T | None:
         """Remove and return the oldest item whose profile is not in `without`, or None if there is none."""

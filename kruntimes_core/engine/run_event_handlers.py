@@ -86,6 +86,8 @@ class RunEventHandlers:
                 self._handle_restored(known, observation)
             else:
                 self.observed(observation, consistent=list_is_current)
+            if known is None and (added := self.runs.get(key)) is not None:
+                self.queue.backdate(added)
 
     def _handle_restored(self, entry: RunEntry, observation: RunObservation) -> None:
         """Apply an earlier version of a Run, after the server was restored from a backup.

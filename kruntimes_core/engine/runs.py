@@ -26,6 +26,8 @@ _LARGE_AFFINITY = 4 * KIB
 
 Order = tuple[Any, ...]
 """The sort key of a Run in the queue; the Run with the smallest leaves the queue first."""
+OUTDATED_KEY = ()
+"""The `keyed_for` of a Run that changed while its queue key was being made."""
 
 
 class Stage(Enum):
@@ -137,6 +139,8 @@ class RunEntry:
     pending_since: int = 0
     """When the engine first saw the Run as Pending in this attempt, in ticks; queue time starts here.
     """
+    found_waiting: bool = False
+    """Whether the Run was already Pending before the engine saw it, as at a start."""
     attempts: int = 0
     """How often the scheduler tried to place the Run since then; not `run.attempt`, which counts executions.
     """
@@ -250,8 +254,13 @@ class RunEntry:
         """
         self.arrival = arrival
         self.pending_since = now
+        self.found_waiting = False
         self.attempts = 0
         self.set_order(order, keyed_for=None)
+
+    def note_found_waiting(self) -> None:
+        """Record that the Run was already Pending before the engine saw it."""
+        self.found_waiting = True
 
     def set_order(self, order: Order, keyed_for: tuple[object, ...] | None) -> None:
         """Store the Run's sort key. This does not move the Run in any queue.

@@ -78,8 +78,10 @@ class CompetingHooks:
         [advanced plugins](../plugins/advanced.md#let-tenants-take-turns).
 
         run: the Run.
-        queued_at: the time at which the Run gets this key, aware and UTC. It is later than `run.created`
-            after a restart, a reload or a change of labels. Needs host API 1.7.
+        queued_at: the time at which the Run began to wait, aware and UTC. That is when it was created, when
+            its retry became due, or when its labels changed. A restart, a reload or a change of leader does
+            not reset it: the waiting Runs then count from their creation or their last attempt, and get their
+            keys in that order. Needs host API 1.7.
         last: the greatest key of the Runs placed so far, or None.
         last_of_runtime: the same among the Runs of this Run's namespace and Runtime, which share its Pods.
             The scheduler keeps it for at least the 8,192 Runtimes and groups that placed a Run most recently.

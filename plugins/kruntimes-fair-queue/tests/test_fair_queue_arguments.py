@@ -55,6 +55,13 @@ def test_a_new_run_overtakes_only_the_runs_that_have_not_aged() -> None:
     assert key(queue, "d", "3", seconds=90) > young
 
 
+def test_a_run_ages_even_if_it_gets_its_key_after_a_younger_one() -> None:
+    queue = FairQueue(FairQueue.Arguments.model_validate({"agingSeconds": 60}))
+    key(queue, "a", seconds=50)
+    aged = key(queue, "b")
+    assert key(queue, "c", "3", seconds=60) > aged
+
+
 def test_the_log_says_when_further_warnings_are_suppressed(caplog: pytest.LogCaptureFixture) -> None:
     queue = FairQueue(FairQueue.Arguments())
     for _ in range(11):

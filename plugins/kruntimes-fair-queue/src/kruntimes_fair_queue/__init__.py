@@ -49,7 +49,7 @@ class VirtualTime:
 
     reached: int = 0
     records: deque[tuple[datetime, int]] = field(default_factory=deque)
-    """Each key that was greater than all before it, and when it was given."""
+    """When a Run began to wait, and its key, in order of time."""
 
     def age(self, now: datetime, seconds: float) -> None:
         """Advance past all keys that are at least `seconds` old, so that no new Run overtakes their Runs."""
@@ -60,10 +60,12 @@ class VirtualTime:
             self.reached = max(self.reached, key)
             self.records.popleft()
 
-    def note(self, now: datetime, key: int) -> None:
-        """Record when a key was given, for `age`. A key is left out if an earlier one is as great."""
-        if not self.records or key > self.records[-1][1]:
-            self.records.append((now, key))
+    def note(self, queued_at: datetime, key: int) -> None:
+        """Record a Run's key for `age`. It is left out if that of the Run before it is as great."""
+        # A Run that was in backoff gets its key after Runs that have waited less.
+        index = bisect_right(self.records, queued_at, key=lambda record: record[0])
+        if index == 0 or key > self.records[index - 1][1]:
+            self.records.insert(index, (queued_at, key))
 
 
 class FairQueue:
