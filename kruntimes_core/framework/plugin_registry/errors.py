@@ -78,13 +78,18 @@ def plugin_code(
     except (InvalidPlugin, KeyboardInterrupt, passes):
         raise
     except BaseException as error:
-        # The import fails before the plugin's `host_api` can be read.
-        if isinstance(error, ImportError) and error.name == "kruntimes_core":
-            advice = "correct that name, or upgrade kruntimes-core if the plugin is for a newer release"
-        elif isinstance(error, ImportError):
-            advice = f"{advice}, or {PIP_CHECK}" if advice else PIP_CHECK
+        if isinstance(error, ImportError):
+            advice = import_advice(error, advice)
         parts = (problem, _described(error), advice)
         raise InvalidPlugin(": ".join(part for part in parts if part)) from error
+
+
+def import_advice(error: ImportError, other_advice: str = "") -> str:
+    """Return what to do about a plugin's failed import. `other_advice` is for a missing library."""
+    # The import fails before the plugin's `host_api` can be read.
+    if error.name == "kruntimes_core":
+        return "correct that name, or upgrade kruntimes-core if the plugin is for a newer release"
+    return f"{other_advice}, or {PIP_CHECK}" if other_advice else PIP_CHECK
 
 
 def _described(error: BaseException) -> str:

@@ -17,10 +17,9 @@ from importlib.util import find_spec, module_from_spec, spec_from_file_location
 from pathlib import Path
 from types import ModuleType
 
-from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
+from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin, import_advice
 from kruntimes_core.framework.plugin_registry.plugin_file import PluginFile
 from kruntimes_core.framework.runtime.plugin_calls import describe
-from kruntimes_core.model.messages import PIP_CHECK
 
 _INIT = "__init__.py"
 
@@ -53,7 +52,7 @@ class FileModules:
             for name, former in self._former.items():
                 if name not in sys.modules:
                     _publish(name, former)
-            advice = f": {PIP_CHECK}" if isinstance(error, ImportError) else ""
+            advice = f": {import_advice(error)}" if isinstance(error, ImportError) else ""
             raise InvalidPlugin(describe(error) + advice) from error
 
     def take_over_imports(self) -> None:

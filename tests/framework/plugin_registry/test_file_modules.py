@@ -71,6 +71,17 @@ def test_a_file_that_fails_halfway_is_not_used(registry_of, order, first_line):
     assert "base_rule" not in sys.modules
 
 
+@pytest.mark.parametrize(
+    ("line", "advice"),
+    [
+        ("from kruntimes_core import parse_quantity", "correct that name, or upgrade kruntimes-core"),
+        ("import no_such_library", "run `pip check`"),
+    ],
+)
+def test_the_advice_for_a_failed_import_fits_what_is_missing(registry_of, line, advice):
+    assert f": {advice}" in registry_of(top_rule=f"{line}\n{HOOK}").error("TopRule").cause
+
+
 def test_after_a_broken_edit_a_late_import_still_gets_the_last_good_version(registry_of):
     late = f"def base():\n    import base_rule\n    return base_rule\n{HOOK}"
     good = registry_of(base_rule=COUNTING, top_rule=late)
