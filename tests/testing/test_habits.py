@@ -186,8 +186,12 @@ def test_an_iterator_that_nothing_uses_up_passes(checked, body):
     ("hook", "hint"),
     [
         ("filter(self, now)", "take `snapshot`, and read snapshot.now"),
-        ("filter(self, pods)", "read snapshot.pods, or take `pod` for the Pod that is judged"),
-        ("prefilter(self, pods)", "take `snapshot`, and read snapshot.pods"),
+        ("filter(self, pods)", "in admit; take `pod` for the Pod that is judged"),
+        (
+            "prefilter(self, pods)",
+            "read snapshot.pods.values(), which has only the Pods of the Run's Runtime; to count the Runs of"
+            " all Runtimes, take `node` in filter or score, or `namespace_usage` or `cluster_usage` in admit",
+        ),
         ("reserve(self, pods)", "did you mean pod?"),
     ],
 )

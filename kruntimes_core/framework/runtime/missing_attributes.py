@@ -9,7 +9,7 @@ from kruntimes_core.framework import public
 from kruntimes_core.model.messages import did_you_mean
 
 _CORE_PREFIX = "kruntimes_core."
-_BY_LABEL = "of(label, value), which sums requests; targets.count(selector) counts Runs"
+_SUMS = 'of(label, value), which sums the requests of the Runs with that label, or of("", "") for all Runs'
 _ALTERNATIVES: dict[tuple[type, str], str] = {
     (public.RuntimePod, "metadata"): "pod.labels, pod.annotations or pod.name",
     (public.RuntimePod, "spec"): "pod.node or pod.capacity",
@@ -17,8 +17,8 @@ _ALTERNATIVES: dict[tuple[type, str], str] = {
     (public.Run, "metadata"): "run.labels, run.annotations or run.name",
     (public.Run, "spec"): "run.request, run.runtime or run.timeout, or take `spec` in prefilter",
     (public.Run, "status"): "run.attempt",
-    (public.Usage, "count"): _BY_LABEL,
-    (public.Usage, "total"): _BY_LABEL,
+    (public.Usage, "count"): _SUMS,
+    (public.Usage, "total"): _SUMS,
 }
 """What a hook reads instead of the names that authors expect, and that resemble no real attribute."""
 

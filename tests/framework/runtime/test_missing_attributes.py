@@ -26,8 +26,8 @@ VIEW = RunReads().view(make_run("a"), "Rule")
             ReadUsage(NO_USAGE, None, UsageReads()),
             "count",
             "Usage",
-            "; use an attribute such as of(label, value), which sums requests;"
-            " targets.count(selector) counts Runs",
+            "; use an attribute such as of(label, value), which sums the requests of the Runs with that"
+            ' label, or of("", "") for all Runs',
         ),
         (SimpleNamespace(label=1), "labels", "types.SimpleNamespace", ""),
     ],
