@@ -38,7 +38,7 @@ def install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Install:
     """Install plugins into an environment that has nothing else."""
     monkeypatch.syspath_prepend(tmp_path)
     # The lists are of a few made-up plugins, so this scheduler insists on none of the supplied ones.
-    monkeypatch.setattr("kruntimes_core.framework.configuration.active_plugins._CONSTRAINTS", {})
+    monkeypatch.setattr("kruntimes_core.framework.configuration.active_plugins.CONSTRAINTS", {})
     monkeypatch.setattr(
         plugin_registry,
         "PluginRegistry",
