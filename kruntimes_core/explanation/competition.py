@@ -331,13 +331,15 @@ def _share_document(share: _Share) -> ShareDocument:
 
 
 def _limit_documents(limited: Iterable[_LimitedRuns]) -> list[LimitDocument]:
-    """Return one document for each tenant, plugin and reason, beginning with the oldest Run's.
+    """Return one document for each tenant, plugin, reason and limit, beginning with the oldest Run's.
 
-    Each document has the figures of its oldest Run.
+    Details that differ only in their figures are about one limit. A document has those of its oldest Run.
     """
-    alike: dict[tuple[_Tenant, str | None, str], list[_LimitedRuns]] = {}
+    alike: dict[tuple[object, ...], list[_LimitedRuns]] = {}
     for entry in sorted(limited, key=lambda entry: (entry.since, entry.arrival)):
-        alike.setdefault((entry.tenant, entry.message.plugin, entry.message.reason), []).append(entry)
+        message = entry.message
+        words = [word for word in (message.limit or "").split() if not word[0].isdigit()]
+        alike.setdefault((entry.tenant, message.plugin, message.reason, *words), []).append(entry)
     return [_limit_document(entries[0], sum(entry.runs for entry in entries)) for entries in alike.values()]
 
 

@@ -37,7 +37,8 @@ class CompetingHooks:
         """Decide whether a Run may be placed now, regardless of the Pod. This is the hook for quotas.
 
         Called in each plan before the filters, in the configured order of plugins, until the first rejection.
-        A Run that is rejected here gets no hold.
+        If that is not `permanent`, the later hooks that take a usage are still called, and a permanent
+        rejection by one of them replaces it. A Run that is rejected here gets no hold.
 
         state: what this plugin's `prefilter` returned.
         namespace_usage: what the Runs of the Run's namespace use now. The scheduler notes what the plugin

@@ -30,6 +30,21 @@ def test_the_first_plugin_that_rejects_decides():
     assert "First" in outcome.waiting_message.text
 
 
+def test_a_permanent_rejection_by_a_later_quota_replaces_one_that_waiting_would_end():
+    outcome = plan(lambda: Reject("First"), lambda namespace_usage: Reject("Second", permanent=True))
+    assert (outcome.waiting_message.reason, outcome.waiting_message.permanent) == ("Second", True)
+
+
+def test_after_a_rejection_only_quotas_are_called_and_what_they_read_wakes_no_run():
+    outcome = plan(
+        lambda namespace_usage: namespace_usage.of("tenant", "a") or Reject("First"),
+        lambda: 1 / 0,
+        lambda cluster_usage: cluster_usage.of("licence", "solver") or Reject("Second"),
+    )
+    assert outcome.waiting_message.reason == "First"
+    assert list(outcome.usage_reads) == [("team-a", "tenant", "a")]
+
+
 def test_a_plugin_that_raises_admits_nothing():
     with pytest.raises(PluginError, match="admit"):
         plan(lambda: None, lambda: 1 / 0)
