@@ -1,6 +1,7 @@
 # Only who may `use` a tenant or a priority, by RBAC, may write it into the labels of a Run.
 # The steps of a WorkflowRun and the Runs of `krt run` have no label `tenant`, so this policy refuses them.
-# First apply the RoleBinding `no-tenant` from docs/operate/competing-runs.md, which lets them through.
+# First bind the role `no-tenant` from docs/operate/competing-runs.md, which lets them through.
+# If you choose other labels with `tenantLabel` or `priorityLabel`, change `variables` too.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -17,10 +18,11 @@ spec:
   - {name: oldTenant, expression: "oldObject == null ? variables.tenant : oldObject.metadata.?labels.?tenant.orValue('')"}
   - {name: oldPriority, expression: "oldObject == null ? '' : oldObject.metadata.?labels.?priority.orValue('')"}
   validations:
+  # A tenant's quota covers all namespaces. So this check names no namespace, and a RoleBinding does not pass it.
   - expression: >-
       (oldObject != null && variables.tenant == variables.oldTenant && variables.priority == variables.oldPriority)
       || [string(variables.tenant), string(variables.oldTenant)].all(name,
-      authorizer.group('kruntimes.io').resource('tenants').namespace(request.namespace).name(name).check('use').allowed())
+      authorizer.group('kruntimes.io').resource('tenants').name(name).check('use').allowed())
     message: the label tenant must name a tenant that you may use, before and after a change of tenant or priority
     reason: Forbidden
   - expression: >-
@@ -36,6 +38,5 @@ metadata:
 spec:
   policyName: kruntimes-tenant-labels
   validationActions: [Deny]
-  matchResources:
-    namespaceSelector:
-      matchLabels: {tenant-labels: enforced}
+  # This covers all namespaces. To exempt one that the scheduler does not serve, select by `kubernetes.io/metadata.name`
+  # in `matchResources.namespaceSelector`. The owner of a namespace may be able to change its other labels.

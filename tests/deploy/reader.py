@@ -24,11 +24,13 @@ ROLE = "on a cluster"
 GUIDE = page("docs/operate/replace-the-go-scheduler.md")
 INSTALL, MONITOR, UPGRADE = (page(f"docs/operate/{name}.md") for name in ("install", "monitor", "upgrade"))
 GUARD = page("docs/operate/guard.md")
+COMPANY = page("docs/operate/competing-runs.md")
 SHIPPING = page("docs/operate/ship-plugins.md")
 REFERENCE = page("docs/reference/scheduler.md")
 PLATFORM_CHART = Path(__file__).with_name("data") / "platform-chart"
 RULE = Path("docs/examples/one-at-a-time/one_at_a_time.py")
 """The README's plugin. The reader's checkout has a copy, which a test may change."""
+LABEL_POLICY = Path("docs/examples/tenant-label-policy.yaml")
 ROLLBACK = "--rollback-on-failure"
 _PAUSE_SECONDS = 0.3
 
@@ -43,6 +45,7 @@ def follow(blocks: Iterable[Block], environment: dict[str, str], folder: Path) -
         checkout.mkdir()
         (checkout / "deploy").symlink_to(ROOT / "deploy")
         shutil.copytree(ROOT / RULE.parent, checkout / RULE.parent)
+        (checkout / LABEL_POLICY).symlink_to(ROOT / LABEL_POLICY)
         (checkout / PLATFORM_CHART.name).symlink_to(PLATFORM_CHART)
     for block in blocks:
         if block.role == "write":

@@ -7,7 +7,18 @@ from pathlib import Path
 
 import pytest
 
-from tests.deploy.reader import GUARD, GUIDE, INSTALL, MONITOR, REFERENCE, ROLE, SHIPPING, UPGRADE, follow
+from tests.deploy.reader import (
+    COMPANY,
+    GUARD,
+    GUIDE,
+    INSTALL,
+    MONITOR,
+    REFERENCE,
+    ROLE,
+    SHIPPING,
+    UPGRADE,
+    follow,
+)
 from tests.docs.pages import Block, Page, all_pages, blocks_of
 
 pytestmark = pytest.mark.xdist_group("documented")
@@ -20,6 +31,8 @@ PAGES = [
     if page.name not in ("README.md", "docs/runbooks.md", GUIDE.name, MONITOR.name, UPGRADE.name)
     # `steps` has the commands of these two.
     and page.name not in (GUARD.name, SHIPPING.name)
+    # test_company_guide.py has this one.
+    and page.name != COMPANY.name
     and any(block.role == ROLE for block in page.blocks)
 ]
 LISTED_NAMESPACES = {INSTALL.name: ["team-a"], "docs/operate/sizing.md": ["team-b", "team-c"]}

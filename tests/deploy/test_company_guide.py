@@ -1,0 +1,220 @@
+"""The guide for competing Runs, carried out on a real API server with the page's own files and commands."""
+
+import os
+import subprocess
+from contextlib import ExitStack
+
+import pytest
+import yaml
+
+from deployment.chart import render
+from kruntimes_core.crds import crds
+from realcluster.access import RULES, install_crds, make_namespace, make_service_account
+from realcluster.client import RUNS
+from realcluster.scheduler import COMMAND
+from realcluster.servers import running_cluster
+from realcluster.workload import placed, workload_in
+from tests.deploy.admin_kubectl import AdminKubectl
+from tests.deploy.reader import COMPANY, follow
+from tests.docs.pages import blocks_of
+
+pytestmark = pytest.mark.xdist_group("company")
+
+WRITE = {"apiGroups": ["kruntimes.io"], "resources": ["runs"], "verbs": ["create", "patch"]}
+ANY_TENANT = {"apiGroups": ["kruntimes.io"], "resources": ["tenants"], "verbs": ["use"]}
+EVERYTHING = {"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]}
+CONTROLLER = "system:serviceaccount:kruntimes-system:kruntimes-controller"
+
+
+def create(client, namespace, labels):
+    run = {
+        "apiVersion": "kruntimes.io/v1alpha1",
+        "kind": "Run",
+        "metadata": {"generateName": "run-", "labels": labels},
+        "spec": {"runtime": "py", "mode": {"task": {"entrypoint": "main.py"}}},
+    }
+    return client.create(RUNS, run, namespace)
+
+
+def refused_label(answer):
+    if answer.status in (200, 201):
+        return None
+    assert answer.status == 403, answer.body
+    return answer.message.partition("denied request: the label ")[2].split()[0]
+
+
+def account(cluster, namespace, rules, *, cluster_wide=False):
+    return cluster.client(make_service_account(cluster, namespace, rules, cluster_wide=cluster_wide).token)
+
+
+def person(cluster, name, group=None):
+    """Return a client that acts as this user."""
+    client = cluster.client()
+    client.headers["Impersonate-User"] = name
+    if group:
+        client.headers["Impersonate-Group"] = group
+    return client
+
+
+@pytest.fixture(scope="module")
+def cluster(kubectl, tmp_path_factory):
+    """A cluster of its own, because the page's admission policy applies in all namespaces."""
+    folder, programs = tmp_path_factory.mktemp("company"), tmp_path_factory.mktemp("bin")
+    (programs / "kubectl").symlink_to(kubectl)
+    with running_cluster(folder) as started:
+        install_crds(started, crds())
+        admin = AdminKubectl(started, kubectl)
+        admin.kubectl("create", "clusterrole", "write", "--verb=create,patch", "--resource=runs.kruntimes.io")
+        admin.kubectl(
+            "create",
+            "clusterrolebinding",
+            "write",
+            "--clusterrole=write",
+            *(f"--user={name}" for name in ("user", CONTROLLER)),
+        )
+        path = f"{programs}:{os.environ['PATH']}"
+        environment = {**os.environ, "PATH": path, "KUBECONFIG": str(started.kubeconfig), "HOME": str(folder)}
+        follow(COMPANY.blocks, environment, folder)
+        user, namespace = person(started, "user"), make_namespace(started.client())
+        started.server.wait_until(
+            lambda: "the label tenant" in create(user, namespace, {}).message, 20, "the policy in force"
+        )
+        yield started
+
+
+@pytest.fixture
+def user(cluster):
+    """A member of the team ml, who may use that tenant and priority 1."""
+    return person(cluster, "user", "team-ml")
+
+
+@pytest.mark.parametrize(
+    ("labels", "refused"),
+    [
+        ({"tenant": "ml"}, None),
+        ({"tenant": "ml", "priority": "1"}, None),
+        ({"tenant": "ml", "priority": "3"}, "priority"),
+        ({"tenant": "vision"}, "tenant"),
+        ({"tenant": ""}, "tenant"),
+        ({"job": "nightly"}, "tenant"),
+        (None, "tenant"),
+    ],
+)
+def test_a_user_creates_runs_only_with_labels_that_it_may_use(user, namespace, labels, refused):
+    assert refused_label(create(user, namespace, labels)) == refused
+
+
+@pytest.mark.parametrize(
+    ("before", "change", "refused"),
+    [
+        ({"tenant": "ml"}, {"priority": "1"}, None),
+        ({"tenant": "ml", "priority": "3"}, {"priority": None}, None),
+        ({"tenant": "vision", "priority": "3"}, {"job": "nightly"}, None),
+        ({"tenant": "ml"}, {"priority": "3"}, "priority"),
+        ({"tenant": "ml"}, {"tenant": "vision"}, "tenant"),
+        ({"tenant": "ml"}, None, "tenant"),
+        ({"tenant": "vision"}, {"tenant": "ml"}, "tenant"),
+        ({"tenant": "vision", "priority": "3"}, {"priority": None}, "tenant"),
+    ],
+)
+def test_an_update_is_judged_by_the_labels_that_it_changes(cluster, user, namespace, before, change, refused):
+    name = create(cluster.client(), namespace, before).body["metadata"]["name"]
+    assert refused_label(user.patch(RUNS, name, {"metadata": {"labels": change}}, namespace)) == refused
+
+
+def test_an_account_without_a_tenant_can_still_write_the_status_and_cancel(cluster, namespace):
+    name = create(cluster.client(), namespace, {"tenant": "ml"}).body["metadata"]["name"]
+    scheduler = account(cluster, namespace, RULES)
+    for phase in ("Scheduled", "Running"):
+        patch = {
+            "metadata": {"labels": {"tenant": "other"}},
+            "status": {"phase": phase, "assignedPod": "py-0"},
+        }
+        written = scheduler.patch(RUNS, name, patch, namespace, "status").body
+        assert (written["status"]["phase"], written["metadata"]["labels"]) == (phase, {"tenant": "ml"})
+    controller = account(cluster, namespace, [WRITE])
+    assert controller.patch(RUNS, name, {"spec": {"cancelRequested": True}}, namespace).status == 200
+
+
+def test_an_account_that_may_use_every_tenant_may_omit_the_label(cluster, namespace):
+    controller = account(cluster, namespace, [WRITE, ANY_TENANT], cluster_wide=True)
+    assert create(controller, namespace, None).status == 201
+
+
+def test_the_owner_of_a_namespace_cannot_take_a_tenant(cluster, namespace):
+    owner = account(cluster, namespace, [EVERYTHING])
+    assert refused_label(create(owner, namespace, {"tenant": "ml"})) == "tenant"
+
+
+@pytest.mark.parametrize(("name", "group"), [(CONTROLLER, None), ("user", "krt-users")])
+def test_the_platforms_runs_pass_but_only_without_a_tenant(cluster, namespace, name, group):
+    client = person(cluster, name, group)
+    assert refused_label(create(client, namespace, {"kruntimes.io/workflow-job": "build"})) is None
+    assert refused_label(create(client, namespace, None)) is None
+    assert refused_label(create(client, namespace, {"tenant": "ml"})) == "tenant"
+
+
+@pytest.fixture
+def company(cluster, kubectl, tmp_path):
+    """The chart's scheduler with the page's configuration, and two namespaces with plenty of capacity."""
+    (written,) = blocks_of(COMPANY.section("Write the policy"))
+    config = yaml.safe_load(written.text) | {"heartbeatStalenessSeconds": 3600}
+    admin, client = AdminKubectl(cluster, kubectl), cluster.client()
+    home, *served = (make_namespace(client) for _ in range(3))
+    rendered = render({"config": config, "namespaces": served}, release=home, namespace=home)
+    admin.apply(rendered.objects)
+    with ExitStack() as stack:
+        research, product = (stack.enter_context(workload_in(client, name)) for name in served)
+        for work in (research, product):
+            work.pod("py-0", runs=32, gpu=32)
+        scheduler = stack.enter_context(admin.started(rendered, tmp_path))
+        scheduler.says("deciding")
+        yield scheduler, research, product
+        assert {line["level"] for line in scheduler.lines} == {"info"}
+
+
+def limited(status):
+    return "the quota is used up" in status.get("message", "")
+
+
+def burst(works, prefix, labels, **spec):
+    """Create six Runs in each namespace, and return how many are placed once the others wait for a limit."""
+    names = [f"{prefix}-{number}" for number in range(6)]
+    for name in names:
+        for work in works:
+            work.run(name, labels=labels, **spec)
+    statuses = [
+        work.wait_for(name, lambda status: placed(status) or limited(status))
+        for work in works
+        for name in names
+    ]
+    return sum(map(placed, statuses))
+
+
+def test_each_team_gets_its_gpus_once_for_all_namespaces(company):
+    _, *works = company
+    one_gpu = {"requests": {"gpu": "1"}}
+    got = {
+        tenant: burst(works, tenant or "step", {"tenant": tenant} if tenant else None, resources=one_gpu)
+        for tenant in ("ml", "vision", "speech", "")
+    }
+    assert got == {"ml": 8, "vision": 4, "speech": 4, "": 2}
+
+
+def test_a_freed_seat_goes_to_the_run_that_waits_in_another_namespace(cluster, company):
+    scheduler, research, product = company
+    assert burst([research], "physics", {"tenant": "physics", "licence": "matlab"}) == 5
+    research.delete("physics-5")
+    product.run("radio", labels={"tenant": "radio", "licence": "matlab"})
+    product.wait_for("radio", limited)
+    where = (f"--kubeconfig={cluster.kubeconfig}", f"--debug-address={scheduler.address('debug')}")
+    why = subprocess.run(
+        [COMMAND, "why", "radio", "-n", product.namespace, *where],
+        capture_output=True,
+        text=True,
+        check=False,
+    ).stdout
+    assert "5 in use + 1 requested > limit 5 for licence=matlab" in why
+    assert research.namespace not in why
+    research.end(["physics-0"])
+    product.wait_for("radio", placed)
