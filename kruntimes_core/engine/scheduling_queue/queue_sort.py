@@ -13,7 +13,8 @@ from datetime import datetime, time
 from numbers import Number
 from typing import Any, NamedTuple
 
-from kruntimes_core.engine.runs import Order, RunEntry
+from kruntimes_core.engine.clock import Now
+from kruntimes_core.engine.runs import Order, RunEntry, pending_since
 from kruntimes_core.framework.profile import ActivePlugin, PluginError
 from kruntimes_core.framework.runtime.plugin_calls import can_be_ordered, describe, safe_repr
 from kruntimes_core.model.run import Run
@@ -22,6 +23,7 @@ Clashes = deque[tuple["QueueKey", "QueueKey"]]
 """Pairs of one plugin's keys that could not be compared. Plans compare keys too, so any thread may append."""
 Flow = tuple[str | None, ...]
 """The namespace, Runtime, group and label values that the Runs of a flow share (see `flows.py`)."""
+Seniority = tuple[datetime, int]
 
 
 class QueueKey:
@@ -124,6 +126,14 @@ def turn_of(entry: RunEntry) -> Order:
     """
     error = entry.decision.error if entry.decision is not None else None
     return (2, entry.order) if error is not None and error.overtime else entry.order
+
+
+def seniority(entry: RunEntry, now: Now) -> Seniority:
+    """Return a sort key that is smallest for the Run that has waited longest, whatever its queue key is.
+
+    The arrival alone would not do, because a new leader may list one namespace after the other.
+    """
+    return (pending_since(entry, now), entry.arrival)
 
 
 def key_of(order: Order) -> QueueKey | None:
