@@ -129,7 +129,7 @@ def show(config: str | None, plugin_files: tuple[PluginFile, ...], form: str) ->
         write = {"json": write_json, "yaml": write_yaml}[form]
         calls = with_time_limit(registry.current)
         write(calls.call(lambda: effective_document(configuration, registry, defaults=True)))
-    if hidden := [entry.name for entry in entries if entry.masked]:
+    if hidden := dict.fromkeys(entry.name for entry in entries if entry.masked):
         print_note(f"secrets are masked (of {', '.join(hidden)}): a file with masks is refused")
     return Exit.DONE
 

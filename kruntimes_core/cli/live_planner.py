@@ -16,8 +16,8 @@ from kruntimes_core.engine.engine import Settings
 from kruntimes_core.explanation import AnswerDocument, AnswerOptions
 from kruntimes_core.explanation.survey import unreplayed_plugins
 from kruntimes_core.framework.configuration import Configuration, build_profiles, configuration_from
-from kruntimes_core.framework.configuration.active_plugins import configured_plugins
 from kruntimes_core.framework.configuration.models import configured_profiles
+from kruntimes_core.framework.configuration.selection import configured_plugins
 from kruntimes_core.framework.plugin_registry import LoadedPlugin, PluginFile, PluginRegistry
 from kruntimes_core.framework.profile import Profiles
 from kruntimes_core.lab.offline_plan.last_word_documents import with_last_word

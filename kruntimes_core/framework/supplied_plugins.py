@@ -13,7 +13,7 @@ TIE_BREAKER = "LeastLoaded"
 """The default scorer that only breaks ties once another scorer is added without a weight."""
 
 CONSTRAINTS = {"RunAffinity": "their required affinity", "WorkspacePlacement": "their workspace"}
-"""The plugins that enforce a constraint of Runs. A profile may lack one only if it disables it explicitly."""
+"""The plugins that enforce a constraint of Runs. A profile may lack one only if it disables it by name."""
 
 OPPOSITES = {"MostLoaded": "LeastLoaded"}
 """For a scorer that is off by default, the default scorer that prefers the opposite Pods."""

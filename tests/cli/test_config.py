@@ -70,7 +70,7 @@ def test_each_effective_value_is_shown_with_its_source(written: Written, capsys:
     assert [[*row[:4], row[-1]] for row in rows] == [
         ["default", "all others", "RuntimePodAvailability", "<none>", "c.yaml:4"],
         ["default", "all others", "LeastLoaded", "3", "c.yaml:5"],
-        ["batch", "torch", "RuntimePodAvailability", "<none>", "c.yaml:9"],
+        ["batch", "torch", "RuntimePodAvailability", "<none>", "c.yaml:9, c.yaml:4"],
     ]
 
 
@@ -108,17 +108,15 @@ def test_the_output_of_show_is_a_valid_and_equivalent_configuration(
     assert said == "standard input is valid: default (2 plugins), batch (1 plugin)\n"
 
 
-@pytest.mark.parametrize(("disabled", "warnings"), [("Mine, RunAffinity", 0), ("'*', Mine, RunAffinity", 1)])
-def test_the_output_of_show_has_the_same_warnings_and_keeps_a_file_disabled(
-    written, capsys, monkeypatch, disabled, warnings
-):
+@pytest.mark.parametrize("disabled", ["Mine, RunAffinity", "'*', Mine, RunAffinity"])
+def test_the_output_of_show_keeps_a_file_disabled(written, capsys, monkeypatch, disabled):
     monkeypatch.syspath_prepend(Path.cwd())
     Path("mine.py").write_text("from kruntimes_core import hookimpl\n@hookimpl\ndef filter(pod): pass\n")
     show = ["config", "show", "--plugin", "mine.py", "-o", "yaml", "--config"]
     file = written(f"plugins: {{disabled: [{disabled}], enabled: [RuntimePodAvailability]}}")
     assert main([*show, file]) == 0
     first = capsys.readouterr()
-    assert first.err.count('"*" disables it') == warnings
+    assert first.err == ""
     assert main([*show, written(first.out)]) == 0
     assert capsys.readouterr() == first
 
@@ -266,7 +264,7 @@ def test_validate_says_sets_nothing_for_a_bare_kind_but_not_for_an_explicit_defa
             "add a plugin with the hook group_cost to plugins.enabled",
         ),
         (
-            "plugins: {enabled: [FairQueue, FairShare]}\n"
+            "plugins: {enabled: [FairQueue]}\n"
             "profiles: [{name: batch, runtimes: [torch], plugins: {enabled: [Backfill]}}]",
             "add FairShare to profiles[0].plugins.enabled",
         ),

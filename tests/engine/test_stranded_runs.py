@@ -484,7 +484,7 @@ def test_deleted_runs_leave_nothing_behind(bound: LookingScheduler) -> None:
 def test_an_ended_pod_gets_no_run_whatever_the_plugins_say(end: dict[str, Any], ended_pods: int) -> None:
     """Else the Run would be bound and taken back without end. Nor may its cycle choose that Pod again."""
     configuration = Configuration.model_validate(
-        {"plugins": {"disabled": ["*"]}, "allowNoCapacityFilter": True}
+        {"plugins": {"disabled": ["*", "RunAffinity", "WorkspacePlacement"]}, "allowNoCapacityFilter": True}
     )
     scheduler = LookingScheduler(build_profiles(configuration, PluginRegistry()))
     for number in range(ended_pods):

@@ -6,17 +6,12 @@ decisions even after defaults change or more plugins are installed.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from kruntimes_core.framework.configuration.active_plugins import (
-    ConfiguredPlugin,
-    configured_plugins,
-    is_active,
-    weights_of,
-)
-from kruntimes_core.framework.configuration.arguments import masked, with_defaults
+from kruntimes_core.framework.configuration.active_plugins import weights_of
+from kruntimes_core.framework.configuration.arguments import masked, merged, with_defaults
 from kruntimes_core.framework.configuration.models import (
     EVERY,
     Configuration,
@@ -26,6 +21,7 @@ from kruntimes_core.framework.configuration.models import (
     Section,
     configured_profiles,
 )
+from kruntimes_core.framework.configuration.selection import ConfiguredPlugin, configured_plugins, is_active
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.framework.supplied_plugins import SUPPLIED
 from kruntimes_core.model.messages import dotted
@@ -53,7 +49,7 @@ class ActiveEntry:
     runtimes: the profile's Runtimes, or None for the default profile.
     weight: None for a plugin that does not score.
     arguments: the arguments with secrets masked, or None if there are none to show.
-    origin: `FILE:LINE` of its entry in `enabled`, or `default`.
+    origin: `FILE:LINE` of its entry in `enabled` and of the entry that it inherits, or `default`.
     """
 
     profile: str
@@ -66,6 +62,8 @@ class ActiveEntry:
     origin: str
     masked: bool = False
     """Whether `MASK` replaces a secret in the arguments. The scheduler refuses to load a masked value."""
+    score_is_off: bool = False
+    """See `ConfiguredPlugin.score_is_off`."""
 
 
 def effective_settings(configuration: Configuration) -> Iterator[Setting]:
@@ -81,11 +79,18 @@ def active_entries(
     With `defaults`, the defaults of their arguments are filled in. That runs plugin code, which the
     scheduler's event loop must not do. Raises `LoadError` for a plugin that cannot be loaded.
     """
-    for profile in configured_profiles(configuration):
-        active = [plugin for plugin in configured_plugins(profile, registry) if is_active(plugin, registry)]
+    selected = [
+        (profile, [plugin for plugin in configured_plugins(profile, registry) if is_active(plugin, registry)])
+        for profile in configured_profiles(configuration)
+    ]
+    everywhere = [plugin for _, active in selected for plugin in active]
+    for profile, active in selected:
         weights = weights_of(active, registry)
         for plugin in active:
-            yield _entry(profile, plugin, weights.get(plugin.name), registry, configuration.origin, defaults)
+            given = _pinned_arguments(plugin, everywhere, registry) if defaults else plugin.arguments
+            yield _entry(
+                profile, plugin, weights.get(plugin.name), given or None, registry, configuration.origin
+            )
 
 
 def effective_document(
@@ -94,16 +99,19 @@ def effective_document(
     """Return a configuration document that lists every setting and active plugin, with secrets masked.
 
     See `active_entries` for `defaults` and for the errors. The names in `disabled` stay beside `"*"`, which
-    neither disables a plugin file nor shows that a constraint was dropped on purpose. Without `defaults`,
-    only those of supplied or active plugins stay, because a scheduler's document is loaded on other
-    machines, where the name of a plugin that is not installed would be refused.
+    disables no plugin file, inherited rule or constraint. Without `defaults`, only those of supplied or
+    active plugins stay, because a scheduler's document is loaded on other machines, where the name of a
+    plugin that is not installed would be refused.
+
+    An inherited rule whose score is off gets no entry in its profile, because an entry turns the score on.
     """
     entries = list(active_entries(configuration, registry, defaults=defaults))
     document = _plain(configuration.model_dump(mode="json", by_alias=True))
     sections = {section["name"]: section for section in document["profiles"]}
     portable = {*SUPPLIED, *(entry.name for entry in entries)}
     for profile in configured_profiles(configuration):
-        enabled = [_enabled_entry(entry) for entry in entries if entry.profile == profile.name]
+        own = [entry for entry in entries if entry.profile == profile.name]
+        enabled = [_enabled_entry(entry) for entry in own if not entry.score_is_off]
         kept = [name for name in profile.plugins.disabled if defaults or name in portable]
         disabled = list(dict.fromkeys([EVERY, *kept]))
         sections.get(profile.name, document)["plugins"] = {"disabled": disabled, "enabled": enabled}
@@ -124,21 +132,38 @@ def _settings(section: Section, path: Path, origin: Origin) -> Iterator[Setting]
         yield Setting(dotted(below), _plain(value), origin.location(below) if given else DEFAULT)
 
 
+def _pinned_arguments(
+    plugin: ConfiguredPlugin, everywhere: Iterable[ConfiguredPlugin], registry: PluginRegistry
+) -> Mapping[str, Any] | None:
+    """Return a plugin's arguments with their defaults, unless these would change what a profile inherits.
+
+    everywhere: the active plugins of all profiles.
+    """
+    loaded = registry.load(plugin.name)
+    model = loaded.declaration.arguments
+    if model is None:
+        return plugin.arguments
+    heirs = [other for other in everywhere if other.inherits == plugin]
+    with registry.current.load(plugin.name, f"{loaded.distribution} {loaded.version}", "constructor"):
+        pinned = with_defaults(model, plugin.arguments or {}, loaded.supplied)
+        for heir in heirs:
+            own = with_defaults(model, heir.arguments or {}, loaded.supplied)
+            if merged(model, pinned, own) != own:
+                return plugin.arguments
+    return pinned
+
+
 def _entry(
     profile: ConfiguredProfile,
     plugin: ConfiguredPlugin,
     weight: int | None,
+    given: Mapping[str, Any] | None,
     registry: PluginRegistry,
     origin: Origin,
-    defaults: bool,
 ) -> ActiveEntry:
     """Describe one active plugin, with the secrets in its arguments masked."""
     loaded = registry.load(plugin.name)
-    given = plugin.arguments or None
     model = loaded.declaration.arguments
-    if defaults and model is not None:
-        with registry.current.load(plugin.name, f"{loaded.distribution} {loaded.version}", "constructor"):
-            given = with_defaults(model, given or {}, loaded.supplied) or None
     arguments = masked(model, given, loaded.secrets) if model and given else given
     return ActiveEntry(
         profile=profile.name,
@@ -149,7 +174,8 @@ def _entry(
         weight=weight,
         arguments=arguments,
         masked=arguments != given,
-        origin=origin.location(plugin.path) if plugin.path is not None else DEFAULT,
+        origin=", ".join(dict.fromkeys(map(origin.location, plugin.paths))) if plugin.paths else DEFAULT,
+        score_is_off=plugin.score_is_off,
     )
 
 

@@ -27,7 +27,7 @@ from kruntimes_core.model.line_search import locate
 from kruntimes_core.model.messages import InputError, dotted, quoted
 
 EVERY = "*"
-"""In `disabled`, this stands for every plugin that is not in `enabled`."""
+"""In `disabled`, this stands for the plugins that are not in `enabled`. `PluginSet` has the exceptions."""
 
 DEFAULT_PROFILE = "default"
 """The name of the profile for every Runtime that no other profile lists."""
@@ -169,20 +169,22 @@ class PluginSet(Section):
     """Which plugins decide. Without any entry, those that are installed and on by default do."""
 
     disabled: Annotated[tuple[Name, ...], Listed] = ()
-    """A list of plugins that are neither called nor imported. `"*"` leaves only those in `enabled`, in the
-    order of that list.
+    """A list of plugins that are neither called nor imported. `"*"` leaves those in `enabled`, in the order
+    of that list. They are followed by the plugins that only their name disables: plugin files, the rules that
+    a profile inherits, RunAffinity and WorkspacePlacement.
     """
 
     enabled: Annotated[tuple[NameOrPlugin, ...], Listed] = ()
     """A list of plugins, by name or with weight and arguments. The five default plugins keep their places.
-    The others follow in the order of this list, and then those without an entry in the order of their names.
+    The others follow in the order of this list. Then come the rules that a profile inherits, and then the
+    rest in the order of their names.
     """
 
 
 class ProfileSection(Section):
     """A further profile, whose plugins place the Runs of its Runtimes.
 
-    It inherits no `plugins`, but all profiles share one queue and its order.
+    It inherits the rules of the top level. All profiles share one queue and its order.
     """
 
     name: Name
@@ -192,7 +194,9 @@ class ProfileSection(Section):
     """The Runtimes (`spec.runtime`) whose Runs it places, at least one. A Runtime has only one profile."""
 
     plugins: PluginSet = PluginSet()
-    """Its plugins; the same defaults as for the default profile."""
+    """Its plugins, beside the default ones and the top level's rules: the plugins that filter, admit,
+    validate or reserve. The arguments of an entry replace the inherited ones key by key.
+    """
 
 
 class Backoff(Section):
@@ -326,11 +330,14 @@ class ConfiguredProfile:
     runtimes: frozenset[str] | None
     plugins: PluginSet
     path: Path
+    top_level: ConfiguredProfile | None = None
+    """The default profile, whose rules this one inherits. It is None for the default profile itself."""
 
 
 def configured_profiles(configuration: Configuration) -> Iterator[ConfiguredProfile]:
     """Yield the default profile, and then the others in the order of the file."""
-    yield ConfiguredProfile(DEFAULT_PROFILE, None, configuration.plugins, ("plugins",))
+    top_level = ConfiguredProfile(DEFAULT_PROFILE, None, configuration.plugins, ("plugins",))
+    yield top_level
     for index, section in enumerate(configuration.profiles):
         path = ("profiles", index, "plugins")
-        yield ConfiguredProfile(section.name, frozenset(section.runtimes), section.plugins, path)
+        yield ConfiguredProfile(section.name, frozenset(section.runtimes), section.plugins, path, top_level)

@@ -290,7 +290,9 @@ def _listing(watch: Watch) -> str:
 
 def _arguments(configuration: Mapping[str, Any], profile: str, plugin: str) -> object:
     section = _entry_named(configuration.get("profiles"), profile) or configuration
-    return _entry_named(members(section.get("plugins")).get("enabled"), plugin).get("arguments")
+    own, top_level = (members(one.get("plugins")).get("enabled") for one in (section, configuration))
+    # A rule that a profile inherits may have an entry only at the top level.
+    return (_entry_named(own, plugin) or _entry_named(top_level, plugin)).get("arguments")
 
 
 def _entry_named(entries: object, name: str) -> Mapping[str, Any]:

@@ -198,7 +198,9 @@ class TestTheSupplied:
         self, manifests: Write, kruntimes: Command, configured: Configure
     ) -> None:
         file = manifests(pod_object("py-0", capacity={"runs": "1"}), run_object("r1"), run_object("r2"))
-        config = configured("plugins: {disabled: ['*']}\nallowNoCapacityFilter: true")
+        config = configured(
+            "plugins: {disabled: ['*', RunAffinity, WorkspacePlacement]}\nallowNoCapacityFilter: true"
+        )
         made = json.loads(kruntimes("plan", "-f", file, "--config", config, "-o", "json").stdout)
         assert [(one["pod"], one["reason"]) for one in made["decisions"]] == [
             ("py-0", "Assigned"),
@@ -231,7 +233,9 @@ def test_a_scheduler_without_any_plugin_works_and_says_what_is_missing(
     assert (listed.returncode, listed.stdout) == (1, "")
     assert all(f" {distribution}" in listed.stderr for distribution in SUPPLIED.values())
     assert bare.run("--version").stdout == f"kruntimes {__version__}\n"
-    config = configured("allowNoCapacityFilter: true\nplugins: {disabled: ['*']}")
+    config = configured(
+        "allowNoCapacityFilter: true\nplugins: {disabled: ['*', RunAffinity, WorkspacePlacement]}"
+    )
     document = json.loads(bare.run("plan", "-f", file, "--config", config, "-o", "json").stdout)
     assert document["plugins"] == []
     assert document["decisions"][0]["pod"] == "py-0"

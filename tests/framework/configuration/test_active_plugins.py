@@ -70,9 +70,12 @@ def test_without_a_configuration_the_supplied_come_in_their_order_then_others_by
         ("{disabled: [Ant, RunAffinity]}", [FIVE[0], *FIVE[2:], "Zebra"]),
         (
             "{disabled: ['*'], enabled: [Zebra, RuntimePodAvailability, Sleeper]}",
-            ["Zebra", "RuntimePodAvailability", "Sleeper"],
+            ["Zebra", "RuntimePodAvailability", "Sleeper", "RunAffinity", "WorkspacePlacement"],
         ),
-        ("{disabled: ['*', Ant], enabled: [RuntimePodAvailability]}", ["RuntimePodAvailability"]),
+        (
+            "{disabled: ['*', RunAffinity], enabled: [RuntimePodAvailability]}",
+            [FIVE[0], "WorkspacePlacement"],
+        ),
         ("{disabled: [], enabled: null}", [*FIVE, "Ant", "Zebra"]),
     ],
 )
@@ -126,7 +129,7 @@ def test_a_broken_installed_plugin_stops_the_scheduler_unless_it_is_disabled(sup
 def test_a_configuration_that_names_its_plugins_needs_no_others(supplied: Any) -> None:
     module = supplied.install("Broken", RAISES)
     only = "plugins: {disabled: ['*'], enabled: [RuntimePodAvailability%s]}"
-    assert names(supplied, only % "") == ["RuntimePodAvailability"]
+    assert names(supplied, only % "") == FIVE[:3]
     assert module not in supplied.imported()
     message = refusal(supplied, only % ", Broken")
     assert message.endswith("to start without it, take it out of plugins.enabled")

@@ -100,6 +100,11 @@ def test_the_active_plugins_stand_in_their_order_with_weight_and_place(supplied:
         ("default", None, "Ant", None, None, "default"),
         ("batch", batch, "LeastLoaded", 1, None, "c.yaml:13"),
         ("batch", batch, "RuntimePodAvailability", None, None, "c.yaml:13"),
+        ("batch", batch, "WorkspacePlacement", None, None, "default"),
+        ("batch", batch, "Zebra", None, None, "c.yaml:5"),
+        ("batch", batch, "Zones", None, {"label": "rack"}, "c.yaml:6"),
+        ("batch", batch, "Ant", None, None, "default"),
+        ("batch", batch, "RunAffinity", None, None, "default"),
     ]
 
 

@@ -142,7 +142,10 @@ profiles:
     )
     assert of_default["LeastLoaded"].why == "named in plugins.disabled"
     place = "profiles[0].plugins"
-    assert of_gpu["RunAffinity"].why == f'{place}.disabled has "*", and {place}.enabled does not name it'
+    assert (
+        of_gpu["PreferredRunAffinity"].why
+        == f'{place}.disabled has "*", and {place}.enabled does not name it'
+    )
     assert of_default["Sleeper"].why == "off by default: name it in plugins.enabled to use it"
 
 

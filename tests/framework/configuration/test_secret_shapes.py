@@ -68,7 +68,8 @@ def output(tmp_path, monkeypatch, capsys):
         monkeypatch.setattr(declared_secrets, "_pieces", {})
         registry.register("Billing", plugin_with(model, texts, failing))
         entry = {"name": "Billing", "arguments": {"zone": ZONE} | given}
-        (tmp_path / "c.json").write_text(json.dumps({"plugins": {"disabled": ["*"], "enabled": [entry]}}))
+        disabled = ["*", "RunAffinity", "WorkspacePlacement"]
+        (tmp_path / "c.json").write_text(json.dumps({"plugins": {"disabled": disabled, "enabled": [entry]}}))
         main([*command.split(), "--config", "c.json"])
         return "".join(capsys.readouterr())
 

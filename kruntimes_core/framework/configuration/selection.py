@@ -1,0 +1,118 @@
+"""Selects the plugins of a profile, in their order and with what the profile inherits, without building them.
+
+The order is that of `SUPPLIED`, of the `enabled` list, of the inherited rules, and then of the alphabet. With
+`disabled: ["*"]`, the `enabled` list comes first. The order of installation never matters.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from kruntimes_core.framework.configuration.arguments import merged
+from kruntimes_core.framework.configuration.models import EVERY, ConfiguredProfile, Path
+from kruntimes_core.framework.plugin_registry import LoadedPlugin, LoadError, PluginRegistry
+from kruntimes_core.framework.supplied_plugins import CONSTRAINTS, SUPPLIED
+
+
+@dataclass(frozen=True, slots=True)
+class ConfiguredPlugin:
+    """A plugin that a profile does not disable. `path` is its entry in `enabled`, or None without one."""
+
+    name: str
+    weight: int | None = None
+    """None if the configuration gives none."""
+    arguments: Mapping[str, Any] | None = field(default=None, repr=False)
+    """The arguments of its entry, together with those that it inherits."""
+    path: Path | None = None
+    inherits: ConfiguredPlugin | None = None
+    """The same plugin at the top level, if it is a rule that the profile inherits."""
+    score_is_off: bool = False
+    """Whether it has a score that the profile does not use, because the profile only inherits its rule."""
+
+    @property
+    def paths(self) -> tuple[Path, ...]:
+        """The entries that configure it: the profile's own, and then the inherited one."""
+        own = () if self.path is None else (self.path,)
+        return own if self.inherits is None else (*own, *self.inherits.paths)
+
+
+def configured_plugins(profile: ConfiguredProfile, registry: PluginRegistry) -> tuple[ConfiguredPlugin, ...]:
+    """Return the installed plugins that `profile` does not disable, in order.
+
+    The result includes plugins that are off by default. Use `is_active` to leave those out. For the default
+    profile, this imports nothing. For another, it imports the plugins of the top level, to find the rules.
+    """
+    entries = {
+        entry.name: ConfiguredPlugin(
+            entry.name, entry.configured_weight, entry.arguments, (*profile.path, "enabled", index)
+        )
+        for index, entry in enumerate(profile.plugins.enabled)
+        if registry.discovered(entry.name)
+    }
+    rules = {rule.name: rule for rule in _inherited_rules(profile, registry)}
+    disabled = profile.plugins.disabled
+    if EVERY in disabled:
+        names = [*entries, *registry.file_names, *rules, *filter(registry.discovered, CONSTRAINTS)]
+    else:
+        names = [*filter(registry.discovered, SUPPLIED), *entries, *rules, *registry.names]
+    plugins = []
+    for name in dict.fromkeys(names):
+        if name in disabled:
+            continue
+        plugin = entries.get(name, ConfiguredPlugin(name))
+        if name in rules:
+            plugin = _inheriting(plugin, rules[name], profile, registry.load(name))
+        plugins.append(plugin)
+    # An entry would turn the score on, so a pinned configuration has none for such a plugin. It has the same
+    # order only if these plugins come last.
+    return tuple(sorted(plugins, key=lambda plugin: plugin.score_is_off))
+
+
+def is_active(plugin: ConfiguredPlugin, registry: PluginRegistry) -> bool:
+    """Load the plugin, and return whether it is enabled, inherited, from a file, or on by default.
+
+    Raises `LoadError` if it cannot be loaded, unless it is known to be off by default and is not in
+    `enabled`.
+    """
+    try:
+        loaded = registry.load(plugin.name)
+    except LoadError as error:
+        if plugin.path is None and error.off_by_default:
+            return False
+        raise
+    return bool(plugin.paths) or loaded.file is not None or loaded.declaration.on_by_default
+
+
+def is_rule(loaded: LoadedPlugin) -> bool:
+    """Return whether a plugin is there to keep Runs off Pods, to make them wait, or to fail them."""
+    hooks = loaded.hooks.keys()
+    if hooks & {"filter", "admit"}:
+        return True
+    # These two hooks can refuse a Run too. Beside a score, they are taken to serve the score.
+    return bool(hooks & {"prefilter", "reserve"}) and "score" not in hooks
+
+
+def _inherited_rules(profile: ConfiguredProfile, registry: PluginRegistry) -> Iterator[ConfiguredPlugin]:
+    """Yield the active rules of the top level. A broken plugin is skipped: the top level reports it."""
+    if profile.top_level is None:
+        return
+    for plugin in configured_plugins(profile.top_level, registry):
+        works = registry.error(plugin.name) is None
+        if works and is_active(plugin, registry) and is_rule(registry.load(plugin.name)):
+            yield plugin
+
+
+def _inheriting(
+    plugin: ConfiguredPlugin, rule: ConfiguredPlugin, profile: ConfiguredProfile, loaded: LoadedPlugin
+) -> ConfiguredPlugin:
+    """Return a profile's plugin with what it inherits from the top level's `rule`, which is no weight."""
+    is_on_by_default = loaded.declaration.on_by_default and EVERY not in profile.plugins.disabled
+    is_active_anyway = plugin.path is not None or loaded.file is not None or is_on_by_default
+    return replace(
+        plugin,
+        arguments=merged(loaded.declaration.arguments, rule.arguments, plugin.arguments),
+        inherits=rule,
+        score_is_off="score" in loaded.hooks and not is_active_anyway,
+    )
