@@ -10,6 +10,7 @@ from typing import Annotated, TypeAlias
 from pydantic import AfterValidator, BeforeValidator
 
 from kruntimes_core.framework.hook_results import Reject
+from kruntimes_core.framework.profile import Limit
 from kruntimes_core.model.fields import is_label_value, is_qualified_name
 from kruntimes_core.model.quantity import parse_amount
 from kruntimes_core.model.resources import can_be_advertised
@@ -123,13 +124,22 @@ class Limits:
             )
 
     def applies_to(self, argument: str) -> dict[str, dict[str, object]]:
-        """Return the entries of a plugin's `applies_to`, if `argument` is the path of the table."""
+        """Return the entries of a plugin's `applies_to`, if `argument` is the path of the table.
+
+        With them, simulations also report the peak use of each limit: in the whole cluster if the plugin's
+        `admit` takes `cluster_usage`, and otherwise in each namespace.
+        """
         subjects: dict[str, dict[str, object]] = {}
         for value, amounts in self._table.items():
             shown = f'"{value}"' if value in ("", EACH_UNLISTED) else value
             runs = self._runs_with(value)
-            for resource in amounts:
-                subjects[f"{argument}.{shown}.{resource}"] = {"runs": runs, "request": resource}
+            for resource, amount in amounts.items():
+                limit = Limit(self._label, amount)
+                subjects[f"{argument}.{shown}.{resource}"] = {
+                    "runs": runs,
+                    "request": resource,
+                    "limit": limit,
+                }
         return subjects
 
     def _runs_with(self, value: str) -> LabelSelector:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
+from kruntimes_core.cli.simulate.limit_table import limit_lines
 from kruntimes_core.cli.simulate.result_table import seconds_text
 from kruntimes_core.lab.simulation.comparison_format import ComparedFigure, Comparison
 from kruntimes_core.lab.simulation.figures import (
@@ -64,6 +65,7 @@ def comparison_lines(document: Comparison, screen: Screen, *, saved: bool) -> It
     yield ""
     yield from meanings(listed)
     yield "--fail-if takes the names in the first column, as in --fail-if 'waitSeconds.p99>+10%'."
+    yield from _limits(document, screen)
     if checks := document["failIf"]:
         rows = [
             (check["condition"], "Failed" if check["failed"] else "Passed", check["message"])
@@ -71,6 +73,16 @@ def comparison_lines(document: Comparison, screen: Screen, *, saved: bool) -> It
         ]
         yield ""
         yield from table(("FAIL IF", "RESULT", "MESSAGE"), rows, screen, colours=_COLOURS)
+
+
+def _limits(document: Comparison, screen: Screen) -> Iterator[str]:
+    """Yield a table of the limits of each side that has some."""
+    of_a = document["a"]["limitUse"]
+    of_b = document["b"]["limitUse"]
+    yield from limit_lines("LIMIT OF A FOR", of_a, screen)
+    yield from limit_lines("LIMIT OF B FOR", of_b, screen)
+    if (of_a or of_b) and len(document["seeds"]) > 1:
+        yield "A peak use is the highest of any seed, and not a mean."
 
 
 def meanings(names: Iterable[str]) -> Iterator[str]:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from kruntimes_core import __version__
+from kruntimes_core.cli.simulate.limit_table import limit_rows
 from kruntimes_core.cli.simulate.result_table import seconds_text
 from kruntimes_core.lab.simulation import series
 from kruntimes_core.lab.simulation.simulation_format import Simulation, Utilization
@@ -72,6 +73,7 @@ def page(
         longest_queue=int(max(queue.peak)),
         use=list(_use_charts(used[:MOST_USE_CHARTS], series.ResourceUse(runs, changes, buckets), buckets)),
         more_use=len(used) > MOST_USE_CHARTS,
+        limits=limit_rows(document.get("limitUse", [])),
         histogram={
             "bins": bins,
             "placed": placed,

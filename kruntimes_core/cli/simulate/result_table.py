@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from kruntimes_core.cli.simulate.limit_table import limit_lines
 from kruntimes_core.lab.simulation.figures import BREAKDOWNS, rows_of
 from kruntimes_core.lab.simulation.results import real_waits_by_tenant
 from kruntimes_core.lab.simulation.simulation_format import (
@@ -26,7 +27,7 @@ _HOUR = 3600
 
 
 def result_lines(document: Simulation, screen: Screen) -> Iterator[str]:
-    """Yield lines that show the waits, the use of each resource, and why Runs were never placed."""
+    """Yield lines that show the waits, the use of each resource and limit, and why Runs were never placed."""
     runs = document["runs"]
     placed = f"{runs['placed']} of {counted(runs['total'], 'Run')} placed"
     yield f"{placed} in {seconds_text(document['seconds'])} of simulated time, from {document['startTime']}."
@@ -41,6 +42,7 @@ def result_lines(document: Simulation, screen: Screen) -> Iterator[str]:
         yield ""
         rows = [(entry["runtime"], entry["resource"], _share(entry["mean"])) for entry in used]
         yield from table(("RUNTIME", "RESOURCE", "MEAN USE"), rows, screen)
+    yield from limit_lines("LIMIT FOR", document["limitUse"], screen)
     if unplaced := document["unplaced"]:
         yield ""
         headings = ("NEVER PLACED", "RUNTIME", "FIRST", "PLUGIN", "REASON", "MESSAGE")

@@ -15,6 +15,7 @@ from kruntimes_core.model.messages import InputError, dotted, other_format, quot
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, load_documents, read_file
 
 _Number = Annotated[float, Field(ge=0, le=1e18)]
+_Amount = Annotated[int, Field(ge=0, le=10**100)]
 
 
 class _Part(BaseModel):
@@ -78,6 +79,17 @@ class _Use(_Mean):
     resource: str
 
 
+class _LimitUse(_Part):
+    plugin: str
+    label: str
+    value: str
+    namespace: str | None
+    resource: str
+    limit: _Amount
+    peak: _Amount
+    not_in_profiles: list[str]
+
+
 class _Unplaced(_Part):
     plugin: str
     message: str
@@ -98,6 +110,7 @@ class _Result(_OfRuns):
     by_tenant: list[_OfTenant] = []
     by_size: list[_OfSize] = []
     utilization: list[_Use] = []
+    limit_use: list[_LimitUse] = []
     unplaced: list[_Unplaced] = []
     real_waits: _RealWaits | None = None
     tenant_label: str = ""

@@ -30,6 +30,7 @@ from kruntimes_core.lab.simulation.figures import (
     is_time,
 )
 from kruntimes_core.lab.simulation.idle_settings import setting_lines
+from kruntimes_core.lab.simulation.limit_use import highest
 from kruntimes_core.lab.simulation.real_waits import real_wait_warnings
 from kruntimes_core.lab.simulation.results import real_waits_by_tenant
 from kruntimes_core.lab.simulation.simulation_format import RealWaits, Simulation, Waits, waits_from
@@ -234,7 +235,8 @@ def _means(seeds: Sequence[Waits[float]]) -> Waits[float]:
 def _side(side: Side) -> ComparedSide:
     """Build a side's entry in the document. Its unplaced Runs are from the seed that has the most."""
     worst = max(side.documents, key=lambda document: document["runs"]["unplaced"])
-    return {"file": side.file, "unplaced": worst.get("unplaced") or []}
+    limits = highest([document.get("limitUse", []) for document in side.documents])
+    return {"file": side.file, "unplaced": worst.get("unplaced") or [], "limitUse": limits}
 
 
 def _unplaced_warnings(a: Side, b: Side) -> Iterator[str]:

@@ -5,7 +5,7 @@ The docstring of a key is its text in the reference.
 
 from typing import TypedDict
 
-from kruntimes_core.lab.simulation.simulation_format import RealWaits, UnplacedRuns
+from kruntimes_core.lab.simulation.simulation_format import LimitUse, RealWaits, UnplacedRuns
 
 COMPARISON_API_VERSION = "kruntimes.io/comparison/v1"
 
@@ -17,6 +17,8 @@ class ComparedSide(TypedDict):
     """Its file."""
     unplaced: list[UnplacedRuns]
     """The Runs that it never placed with its worst seed, as in a [simulation](#simulation)."""
+    limitUse: list[LimitUse]
+    """The use of its limits as in a [simulation](#simulation), each with the highest peak of any seed."""
 
 
 class ComparedFigure(TypedDict):

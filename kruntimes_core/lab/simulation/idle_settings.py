@@ -87,7 +87,7 @@ class _Scope:
 
     def why_absent(self, subject: Subject) -> str | None:
         """Return why none of these Runs or Pods matches the subject, or None if some do."""
-        selector, request, capacity = subject
+        selector, request, capacity, _ = subject
         if next(self._matching(selector), None) is None:
             return self._unmatched(selector)
         if request is not None and not any(request in set(run.request) for run in self._matching(selector)):

@@ -10,6 +10,7 @@ from typing import TypeVar
 from kruntimes_core.framework.profile import Profiles
 from kruntimes_core.lab.simulation.contention import contended_shares
 from kruntimes_core.lab.simulation.idle_settings import setting_lines, settings_without_effect
+from kruntimes_core.lab.simulation.limit_use import limit_use
 from kruntimes_core.lab.simulation.real_waits import real_wait_warnings
 from kruntimes_core.lab.simulation.simulation_format import (
     SIMULATION_API_VERSION,
@@ -48,6 +49,7 @@ def result_of(
     document = simulation_document(simulator.runs, simulator.capacity_changes, label)
     idle = settings_without_effect(simulator.workload, simulator.profiles)
     real = None if other_pods else document["realWaits"]
+    document["limitUse"] = limit_use(simulator.runs, simulator.profiles)
     document["startTime"] = exact_time(simulator.workload.began)
     document["startLatencySeconds"] = round(float(simulator.workload.start_latency), _DIGITS)
     document["settingsWithoutEffect"] = idle

@@ -126,6 +126,28 @@ class Utilization(TypedDict):
     """The mean share of the available capacity that Runs used, or null if none was available."""
 
 
+class LimitUse(TypedDict):
+    """The use of one limit by the Runs with one value of a label."""
+
+    plugin: str
+    """The plugin that has the limit."""
+    label: str
+    """The label of the limited Runs."""
+    value: str
+    """Their value of the label. It is empty for the Runs without the label."""
+    namespace: str | None
+    """Their namespace, or null for a limit on all namespaces together."""
+    resource: str
+    """The resource."""
+    limit: int
+    """The most that these Runs may use."""
+    peak: int
+    """The most that they used at one time. A Run counts from its placement to its end."""
+    notInProfiles: list[str]
+    """The profiles that have some of these Runs but not this limit. Their Runs count for `peak`, and can take
+    it past the limit."""
+
+
 class UnplacedRuns(TypedDict):
     """The Runs of one Runtime that were never placed, for the same reason."""
 
@@ -220,6 +242,9 @@ class Simulation(_Head, RunFigures):
     """`runs`, `waitSeconds` and `boundedSlowdown` for each request."""
     utilization: NotRequired[list[Utilization]]
     """An entry for each Runtime and resource."""
+    limitUse: NotRequired[list[LimitUse]]
+    """The peak use of each limit that applies to some Run, such as those of Quota and FairShare. A limit for
+    `"*"` has an entry for each value."""
     unplaced: NotRequired[list[UnplacedRuns]]
     """The Runs that were never placed, by Runtime and reason."""
     startTime: NotRequired[str]

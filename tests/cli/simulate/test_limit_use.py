@@ -1,0 +1,124 @@
+"""`simulate` and `compare` report the peak use of each limit."""
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+from kruntimes_core.cli.main import main
+
+TRACE = """\
+arrival,duration,request.gpu,label.tenant,runtime
+0,10,2,ml,py
+0,10,2,ml,py
+0,10,2,ml,py
+0,10,1,web,py
+10,0,1,web,py
+10,10,1,web,py
+0,10,5,ops,py
+0,10,1,,py
+0,10,,idle,py
+"""
+SCENARIO = """\
+apiVersion: kruntimes.io/scenario/v1
+fleet: [{pods: 1, capacity: {runs: 99}}]
+streams: [{name: s, poisson: {perSecond: 1}, until: 20s, duration: 5s}]
+"""
+ON_TRACE = "--trace t.csv --pods 2 --capacity runs=9,gpu=20 --start-latency 0"
+TABLE = '{ml: {gpu: 5}, "*": {gpu: 3}, "": {gpu: 2}, absent: {gpu: 1}}'
+LIMITS = {"Quota": f"{{tenant: {TABLE}}}", "FairShare": TABLE}
+
+
+def enabling(plugin, limits):
+    return f"plugins: {{enabled: [{{name: {plugin}, arguments: {{limits: {limits}}}}}]}}\n"
+
+
+@pytest.fixture
+def output(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    Path("t.csv").write_text(TRACE)
+    Path("default.yaml").write_text("")
+    Path("c.yaml").write_text(enabling("Quota", LIMITS["Quota"]))
+
+    def run(line):
+        code = main(line.split())
+        out, err = capsys.readouterr()
+        assert code in (0, 1), err
+        return out
+
+    return run
+
+
+def fields(entries, *keys):
+    return [tuple(entry[key] for key in keys) for entry in entries]
+
+
+@pytest.mark.parametrize(("plugin", "namespace"), [("Quota", None), ("FairShare", "default")])
+def test_each_limit_that_applies_to_a_run_has_its_peak(output, plugin, namespace):
+    Path("c.yaml").write_text(enabling(plugin, LIMITS[plugin]))
+    entries = json.loads(output(f"simulate {ON_TRACE} --config c.yaml -o json"))["limitUse"]
+    assert fields(entries, "value", "peak", "limit") == [
+        ("", 1, 2),
+        ("ml", 4, 5),
+        ("ops", 0, 3),
+        ("web", 1, 3),
+    ]
+    assert set(fields(entries, "plugin", "label", "namespace", "resource")) == {
+        (plugin, "tenant", namespace, "gpu")
+    }
+
+
+@pytest.mark.parametrize(
+    ("plugin", "limits", "expected"),
+    [
+        ("Quota", '{tenant: {"": {runs: 3}}}', [(None, 3)]),
+        ("FairShare", '{"": {runs: 3}}', [("a", 3), ("b", 2)]),
+    ],
+)
+def test_only_a_limit_of_the_cluster_adds_up_the_namespaces(output, plugin, limits, expected):
+    Path("t.csv").write_text("arrival,duration,namespace\n" + 4 * "0,10,a\n" + 2 * "0,10,b\n")
+    Path("c.yaml").write_text(enabling(plugin, limits))
+    entries = json.loads(output(f"simulate {ON_TRACE} --config c.yaml -o json"))["limitUse"]
+    assert fields(entries, "namespace", "peak") == expected
+
+
+def test_the_text_and_the_page_show_the_fullest_limit_first(output):
+    text = output(f"simulate {ON_TRACE} --config c.yaml --html r.html")
+    assert re.search(r"PEAK USE +LIMIT\ntenant=ml +\(all\) +Quota +gpu +4 +5\nRuns without tenant ", text)
+    page = re.sub(r"(<[^>]*>|\s)+", " ", Path("r.html").read_text())
+    assert "Peak use Limit tenant=ml (all) Quota gpu 4 5 " in page
+    assert "PEAK USE" not in output(f"simulate {ON_TRACE}")
+
+
+def test_a_profile_that_lifts_a_limit_is_named_beside_the_excess(output):
+    Path("t.csv").write_text(TRACE + "1,5,3,ml,go\n")
+    lifted = enabling("Quota", "{tenant: {ml: {gpu: 9}}}").strip()
+    profile = f"profiles: [{{name: large, runtimes: [go], {lifted}}}]"
+    Path("c.yaml").write_text(enabling("Quota", "{tenant: {ml: {gpu: 5}}}") + profile)
+    entries = json.loads(output(f"simulate {ON_TRACE} --config c.yaml -o json"))["limitUse"]
+    assert fields(entries, "peak", "limit", "notInProfiles") == [(7, 5, ["large"]), (7, 9, ["default"])]
+
+
+def test_compare_shows_the_limits_of_a_side_and_opens_a_result_without_them(output):
+    text = output(f"compare default.yaml c.yaml {ON_TRACE}")
+    assert re.search(r"LIMIT OF B FOR .*\ntenant=ml +\(all\) +Quota +gpu +4 +5\n", text)
+    assert "LIMIT OF A" not in text
+    result = json.loads(output(f"simulate {ON_TRACE} --config c.yaml -o json"))
+    Path("b.json").write_text(json.dumps(result))
+    entries = result.pop("limitUse")
+    Path("a.json").write_text(json.dumps(result))
+    compared = json.loads(output("compare a.json b.json -o json"))
+    assert (compared["a"]["limitUse"], compared["b"]["limitUse"]) == ([], entries)
+
+
+def test_compare_reports_the_highest_peak_of_any_seed(output):
+    Path("s.yaml").write_text(SCENARIO)
+    Path("c.yaml").write_text(enabling("Quota", '{tenant: {"": {runs: 99}}}'))
+    results = [
+        json.loads(output(f"simulate s.yaml --config c.yaml --seed {seed} -o json")) for seed in range(4)
+    ]
+    peaks = [result["limitUse"][0]["peak"] for result in results]
+    compared = json.loads(output("compare default.yaml c.yaml s.yaml --seeds 4 -o json"))
+    assert len(set(peaks)) > 1
+    assert fields(compared["b"]["limitUse"], "peak") == [(max(peaks),)]
