@@ -1,10 +1,12 @@
 """A Run keeps the time that it has waited when a scheduler starts, reloads or takes over."""
 
+import json
 from datetime import timedelta
 
 import pytest
 
 from harness import SteppedScheduler
+from kruntimes_core.cli.main import main
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.testing import condition_object
@@ -116,3 +118,18 @@ def test_an_old_run_that_becomes_pending_again_begins_a_new_wait():
     scheduler.settle()
     create(scheduler, "urgent", labels=URGENT)
     assert order(scheduler) == ["urgent", "old"]
+
+
+@pytest.mark.parametrize(("waited", "expected"), [(59, ["urgent", "old"]), (60, ["old", "urgent"])])
+def test_the_plan_of_a_dump_has_the_order_of_its_scheduler(waited, expected, tmp_path, capsys):
+    scheduler = SteppedScheduler(aging())
+    create(scheduler, "old")
+    scheduler.advance(waited)
+    create(scheduler, "urgent", labels=URGENT)
+    assert order(scheduler) == expected
+    dump = tmp_path / "dump.json"
+    dump.write_text("".join(scheduler.engine.dump(scheduler.now).json_pieces({})))
+    config = tmp_path / "config.yaml"
+    config.write_text("plugins: {enabled: [{name: FairQueue, arguments: {agingSeconds: 60}}]}")
+    main(["plan", "-f", str(dump), "--config", str(config), "-o", "json"])
+    assert [made["run"] for made in json.loads(capsys.readouterr().out)["decisions"]] == expected
