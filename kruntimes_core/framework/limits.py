@@ -48,10 +48,11 @@ def _checked_table(table: dict[str, dict[str, int]]) -> dict[str, dict[str, int]
     return table
 
 
-def _checked_label(label: str) -> str:
-    if not is_qualified_name(label):
-        raise ValueError(f"{label!r} is no name of a label, so no Run has it")
-    return label
+def _checked_labels(tables: dict[str, object]) -> dict[str, object]:
+    for label in tables:
+        if not is_qualified_name(label):
+            raise ValueError(f"{label!r} is no name of a label, so no Run has it")
+    return tables
 
 
 _Amount = Annotated[int, BeforeValidator(_whole_amount, json_schema_input_type=int | str)]
@@ -62,11 +63,11 @@ class Limits:
 
     `table` has the amounts by value and resource, as in `{"ml": {"gpu": 8}}`. The value `"*"` gives each
     unlisted value a limit of its own, and `""` limits the Runs without a value together. In a plugin's
-    `Arguments`, the types `Limits.Label` and `Limits.Table` refuse what could apply to no Run.
+    `Arguments`, the types `Limits.Table` and `Limits.TableByLabel` refuse what could apply to no Run.
     """
 
-    Label: TypeAlias = Annotated[str, AfterValidator(_checked_label)]
     Table: TypeAlias = Annotated[dict[str, dict[str, _Amount]], AfterValidator(_checked_table)]
+    TableByLabel: TypeAlias = Annotated[dict[str, Table], AfterValidator(_checked_labels)]
 
     def __init__(self, label: str, table: Mapping[str, Mapping[str, int]]) -> None:
         self._label = label

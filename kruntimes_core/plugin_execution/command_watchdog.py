@@ -33,7 +33,7 @@ SlowLoad = Callable[[LoadingStep, float], None]
 """Reports a step of loading that takes long, with its limit in seconds."""
 
 
-class Limits(NamedTuple):
+class TimeLimits(NamedTuple):
     """How long plugins may take."""
 
     call_seconds: float
@@ -44,7 +44,7 @@ class Limits(NamedTuple):
     """The text that ends the error message if an import or a constructor takes too long."""
 
 
-def call_on(thread: PluginThread, action: Callable[[], T], current: CurrentCall, limits: Limits) -> T:
+def call_on(thread: PluginThread, action: Callable[[], T], current: CurrentCall, limits: TimeLimits) -> T:
     """Run an action on a thread, and return its result or raise its exception.
 
     If a call hangs, raise `HangingPluginError`, which reports the plugin.
@@ -75,7 +75,7 @@ def _wait_for_job(
     thread: PluginThread,
     ended: SimpleQueue[BaseException | None],
     current: CurrentCall,
-    limits: Limits,
+    limits: TimeLimits,
 ) -> BaseException | None:
     """Wait for the job to end, and return its exception or None. Raise `HangingPluginError` if a call hangs.
 
@@ -134,10 +134,10 @@ class AttendedCalls:
     ) -> None:
         """Start the plugin thread.
 
-        current: where the thread records its calls. For the other arguments, see `Limits`.
+        current: where the thread records its calls. For the other arguments, see `TimeLimits`.
         """
         self._current = current
-        self._limits = Limits(limit_seconds, load_seconds, slow_load)
+        self._limits = TimeLimits(limit_seconds, load_seconds, slow_load)
         self._thread = PluginThread(name="kruntimes-plan")
 
     def call(self, action: Callable[[], T]) -> T:

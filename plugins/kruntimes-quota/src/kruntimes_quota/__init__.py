@@ -17,7 +17,7 @@ class Quota:
 
         model_config = ConfigDict(use_attribute_docstrings=True)
 
-        limits: dict[Limits.Label, Limits.Table] = {}
+        limits: Limits.TableByLabel = {}
         """By label, value and resource: the most that these Runs may use, over all served namespaces."""
 
     host_api: ClassVar[str] = ">=1.7,<2"
