@@ -45,7 +45,7 @@ class ValidationRule:
 
 
 @dataclass(frozen=True, slots=True)
-class Node:
+class SchemaNode:
     """The schema of one value in an object, with the nodes of the value's fields or items."""
 
     types: frozenset[str]
@@ -57,10 +57,10 @@ class Node:
     pattern: str = ""
     matcher: re.Pattern[str] | None = None
     required: tuple[str, ...] = ()
-    properties: Mapping[str, Node] = field(default_factory=dict)
-    values: Node | None = None
+    properties: Mapping[str, SchemaNode] = field(default_factory=dict)
+    values: SchemaNode | None = None
     """The node of every value of a map (`additionalProperties`)."""
-    items: Node | None = None
+    items: SchemaNode | None = None
     open: bool = False
     """Whether fields that the schema does not list are kept."""
     list_keys: tuple[str, ...] = ()
@@ -75,7 +75,7 @@ class Node:
     """Whether this node or any below it has rules. If none has, `broken_rules` skips the value."""
 
 
-def read_schema(schema: Mapping[str, Any]) -> Node:
+def read_schema(schema: Mapping[str, Any]) -> SchemaNode:
     """Convert an `openAPIV3Schema` to a tree of nodes, and return its root."""
     properties = {name: read_schema(subschema) for name, subschema in schema.get("properties", {}).items()}
     additional = schema.get("additionalProperties")
@@ -85,7 +85,7 @@ def read_schema(schema: Mapping[str, Any]) -> Node:
     pattern = schema.get("pattern", "")
     rules = tuple(map(_validation_rule, schema.get("x-kubernetes-validations", ())))
     children = [*properties.values(), *(node for node in (values, items) if node is not None)]
-    return Node(
+    return SchemaNode(
         types=_types(schema),
         nullable=bool(schema.get("nullable")),
         format=schema.get("format", ""),
@@ -148,10 +148,10 @@ def json_type(value: Any) -> str:
 
 # Pruning
 
-_EMPTY_SCHEMA = Node(types=frozenset())
+_EMPTY_SCHEMA = SchemaNode(types=frozenset())
 
 
-def prune(node: Node, value: Any, old: Any, path: str, unknown: list[str]) -> Any:
+def prune(node: SchemaNode, value: Any, old: Any, path: str, unknown: list[str]) -> Any:
     """Return `value` without unknown fields and needless nulls, or the same object if it has none.
 
     old: the previous value. A part that `value` shares with it is pruned already, and is skipped.
@@ -176,7 +176,7 @@ def prune(node: Node, value: Any, old: Any, path: str, unknown: list[str]) -> An
 
 
 def _prune_object(
-    node: Node, value: ObjectDict, old: ObjectDict, path: str, unknown: list[str]
+    node: SchemaNode, value: ObjectDict, old: ObjectDict, path: str, unknown: list[str]
 ) -> ObjectDict:
     kept: ObjectDict = {}
     changed = False
@@ -200,7 +200,7 @@ def _prune_object(
 # Defaulting
 
 
-def fill(node: Node, value: Any, old: Any) -> Any:
+def fill(node: SchemaNode, value: Any, old: Any) -> Any:
     """Return `value` with the schema's defaults, or the same object if none is missing.
 
     old: the previous value. A part that `value` shares with it has its defaults already, and is skipped.
@@ -216,7 +216,7 @@ def fill(node: Node, value: Any, old: Any) -> Any:
     return value
 
 
-def _fill_object(node: Node, value: ObjectDict, old: ObjectDict) -> ObjectDict:
+def _fill_object(node: SchemaNode, value: ObjectDict, old: ObjectDict) -> ObjectDict:
     changes: ObjectDict = {}
     for name, field_node in node.properties.items():
         field_value = value.get(name)

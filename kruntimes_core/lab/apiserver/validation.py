@@ -27,7 +27,7 @@ from kruntimes_core.lab.apiserver.errors import (
     too_many,
     type_invalid,
 )
-from kruntimes_core.lab.apiserver.schema import Node, ValidationRule, child, index, json_type
+from kruntimes_core.lab.apiserver.schema import SchemaNode, ValidationRule, child, index, json_type
 from kruntimes_core.model.fields import ObjectDict
 
 if TYPE_CHECKING:
@@ -52,7 +52,7 @@ class Checker:
         self.errors: list[FieldError] = []
         self._root = root
 
-    def check(self, node: Node, value: Any, old: Any, path: str) -> None:
+    def check(self, node: SchemaNode, value: Any, old: Any, path: str) -> None:
         """Validate `value` against `node`, unless it equals `old`, its previous value or `ABSENT`."""
         if value is old or value == old:
             return
@@ -72,11 +72,11 @@ class Checker:
         if node.enum is not None and value not in node.enum:
             self.errors.append(not_supported(path, value, map(str, node.enum)))
 
-    def _report_wrong_type(self, node: Node, value: Any, path: str) -> None:
+    def _report_wrong_type(self, node: SchemaNode, value: Any, path: str) -> None:
         wanted = " or ".join(sorted(node.types))
         self.errors.append(type_invalid(path, value, f"must be of type {wanted}"))
 
-    def _check_type(self, node: Node, value: Any, path: str) -> None:
+    def _check_type(self, node: SchemaNode, value: Any, path: str) -> None:
         given = json_type(value)
         if not node.types or given in node.types:
             return
@@ -92,7 +92,7 @@ class Checker:
                 # object.
                 self.errors.append(invalid("", "", f"{path} must be an integer or a string"))
 
-    def _check_limits(self, node: Node, type_name: str, size: float, value: Any, path: str) -> bool:
+    def _check_limits(self, node: SchemaNode, type_name: str, size: float, value: Any, path: str) -> bool:
         """Return whether a number, a length or a count is within its limits, and record an error if not."""
         least, greatest = node.limits.get(type_name, (None, None))
         if greatest is not None and size > greatest:
@@ -109,21 +109,21 @@ class Checker:
             return False
         return True
 
-    def _check_string(self, node: Node, value: str, path: str) -> None:
+    def _check_string(self, node: SchemaNode, value: str, path: str) -> None:
         within_limits = self._check_limits(node, "string", len(value), value, path)
         if within_limits and node.matcher is not None and not node.matcher.search(value):
             self.errors.append(invalid(path, value, f"should match '{node.pattern}'"))
         if not _has_format(node.format, value):
             self.errors.append(type_invalid(path, value, f"must be of type {node.format}"))
 
-    def _check_number(self, node: Node, value: int | float, path: str) -> None:
+    def _check_number(self, node: SchemaNode, value: int | float, path: str) -> None:
         low, high = _RANGES.get(node.format, _RANGES["int64"])
         if "integer" in node.types and not (value == int(value) and low <= value <= high):
             # A kube-apiserver reports this error at the root of the validated part, and not at the field.
             self.errors.append(invalid(self._root, "", f"{path} must be an {node.format or 'int64'}"))
         self._check_limits(node, "number", value, value, path)
 
-    def _check_list(self, node: Node, value: list[Any], old: Any, path: str) -> None:
+    def _check_list(self, node: SchemaNode, value: list[Any], old: Any, path: str) -> None:
         if node.items is not None:
             find_previous = partner_finder(node, old)
             for position, item in enumerate(value):
@@ -131,7 +131,7 @@ class Checker:
                 self.check(node.items, item, ABSENT if before is None else before, index(path, position))
         self._check_limits(node, "array", len(value), len(value), path)
 
-    def _check_object(self, node: Node, value: ObjectDict, old: ObjectDict, path: str) -> None:
+    def _check_object(self, node: SchemaNode, value: ObjectDict, old: ObjectDict, path: str) -> None:
         self._check_limits(node, "object", len(value), len(value), path)
         for name, field_value in value.items():
             field_node = node.properties.get(name, node.values)
@@ -177,7 +177,7 @@ def _is_base64(text: str) -> bool:
 # Lists that are maps or sets
 
 
-def partner_finder(node: Node, old: Any) -> Callable[[Any], Any]:
+def partner_finder(node: SchemaNode, old: Any) -> Callable[[Any], Any]:
     """Return a function that finds the previous version of a list item in `old`, or returns None.
 
     Only the items of a list of type `map` have keys by which they can be found.
@@ -188,7 +188,7 @@ def partner_finder(node: Node, old: Any) -> Callable[[Any], Any]:
     return lambda item: old_items.get(_item_key(node, item)) if isinstance(item, dict) else None
 
 
-def _item_key(node: Node, item: ObjectDict) -> str:
+def _item_key(node: SchemaNode, item: ObjectDict) -> str:
     return _canonical_json([item.get(name) for name in node.list_keys])
 
 
@@ -196,7 +196,7 @@ def _canonical_json(value: Any) -> str:
     return json.dumps(value, sort_keys=True)
 
 
-def repeated(node: Node, value: Any, old: Any, path: str) -> Iterator[FieldError]:
+def repeated(node: SchemaNode, value: Any, old: Any, path: str) -> Iterator[FieldError]:
     """Yield an error for each duplicate in the lists of type `map` or `set`, skipping unchanged parts."""
     if value is old:
         return
@@ -213,7 +213,7 @@ def repeated(node: Node, value: Any, old: Any, path: str) -> Iterator[FieldError
                 yield from repeated(node.items, item, None, index(path, position))
 
 
-def _duplicate_items(node: Node, value: list[Any], path: str) -> Iterator[FieldError]:
+def _duplicate_items(node: SchemaNode, value: list[Any], path: str) -> Iterator[FieldError]:
     if not node.list_keys and not node.is_set:
         return
     counts: dict[str, int] = {}
@@ -241,7 +241,7 @@ def can_check_rules() -> bool:
     return find_spec("cel") is not None
 
 
-def broken_rules(node: Node, value: Any, old: Any, path: str = "") -> Iterator[FieldError]:
+def broken_rules(node: SchemaNode, value: Any, old: Any, path: str = "") -> Iterator[FieldError]:
     """Yield an error for each validation rule that a value, or any value inside it, breaks.
 
     old: the previous value, or None if there was none.
@@ -264,7 +264,7 @@ def broken_rules(node: Node, value: Any, old: Any, path: str = "") -> Iterator[F
             yield from broken_rules(node.items, item, find_previous(item), index(path, position))
 
 
-def _check_node_rules(node: Node, value: Any, old: Any, path: str) -> Iterator[FieldError]:
+def _check_node_rules(node: SchemaNode, value: Any, old: Any, path: str) -> Iterator[FieldError]:
     for rule in node.rules:
         needs_old = "oldSelf" in rule.text
         if needs_old and old is None:

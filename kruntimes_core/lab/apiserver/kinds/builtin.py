@@ -18,7 +18,7 @@ from kruntimes_core.lab.apiserver.kinds.strategy import Decoded, Resource
 from kruntimes_core.lab.apiserver.kinds.typed import TypedStrategy, read_schemas
 from kruntimes_core.lab.apiserver.metadata import NameProblems, problems_of_label
 from kruntimes_core.lab.apiserver.objects import metadata_of, spec_of, status_of, without
-from kruntimes_core.lab.apiserver.schema import Node
+from kruntimes_core.lab.apiserver.schema import SchemaNode
 from kruntimes_core.lab.apiserver.selectors import METADATA, at
 from kruntimes_core.lab.apiserver.table_printers import (
     CONFIG_MAP_COLUMNS,
@@ -147,7 +147,7 @@ def builtin_resources() -> tuple[Resource, ...]:
     return (*_core_resources(schemas), *_named_group_resources(schemas))
 
 
-def _core_resources(schemas: Mapping[str, Node]) -> tuple[Resource, ...]:
+def _core_resources(schemas: Mapping[str, SchemaNode]) -> tuple[Resource, ...]:
     return (
         Resource(
             *("", "v1", "configmaps", "configmap", "ConfigMap"),
@@ -194,7 +194,7 @@ def _core_resources(schemas: Mapping[str, Node]) -> tuple[Resource, ...]:
     )
 
 
-def _named_group_resources(schemas: Mapping[str, Node]) -> tuple[Resource, ...]:
+def _named_group_resources(schemas: Mapping[str, SchemaNode]) -> tuple[Resource, ...]:
     return (
         Resource(
             *("events.k8s.io", "v1", "events", "event", "Event"),

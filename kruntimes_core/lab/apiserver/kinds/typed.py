@@ -17,7 +17,7 @@ import yaml
 from kruntimes_core.lab.apiserver.kinds.strategy import Decoded, Strategy
 from kruntimes_core.lab.apiserver.metadata import Misshapen, clean_metadata
 from kruntimes_core.lab.apiserver.objects import micro_time
-from kruntimes_core.lab.apiserver.schema import Node, child, index, json_type, read_schema
+from kruntimes_core.lab.apiserver.schema import SchemaNode, child, index, json_type, read_schema
 from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.times import format_time, parse_time
 
@@ -26,7 +26,7 @@ _MICRO_TIME = "micro-time"
 
 
 @cache
-def read_schemas() -> Mapping[str, Node]:
+def read_schemas() -> Mapping[str, SchemaNode]:
     """Load the schemas of the built-in kinds from `schemas.yaml`, and return them by kind."""
     text = files(__package__).joinpath("schemas.yaml").read_text("utf-8")
     schemas: Mapping[str, Any] = yaml.load(text, Loader=yaml.CSafeLoader)
@@ -36,7 +36,7 @@ def read_schemas() -> Mapping[str, Node]:
 class TypedStrategy(Strategy):
     """Reads an object with the schema of its Go type."""
 
-    def __init__(self, table: str, schema: Node) -> None:
+    def __init__(self, table: str, schema: SchemaNode) -> None:
         super().__init__(table)
         self._schema = schema
 
@@ -48,7 +48,7 @@ class TypedStrategy(Strategy):
         return Decoded({**decoded, "metadata": metadata}, tuple(unknown))
 
 
-def _read_value(node: Node, value: Any, path: str, unknown: list[str]) -> Any:
+def _read_value(node: SchemaNode, value: Any, path: str, unknown: list[str]) -> Any:
     """Return `value` as the Go type would store it: known fields, times rewritten, defaults, no nulls.
 
     The paths of unknown fields are appended to `unknown`. Raises `Misshapen` for a value of the wrong type.
@@ -70,7 +70,7 @@ def _read_value(node: Node, value: Any, path: str, unknown: list[str]) -> Any:
     return value
 
 
-def _read_object(node: Node, value: ObjectDict, path: str, unknown: list[str]) -> ObjectDict:
+def _read_object(node: SchemaNode, value: ObjectDict, path: str, unknown: list[str]) -> ObjectDict:
     kept: ObjectDict = {}
     for name, field_value in value.items():
         field_node = node.properties.get(name, node.values)

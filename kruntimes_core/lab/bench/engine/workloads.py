@@ -37,7 +37,7 @@ _CONCURRENT_RUNS = 4
 """How many measured Runs are active at a time. Earlier ones are ended, so that the load stays constant."""
 _HEARTBEAT_SECONDS = 5.0
 _ROUNDS = 20
-"""`Pauses` keeps this many times the Runs of a repeat, because a collection scans what stays alive."""
+"""`CollectorPauses` keeps this many times the Runs of a repeat, as a collection scans what stays alive."""
 
 
 class Repeat(NamedTuple):
@@ -293,7 +293,7 @@ def _lists(driver: EngineDriver) -> tuple[PodsListed, RunsListed]:
 
 
 @dataclass(frozen=True, slots=True)
-class Pauses:
+class CollectorPauses:
     """Measures the garbage collector's pauses, with the known objects frozen as in the scheduler."""
 
     name: str = "pauses"
@@ -365,7 +365,7 @@ def _whole_placements(shape: Shape, setup: EngineSetup, repeat: int) -> Iterator
     return (sample[Quantity(WHOLE, MICROSECONDS)] for sample in _PLACEMENTS.samples(shape, setup, repeat))
 
 
-Workload = Timed | Pauses | Memory | SimulationWorkload | Variety | QuestionSteps
+Workload = Timed | CollectorPauses | Memory | SimulationWorkload | Variety | QuestionSteps
 """Something to measure: `samples` takes the measurements, and `each` names their unit of work."""
 WORKLOADS: tuple[Workload, ...] = (
     _PLACEMENTS,
@@ -407,7 +407,7 @@ WORKLOADS: tuple[Workload, ...] = (
         unit=MILLISECONDS,
         places=False,
     ),
-    Pauses(),
+    CollectorPauses(),
     Memory(),
     SimulationWorkload(_whole_placements),
     Variety(),
