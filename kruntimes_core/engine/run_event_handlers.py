@@ -181,6 +181,10 @@ class RunEventHandlers:
         If the reservation was on that Pod, this confirms the bind.
         """
         assumption = entry.assumption
+        if assumption is None and (group := self.queue.groups.of(entry)) is not None:
+            # A group that neither waits nor uses anything is dropped, so the capacity is allocated first.
+            self.assumed.allocate(entry, WakeupSource.TARGET)
+            self.queue.placed_by_another(entry, group)
         self._stop(entry)
         if assumption is None:
             entry.succeed()

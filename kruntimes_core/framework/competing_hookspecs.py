@@ -115,7 +115,7 @@ class CompetingHooks:
         the group "". Called while Runs wait in the Runtime, for each group whose arguments have changed.
         Between equal keys, the charge decides (see `group_cost`). Within a group, Runs go by `queue_key` or
         in order of arrival. At most one plugin may implement this hook and `group_cost`. Their results are
-        reused even if the plugin is `stateful`.
+        reused even if the plugin is `stateful`. A standby calls both hooks too, to keep the charges.
 
         group: the name of the group, which is the value of that label.
         used: the sum of the requests of the group's active and assumed Runs of this namespace and Runtime. It

@@ -67,6 +67,43 @@ def test_a_call_that_hangs_is_abandoned_and_its_profile_is_not_called_until_it_r
     assert "an abandoned call returned plugin=Hanger" in logged
 
 
+def test_a_group_hook_that_hangs_on_a_standby_takes_one_thread_and_blocks_no_placement() -> None:
+    release = threading.Event()
+    calls: list[str] = []
+
+    def hanging_once(group: str) -> int:
+        calls.append(group)
+        if len(calls) == 1:
+            release.wait(30)
+        return 1
+
+    scheduler = SteppedScheduler(
+        profiles_of(fake_plugin("Hanger", group_label="tenant", group_cost=hanging_once, filter=passing))
+    )
+    scheduler.engine.stand_down(scheduler.now)
+    scheduler.pod("py-0", runs=4)
+    scheduler.run("waiting")
+
+    async def work_off(planner: ThreadPluginWorker) -> None:
+        scheduler.observe()
+        while (work := scheduler.engine.take(scheduler.now)) is not None:
+            scheduler.engine.finish(work, await executed(planner, work), scheduler.now)
+
+    async def scene(planner: ThreadPluginWorker) -> None:
+        for name in ("on-0", "on-1"):
+            scheduler.run(name, pod="py-0")
+            await work_off(planner)
+        assert (len(calls), planner.stuck) == (1, {"Hanger": 1})
+        assert planner.block_of(scheduler.engine.profiles.all[0]) is None
+        scheduler.engine.lead(scheduler.now)
+        await work_off(planner)
+        release.set()
+        await returned(planner)
+
+    planning(scene)
+    assert scheduler.engine.find("team-a", "waiting").assumption is not None
+
+
 @pytest.mark.heavy
 @pytest.mark.parametrize("hook", ["keep", "group_key", "admit", "postfilter"])
 def test_the_watchdog_names_the_plugin_in_every_kind_of_call(hook: str) -> None:

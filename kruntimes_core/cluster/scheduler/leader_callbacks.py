@@ -99,6 +99,7 @@ class SchedulerLeadership:
     def stop(self) -> None:
         """Stop deciding."""
         self.stopping = True
+        self._engine.stop_charging()
         self.changed()
 
     async def release(self) -> None:
@@ -126,7 +127,7 @@ class SchedulerLeadership:
         self.deciding = deciding
         now = self._clock.now()
         if deciding:
-            self._engine.lead(now, same_term=self._decided_in_term)
+            self._engine.lead(now)
             if self._since and not self._decided_in_term:
                 self.catch_up_seconds = (now.ticks - self._since) / SECOND
             self._decided_in_term = True

@@ -111,16 +111,6 @@ def test_a_placed_run_raises_its_group_to_the_level_at_its_own_arrival():
     assert (scene["b"].charge, scene.reranked()) == (2, "b")
 
 
-def test_a_new_leader_begins_without_charges_and_without_the_levels_of_earlier_arrivals():
-    scene = competing()
-    later = scene.wait("b")
-    scene.at(16)
-    scene.groups.reset()
-    assert scene.reranked() == "ab"
-    scene.groups.leave(later, placed=True)
-    assert (scene["a"].charge, scene["b"].charge) == (0, 0)
-
-
 def test_restoring_a_record_replaces_the_current_charges():
     scene = competing()
     for runtime in ("unknown", "py"):
@@ -258,7 +248,8 @@ def test_a_runtime_is_forgotten_with_its_last_run_and_pod_and_late_results_are_i
 def test_nothing_is_kept_after_clearing_or_for_a_profile_without_groups():
     cleared, plain = competing(), RuntimeGroups("no groups")
     cleared.use("a")
-    cleared.groups.clear()
+    with cleared.groups.counting_again():
+        pass
     for scene, entry in ((cleared, cleared.waiting), (plain, plain.wait("a"))):
         assert (list(scene.groups), scene.groups.of(entry), scene.call_plugin()) == ([], None, "")
 

@@ -89,9 +89,10 @@ def test_a_resumed_hold_gives_way_to_an_older_hold_on_its_pod(store):
     assert (store.holders(), entry.holder, len(store)) == ({"py-1": older}, False, 1)
 
 
-def test_clearing_ends_suspended_holds_too(store):
+def test_the_holders_include_those_with_suspended_holds(store):
     entry, being_bound = store.give("py-0"), store.give("py-1")
     store.suspend(being_bound, make_pod("py-1"))
     assert len(store) == 2
-    store.clear()
+    for entry in store.holders():
+        store.end(entry)
     assert (len(store), store.holders(), entry.holder) == (0, {}, False)
