@@ -93,6 +93,7 @@ def test_the_holders_include_those_with_suspended_holds(store):
     entry, being_bound = store.give("py-0"), store.give("py-1")
     store.suspend(being_bound, make_pod("py-1"))
     assert len(store) == 2
-    for entry in store.holders():
-        store.end(entry)
+    assert store.entries() == [entry, being_bound]
+    for holder in store.entries():
+        store.end(holder)
     assert (len(store), store.holders(), entry.holder) == (0, {}, False)
