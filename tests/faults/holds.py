@@ -184,6 +184,8 @@ class HoldWatch:
             # A timer ends such a hold after the shortest backoff, and no plugin can delay that.
             overdue = now() - self._resumed_at[entry] > 2 * backoff_seconds
             return "long after a refusal" * overdue
+        if self._engine.watches.of(hold.run.runtime).missing is not None:
+            return ""  # no Run of the profile is placed now, and the hold is judged when the objects arrive
         spec, pod = self._specs[hold.run.uid], next((p for p in view.pods if p.uid == hold.pod.uid), None)
         if not (pod and view.lacks_only_capacity(spec, entry.run.labels, pod, rules)):
             return "in vain"

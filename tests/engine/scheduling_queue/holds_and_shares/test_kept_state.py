@@ -95,6 +95,16 @@ def test_weights_on_a_larger_scale_do_not_turn_minutes_of_debt_into_hours():
     assert charges(scheduler) == pytest.approx({"a": 2, "b": 0})
 
 
+def test_a_pod_that_starts_during_a_reload_shrinks_no_charge():
+    scheduler = scheduler_with(fair_share())
+    compete(scheduler)
+    scheduler.advance(100)
+    reload(scheduler, fair_share())
+    scheduler.pod("py-1", capacity={"cpu": "4"})
+    scheduler.settle()
+    assert charges(scheduler) == pytest.approx({"a": 100, "b": 0})
+
+
 # Holds at a reload
 
 
