@@ -45,8 +45,9 @@ class CompetingHooks:
             reads of it and of `watched`. It places the Run only if that is unchanged, and tries a rejected
             Run again if it changes. It needs host API 1.7.
         cluster_usage: the same for all namespaces that the scheduler serves. Until the Runs of each have been
-            listed once, a Run for which the hook reads it waits with the reason `UsageNotListed`. A namespace
-            that is paused later counts with its last known usage. It needs host API 1.7.
+            listed once, a Run for which the hook reads it waits with the reason `UsageNotListed`. That is
+            also so while a namespace stays paused since a takeover. One that is paused later counts with its
+            last known usage. It needs host API 1.7.
         watched: as for `prefilter`.
         namespace: the Run's namespace.
         runtime: the name of the Run's Runtime.

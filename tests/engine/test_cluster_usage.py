@@ -128,6 +128,19 @@ def test_only_runs_that_need_it_wait_until_every_namespace_is_listed(during_plan
     assert placed(scheduler)[-1] == "r"
 
 
+def test_a_namespace_that_was_paused_at_a_takeover_is_unknown_until_it_is_resumed():
+    scheduler = with_pods(seats(1))
+    scheduler.settle()
+    scheduler.engine.stand_down(scheduler.now)
+    scheduler.engine.pause(THERE, scheduler.now)
+    scheduler.engine.serve([THERE])
+    scheduler.engine.lead(scheduler.now)
+    scheduler.run("r", labels=SEAT)
+    assert placed(scheduler) == []
+    scheduler.engine.resume(THERE, scheduler.now)
+    assert placed(scheduler) == ["r"]
+
+
 @pytest.mark.parametrize("own_seats", [0, 1])
 def test_why_knows_that_seats_elsewhere_become_free_and_names_nothing_there(own_seats):
     scheduler = with_pods(seats(1 + own_seats))

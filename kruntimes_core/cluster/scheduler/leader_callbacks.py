@@ -127,6 +127,9 @@ class SchedulerLeadership:
         self.deciding = deciding
         now = self._clock.now()
         if deciding:
+            if not self._decided_in_term:
+                # The former leader may have bound Runs in a paused namespace that this replica has not seen.
+                self._engine.serve(self._informers.paused)
             self._engine.lead(now)
             if self._since and not self._decided_in_term:
                 self.catch_up_seconds = (now.ticks - self._since) / SECOND

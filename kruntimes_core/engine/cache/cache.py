@@ -223,9 +223,10 @@ class Cache:
 
     def expect_runs_of(self, namespaces: Iterable[str]) -> None:
         """Record that the usage of the cluster is unknown until each of these namespaces has been listed."""
-        self.unlisted = frozenset(namespaces)
-        self._pods_unlisted = set(self.unlisted)
-        self.nodes_unknown = bool(self.unlisted)
+        expected = frozenset(namespaces)
+        self.unlisted |= expected
+        self._pods_unlisted |= expected
+        self.nodes_unknown |= bool(expected)
 
     def runs_listed(self, namespace: str | None) -> None:
         """Record that the Runs of a namespace were listed, or of all if it is None.
