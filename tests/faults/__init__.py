@@ -5,8 +5,9 @@ The real informers, election, dispatcher, plugin worker and Events run on one th
 Three seeds in ten have a plugin that watches Nodes and ConfigMaps, and the faults of watched objects. One in
 ten has a plugin that returns wrong or incomparable values for single Runs (`odd.py`). From seed
 1,000,000 on, about one in six loses its permissions in one of two namespaces. From seed 1,000,000,000 on,
-half of them keep changing the labels of waiting Runs for some seconds. What docs/design/faults.md does not
-promise is counted apart, and breaks no rule.
+half of them keep changing the labels of waiting Runs for some seconds. From seed 2,000,000,000 on, half of
+them have limits of Quota for all namespaces. What docs/design/faults.md does not promise
+is counted apart, and breaks no rule.
 
 A report names one of these rules:
 
@@ -16,6 +17,8 @@ A report names one of these rules:
 - `undecided`: a Run was bound without a decision.
 - `outdated`: a new leader placed a Run before it knew the binds of the former one.
 - `filters`, `limit`: a placement broke a filter or a limit, judged by what that scheduler had been shown.
+- `quota`: a placement exceeded a limit for all namespaces, by what that scheduler had been shown, or by the
+  Runs that the server had at the bind.
 - `blind`, `kept`: a Run was placed while a plugin's watch had no list, or by a value that was never shown.
 - `delayed`: a Run that must respect a hold is expected to delay the holder.
 - `turn`: a hold began on a Pod for which an earlier Run of the same tenant waits.

@@ -1,6 +1,18 @@
 """The seeds that the second test line always simulates."""
 
-FIXED = (*range(150), 275, 34347, 1000018, 1000019, 2000020, 2000021, 2000087, 1000000004)
+FIXED = (
+    *range(150),
+    275,
+    34347,
+    1000018,
+    1000019,
+    2000020,
+    2000021,
+    2000087,
+    1000000004,
+    2000000389,
+    2000000463,
+)
 """In 275 and 34347, a Run with a smaller queue key and a tied Run pass a hold, which few seeds reach. In the
-next five, a namespace fails, and in three of them a new leader catches up by a watch. In the last, waiting
-Runs keep getting other labels."""
+next five, a namespace fails, and in three of them a new leader catches up by a watch. In the next, waiting
+Runs keep getting other labels. The last two have limits for all namespaces."""

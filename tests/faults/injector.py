@@ -368,7 +368,8 @@ class Injector:
 
     def _reloaded(self, fault: Fault, random: Random) -> None:
         label = random.choice((None, *LABELS)) if self._record.scenario.watching else None
-        self._reload(replace(draw_rules(Choices(fault.pick)), label=label))
+        quota = self._record.scenario.rules.quota
+        self._reload(replace(draw_rules(Choices(fault.pick)), label=label, quota=quota))
 
     def _reload(self, rules: Rules) -> None:
         self._deployment.rules = rules

@@ -12,7 +12,7 @@ from kruntimes_core.testing.harness import RUNS
 from tests.faults.cluster import FaultCluster
 from tests.faults.loop import now
 from tests.faults.network import Sent
-from tests.faults.oracle import ACTIVE
+from tests.faults.oracle import ACTIVE, within_quota
 from tests.faults.record import Record
 from tests.faults.replica import DURATIONS, Replica
 
@@ -27,6 +27,8 @@ class Judge:
         self._holder, self._held_since = "", 0.0
         self._excused: dict[str, str] = {}
         """The Runs whose last bind no scheduler could take into account, and why."""
+        self._bound_as: dict[str, str] = {}
+        """The app of each Run at its last bind, unless it has had another since."""
         self._largest: dict[str, dict[str, int]] = {}
         self._disowned: set[str] = set()
         cluster.server.api.observers[:] = [self._accepted]
@@ -48,11 +50,15 @@ class Judge:
         violations = self._cluster.server.invariants.take(version, judged=sent is not None)
         if isinstance(version, PodVersion):
             self._pod(version)
-        elif sent is not None:
+            return
+        if isinstance(version, RunVersion) and version.labels.get("app") != self._bound_as.get(version.uid):
+            self._bound_as.pop(version.uid, None)
+        if sent is not None:
             broken = [(one.invariant, one.text) for one in violations]
             broken += _foreign(write.before, obj)
             if version.active:
                 broken += self._barred(write.before)
+                broken += self._over_quota(version)
             self._judge(sent, write.before, version, broken)
 
     def _barred(self, run: ObjectDict) -> Iterator[tuple[str, str]]:
@@ -66,6 +72,23 @@ class Judge:
             waited = self._cluster.clock.now().wall - datetime.fromisoformat(stopped[0]["lastTransitionTime"])
             if waited.total_seconds() < self._cluster.specs[uid].retry_seconds:
                 yield "barred", f"it bound {uid} after {waited}, within its retry delay"
+
+    def _over_quota(self, run: RunVersion) -> Iterator[tuple[str, str]]:
+        """Judge a bind by what the server has, whatever its scheduler knew."""
+        rules, specs, app = self._record.scenario.rules, self._cluster.specs, run.labels["app"]
+        self._bound_as[run.uid] = app
+        if not rules.quota:
+            return
+        others = [uid for uid in self._sharing_a_quota(run) if uid != run.uid]
+        if any(specs[uid].namespace != specs[run.uid].namespace for uid in others):
+            self._record.count("a quota shared by two namespaces")
+        if not within_quota(specs[run.uid], app, [specs[uid] for uid in others], rules):
+            yield "quota", f"it bound {run.uid} beside {others}"
+
+    def _sharing_a_quota(self, run: RunVersion) -> list[str]:
+        active = (one for one in self._cluster.objects(RUNS) if one["status"]["phase"] in ACTIVE)
+        uids = (one["metadata"]["uid"] for one in active)
+        return [uid for uid in uids if self._bound_as.get(uid) == run.labels["app"]]
 
     def _lease(self, holder: str) -> None:
         if holder in ("", self._holder):
@@ -117,6 +140,8 @@ class Judge:
             return "restore"
         if rule is Invariant.OTHER_RUNTIME and run.pod_uid in self._disowned:
             return "pod disowned"
+        if rule == "quota":
+            return max(self._excused.get(uid, "") for uid in (run.uid, *self._sharing_a_quota(run)))
         if rule is not Invariant.OVERCOMMITTED:
             return ""
         usage = self._cluster.server.invariants.usage(run.pod_uid)

@@ -36,6 +36,7 @@ from kruntimes_core.engine.scheduling_queue.shares import Group
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
 from kruntimes_core.engine.stranded_runs import StrandedRuns
 from kruntimes_core.framework.runtime import ScheduleResult, postfilter, prefilter, watch_reads
+from kruntimes_core.framework.runtime.admission import UsageReads
 from kruntimes_core.framework.runtime.plan_results import HoldResult
 
 Mistake = Callable[[pytest.MonkeyPatch], None]
@@ -172,6 +173,35 @@ def usage_unchecked_at_commit(patch: pytest.MonkeyPatch) -> None:
         return inputs_unchanged(self, cycle, replace(outcome, usage_reads=None) if chosen else outcome)
 
     patch.setattr(SchedulingCycles, "inputs_unchanged", without_usage)
+
+
+def cluster_usage_unchecked_at_commit(patch: pytest.MonkeyPatch) -> None:
+    """In a burst, two profiles both give away the last seat of a limit for all namespaces."""
+    is_valid_for = UsageReads.is_valid_for
+    inputs_unchanged = SchedulingCycles.inputs_unchanged
+
+    def only_the_namespace(self, cycle, outcome):
+        with pytest.MonkeyPatch.context() as inner:
+            if isinstance(outcome, ScheduleResult):
+                inner.setattr(UsageReads, "is_valid_for", lambda *given: not given[1] or is_valid_for(*given))
+            return inputs_unchanged(self, cycle, outcome)
+
+    patch.setattr(SchedulingCycles, "inputs_unchanged", only_the_namespace)
+
+
+def seat_freed_at_a_timeout(patch: pytest.MonkeyPatch) -> None:
+    """A bind with an unknown outcome gives up its part of a limit for all namespaces."""
+    room_freed_at_a_timeout(patch)
+
+
+def paused_namespace_counted_as_last_seen(patch: pytest.MonkeyPatch) -> None:
+    """A new leader trusts what it saw as a standby of a namespace that it cannot list."""
+    serve = Engine.serve
+
+    def only_at_the_start(self, namespaces):
+        serve(self, set(namespaces) - self.runs.paused)
+
+    patch.setattr(Engine, "serve", only_at_the_start)
 
 
 def end_of_a_hold_wakes_nobody(patch: pytest.MonkeyPatch) -> None:
@@ -327,6 +357,9 @@ MISTAKES: dict[str, Mistake] = {
         targets_wake_nobody,
         any_timeout_passes_a_hold,
         usage_unchecked_at_commit,
+        cluster_usage_unchecked_at_commit,
+        seat_freed_at_a_timeout,
+        paused_namespace_counted_as_last_seen,
         end_of_a_hold_wakes_nobody,
         retry_at_sets_no_timer,
         staying_runs_set_no_timer,

@@ -12,6 +12,7 @@ from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.state_dump import RunProgress
 from kruntimes_core.lab.invariants import pod_version
 from kruntimes_core.model.hold import DelayedHold
+from kruntimes_core.model.usage import UNKNOWN_USAGE
 from kruntimes_core.testing.harness import PODS, RUNS
 from tests.faults.cluster import FaultCluster
 from tests.faults.plugins import BUDGET, EMBARGO_ENDS
@@ -79,6 +80,8 @@ class View:
     now: datetime
     kept: Mapping[str, Kept | None]
     """By Runtime."""
+    everywhere: list[Placed] | None
+    """The placed Runs of all namespaces, or None if those of some namespace are unknown."""
 
     def objections(self, run: RunSpec, labels: Mapping[str, str], pod: Pod, rules: Rules) -> list[str]:
         """The filters that reject the Pod."""
@@ -100,6 +103,7 @@ class View:
             or self.now >= EMBARGO_ENDS,
             "Pools": not rules.of(run.runtime).label or _in_pool(app, pod, self.kept[run.runtime]),
             "limit": self._within_limits(run, labels.get("tenant", ""), rules.of(run.runtime)),
+            "quota": self._within_quota(run, app, rules),
         }
         return [name for name, passed in passes.items() if not passed]
 
@@ -145,6 +149,18 @@ class View:
         limits = rules.fair_share.limits if rules.fair_share else ()
         return all(used[resource] <= most for whose, resource, most in limits if whose == tenant)
 
+    def _within_quota(self, run: RunSpec, app: str, rules: Rules) -> bool:
+        if self.everywhere is None:
+            return not any(whose == app and (what == "runs" or run.cpu) for whose, what, _ in rules.quota)
+        others = [one.run for one in self.everywhere if one.labels["app"] == app]
+        return within_quota(run, app, others, rules)
+
+
+def within_quota(run: RunSpec, app: str, others: list[RunSpec], rules: Rules) -> bool:
+    """others: the active Runs of the same app in all namespaces."""
+    used = {"runs": 1 + len(others), "cpu": sum(one.cpu for one in (run, *others)) if run.cpu else 0}
+    return all(used[resource] <= most for whose, resource, most in rules.quota if whose == app)
+
 
 def _in_pool(app: str, pod: Pod, kept: Kept | None) -> bool:
     if kept is None or seen_key(pod.node) not in kept:
@@ -175,25 +191,27 @@ def shown_to(
 
     since: from when the time of each Run on a Pod counts, as far as this scheduler knows.
     """
-    dump, placed = engine.dump(now), []
+    dump, everywhere = engine.dump(now), []
     for one in dump.runs:
         seen, assumed = (one.observation, one.assumed_on) if isinstance(one, RunProgress) else (one, None)
-        if seen.run.namespace != namespace:
-            continue
         spec, began = specs[seen.run.uid], since.get(seen.run.uid)
         if seen.phase.value in ACTIVE:
-            placed.append(Placed(seen.assigned_pod_uid, spec, seen.run.labels, began))
+            everywhere.append(Placed(seen.assigned_pod_uid, spec, seen.run.labels, began))
         elif assumed is not None:
             labels = engine.find(seen.run.namespace, seen.run.name).assumption.run.labels
-            placed.append(Placed(assumed.uid, spec, labels, began))
+            everywhere.append(Placed(assumed.uid, spec, labels, began))
+    placed = [one for one in everywhere if one.run.namespace == namespace]
+    is_known = engine.cache.cluster_usage() is not UNKNOWN_USAGE
     values = (cached.value for cached in dump.pods if cached.value.namespace == namespace)
     pods = [Pod(p.name, p.uid, p.runtime, p.labels["zone"], p.capacity, p.available, p.node) for p in values]
     workspaces = {one.workspace.namespace: one.workspace.bound_pod for one in dump.workspaces}
     kept = {runtime: kept_by(engine, runtime) for runtime in RUNTIMES}
-    return View(pods, placed, workspaces.get(namespace), now.wall, kept)
+    return View(pods, placed, workspaces.get(namespace), now.wall, kept, everywhere if is_known else None)
 
 
-def _stored(cluster: FaultCluster, namespace: str, rules: Rules, since: Mapping[str, datetime]) -> View:
+def _stored(
+    cluster: FaultCluster, namespace: str, rules: Rules, since: Mapping[str, datetime], sees_all: bool
+) -> View:
     pods = []
     for obj in cluster.objects(PODS, namespace):
         pod = pod_version(obj)
@@ -201,14 +219,16 @@ def _stored(cluster: FaultCluster, namespace: str, rules: Rules, since: Mapping[
         pods.append(
             Pod(pod.name, pod.uid, pod.runtime, zone, pod.capacity, pod.ready, obj["spec"]["nodeName"])
         )
-    placed, now = [], cluster.clock.now().wall
-    for run in cluster.objects(RUNS, namespace):
+    everywhere, now = [], cluster.clock.now().wall
+    for run in cluster.objects(RUNS):
         meta, status = run["metadata"], run["status"]
         if status["phase"] in ACTIVE:
             spec, began = cluster.specs[meta["uid"]], since.get(meta["uid"], now)
-            placed.append(Placed(status["assignedPodUID"], spec, meta["labels"], began))
+            everywhere.append(Placed(status["assignedPodUID"], spec, meta["labels"], began))
+    placed = [one for one in everywhere if one.run.namespace == namespace]
     kept = values_of(cluster.watched.all(), rules.label) if rules.label else {}
-    return View(pods, placed, cluster.bound_pod(namespace), now, dict.fromkeys(RUNTIMES, kept))
+    known = everywhere if sees_all else None
+    return View(pods, placed, cluster.bound_pod(namespace), now, dict.fromkeys(RUNTIMES, kept), known)
 
 
 def duties(
@@ -217,12 +237,14 @@ def duties(
     rules: Rules,
     holds: Mapping[str, Hold],
     since: Mapping[str, datetime],
+    sees_all: bool,
 ) -> Iterator[str]:
     """What a scheduler has yet to do, given that all Pods send heartbeats.
 
     holds: the leader's, by the UIDs of their Pods. since: see `shown_to`.
+    sees_all: whether the scheduler may read every namespace.
     """
-    view = _stored(cluster, namespace, rules, since)
+    view = _stored(cluster, namespace, rules, since, sees_all)
     closed = rules.closed_zone if "Ledger" in rules.plugins else None
     pending = {run["metadata"]["uid"]: run["metadata"]["labels"] for run in cluster.pending()}
 

@@ -61,6 +61,12 @@ def _fair_share(given: FairShareArguments) -> ActivePlugin:
     return active_plugin("FairShare", {"weights": dict(given.weights), "limits": limits})
 
 
+@cache
+def _quota(given: tuple[tuple[str, str, int], ...]) -> ActivePlugin:
+    limits = {app: {resource: amount} for app, resource, amount in given}
+    return active_plugin("Quota", {"limits": {"app": limits}})
+
+
 class Plugins:
     """The plugin instances of one profile. `oracle.py` reimplements their rules."""
 
@@ -88,7 +94,8 @@ class Plugins:
         fakes = [fake_plugin(name, reasons=["No"], **hooks[name]) for name in active]
         fakes += [self._pools()] if self._rules.label else []
         fakes += [self._faulty(odd_plugin(self._record))] if self._record.scenario.odd else []
-        real = ((_backfill, self._rules.backfill), (_fair_share, self._rules.fair_share))
+        rules = self._rules
+        real = ((_backfill, rules.backfill), (_fair_share, rules.fair_share), (_quota, rules.quota))
         return (*_supplied(), *fakes, *(self._faulty(build(given)) for build, given in real if given))
 
     def _pools(self) -> ActivePlugin:

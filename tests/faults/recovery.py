@@ -112,10 +112,11 @@ class Recovery:
             if leader is None or not leader.scheduler.deciding or differences[leader] - {"allocations"}:
                 informed_since = now()
             holds, starts = (leader.holds.by_pod, leader.holds.since) if leader else ({}, {})
+            sees_all = len(self._namespaces) == len(self._record.scenario.namespaces)
             due = [
                 ("late", duty)
                 for namespace in self._namespaces
-                for duty in duties(self._cluster, namespace, self._deployment.rules, holds, starts)
+                for duty in duties(self._cluster, namespace, self._deployment.rules, holds, starts, sees_all)
             ]
             due += [
                 ("cache", f"{one.name}: {kind}") for one in differences for kind in sorted(differences[one])
@@ -255,6 +256,8 @@ class Recovery:
         return {
             "usage": sum(len(engine.cache.usage(namespace)._totals) for namespace in namespaces),
             "readers of usage": len(engine.queue.unschedulable._reading_usage._classes),
+            "classes that wait for a seat": len(engine.queue.seats.rejected._classes),
+            "claims to seats": len(engine.queue.seats.outside) + len(engine.queue.active.giving_way),
             "groups with usage or Runs": sum(len(shares.groups) for shares in engine.groups),
             "refused holders": len(engine.queue._refused_holders),
             "Runs in groups": len(engine.groups._waiting),

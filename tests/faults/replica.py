@@ -187,7 +187,7 @@ class Replica:
                 (pod,) = (pod for pod in view.pods if pod.uid == assumption.pod.uid)
                 for one in view.objections(self._cluster.specs[run.uid], run.labels, pod, self.rules):
                     if one != "Embargo" or not self._clock_jumped:
-                        rule = "limit" if one == "limit" else "filters"
+                        rule = one if one in ("limit", "quota") else "filters"
                         self._record.broken(rule, f"{self.name} put {run.uid} on {pod.uid}: {one}")
                 self.holds.judge_placement(entry, pod, view)
                 self.kept.judge_placement(run.uid, run.runtime, self.rules)
@@ -272,6 +272,8 @@ class Replica:
         second = self.clock.now().ticks // ticks(1) if timed else 0
         watched = map(self.engine.watches.of, RUNTIMES)
         state = (self.engine.cache.version(namespace), self.engine.holds.version, second, *watched)
+        if self.rules.quota:
+            state += tuple(map(self.engine.cache.version, self._record.scenario.namespaces))
         before, self._idle_in[namespace] = self._idle_in.get(namespace), state
         entries = (entry for entry in self.engine.runs if entry.run.namespace == namespace)
         asleep = [entry for entry in entries if entry.stage is Stage.UNSCHEDULABLE]

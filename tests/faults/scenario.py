@@ -65,6 +65,8 @@ FIRST_WITH_CATCHING_UP = 2_000_000
 """For the same reason, smaller seeds list all Runs at each takeover, and refuse a namespace only with 403."""
 FIRST_WITH_RELABELLING = 1_000_000_000
 """For the same reason, smaller seeds have no faults of the family `labels`."""
+FIRST_WITH_QUOTA = 2_000_000_000
+"""For the same reason, smaller seeds have no limit for all namespaces."""
 
 
 class Choices:
@@ -173,6 +175,8 @@ class Rules:
     """What Pools keeps; None without that plugin."""
     only_first: bool
     """Whether the second profile has none of these three."""
+    quota: tuple[tuple[str, str, int], ...] = ()
+    """App, resource and amount: the limits of Quota, which every profile has and no reload changes."""
 
     @property
     def timed(self) -> bool:
@@ -226,7 +230,8 @@ class Scenario:
 
 def draw(seed: int) -> Scenario:
     choices = Choices(seed)
-    namespaces = NAMESPACES[: 1 + choices.chance("second namespace", 0.3)]
+    quota = _quota(choices.of("quota")) if seed >= FIRST_WITH_QUOTA and choices.chance("Quota", 0.5) else ()
+    namespaces = NAMESPACES[: 1 + choices.chance("second namespace", 0.9 if quota else 0.3)]
     timeouts = choices.one("stream timeouts", ((None,), (2, 30), (1, 4, 8, None)))
     stream = Stream(timeouts, choices.chance("large rivals", 0.5))
     watching = choices.chance("Pools", 0.3)
@@ -239,7 +244,7 @@ def draw(seed: int) -> Scenario:
     return Scenario(
         seed=seed,
         replicas=choices.one("replicas", (1, 1, 2, 2, 3)),
-        rules=replace(draw_rules(choices.of("rules")), label=LABELS[0] if watching else None),
+        rules=replace(draw_rules(choices.of("rules")), label=LABELS[0] if watching else None, quota=quota),
         events=choices.chance("events", 0.25),
         namespaces=namespaces,
         namespaced=refusals or choices.chance("namespaced", 0.3),
@@ -292,6 +297,12 @@ def draw_rules(choices: Choices) -> Rules:
         label=None,
         only_first=choices.chance("only first", 0.4),
     )
+
+
+def _quota(choices: Choices) -> tuple[tuple[str, str, int], ...]:
+    """The app `b` has no limit, because the Runs of `stream.py` belong to it."""
+    resource = choices.one("resource", ("runs", "runs", "cpu"))
+    return (("a", "runs", choices.one("a", (1, 1, 2))), ("c", resource, choices.one("c", (1, 2, 3))))
 
 
 def draw_labels(choices: Choices) -> dict[str, str | None]:

@@ -21,6 +21,9 @@ _PICKS_THE_HOLDER = 1
 """With this `pick`, the victim of the fault is the Run `holder`."""
 _PICKS_THE_PODS = 22
 """With this `pick`, only the Pods of the first namespace are refused, and their watch ends at once."""
+_PICKS_THE_RUNS = 1
+"""With this `pick`, a fault strikes the Runs, and a refusal only those of the first namespace."""
+_PICKS_THE_LEADER = 1
 _PICKS_AN_HOUR = 6
 """With this `pick`, the clock of the first Node is an hour ahead."""
 
@@ -76,6 +79,30 @@ def pause_during_a_bind() -> Scenario:
         runs_lag_seconds=2.0,
         runs=(_run("bound", at=6.0, cpu=4), replace(_run("urgent", at=6.2, cpu=4), labels={"app": "a"})),
         faults=(Fault(at=6.0, kind="namespace refused", seconds=0.5, pick=_PICKS_THE_PODS, moment="bind"),),
+    )
+
+
+def takeover_beside_a_paused_namespace() -> Scenario:
+    """The standby misses the bind that takes the only seat, and cannot list that namespace at its takeover.
+
+    A Run in the other namespace then asks for the seat.
+    """
+    plain = holder_is_deleted()
+    first = replace(_run("first", at=6.0, cpu=1), labels={"app": "a"})
+    return replace(
+        plain,
+        replicas=2,
+        rules=replace(plain.rules, backfill=None, quota=(("a", "runs", 1),)),
+        namespaces=NAMESPACES,
+        namespaced=True,
+        runs_lag_seconds=2.0,
+        pods=(*plain.pods, replace(plain.pods[0], namespace=NAMESPACES[1])),
+        runs=(first, replace(first, namespace=NAMESPACES[1], name="second", at=12.0)),
+        faults=(
+            Fault(at=7.0, kind="watch silent", seconds=16.0, pick=_PICKS_THE_RUNS, moment="bind"),
+            Fault(at=8.5, kind="namespace refused", seconds=16.0, pick=_PICKS_THE_RUNS),
+            Fault(at=9.0, kind="killed", seconds=16.0, pick=_PICKS_THE_LEADER),
+        ),
     )
 
 

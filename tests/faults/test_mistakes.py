@@ -17,6 +17,7 @@ from tests.faults.scripted import (
     holder_is_always_refused,
     holder_is_deleted,
     pause_during_a_bind,
+    takeover_beside_a_paused_namespace,
 )
 from tests.faults.simulation import report, run, run_scenario
 
@@ -88,6 +89,17 @@ def limits_two_slow_profiles(scenario: Scenario) -> bool:
     return bool(shares) and len(shares.limits) > 2 and both and scenario.plugin_seconds > 0.05
 
 
+def has_a_quota_and_two_slow_profiles(scenario: Scenario) -> bool:
+    both = len({pod.runtime for pod in scenario.pods}) > 1
+    return (
+        bool(scenario.rules.quota) and scenario.rules.two_profiles and both and scenario.plugin_seconds > 0.05
+    )
+
+
+def has_a_quota_and_loses_responses(scenario: Scenario) -> bool:
+    return bool(scenario.rules.quota) and has("answer lost", "write 5xx")(scenario)
+
+
 def holds_come_late(scenario: Scenario) -> bool:
     return scenario.rules.backfill is not None and scenario.rules.backfill.after_seconds > 1
 
@@ -126,6 +138,8 @@ SEARCHES = {
     "targets_wake_nobody": ("asleep", nothing_else_wakes, 422),
     "any_timeout_passes_a_hold": ("delayed", streams, 71),
     "usage_unchecked_at_commit": ("limit", limits_two_slow_profiles, 85),
+    "cluster_usage_unchecked_at_commit": ("quota", has_a_quota_and_two_slow_profiles, 2000000389),
+    "seat_freed_at_a_timeout": ("quota", has_a_quota_and_loses_responses, 2000000463),
     "retry_at_sets_no_timer": ("hold", holds_come_late, 327),
     "staying_runs_set_no_timer": ("hold", gives_up_soon, 67023),
     "refusal_ends_the_hold": ("hold", holds_with("holder refused"), 68132),
@@ -146,6 +160,7 @@ SCRIPTED = {
     "refused_holder_holds_for_ever": ("hold", holder_is_always_refused),
     "end_of_a_hold_wakes_nobody": ("hold", holder_is_deleted),
     "reservations_forgotten_at_a_pause": ("overcommitted", pause_during_a_bind),
+    "paused_namespace_counted_as_last_seen": ("quota", takeover_beside_a_paused_namespace),
 }
 
 
