@@ -215,6 +215,9 @@ class Recovery:
         turned_down = "Ledger" in rules.plugins and rules.closed_zone
         if self._record.scenario.stream and rules.backfill and not turned_down:
             self._delete_runs()
+            if rules.label:
+                # The plugin that watches Nodes keeps every Run off a Pod whose Node does not exist.
+                self._cluster.watched.add_missing_nodes()
             # A silent watch that has hidden only heartbeats passes `_catch_up`, and may outlast the stream.
             await self._until_none("cache", self._silent_watches)
             await large_run_starts(self._record, self._cluster, rules)

@@ -55,6 +55,11 @@ class WatchedObjects:
             if BAD in obj["metadata"]["labels"].values():
                 self.put(key, dict.fromkeys(LABELS, "x"))
 
+    def add_missing_nodes(self) -> None:
+        for key in sorted(OBJECTS.keys() - self.all().keys()):
+            if OBJECTS[key] == "nodes":
+                self.put(key, {})
+
     def _place(self, key: str) -> tuple:
         namespace, _, name = key.rpartition("/")
         return self._api.resources.named(OBJECTS[key]), namespace or None, name
