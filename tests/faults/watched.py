@@ -58,7 +58,7 @@ class WatchedObjects:
     def add_missing_nodes(self) -> None:
         for key in sorted(OBJECTS.keys() - self.all().keys()):
             if OBJECTS[key] == "nodes":
-                self.put(key, {})
+                self.put(key, {"kubernetes.io/hostname": key})
 
     def _place(self, key: str) -> tuple:
         namespace, _, name = key.rpartition("/")
