@@ -156,9 +156,10 @@ def test_the_platforms_runs_pass_but_only_without_a_tenant(cluster, namespace, n
 
 @pytest.fixture
 def company(cluster, kubectl, tmp_path):
-    """The chart's scheduler with the page's configuration, and two namespaces with plenty of capacity."""
+    """The chart's scheduler with the page's configuration and a profile, and two namespaces with large Pods."""
     (written,) = blocks_of(COMPANY.section("Write the policy"))
-    config = yaml.safe_load(written.text) | {"heartbeatStalenessSeconds": 3600}
+    packing = {"name": "batch", "runtimes": ["torch"], "plugins": {"enabled": ["MostLoaded"]}}
+    config = yaml.safe_load(written.text) | {"heartbeatStalenessSeconds": 3600, "profiles": [packing]}
     admin, client = AdminKubectl(cluster, kubectl), cluster.client()
     home, *served = (make_namespace(client) for _ in range(3))
     rendered = render({"config": config, "namespaces": served}, release=home, namespace=home)
@@ -167,6 +168,7 @@ def company(cluster, kubectl, tmp_path):
         research, product = (stack.enter_context(workload_in(client, name)) for name in served)
         for work in (research, product):
             work.pod("py-0", runs=32, gpu=32)
+            work.pod("torch-0", runs=32, runtime="torch", gpu=32)
         scheduler = stack.enter_context(admin.started(rendered, tmp_path))
         scheduler.says("deciding")
         yield scheduler, research, product
@@ -191,11 +193,12 @@ def burst(works, prefix, labels, **spec):
     return sum(map(placed, statuses))
 
 
-def test_each_team_gets_its_gpus_once_for_all_namespaces(company):
+@pytest.mark.parametrize("runtime", ["py", "torch"], ids=["top level", "profile"])
+def test_each_team_gets_its_gpus_once_for_all_namespaces(company, runtime):
     _, *works = company
-    one_gpu = {"requests": {"gpu": "1"}}
+    spec = {"runtime": runtime, "resources": {"requests": {"gpu": "1"}}}
     got = {
-        tenant: burst(works, tenant or "step", {"tenant": tenant} if tenant else None, resources=one_gpu)
+        tenant: burst(works, tenant or "step", {"tenant": tenant} if tenant else None, **spec)
         for tenant in ("ml", "vision", "speech", "")
     }
     assert got == {"ml": 8, "vision": 4, "speech": 4, "": 2}
