@@ -156,7 +156,7 @@ def test_the_platforms_runs_pass_but_only_without_a_tenant(cluster, namespace, n
 
 @pytest.fixture
 def company(cluster, kubectl, tmp_path):
-    """The chart's scheduler with the page's configuration and a profile, and two namespaces with large Pods."""
+    """The chart's scheduler with the page's configuration and a profile, and two namespaces with Pods."""
     (written,) = blocks_of(COMPANY.section("Write the policy"))
     packing = {"name": "batch", "runtimes": ["torch"], "plugins": {"enabled": ["MostLoaded"]}}
     config = yaml.safe_load(written.text) | {"heartbeatStalenessSeconds": 3600, "profiles": [packing]}
