@@ -43,6 +43,9 @@ revisionHistoryLimit: 10
 dryRun: false
 # Place Runs in these namespaces only, with a Role in each instead of the ClusterRole. Empty: in all namespaces.
 namespaces: []
+# Whether the chart may create cluster-scoped objects. With false it creates none, so the release has no admission policy and no guard,
+# and needs `namespaces`.
+clusterScoped: true
 # The configuration of the scheduler, as docs/operate/configure.md describes it; a change restarts the Pods.
 config: {}
 log:

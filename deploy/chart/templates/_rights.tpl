@@ -1,3 +1,8 @@
+{{- /* "yes" if the chart may create cluster-scoped objects; else nothing. An upgrade with --reuse-values can lack the key. */ -}}
+{{- define "kruntimes-scheduler.clusterScoped" -}}
+{{- if ne (toString .Values.clusterScoped) "false" }}yes{{ end -}}
+{{- end -}}
+
 {{- /* What the scheduler asks of the API server, and nothing else: a test removes each verb in turn. */ -}}
 {{- define "kruntimes-scheduler.rules" -}}
 - apiGroups: [kruntimes.io]
