@@ -19,6 +19,7 @@ pytestmark = pytest.mark.heavy
 
 SHORT_QUEUE = 8
 LONG_QUEUE = 24
+SOURCE = {"repoURL": "https://git.example.com/acme/jobs.git"}
 BUSINESS_HOURS = datetime(2026, 1, 2, 9, tzinfo=UTC)
 
 
@@ -57,12 +58,12 @@ def plans_for_freed_slots(path, waiting):
     cluster.running("third", "fourth", on="py-1")
     for number in range(waiting):
         labels = {"tenant": "ab"[number % 2], "app": "shop", "repo": "shop", "job": str(number)}
-        cluster.submit(f"waiting-{number:02}", labels=labels)
+        cluster.submit(f"waiting-{number:02}", labels=labels, source=SOURCE)
     assert len(cluster.waiting) == waiting
 
-    # Some examples keep the last slot of a Pod free, so they place a Run only after the second end.
+    # Some examples keep the last slot of a Pod free, or need an empty Node, so they wait for further ends.
     plans = []
-    for name in ("first", "second"):
+    for name in ("first", "second", "third", "fourth"):
         with patch.object(Runner, "plan", autospec=True, side_effect=Runner.plan) as plan:
             cluster.end(name)
         plans.append(plan.call_count)
@@ -82,6 +83,6 @@ def test_the_plans_of_an_example_do_not_grow_with_the_queue(source, tmp_path):
 @pytest.mark.parametrize("hook", HOOKS)
 def test_the_plans_of_a_template_do_not_grow_with_the_queue(hook, tmp_path):
     with chdir(tmp_path):
-        assert main(["plugins", "new", "Fresh", "--hook", hook]) == 0
+        assert main(["plugins", "new", f"fresh_{hook}", "--hook", hook]) == 0
     (path,) = tmp_path.rglob("__init__.py")
     assert plans_for_freed_slots(path, LONG_QUEUE) == plans_for_freed_slots(path, SHORT_QUEUE)
