@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any
@@ -29,7 +30,7 @@ _LONGEST_VERSION = 40
 """The most digits of a version. No store needs more, and parsing thousands of digits would be slow."""
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
 _LEFT_OUT = "kruntimes.io/annotations-left-out"
-"""In a state dump: the names of the annotations that were left out for their size, separated by commas."""
+"""In a state dump: the names of the annotations that were left out, separated by commas."""
 _ANY_NAME = "*"
 """Stands for the names of the annotations that were left out, if these are too long to keep as well."""
 _MAX_ANNOTATION_BYTES = 4_096
@@ -75,7 +76,7 @@ def within_list(version: str, listed: str) -> bool:
 
 
 class CutAnnotations(FrozenMap[str, str]):
-    """Annotations of which some were left out for their size. Looking up one of those raises `LookupError`.
+    """Annotations of which some were left out. Looking up one of those raises `LookupError`.
 
     That is no `KeyError` or `ValueError`, which a rule may catch for an absent or malformed annotation.
     """
@@ -94,7 +95,8 @@ class CutAnnotations(FrozenMap[str, str]):
         if self.left_out == _ANY_NAME or f",{key}," in f",{self.left_out},":
             raise RefusedLookupError(
                 f"the annotation {quoted(key)} cannot be read, because the scheduler keeps only 4 KiB of an"
-                " object's annotations: make them smaller, or read this one through a watch"
+                " object's annotations: make them smaller, or read this one through a watch."
+                " A dump also lacks each annotation of a Run that is a JSON object"
             )
 
     def __getitem__(self, key: str) -> str:
@@ -134,6 +136,29 @@ def encode_annotations(annotations: Mapping[str, str]) -> dict[str, str]:
     return encoded
 
 
+def without_json_objects(annotations: Mapping[str, str]) -> Mapping[str, str]:
+    """Return a Run's annotations for a dump, in which those that are JSON objects count as left out.
+
+    Tools such as kopf and kapp copy the spec into an annotation, with the Run's environment and source.
+    """
+    kept = {key: value for key, value in annotations.items() if not _is_json_object(value)}
+    if len(kept) == len(annotations):
+        return annotations
+    return CutAnnotations(kept, _names_left_out(encode_annotations(annotations), kept))
+
+
+def _is_json_object(text: str) -> bool:
+    if not text.lstrip().startswith("{"):
+        return False
+    try:
+        json.loads(text, strict=False)
+    except ValueError:
+        return False
+    except RecursionError:  # it is nested too deeply to tell, so it stays out of the dump
+        return True
+    return True
+
+
 def without_drain(annotations: FrozenMap[str, str]) -> FrozenMap[str, str]:
     """Return the annotations of a Pod without the one that drains it."""
     kept = {key: value for key, value in annotations.items() if key != UNSCHEDULABLE}
@@ -168,7 +193,7 @@ class SharedMetadata:
 
 
 def _names_left_out(annotations: Mapping[str, str], kept: Mapping[str, str]) -> str:
-    """Return the value for `CutAnnotations.left_out`, which is empty if nothing is missing for its size."""
+    """Return the value for `CutAnnotations.left_out`, which is empty if nothing is missing."""
     names = {*annotations, *annotations.get(_LEFT_OUT, "").split(",")}
     names -= {*kept, _LAST_APPLIED, _LEFT_OUT, ""}
     joined = ",".join(sorted(names))
