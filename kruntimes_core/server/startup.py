@@ -27,16 +27,18 @@ def log_writer(errors: TextIO) -> BackgroundWriter | TextIO:
         return errors
 
 
-async def try_once(transport: HttpTransport, connection: Connection, clock: Clock, log: Log) -> None:
+async def try_once(transport: HttpTransport, connection: Connection, clock: Clock, log: Log) -> bool:
     """Try the connection, and raise `InputError` if the certificate, the credentials or the server are wrong.
 
     An outage is only logged, because the reflectors outlast it and show it on /readyz. A crash loop would add
-    up to five minutes to it.
+    up to five minutes to it. Return whether the server was reached.
     """
     try:
         await try_connection(transport, connection, clock, patience_seconds=0)
     except ServerAwayError as error:
         log.warning(str(error), meanwhile="not ready, and trying again")
+        return False
+    return True
 
 
 def say_started(connection: Connection, endpoints: Endpoints, log: Log, *, dry_run: bool = False) -> None:

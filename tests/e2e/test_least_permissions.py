@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 from engine_scenes import BASE_MESSAGE
@@ -48,8 +49,17 @@ def account(cluster: Cluster, namespace: str, everywhere: bool) -> ServiceAccoun
 
 
 @pytest.fixture
-def join(proxy: FaultProxy, account: ServiceAccount, tmp_path: Path, everywhere: bool) -> Iterator[Join]:
-    """Start one more scheduler of the account."""
+def join(
+    proxy: FaultProxy,
+    account: ServiceAccount,
+    tmp_path: Path,
+    everywhere: bool,
+    monkeypatch: pytest.MonkeyPatch,
+) -> Iterator[Join]:
+    """Start one more scheduler of the account. It runs as in a Pod, where it looks for no other Leases."""
+    server = urlsplit(proxy.cluster.url)
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", str(server.hostname))
+    monkeypatch.setenv("KUBERNETES_SERVICE_PORT", str(server.port))
     with ExitStack() as running:
 
         def started() -> SchedulerProcess:

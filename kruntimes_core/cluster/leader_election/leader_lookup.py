@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
@@ -15,9 +16,11 @@ from kruntimes_core.cluster.client.requests import get_object
 from kruntimes_core.cluster.client.resources import LEASE, LEASES, PODS, ApiResource
 from kruntimes_core.cluster.client.transport import Transport
 from kruntimes_core.cluster.clock import Clock
+from kruntimes_core.cluster.leader_election import LEASE_SECONDS
 from kruntimes_core.cluster.leader_election.lease_lock import Json, Lease
 from kruntimes_core.model.fields import is_subdomain
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.times import parse_time
 
 USUAL_NAMESPACE = "kruntimes-system"
 """Where the manifests and the documentation install the scheduler."""
@@ -85,7 +88,9 @@ class LeaderLookup:
                 leases = await self._leases_in(lease_namespace)
                 run_namespace = None
             else:
-                leases = await self._search(own_namespace, run_namespace)
+                leases = await self._search(own_namespace)
+                if not self._saw_all_leases and not run_namespace:
+                    leases = leases[:1]
             pods = await self._leaders(leases, run_namespace)
         except ApiFailure as failure:
             raise SchedulerUnreachableError(str(failure)) from failure
@@ -93,7 +98,50 @@ class LeaderLookup:
             raise SchedulerUnreachableError(problem)
         return pods[0]
 
-    async def _search(self, own_namespace: str, run_namespace: str | None) -> list[Lease]:
+    async def rival(
+        self, namespaces: Sequence[str], own_lease_namespace: str | None, own_namespace: str
+    ) -> tuple[str, str] | None:
+        """Return the holder and the namespace of a live Lease for some of the same Runs, or None.
+
+        Only the Leases that may be read count. Raises `ApiFailure` for any failure but a missing permission.
+
+        namespaces: those whose Runs the new scheduler places, or none for all.
+        own_lease_namespace: where it takes part in the election, and so waits for the holder.
+        own_namespace: as for `find`.
+        """
+        try:
+            leases = await self._search(own_namespace)
+        except ApiFailure as failure:
+            if failure.kind is not FailureKind.FORBIDDEN:
+                raise
+            return None
+        for lease in leases:
+            is_other = _namespace(lease) != own_lease_namespace
+            if is_other and self._is_live(lease) and await self._serves_any(lease, namespaces):
+                return lease.holder, _namespace(lease)
+        return None
+
+    def _is_live(self, lease: Lease) -> bool:
+        """Return whether a Lease has a holder, and has not expired by this machine's clock."""
+        renewed = parse_time(lease.spec.get("renewTime"))
+        if not lease.holder or renewed is None:
+            return False
+        return (self._clock.now().wall - renewed).total_seconds() < (lease.seconds or LEASE_SECONDS)
+
+    async def _serves_any(self, lease: Lease, namespaces: Sequence[str]) -> bool:
+        """Return whether the holder of a Lease may serve one of these namespaces, or any if empty."""
+        if not namespaces:
+            return True
+        try:
+            pod = await self._holder(lease)
+        except ApiFailure as failure:
+            if failure.kind is not FailureKind.FORBIDDEN:
+                raise
+            return True
+        # Nothing tells the namespaces of a holder that is no Pod, and shards outside Pods must start.
+        return pod is not None and any(map(pod.serves, namespaces))
+
+    async def _search(self, own_namespace: str) -> list[Lease]:
         """Return the schedulers' Leases in all namespaces or, if that is forbidden, in the likely ones."""
         try:
             listed = await self._read(LEASES, None, LEASE)
@@ -101,8 +149,7 @@ class LeaderLookup:
             if failure.kind is not FailureKind.FORBIDDEN:
                 raise
             self._saw_all_leases = False
-            leases = await self._leases_in(USUAL_NAMESPACE, own_namespace)
-            return leases if run_namespace else leases[:1]
+            return await self._leases_in(USUAL_NAMESPACE, own_namespace)
         return [Lease(item) for item in listed.get("items") or ()]
 
     async def _leases_in(self, *namespaces: str) -> list[Lease]:
