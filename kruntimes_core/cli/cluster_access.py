@@ -67,6 +67,7 @@ class ClusterAccess:
         self._forwarding = ExitStack()
         self._address: str | None = None
         self._run_namespace: str | None = None
+        self._asked_api_server = False
         self.leader: LeaderPod | None = None
         """The Pod to which a port is forwarded now."""
 
@@ -92,6 +93,27 @@ class ClusterAccess:
         if self._options.debug_address and not self._has_kubeconfig:
             return "default"
         return self.connection.namespace or "default"
+
+    @property
+    def reached(self) -> ClusterOptions:
+        """The options that lead to this cluster from another terminal too, for the commands that we print."""
+        options = self._options
+        if options.debug_address and not self._asked_api_server and not self._named_kubeconfig_works():
+            return options  # the scheduler at that address may belong to any cluster
+        context = self.connection.context
+        if context is None:
+            return options
+        options = options._replace(kubeconfig=None, context=context.name)
+        if len(context.paths) > 1:
+            return options._replace(kubeconfig_list=":".join(context.paths))
+        return options if context.in_default_file else options._replace(kubeconfig=context.paths[0])
+
+    def _named_kubeconfig_works(self) -> bool:
+        """Return whether the user has named a kubeconfig or a context, and it can be read."""
+        try:
+            return bool(self._options.flags and self.connection.context)
+        except InputError:
+            return False
 
     def context_change(self, *, with_namespace: bool) -> str | None:
         """Read the kubeconfig again. Return why our options may now lead elsewhere, or None."""
@@ -245,6 +267,7 @@ class ClusterAccess:
                 transport = RetryingTransport(http, self._clock, repeats_lost_reads=not may_write)
                 return await use(transport if may_write else ReadOnlyTransport(transport))
 
+        self._asked_api_server = True
         return self._runner.run(connected(self.connection))
 
 

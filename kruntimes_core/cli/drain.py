@@ -166,7 +166,7 @@ def drain(
             *(f"--pod={pod}" for pod in names),
             *(f"--node={node}" for node in meant),
         ]
-        drainer = Drainer(api, selection, progress, undo_of_drain(words, api.namespace, cluster))
+        drainer = Drainer(api, selection, progress, undo_of_drain(words, api.namespace, access.reached))
         if undo:
             await drainer.undo(timeout_seconds, dry_run=dry_run)
         elif dry_run:

@@ -216,6 +216,8 @@ class ClusterOptions(NamedTuple):
     lease_namespace: str | None = None
     debug_address: str | None = None
     """The address of the scheduler's debug pages, as `HOST:PORT`."""
+    kubeconfig_list: str | None = None
+    """The value of $KUBECONFIG if it has several files, which no option can express."""
 
     @property
     def flags(self) -> list[str]:

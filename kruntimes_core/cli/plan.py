@@ -172,6 +172,7 @@ def plan(
             read, access, namespace, now, config, plugin_files, options.what_if, run_finders
         )
         decisions = list(planner.decision_documents())
+    cluster = access.reached if access else cluster
     states = planner.pod_states
     stale = list(plan_output.stale(states))
     outage = states is not None and states.outage

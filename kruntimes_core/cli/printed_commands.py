@@ -27,18 +27,23 @@ def on_cluster(command: str, cluster: ClusterOptions) -> str:
     """Return a command line with the options that lead to the cluster.
 
     `kruntimes drain` passes no options to the command after `--`, so that command gets them too.
+
+    cluster: `ClusterAccess.reached`, if a cluster was asked.
     """
     words = shlex.split(command)
     separator = words.index("--") if "--" in words else len(words)
     outer = words[:separator]
     inner = words[separator:]
-    return shlex.join([*outer, *_options(outer, cluster), *inner, *_options(inner[1:], cluster)])
+    options = _options(outer, cluster)
+    line = shlex.join([*outer, *options, *inner, *_options(inner[1:], cluster)])
+    return _variable(cluster) + line if options else line
 
 
 def undo_of_drain(selection: list[str], namespace: str | None, cluster: ClusterOptions) -> str:
     """Return the command that reopens the selected Pods in a namespace, or in all for None."""
     namespace_flags = [f"--namespace={namespace}"] if namespace else []
-    return shlex.join(["kruntimes", "drain", *selection, *namespace_flags, *cluster.flags, "--undo"])
+    words = ["kruntimes", "drain", *selection, *namespace_flags, *cluster.flags, "--undo"]
+    return _variable(cluster) + shlex.join(words)
 
 
 def answer_on_cluster(answer: AnswerDocument, cluster: ClusterOptions) -> AnswerDocument:
@@ -82,6 +87,11 @@ def _cluster_is_unknown(source: str, cluster: ClusterOptions) -> bool:
     """Return whether an answer comes from a file or an address, and the user has named no cluster."""
     by_address = source == BasisSource.HOST and cluster.debug_address is not None
     return (source == BasisSource.FILE or by_address) and not cluster.flags
+
+
+def _variable(cluster: ClusterOptions) -> str:
+    """Return the assignment that precedes a command if the kubeconfig has several files, else nothing."""
+    return f"KUBECONFIG={shlex.quote(cluster.kubeconfig_list)} " if cluster.kubeconfig_list else ""
 
 
 def _options(words: list[str], cluster: ClusterOptions) -> list[str]:

@@ -101,7 +101,7 @@ def scale(
     from kruntimes_core.cluster.scaling.scaler import Scaler
 
     async def work(api: RuntimeApi, progress: Progress) -> None:
-        undo = undo_of_drain([runtime], api.namespace, cluster)
+        undo = undo_of_drain([runtime], api.namespace, access.reached)
         scaler = Scaler(api, Goal(runtime, replicas or 0, pods, partial, undo, add or 0), progress)
         await (scaler.describe() if dry_run else scaler.scale(timeout_seconds))
 

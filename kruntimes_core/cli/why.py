@@ -84,7 +84,7 @@ def why(
         answers = ClusterAnswers(access, question, config, plugin_files)
         ask = answers.by_plan if live or config or plugin_files else answers.by_scheduler
         found = find_run(run, namespace, lambda named, name: ask(named or access.namespace, name))
-        answer = answer_on_cluster(found, cluster)
+        answer = answer_on_cluster(found, access.reached)
     if form in ("table", "wide"):
         screen = standard_output()
         print_lines(answer_lines(answer, screen, question, wide=form == "wide"), screen)

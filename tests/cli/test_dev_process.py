@@ -106,7 +106,8 @@ def test_the_command_that_the_demo_prints_works_in_a_bare_shell(tmp_path: Path) 
     assert "it requests gpu=3, which is more than a Pod of Runtime py has" in done.stdout
     assert "Note:" not in done.stdout
     (advice,) = (line for line in done.stdout.splitlines() if "kruntimes drain" in line)
-    assert [part.endswith(f" --kubeconfig={kubeconfig}") for part in advice.split(" -- ")] == [True, True]
+    cluster = f" --kubeconfig={kubeconfig} --context=kruntimes-dev"
+    assert [part.endswith(cluster) for part in advice.split(" -- ")] == [True, True]
 
 
 @pytest.mark.slow

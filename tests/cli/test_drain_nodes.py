@@ -72,7 +72,7 @@ def test_the_undo_command_has_the_full_name(capfd):
         "warning: no Runtime Pod is on the node w1; also selecting w1.lab.internal,"
         " because only the domain differs"
     )
-    assert last == "to reopen them, run: kruntimes drain --node=w1 --node=w1.lab.internal --undo"
+    assert last.startswith("to reopen them, run: kruntimes drain --node=w1 --node=w1.lab.internal --kube")
     assert main(shlex.split(last.partition("kruntimes")[2])) == 0
     assert "reopened default/w1.lab.internal" in capfd.readouterr().out
 

@@ -1,6 +1,7 @@
 """Without the scheduler, the commands find a paused Pod in the Runs that have failed on it."""
 
 import json
+import os
 from datetime import UTC, datetime
 
 import pytest
@@ -15,7 +16,11 @@ from tests.cli.workstation import here
 
 __all__ = ["here"]
 PAUSED = "py-0 is paused, because its last 17 Runs failed at once"
-REPLACE = "kruntimes drain --pod py-0 -n team-a --context=c -- kubectl delete pod py-0 -n team-a --context=c"
+
+
+def replace_command():
+    where = f"-n team-a --kubeconfig={os.environ['KUBECONFIG']} --context=c"
+    return f"kruntimes drain --pod py-0 {where} -- kubectl delete pod py-0 {where}"
 
 
 @pytest.fixture
@@ -42,7 +47,7 @@ def command(here, capsys):
 def test_the_paused_pod_is_shown_although_no_run_waits(command, name):
     printed = command(name, "--live")
     assert f"py: {PAUSED}" in printed.out
-    assert f"replace the paused Pod: {REPLACE}" in printed.err
+    assert f"replace the paused Pod: {replace_command()}" in printed.err
     (paused,) = json.loads(command(name, "--live", "-o", "json").out)["pausedPods"]
     assert (paused["pod"], paused["failures"]) == ("py-0", 17)
 
@@ -50,7 +55,7 @@ def test_the_paused_pod_is_shown_although_no_run_waits(command, name):
 def test_why_falls_back_to_a_plan_that_knows_the_pause(command):
     shown = command("why", "old-3").out
     assert PAUSED in shown
-    assert REPLACE in shown
+    assert replace_command() in shown
 
 
 def test_why_says_why_a_pod_that_passes_every_filter_is_rejected(here, command):

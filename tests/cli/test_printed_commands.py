@@ -66,8 +66,10 @@ def clusters(tmp_path, monkeypatch):
             "contexts": [{"name": name, "context": {"cluster": name}} for name in urls],
             "clusters": [{"name": name, "cluster": {"server": url}} for name, url in urls.items()],
         }
-        (tmp_path / "config").write_text(json.dumps(config))
-        monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+        (tmp_path / ".kube").mkdir()
+        (tmp_path / ".kube/config").write_text(json.dumps(config))
+        monkeypatch.setenv("HOME", str(tmp_path))
+        monkeypatch.delenv("KUBECONFIG", raising=False)
         yield apis
 
 
@@ -100,3 +102,29 @@ def test_the_hint_of_queue_asks_the_same_cluster(clusters, capsys):
     hint = capsys.readouterr().err.partition("see what would help: kruntimes ")[2]
     assert hint.endswith(" --context=prod\n")
     assert main(shlex.split(hint)) == 1
+
+
+@pytest.mark.usefixtures("clusters")
+@pytest.mark.parametrize("asked", ["why r -o json", "plan --live --explain r -o json", "drain --pod py-0"])
+@pytest.mark.parametrize(
+    ("variable", "options", "before", "after"),
+    [
+        ("", "", "", " --context=test"),
+        (".kube/config", "", "", " --context=test"),
+        ("copy", "", "", " --kubeconfig={home}/copy --context=test"),
+        ("", "--kubeconfig copy", "", " --kubeconfig={home}/copy --context=test"),
+        ("copy:.kube/config", "", "KUBECONFIG={home}/copy:{home}/.kube/config ", " --context=test"),
+    ],
+)
+def test_a_command_reaches_the_cluster_from_another_terminal(
+    tmp_path, monkeypatch, capsys, asked, variable, options, before, after
+):
+    (tmp_path / "copy").write_text((tmp_path / ".kube/config").read_text())
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("KUBECONFIG", variable)
+    main([*asked.split(), *options.split()])
+    if asked.startswith("drain"):
+        command = f" {before}kruntimes drain --pod=py-0 --namespace=default{after} --undo"
+    else:
+        command = f'"{before}kruntimes scale py --add 1 -n default{after}"'
+    assert command.format(home=tmp_path) in capsys.readouterr().out

@@ -87,5 +87,5 @@ def queue(
         read = source.by_plan if live or config or plugin_files else source.by_scheduler
         documents = changes(read) if watch else [read()]
         for document in documents:
-            show_queue(document, form, namespace, cluster, watching=watch)
+            show_queue(document, form, namespace, access.reached, watching=watch)
     return Exit.DONE

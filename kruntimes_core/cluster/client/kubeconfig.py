@@ -53,6 +53,11 @@ class Context:
         return f"context {self.name} of {':'.join(self.paths)}"
 
     @property
+    def in_default_file(self) -> bool:
+        """Whether it was read from ~/.kube/config alone."""
+        return list(self.paths) == [os.path.abspath(os.path.expanduser(_DEFAULT))]
+
+    @property
     def impersonation(self) -> tuple[tuple[str, str], ...]:
         """The headers for `as`, `as-uid`, `as-groups` and `as-user-extra`."""
         user = self.user

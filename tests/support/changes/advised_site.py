@@ -26,7 +26,7 @@ from realcluster.scheduler import COMMAND
 
 PROGRAMS = ("kruntimes", "kubectl")
 SANDBOX = f"{LONG}box"
-_PLACES = {"--kubeconfig", "--debug-address", "--config"}
+_PLACES = {"--kubeconfig", "--context", "--debug-address", "--config"}
 """These options only say where to look, so they make no other kind of command."""
 _DECIDED = {"assignedPod", "message"}
 _POLL_SECONDS = 0.3
