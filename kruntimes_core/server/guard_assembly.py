@@ -30,7 +30,7 @@ from kruntimes_core.server.process_setup import allow_descriptors, run_loop, sto
 from kruntimes_core.server.startup import first_defect, log_writer, say_started, try_once
 
 _WEBHOOK_CONNECTIONS = 512
-"""Each waiting request needs a connection, and `kubectl drain` evicts all Pods of a node at once."""
+"""Each waiting request needs two connections, and `kubectl drain` evicts all Pods of a node at once."""
 _API_CONNECTIONS = 128
 """The connections to the API server, not counting the two watches of each namespace.
 
@@ -82,7 +82,7 @@ async def _serve(options: GuardOptions, clock: Clock, log: Log) -> None:
         endpoints = Endpoints(
             alive=guard.alive, ready=guard.ready, metrics=partial(_encode_metrics, guard), problems=problems
         )
-        respond = partial(webhook.respond, guard.admission.review)
+        respond = partial(webhook.respond, guard.admission)
         server = BoundedServer(
             respond, problems, connections=_WEBHOOK_CONNECTIONS, silence_seconds=_SILENCE_SECONDS
         )

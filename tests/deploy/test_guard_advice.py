@@ -18,6 +18,7 @@ from realcluster.client import PODS
 from realcluster.controllers import controller_manager
 from realcluster.servers import Cluster
 from tests.deploy.admin_kubectl import AdminKubectl
+from tests.deploy.test_guard_installed import WEBHOOKS
 from tests.docs.pages import blocks_of, page
 
 pytestmark = pytest.mark.xdist_group("guard-advice")
@@ -25,6 +26,7 @@ pytestmark = pytest.mark.xdist_group("guard-advice")
 RUNBOOKS = page("docs/runbooks.md")
 TEAM = "team-a"
 WORKS = 'pods "runtime-probe" not found'
+REACHED = "the kruntimes guard can be reached"
 
 
 def check_in(section: str) -> str:
@@ -40,7 +42,9 @@ CHECK = check_in(RUNBOOKS.section("GuardDown"))
 def test_the_notes_and_the_runbook_have_the_same_check(namespaces: list[str], covered: str) -> None:
     printed = notes({"guard": {"enabled": True}, "namespaces": namespaces})
     assert " ".join(CHECK.replace(TEAM, covered).split()) in " ".join(printed.split())
-    assert WORKS in printed
+    for text in (printed, RUNBOOKS.section("GuardDown")):
+        assert WORKS in text
+        assert REACHED in text
 
 
 class Operator:
@@ -121,12 +125,59 @@ def test_the_check_finds_an_unreachable_guard_and_the_runbook_cures_a_policy(
         assert "validatingwebhookconfigurations" in without_webhook
         assert WORKS not in without_webhook
         async with running_guard(untouched, tmp_path) as guard:
-            assert WORKS in await operator.types(CHECK)
+            working = await operator.types(CHECK)
+            assert WORKS in working
+            assert REACHED in working
             await cure_a_policy_that_refuses_the_guard(operator)
             async with guard.killed(0, 1):
                 unreachable = await operator.types(CHECK)
         assert "failed calling webhook" in unreachable
         assert WORKS not in unreachable
+
+    asyncio.run(story())
+
+
+def test_the_guard_fails_closed_and_the_check_fails_if_either_webhook_is_broken(
+    untouched: Cluster, kubectl: str, environment: dict[str, str], tmp_path: Path
+) -> None:
+    operator = Operator(AdminKubectl(untouched, kubectl), environment)
+    create_runtime(operator.admin, "py-0")
+    client, name = untouched.client(), f"kruntimes-scheduler-host-guard.{NAMESPACE}"
+    delete = f"kubectl --namespace {TEAM} delete pod py-0 --wait=false"
+
+    async def call(*urls: str, probe_shows: set[str]) -> None:
+        configuration = client.get(WEBHOOKS, name).body
+        for webhook, url in zip(configuration["webhooks"], urls, strict=True):
+            webhook["clientConfig"]["url"] = url
+        assert client.request("PUT", WEBHOOKS.path(None, name), configuration).status == 200
+        async with asyncio.timeout(60):
+            while True:
+                printed = await operator.types(CHECK)
+                if {words for words in (WORKS, REACHED) if words in printed} == probe_shows:
+                    return
+
+    async def story() -> None:
+        async with running_guard(untouched, tmp_path):
+            secret, check = (
+                one["clientConfig"]["url"] for one in client.get(WEBHOOKS, name).body["webhooks"]
+            )
+            hidden = secret.rpartition("/")[2]
+
+            await call(f"{secret}0", check, probe_shows={WORKS})
+            refusal = await operator.types(delete)
+            assert "has not retired this Pod" in refusal
+            assert hidden not in refusal
+
+            # A guard of 0.15 does not know the open path either.
+            await call(secret, f"{check}0", probe_shows={REACHED})
+            refusal = await operator.types(delete)
+            assert "failed calling webhook" in refusal
+            assert hidden not in refusal
+
+            # In an upgrade from 0.15, Argo CD keeps the secret path in both webhooks.
+            await call(secret, secret, probe_shows={WORKS, REACHED})
+            create_runtime(operator.admin, "py-1")
+            assert "exit code 0" in await operator.types(delete.replace("py-0", "py-1"))
 
     asyncio.run(story())
 

@@ -14,7 +14,8 @@ from typing import Any
 import pytest
 
 from deployment.chart import CHART, NAMESPACE, ChartError, Object, Release, helm, notes, render, value_sets
-from kruntimes_core.model.metadata import RETIRED, RETIRED_AT
+from kruntimes_core.cluster.guard.pod_api import UID_OF_NO_POD
+from kruntimes_core.model.metadata import DRAIN_MARK, RETIRED, RETIRED_AT, UNSCHEDULABLE
 from kruntimes_core.model.pod import RUNTIMED_READY
 from programs import OLDEST_SERVER
 from realcluster.assets import KUBE_APISERVER
@@ -34,6 +35,7 @@ HOME, SERVED, OTHER = "home", "served", "other"
 RELEASE = "runtime"
 """With this name, the guard's own Pods begin with `runtime-` too."""
 GUARD = "runtime-kruntimes-scheduler-host-guard"
+ACCOUNT = f"system:serviceaccount:{HOME}:{GUARD}"
 VALUES: dict[str, Any] = {"guard": {"enabled": True}, "namespaces": [HOME, SERVED]}
 LABELS = {"runtime": "py", "app": "kruntimes-py"}
 
@@ -82,8 +84,8 @@ class InstalledGuard:
         return self.with_condition(status, RUNTIMED_READY, self.pod(prefix, labels=labels))
 
     def terminating(self) -> str:
-        pod = self.pod()
-        assert self.delete(pod, f"system:serviceaccount:{HOME}:{GUARD}").status == 200
+        pod = self.pod(labels={**LABELS, RETIRED: "true"})
+        assert self.delete(pod, ACCOUNT).status == 200
         return pod
 
     def install(self) -> None:
@@ -216,11 +218,93 @@ def test_turning_cert_manager_off_needs_force_conflicts(guarded: InstalledGuard)
     assert guarded.client.delete(SERVICES, GUARD, HOME).status == 200
 
 
-def test_the_error_of_a_failed_call_shows_the_path_as_the_security_page_warns(
+def test_the_error_of_a_failed_call_does_not_show_the_secret(guarded: InstalledGuard) -> None:
+    """A ReplicaSet copies that error into its Events."""
+    secret = b64decode(guarded.client.get(SECRETS, GUARD, HOME).body["data"]["path-secret"]).decode()
+    for answer in (guarded.delete(guarded.pod()), guarded.evict(guarded.pod())):
+        assert asked(answer)
+        assert secret not in str(answer.body)
+
+
+def test_the_credentials_of_the_guard_can_only_retire_and_delete_runtime_pods(
     guarded: InstalledGuard,
 ) -> None:
-    secret = b64decode(guarded.client.get(SECRETS, GUARD, HOME).body["data"]["path-secret"]).decode()
-    assert secret in guarded.delete(guarded.pod()).message
+    guard = guarded.cluster.client()
+    guard.headers |= {"Impersonate-User": ACCOUNT}
+    merge = "application/merge-patch+json"
+    runtime = {"apiVersion": "kruntimes.io/v1alpha1", "kind": "Runtime", "name": "py", "uid": "1"}
+    runtime_controls = {**runtime, "controller": True}
+    replica_set = {
+        "apiVersion": "apps/v1",
+        "kind": "ReplicaSet",
+        "name": "py",
+        "uid": "2",
+        "controller": True,
+    }
+    other = {"apiVersion": "v1", "kind": "ConfigMap", "name": "other", "uid": "3"}
+
+    def pod(labels: Object = LABELS) -> str:
+        path = guarded.pod(labels={**labels, "team": "a"})
+        metadata = {"annotations": {"note": "a", DRAIN_MARK: "x"}, "ownerReferences": [replica_set, other]}
+        assert guarded.client.request("PATCH", path, {"metadata": metadata}, content_type=merge).status == 200
+        return path
+
+    def retire(path: str = "", spec: Object | None = None, **changes: Any) -> Answer:
+        marks = {UNSCHEDULABLE: "true", RETIRED_AT: "2026-01-02T03:04:05Z", DRAIN_MARK: None}
+        metadata = {
+            "ownerReferences": [runtime_controls, other],
+            **changes,
+            "labels": {RETIRED: "true", **changes.get("labels", {})},
+            "annotations": {**marks, **changes.get("annotations", {})},
+        }
+        body = {"metadata": metadata, "spec": spec or {}}
+        return guard.request("PATCH", path or pod(), body, content_type=merge)
+
+    def evict(path: str, **options: object) -> Answer:
+        body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": path.split("/")[-1]}}
+        return guard.request("POST", f"{path}/eviction", {**body, "deleteOptions": options})
+
+    guarded.cluster.server.wait_until(lambda: guard.request("DELETE", pod()).status == 422, 30, "policy")
+    charge = {"uid": UID_OF_NO_POD, "resourceVersion": "1"}
+    ours, bare = pod(), guarded.with_heartbeat("runtime-py", {"runtime": "py"})
+    assert evict(ours, preconditions=charge).status == 409
+    for allowed in (retire(ours), retire(ours), retire(bare, ownerReferences=[runtime_controls])):
+        assert allowed.status == 200, allowed
+    assert guard.request("DELETE", ours).status == 200
+
+    refused = {
+        "only Runtime Pods": [
+            retire(pod({})),
+            retire(pod({"runtime": "py"}), labels=LABELS),
+            guard.request("DELETE", pod({RETIRED: "true"})),
+            guard.request("DELETE", guarded.pod(labels={})),
+            evict(guarded.pod("shop"), preconditions=charge),
+        ],
+        "only evictions that charge": [evict(pod())],
+        "only retired Pods": [guard.request("DELETE", pod())],
+        "spec or finalizers": [
+            retire(spec={"containers": [{"name": "main", "image": "another"}]}),
+            retire(finalizers=["example.com/keep"]),
+        ],
+        "labels": [
+            retire(labels=one) for one in ({"team": "b"}, {"team": None}, {"a": "b"}, {RETIRED: None})
+        ],
+        "annotations": [
+            retire(annotations=one)
+            for one in ({"note": "b"}, {"note": None}, {"a": "b"}, {UNSCHEDULABLE: None}, {DRAIN_MARK: "y"})
+        ],
+        "owners": [
+            retire(ownerReferences=owners)
+            for owners in (
+                [other],
+                [runtime_controls],
+                [{**runtime_controls, "name": "go"}, other],
+                [runtime_controls, other, {**other, "uid": "4"}],
+            )
+        ],
+    }
+    for words, answers in refused.items():
+        assert [answer for answer in answers if answer.status != 422 or words not in answer.message] == []
 
 
 def test_a_restricted_namespace_admits_the_pod_with_its_sleep(guarded: InstalledGuard, kubectl: str) -> None:
@@ -249,7 +333,8 @@ def test_upgrades_keep_the_secrets_and_an_uninstall_frees_the_pods(guarded: Inst
     changed, clients = secrets()
     assert [key for key in data if data[key] != changed[key]] == ["path-secret"]
     assert {(one["service"]["path"], one["caBundle"]) for one in clients} == {
-        ("/review/0123456789abcdef", data["ca.crt"])
+        ("/review/0123456789abcdef", data["ca.crt"]),
+        ("/check", data["ca.crt"]),
     }
 
     guarded.release.uninstall()

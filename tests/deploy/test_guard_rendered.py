@@ -127,7 +127,7 @@ def test_the_webhooks_trust_the_certificate_and_know_the_secret_that_the_chart_m
     ours = guard(enabled=True)
     files = {name: b64decode(text).decode() for name, text in ours.one("Secret")["data"].items()}
     first, second = clients(ours)
-    assert first == second
+    assert second == {**first, "service": {**first["service"], "path": "/check"}}
     assert first["service"]["path"] == f"/review/{files['path-secret']}"
     assert certificate_secret(ours) == ours.one("Secret")["metadata"]["name"]
 
@@ -141,6 +141,17 @@ def test_the_webhooks_trust_the_certificate_and_know_the_secret_that_the_chart_m
         with suppress(ssl.SSLWantReadError):
             end.do_handshake()
     client.do_handshake()
+
+
+def test_both_webhooks_get_the_same_requests_and_keep_the_names_by_which_argo_cd_knows_them() -> None:
+    webhooks = split(render(ALL))[0].one("ValidatingWebhookConfiguration")["webhooks"]
+    assert [(one["name"], one["failurePolicy"]) for one in webhooks] == [
+        ("delete.guard.kruntimes.io", "Ignore"),
+        ("evict.guard.kruntimes.io", "Fail"),
+    ]
+    first, second = webhooks
+    differing = {key for key in first | second if first[key] != second[key]}
+    assert differing == {"name", "failurePolicy", "sideEffects", "clientConfig"}
 
 
 def test_with_your_own_secret_nothing_is_random() -> None:

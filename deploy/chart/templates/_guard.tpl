@@ -44,14 +44,20 @@ labels:
 {{- if .Values.guard.certManager }}{{ include "kruntimes-scheduler.guardName" . }}-tls{{ else }}{{ .Values.guard.tlsSecret | default "" }}{{ end -}}
 {{- end -}}
 
-{{- /* What both webhooks share, as (list $ pathSecret caBundle). It ends with matchConditions, to which each webhook adds its own. */ -}}
+{{- /* An expression: whether `oldObject` is a Runtime Pod. One that has lost its label `app` still gets Runs, and is known by its heartbeat. */ -}}
+{{- define "kruntimes-scheduler.isRuntimePod" -}}
+has(oldObject.metadata.labels) && "runtime" in oldObject.metadata.labels &&
+(("app" in oldObject.metadata.labels &&
+oldObject.metadata.labels["app"] == "kruntimes-" + oldObject.metadata.labels["runtime"]) ||
+(oldObject.metadata.name.startsWith("runtime-") && has(oldObject.status.conditions) &&
+oldObject.status.conditions.exists(c, c.type == "kruntimes.io/RuntimedReady")))
+{{- end -}}
+
+{{- /* What both webhooks share, as (list $ path caBundle). They must get the same requests. DELETE is a deletion, and CREATE an eviction. */ -}}
 {{- define "kruntimes-scheduler.guardWebhook" -}}
 {{- $root := index . 0 -}}
 {{- $name := include "kruntimes-scheduler.guardName" $root -}}
 admissionReviewVersions: [v1]
-sideEffects: NoneOnDryRun
-# While the guard is down, deletions wait and no Run ends.
-failurePolicy: Fail
 # The guard takes up to 8 seconds to allow the deletion of an idle Pod.
 timeoutSeconds: 15
 clientConfig:
@@ -59,10 +65,15 @@ clientConfig:
     name: {{ $name | quote }}
     namespace: {{ $root.Release.Namespace | quote }}
     port: 443
-    path: /review/{{ index . 1 }}
+    path: {{ index . 1 }}
   {{- with index . 2 }}
   caBundle: {{ . | quote }}
   {{- end }}
+rules:
+  - {apiGroups: [""], apiVersions: [v1], operations: [DELETE], resources: [pods], scope: Namespaced}
+  - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods/eviction], scope: Namespaced}
+# An Eviction has no labels. This is written out so that it replaces an installed selector.
+objectSelector: {}
 {{- with $root.Values.namespaces }}
 namespaceSelector:
   matchExpressions:
@@ -73,4 +84,32 @@ matchConditions:
     expression: "!(has(request.dryRun) && request.dryRun)"
   - name: not-by-the-guard
     expression: request.userInfo.username != "system:serviceaccount:{{ $root.Release.Namespace }}:{{ $name }}"
+  # An Eviction has only the name of its Pod.
+  - name: runtime-pod
+    expression: >-
+      request.operation == "CREATE" ? request.name.startsWith("runtime-") :
+      {{- include "kruntimes-scheduler.isRuntimePod" $root | nindent 6 }}
+  - name: not-terminating
+    expression: '!(request.operation == "DELETE" && has(oldObject.metadata.deletionTimestamp))'
+  # `kubectl delete --force`, the kubelet and the garbage collector of Pods give no grace period.
+  - name: not-forced
+    expression: >-
+      !(request.operation == "DELETE" && has(request.options.gracePeriodSeconds) && request.options.gracePeriodSeconds == 0)
+  # Preemption and the eviction for a taint set this condition first, and must not wait for a Run.
+  - name: not-disrupted
+    expression: >-
+      !(request.operation == "DELETE" && has(oldObject.status.conditions) &&
+      oldObject.status.conditions.exists(c, c.type == "DisruptionTarget" && c.status == "True"))
+  - name: not-deleted-with-its-owner-or-namespace
+    expression: >-
+      !(request.userInfo.username in ["system:serviceaccount:kube-system:namespace-controller",
+      "system:serviceaccount:kube-system:generic-garbage-collector"])
+  - name: not-a-pod-of-the-guard
+    expression: >-
+      !(request.operation == "CREATE" && request.namespace == "{{ $root.Release.Namespace }}" && request.name.startsWith("{{ $name }}-"))
+  # `kubectl drain --dry-run=server` says so only here.
+  - name: not-a-dry-run-of-drain
+    expression: >-
+      !(request.operation == "CREATE" && has(object.deleteOptions) &&
+      has(object.deleteOptions.dryRun) && size(object.deleteOptions.dryRun) > 0)
 {{- end -}}

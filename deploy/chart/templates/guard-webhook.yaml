@@ -35,45 +35,16 @@ metadata:
     {{- if .Values.guard.certManager }}
     cert-manager.io/inject-ca-from: {{ .Release.Namespace }}/{{ $name }}-tls
     {{- end }}
+{{- /* Do not rename or add a webhook. Argo CD keeps the installed caBundle by the webhook's name, so a new one would not trust the guard. */}}
 webhooks:
+  # This one retires the Pod. Its failures are ignored, because their errors would show the secret to clients and in Events.
   - name: delete.guard.kruntimes.io
-    rules:
-      - {apiGroups: [""], apiVersions: [v1], operations: [DELETE], resources: [pods], scope: Namespaced}
-    objectSelector:
-      matchExpressions:
-        - {key: runtime, operator: Exists}
-    {{- include "kruntimes-scheduler.guardWebhook" (list . $pathSecret $caBundle) | nindent 4 }}
-      # A Pod that has lost its label `app` still gets Runs. Its heartbeat tells it from other applications' Pods.
-      - name: runtime-pod
-        expression: >-
-          ("app" in oldObject.metadata.labels &&
-          oldObject.metadata.labels["app"] == "kruntimes-" + oldObject.metadata.labels["runtime"]) ||
-          (oldObject.metadata.name.startsWith("runtime-") && has(oldObject.status.conditions) &&
-          oldObject.status.conditions.exists(c, c.type == "kruntimes.io/RuntimedReady"))
-      - name: not-terminating
-        expression: "!has(oldObject.metadata.deletionTimestamp)"
-      # `kubectl delete --force`, the kubelet and the garbage collector of Pods give no grace period.
-      - name: not-forced
-        expression: "!(has(request.options.gracePeriodSeconds) && request.options.gracePeriodSeconds == 0)"
-      # Preemption and the eviction for a taint set this condition first, and must not wait for a Run.
-      - name: not-disrupted
-        expression: >-
-          !(has(oldObject.status.conditions) &&
-          oldObject.status.conditions.exists(c, c.type == "DisruptionTarget" && c.status == "True"))
-      - name: not-deleted-with-its-owner-or-namespace
-        expression: >-
-          !(request.userInfo.username in ["system:serviceaccount:kube-system:namespace-controller",
-          "system:serviceaccount:kube-system:generic-garbage-collector"])
+    failurePolicy: Ignore
+    sideEffects: NoneOnDryRun
+    {{- include "kruntimes-scheduler.guardWebhook" (list . (print "/review/" $pathSecret) $caBundle) | nindent 4 }}
+  # This one refuses until the Pod is retired and empty. While the guard is down, deletions wait and no Run ends.
   - name: evict.guard.kruntimes.io
-    rules:
-      - {apiGroups: [""], apiVersions: [v1], operations: [CREATE], resources: [pods/eviction], scope: Namespaced}
-    {{- include "kruntimes-scheduler.guardWebhook" (list . $pathSecret $caBundle) | nindent 4 }}
-      # An Eviction has only the name of its Pod, and not the labels.
-      - name: runtime-pod
-        expression: request.name.startsWith("runtime-")
-      - name: not-a-pod-of-the-guard
-        expression: '!(request.namespace == "{{ .Release.Namespace }}" && request.name.startsWith("{{ $name }}-"))'
-      # `kubectl drain --dry-run=server` says so only here.
-      - name: not-a-dry-run-of-drain
-        expression: "!(has(object.deleteOptions) && has(object.deleteOptions.dryRun) && size(object.deleteOptions.dryRun) > 0)"
+    failurePolicy: Fail
+    sideEffects: None
+    {{- include "kruntimes-scheduler.guardWebhook" (list . "/check" $caBundle) | nindent 4 }}
 {{- end }}

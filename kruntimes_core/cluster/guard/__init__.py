@@ -3,7 +3,7 @@
 1. The API server asks `webhook.py` before it deletes or evicts a Runtime Pod.
 2. `admission.py` retires the Pod: it drains the Pod and takes it out of its ReplicaSet, in one write. For
    an eviction, it first charges the Pod's disruption budget. It refuses the request, unless the Pod turns
-   out to be empty within a few seconds.
+   out to be empty within a few seconds. A second call checks that, in case the first one has failed.
 3. `deleter.py` deletes each retired Pod once it is empty. `cache.py` tells it when to look.
 
 All lasting state is on the Pods, and each write is guarded by the version that was read. So any number of

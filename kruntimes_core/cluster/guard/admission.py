@@ -27,6 +27,10 @@ from kruntimes_core.model.fields import (
 
 HOLD_SECONDS = 8.0
 """How long a request for an idle Pod may wait. The webhook's `timeoutSeconds` must be longer."""
+_RETIRING_SECONDS = 4.0
+"""How long `check` waits for `review` to retire a Pod, which may happen at another replica."""
+_HEAD_START_SECONDS = 1.0
+"""How long `check` delays a refusal. A client sees only the first one, and that of `review` says more."""
 _POLL_SECONDS = 0.1
 _REPLICA_SET_CONTROLLER = (
     "system:serviceaccount:kube-system:replicaset-controller",
@@ -43,6 +47,13 @@ class Refusal(NamedTuple):
     """Tools that drain nodes try again only after a 429, and are content when the Pod is gone."""
 
 
+_NO_RESPONSE = Refusal("the kruntimes guard got no response from the API server: try again")
+_NOT_RETIRED = Refusal(
+    "the kruntimes guard has not retired this Pod: try again. If this lasts, follow the runbook GuardDown"
+)
+_NOT_EMPTY = Refusal("this Pod is retired, and the kruntimes guard will delete it when no Run is on it")
+
+
 class DeletionReviewer:
     """Allows or refuses deletions and evictions. It writes nothing for a Pod that is already retired.
 
@@ -56,17 +67,16 @@ class DeletionReviewer:
         self._cache = cache
         self._log = log
         self._turns = NamespaceTurns()
+        self._checking_turns = NamespaceTurns()
         self.results: Counter[str] = Counter(allowed=0, refused=0)
         self.stopping = False
         """Set when the process ends, so that no request waits any longer."""
 
     async def review(self, request: Object) -> Refusal | None:
         """Decide the `request` of an AdmissionReview. Return None to allow it."""
-        if members(_eviction_options(request).get("preconditions")).get("uid") == UID_OF_NO_POD:
-            return None  # it comes from `charge_budget`, and cannot delete anything
-        refusal: Refusal | None = Refusal(
-            "the kruntimes guard got no response from the API server: try again"
-        )
+        if _charges_a_budget(request):
+            return None
+        refusal: Refusal | None = _NO_RESPONSE
         try:
             with suppress(TimeoutError):
                 async with asyncio.timeout(HOLD_SECONDS + 2):
@@ -77,30 +87,60 @@ class DeletionReviewer:
         self.results["refused" if refusal else "allowed"] += 1
         return refusal
 
+    async def check(self, request: Object) -> Refusal | None:
+        """Allow a request only if its Pod is retired and empty, or needs no guard.
+
+        The API server calls this beside `review`, whose failures it ignores. Anybody else may call it too, so
+        it writes nothing, logs nothing, and names no Run.
+        """
+        key = _key(request)
+        if key is None:
+            return None
+        refusal: Refusal | None = _NO_RESPONSE
+        with suppress(TimeoutError, ApiFailure):
+            async with asyncio.timeout(HOLD_SECONDS + 2):
+                refusal = await self._check(key, request)
+        if refusal is not None:
+            await asyncio.sleep(_HEAD_START_SECONDS)
+        return refusal
+
+    async def _check(self, key: Key, request: Object) -> Refusal | None:
+        deadline = loop_time() + HOLD_SECONDS
+        if self._why_not_watched(key[0]):
+            return _NOT_RETIRED
+        # The cache may lack a new Pod, and has no Runtimes, so only the API server can say that a Pod needs
+        # no guard. All unknown Pods share their turns, so that invented names cannot use up the connections.
+        async with self._checking_turns.of(key[0] if key in self._cache.pods else ""):
+            found = await self._read(key)
+        if found is None:
+            return None
+        pod, _ = found
+        if not await self._becomes_retired(pod):
+            return _NOT_RETIRED
+        return None if await self._may_go(pod, request, deadline) else _NOT_EMPTY
+
     async def _decide(self, request: Object) -> Refusal | None:
         """Retire the request's Pod if necessary. Return a refusal, or None if it may be deleted now."""
         deadline = loop_time() + HOLD_SECONDS
-        # `kubectl drain --dry-run=server` says so only in the Eviction.
-        if request.get("dryRun") or _eviction_options(request).get("dryRun"):
+        key = _key(request)
+        if key is None:
             return None
-        # A request to delete a whole collection has no name, but the API server asks for each of its Pods.
-        old = members(members(request.get("oldObject")).get("metadata"))
-        namespace = text(request.get("namespace"))
-        name = text(request.get("name") or old.get("name"))
-        if not (is_dns_label(namespace) and is_subdomain(name)):
-            return None
-        if problem := self._why_not_watched(namespace):
+        if problem := self._why_not_watched(key[0]):
             return Refusal(problem)
-        # Only the name is trusted, because the API server's errors show the secret path to its users.
-        async with self._turns.of(namespace):
-            pod = await self._retire((namespace, name), request)
+        # The Pod is read anew, because an Eviction has only its name.
+        async with self._turns.of(key[0]):
+            pod = await self._retire(key, request)
         if not isinstance(pod, GuardedPod):
             return pod
-        # A ReplicaSet that has deleted a Pod does nothing until it sees one of its Pods go, for up to
-        # five minutes. This Pod is no longer its own, so only a refusal lets it go on.
-        if _user(request) not in _REPLICA_SET_CONTROLLER and await self._becomes_empty(pod, deadline):
+        if await self._may_go(pod, request, deadline):
             return None
         return Refusal(_will_be_deleted(pod, self._cache.runs_on(pod)))
+
+    async def _may_go(self, pod: GuardedPod, request: Object, deadline: float) -> bool:
+        """Return whether a request may delete a retired Pod. For an idle Pod, that takes a few seconds."""
+        # A ReplicaSet that has deleted a Pod does nothing until it sees one of its Pods go, for up to
+        # five minutes. This Pod is no longer its own, so only a refusal lets it go on.
+        return _user(request) not in _REPLICA_SET_CONTROLLER and await self._becomes_empty(pod, deadline)
 
     async def _retire(self, key: Key, request: Object) -> GuardedPod | Refusal | None:
         """Retire a Pod unless it is retired already, and return it.
@@ -109,18 +149,14 @@ class DeletionReviewer:
         """
         needs_budget = request.get("subResource") == "eviction"
         while True:
-            obj = await self._api.pod(key)
-            pod = decode_pod(obj)
-            if pod is None or _is_disrupted(obj):
+            found = await self._read(key)
+            if found is None:
                 return None
-            runtime = await self._api.runtime(pod)
-            if not runtime or marked_for_deletion(members(runtime.get("metadata"))):
-                return None
+            pod, owners = found
             if pod.retired:
                 return pod
             if not _meets_preconditions(pod, request):
                 return Refusal(f"{key[1]} does not meet the preconditions of the eviction", 409)
-            owners = _owners(obj, runtime)
             # The API server checks disruption budgets only after it has asked the guard.
             if needs_budget:
                 # A dry run comes first, so that a write which a policy refuses uses up no budget.
@@ -134,6 +170,26 @@ class DeletionReviewer:
                 runs = len(self._cache.runs_on(pod))
                 self._log.info("retired", pod=pod.title, asked_by=_user(request), runs=runs)
                 return pod
+
+    async def _read(self, key: Key) -> tuple[GuardedPod, list[Object]] | None:
+        """Return a Pod and the owners that it has once it is retired, or None if it may be deleted now."""
+        obj = await self._api.pod(key)
+        pod = decode_pod(obj)
+        if pod is None or _is_disrupted(obj):
+            return None
+        runtime = await self._api.runtime(pod)
+        if not runtime or marked_for_deletion(members(runtime.get("metadata"))):
+            return None
+        return pod, _owners(obj, runtime)
+
+    async def _becomes_retired(self, pod: GuardedPod) -> bool:
+        """Wait until the cache shows that a Pod is retired. Return False if that takes too long."""
+        deadline = loop_time() + _RETIRING_SECONDS
+        while not (pod.retired or pod.key in self._cache.retirements):
+            if self.stopping or loop_time() >= deadline:
+                return False
+            await asyncio.sleep(_POLL_SECONDS)
+        return True
 
     def _why_not_watched(self, namespace: str) -> str | None:
         """Return why the cache does not know the Runs of a namespace, or None if it does."""
@@ -160,6 +216,23 @@ class DeletionReviewer:
                 break
             await asyncio.sleep(_POLL_SECONDS)
         return False
+
+
+def _key(request: Object) -> Key | None:
+    """Return the key of the request's Pod, or None if the request cannot delete one."""
+    # `kubectl drain --dry-run=server` says so only in the Eviction.
+    if request.get("dryRun") or _eviction_options(request).get("dryRun") or _charges_a_budget(request):
+        return None
+    # A request to delete a whole collection has no name, but the API server asks for each of its Pods.
+    old = members(members(request.get("oldObject")).get("metadata"))
+    namespace = text(request.get("namespace"))
+    name = text(request.get("name") or old.get("name"))
+    return (namespace, name) if is_dns_label(namespace) and is_subdomain(name) else None
+
+
+def _charges_a_budget(request: Object) -> bool:
+    """Return whether a request comes from `charge_budget`, and so cannot delete anything."""
+    return members(_eviction_options(request).get("preconditions")).get("uid") == UID_OF_NO_POD
 
 
 def _user(request: Object) -> str:

@@ -1,7 +1,11 @@
 """The HTTPS server that the API server calls before it deletes or evicts a Runtime Pod.
 
-API servers send no client certificate by default, so the path contains a secret. The secret and the
-certificate are read from their files whenever they are needed, so a renewal needs no restart.
+API servers send no client certificate by default, so the path that retires Pods contains a secret. The error
+of a failed call shows its URL to the client, so the API server is told to ignore failures of that path. It
+also calls an open path, which changes nothing, and whose failure refuses the request.
+
+The secret and the certificate are read from their files whenever they are needed, so a renewal needs no
+restart.
 """
 
 from __future__ import annotations
@@ -9,19 +13,21 @@ from __future__ import annotations
 import re
 import secrets
 import ssl
-from collections.abc import Awaitable, Callable
 from pathlib import Path
 
 from aiohttp import web
 
 from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.tls_context import StandardContext
-from kruntimes_core.cluster.guard.admission import Refusal
+from kruntimes_core.cluster.guard.admission import DeletionReviewer
 from kruntimes_core.cluster.observability.endpoints import NO_SUCH_PAGE
 from kruntimes_core.cluster.observability.log import RareWarning
-from kruntimes_core.model.fields import Object, members, text
+from kruntimes_core.model.fields import members, text
 from kruntimes_core.model.messages import InputError
 
+_OPEN_PATH = b"/check"
+_PROBE = "runtime-probe"
+"""The Pod that operators evict to learn whether the API server reaches the guard. It does not exist."""
 _SECRET = re.compile(r"[a-z0-9][a-z0-9-]{14,251}[a-z0-9]")
 """The API server accepts only such parts in the path of a webhook's Service."""
 _MOST_SECRET_BYTES = 1_024
@@ -49,19 +55,15 @@ class Webhook:
             self._warn(str(error), meanwhile="using the earlier certificate")
         connection.context = self._newest_tls
 
-    async def respond(
-        self, review: Callable[[Object], Awaitable[Refusal | None]], request: web.BaseRequest
-    ) -> web.Response:
-        """Return the response to one HTTP request.
-
-        review: decides the `request` of an AdmissionReview, and returns None to allow it.
-        """
+    async def respond(self, reviewer: DeletionReviewer, request: web.BaseRequest) -> web.Response:
+        """Return the response to one HTTP request."""
         try:
             self._path = _read_path(self._secret_file)
         except InputError as error:
             self._warn(str(error), meanwhile="using the earlier secret")
         path = request.path.encode(errors="replace")
-        if request.method != "POST" or not secrets.compare_digest(path, self._path):
+        has_secret = secrets.compare_digest(path, self._path)
+        if request.method != "POST" or not (has_secret or path == _OPEN_PATH):
             return web.Response(text=NO_SUCH_PAGE, status=404)
         try:
             body = await request.clone(client_max_size=_MOST_REVIEW_BYTES).read()
@@ -72,7 +74,11 @@ class Webhook:
         if not uid:
             return web.Response(text="the body is not an AdmissionReview\n", status=400)
         response: dict[str, object] = {"uid": uid, "allowed": True}
-        refusal = await review(admission_request)
+        if has_secret and admission_request.get("name") == _PROBE:
+            # A failure of this path is ignored, so the probe needs a sign of success.
+            response["warnings"] = ["the kruntimes guard can be reached"]
+        decide = reviewer.review if has_secret else reviewer.check
+        refusal = await decide(admission_request)
         if refusal is not None:
             reason = {"reason": "TooManyRequests"} if refusal.code == 429 else {}
             response |= {"allowed": False, "status": {**refusal._asdict(), **reason}}

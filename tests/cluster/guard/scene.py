@@ -69,6 +69,11 @@ class Replica:
     async def evict(self, pod, **options):
         return await self._ask(pod, "operator", subResource="eviction", object={"deleteOptions": options})
 
+    async def check(self, pod, user="operator"):
+        """Call the open webhook."""
+        request = {"namespace": NAMESPACE, "name": pod, "userInfo": {"username": user}}
+        return await self.guard.admission.check(request)
+
     async def _ask(self, pod, user, **fields):
         began, request = loop_time(), {"namespace": NAMESPACE, "name": pod, "userInfo": {"username": user}}
         refusal = await self.guard.admission.review({**request, **fields})

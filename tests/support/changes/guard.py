@@ -132,10 +132,10 @@ async def running_guard(cluster: Cluster, folder: Path, *namespaces: str) -> Asy
 
 
 def _install_account(client: Client, chart: Rendered, certificate: trustme.LeafCert) -> None:
-    """Create the chart's ServiceAccount with its rights, and its Secret with this certificate."""
+    """Create the chart's ServiceAccount, its rights, its policy, and its Secret with this certificate."""
     client.create(NAMESPACES, {"metadata": {"name": NAMESPACE}})
     for obj in chart.installed:
-        if obj["kind"] in _ACCESS:
+        if obj["kind"] in _ACCESS or obj["kind"].startswith("ValidatingAdmissionPolicy"):
             _apply(client, obj)
     secret = chart.one("Secret")
     secret["data"]["tls.crt"] = _encoded(certificate.cert_chain_pems[0])
@@ -156,7 +156,8 @@ def _metric(replica: Replica, name: str) -> float:
 def _apply(client: Client, obj: Object) -> str:
     """Create or update an object, and return its path."""
     group, _, version = obj["apiVersion"].rpartition("/")
-    resource, metadata = Resource(group, version, f"{obj['kind'].lower()}s"), obj["metadata"]
+    plural = f"{obj['kind'].lower()}s".replace("policys", "policies")
+    resource, metadata = Resource(group, version, plural), obj["metadata"]
     path = resource.path(metadata.get("namespace"), metadata["name"])
     answer = client.request("PATCH", path, obj, content_type=PATCHES["apply"], query={"fieldManager": "test"})
     assert answer.status < 300, answer
