@@ -13,7 +13,7 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, patch]
-  # Optional. With it, --node w2 does not also drain w2.zone-b if the Node w2 exists but has no Runtime Pod.
+  # This tells a node without Runtime Pods from a mistyped name.
   - apiGroups: [""]
     resources: [nodes]
     verbs: [get]

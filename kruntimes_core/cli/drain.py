@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Sequence
+from contextlib import ExitStack
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -22,10 +23,8 @@ from kruntimes_core.cli.options import (
 from kruntimes_core.cli.short_options import KubectlStyleCommand
 
 if TYPE_CHECKING:
-    from kruntimes_core.cluster.scaling.progress import Progress
-    from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
+    from kruntimes_core.cluster.scaling.state import Runtime
 
-_WARNING_SECONDS = 10
 _EXAMPLES = examples(
     "kruntimes drain py -- kubectl apply --filename py.yaml",
     "kruntimes drain -A -- helm upgrade --wait platform ./platform-chart",
@@ -116,10 +115,11 @@ def drain(
 
     The command drains the Pods, waits until their Runs have ended, and runs COMMAND. When the rollouts have
     ended, it reopens the Pods. Meanwhile, new Runs wait in the queue unless another Pod can take them.
-    Without COMMAND, the Pods stay drained until you give --undo. COMMAND does not get --context,
-    --kubeconfig or -n, so repeat them there. But give Helm the namespace of its release, which
-    helm list --all-namespaces shows. If kubectl or Helm names another cluster, context or namespace, drain
-    warns and waits 10 s.
+    Without COMMAND, the Pods stay drained until you give --undo.
+
+    COMMAND gets the context and the namespace of drain through KUBECONFIG. A kubectl or Helm that names
+    another cluster or namespace is refused. Give Helm -n with the namespace of its release, which
+    helm list --all-namespaces shows.
 
     Name every Runtime that COMMAND may change. If Helm installs your Runtimes, pass their current sizes to
     each upgrade.
@@ -133,38 +133,38 @@ def drain(
     _check_selection(runtimes, namespace, all_namespaces, pods, nodes)
     _check_command(command, undo=undo)
     # Imported late: help needs no API client.
-    import asyncio
-
     from kruntimes_core.cli.cluster_access import ClusterAccess
-    from kruntimes_core.cli.command_target import DrainTarget, target_warnings
+    from kruntimes_core.cli.command_pin import Pin
+    from kruntimes_core.cli.command_target import check_target
     from kruntimes_core.cli.interruptible import run_interruptibly, say
     from kruntimes_core.cli.printed_commands import undo_of_drain
     from kruntimes_core.cli.user_command import UserCommand
+    from kruntimes_core.cluster.clock import SystemClock
     from kruntimes_core.cluster.scaling.drainer import Drainer, PodSelection
-    from kruntimes_core.cluster.scaling.node_names import meant_nodes
+    from kruntimes_core.cluster.scaling.node_names import check_nodes
+    from kruntimes_core.cluster.scaling.progress import Progress
+    from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
 
     environment = click.get_current_context().meta[USER_ENVIRONMENT]
     access = ClusterAccess(cluster)
     context_change = partial(access.context_change, with_namespace=not (namespace or all_namespaces or nodes))
-    change = UserCommand(command, environment, say, context_change) if command else None
 
-    async def work(warnings: Sequence[str], api: RuntimeApi, progress: Progress) -> None:
-        for warning in warnings:
-            say(f"warning: {warning}", err=True)
-        if warnings and not dry_run:
-            say(f"going on in {_WARNING_SECONDS} s, unless you press Ctrl-C", err=True)
-            await asyncio.sleep(_WARNING_SECONDS)
+    def all_runtimes() -> list[Runtime]:
+        listed = access.call(lambda api: RuntimeApi(api, SystemClock(), None, Progress(say)).runtimes())
+        return list(listed.values())
+
+    async def work(change: UserCommand | None, api: RuntimeApi, progress: Progress) -> None:
         existing = await api.pods() if any("/" in pod for pod in pods) else ()
         # A namespace can be called like a kind, so `pods/x` first means the Pod x in the namespace pods.
         known = {f"{pod.namespace}/{pod.name}" for pod in existing}
         names = [pod if pod in known else POD.without_kind(pod) for pod in pods]
-        meant = await meant_nodes(api, nodes, progress.say)
-        selection = PodSelection(runtimes=runtimes, all_runtimes=all_namespaces, pods=names, nodes=meant)
+        await check_nodes(api, nodes, progress.say)
+        selection = PodSelection(runtimes=runtimes, all_runtimes=all_namespaces, pods=names, nodes=nodes)
         words = [
             *runtimes,
             *(["-A"] if all_namespaces else []),
             *(f"--pod={pod}" for pod in names),
-            *(f"--node={node}" for node in meant),
+            *(f"--node={node}" for node in nodes),
         ]
         drainer = Drainer(api, selection, progress, undo_of_drain(words, api.namespace, access.reached))
         if undo:
@@ -174,15 +174,17 @@ def drain(
         else:
             await drainer.drain(timeout_seconds, change)
 
-    with access:
+    with access, ExitStack() as cleanup:
         chosen = None if all_namespaces or nodes else namespace or access.namespace
-        options = {"kubeconfig": cluster.kubeconfig, "context": cluster.context, "namespace": namespace}
-        target = DrainTarget(connection=access.connection, namespace=chosen, options=options)
-        # This may read many manifests, and Ctrl-C would have to wait for that inside the event loop.
-        warnings = target_warnings(command, target, environment) if command else []
+        change = None
+        if command:
+            pin = Pin(connection=access.connection, namespace=chosen, environment=environment)
+            # This may read many manifests, and Ctrl-C would have to wait for that inside the event loop.
+            check_target(command, pin, runtimes, all_runtimes)
+            change = UserCommand(command, cleanup.enter_context(pin.applied()), say, context_change)
         signalled = change.signalled if change else None
         return run_interruptibly(
-            access, chosen, partial(work, warnings), may_write=not dry_run, signalled=signalled
+            access, chosen, partial(work, change), may_write=not dry_run, signalled=signalled
         )
 
 

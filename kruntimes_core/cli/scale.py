@@ -89,8 +89,8 @@ def scale(
     Pods, so look at the Runtime's replicas if you do not know whether a call has succeeded.
 
     Exit codes: 0 the Runtime has the size, or with --partial has come closer to it, 1 the command timed out,
-    stopped to protect Runs, or with --add found that Pods are missing, 2 bad input, a missing permission, or
-    the cluster cannot be reached, 130 interrupted.
+    stopped to protect Runs, found that the Runtime's Deployment does not follow, or with --add that Pods are
+    missing, 2 bad input, a missing permission, or the cluster cannot be reached, 130 interrupted.
     """
     _check_options(replicas, add, pods, partial=partial)
     # Imported late: help needs no API client.

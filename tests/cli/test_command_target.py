@@ -1,15 +1,19 @@
-"""`drain` warns if its kubectl or Helm names another cluster, context or namespace, and only then."""
+"""`drain` pins its command, and refuses a kubectl or Helm that gets around the pin."""
 
 import json
 import os
 import shlex
+import tempfile
 from itertools import takewhile
 from pathlib import Path
 
 import pytest
-from parsing import warnings_of_drain
+from parsing import pin_of_drain, refusal_of_drain
 
-from kruntimes_core.cli import command_target
+from kruntimes_core.cli import command_pin
+from kruntimes_core.cluster.client.kubeconfig import read_context
+from kruntimes_core.cluster.scaling.state import decode_runtime
+from kruntimes_core.model.messages import InputError
 
 KUBECONFIG = """
 current-context: staging
@@ -61,61 +65,42 @@ def folder(tmp_path_factory):
 
 
 @pytest.fixture
-def warnings(folder, monkeypatch):
-    """Return a function that gives the warnings for `[VARIABLE=VALUE...] ARGUMENTS OF DRAIN`."""
+def refusal(folder, monkeypatch):
+    """Return a function that gives the refusal of `[VARIABLE=VALUE...] ARGUMENTS OF DRAIN`, or None."""
     monkeypatch.chdir(folder)
     monkeypatch.setenv("HOME", str(folder))
 
-    def run(line, in_a_pod=False):
+    def run(line, runtimes=(), in_a_pod=False):
         words = shlex.split(line)
         variables = dict(word.split("=") for word in takewhile(lambda word: word.startswith("HELM_"), words))
         environment = variables if in_a_pod else {"KUBECONFIG": "config", **variables}
-        found = warnings_of_drain(f"kruntimes drain {shlex.join(words[len(variables) :])}", environment)
-        return [warning.replace(f"{folder}/", "") for warning in found]
+        line = f"kruntimes drain {shlex.join(words[len(variables) :])}"
+        found = refusal_of_drain(line, environment, runtimes)
+        return found and found.replace(f"{folder}/", "")
 
     return run
 
 
 @pytest.mark.parametrize(
-    ("command", "missing"),
-    [
-        ("kubectl delete pod py-0", "--kubeconfig=copy --context=of-team --namespace=team"),
-        ("/usr/bin/helm upgrade r . -n team", "--kubeconfig=copy --kube-context=of-team"),
-        ("kubectl --context of-team -nteam delete pod py-0", "--kubeconfig=copy"),
-        ("kubectl --kubeconfig copy --context= -n team", "--context=of-team"),
-        ("kubectl --kubeconfig copy --context of-team delete pod py-0 --now", "--namespace=team"),
-        ("kubectl --kubeconfig copy --context of-team exec py-0 -- kill -n 9 1", "--namespace=team"),
-    ],
-)
-def test_a_missing_option_is_advised_as_the_program_spells_it(warnings, command, missing):
-    drain = "py --kubeconfig=copy --context=of-team -n team --"
-    program = command.split()[0]
-    assert warnings(f"{drain} {command}") == [
-        f"add {missing} to {program} too, or it may end Runs in another cluster or namespace"
-    ]
-    own, separator, foreign = command.partition(" -- ")
-    assert warnings(f"{drain} {own} {missing}{separator}{foreign}") == []
-
-
-@pytest.mark.parametrize(
     ("line", "place"),
     [
-        ("py -- kubectl delete pods -l runtime=py --context production", "context production of config"),
-        ("py -- kubectl --context staging --context=production", "context production of config"),
-        ("py -- kubectl --context gateway", "context gateway of config"),
-        ("py --context staging -- kubectl --context production", "context production of config"),
-        ("-A -- helm upgrade --kube-context production", "context production of config"),
-        ("HELM_KUBECONTEXT=production py -- helm upgrade", "context production of config"),
+        ("py -- kubectl delete pods -l runtime=py --context production", "context production"),
+        ("py -- kubectl --context staging --context=production", "context production"),
+        ("py -- kubectl --context gateway", "context gateway"),
+        ("py --context staging -- kubectl --context production", "context production"),
+        ("-A -- helm upgrade --kube-context production", "context production"),
+        ("HELM_KUBECONTEXT=production py -- helm upgrade", "context production"),
         ("py -- kubectl --kubeconfig moved", "context staging of moved"),
         ("py -- helm --kubeconfig=moved", "context staging of moved"),
-        ("py -- kubectl --context admin@typo", "context admin@typo, which is missing or unusable"),
+        ("py -- kubectl --context admin@typo", "context admin@typo"),
         ("py -- kubectl --kubeconfig proxied", "context staging of proxied"),
         ("py -- kubectl --kubeconfig renamed", "context staging of renamed"),
-        ("py -- helm --kube-context typo", "context typo, which is missing or unusable"),
+        ("py -- helm --kube-context typo", "context typo"),
         (
             "py -- kubectl --context c --kubeconfig flat",
             "context c of kubeconfig flat, which is missing or unusable",
         ),
+        ("HELM_KUBECONTEXT=production py -- sh -c true", "context production"),
         ("py -- kubectl --cluster p", "cluster p"),
         ("py -- kubectl --server https://p:6443", "server https://p:6443"),
         ("py -- kubectl -shttps://p", "server https://p"),
@@ -123,9 +108,8 @@ def test_a_missing_option_is_advised_as_the_program_spells_it(warnings, command,
         ("HELM_KUBEAPISERVER=https://p py -- helm", "server https://p"),
     ],
 )
-def test_another_cluster_is_named_beside_the_drained_one(warnings, line, place):
-    (warning,) = warnings(line)
-    assert f" uses {place}, but drain uses context staging of config. " in warning
+def test_another_cluster_is_named_beside_the_drained_one(refusal, line, place):
+    assert f" uses {place}, but drain uses context staging of config, " in refusal(line)
 
 
 @pytest.mark.parametrize(
@@ -134,7 +118,7 @@ def test_another_cluster_is_named_beside_the_drained_one(warnings, line, place):
         ("py -- kubectl delete pods -n team", "namespace team"),
         ("py -- kubectl -n default --namespace=team", "namespace team"),
         ("py -n default -- kubectl -n=team", "namespace team"),
-        ("py -- kubectl --kubeconfig with-namespace", "namespace team"),
+        ("py -- kubectl --kubeconfig copy -n team", "namespace team"),
         ("py -- helm upgrade -in team", "namespace team"),
         ("HELM_NAMESPACE=team py -- helm upgrade", "namespace team"),
         ("py -n default -- kubectl delete pods --all -A", "all namespaces"),
@@ -170,16 +154,17 @@ def test_another_cluster_is_named_beside_the_drained_one(warnings, line, place):
         ("py -- kubectl apply -f nested --recursive", "namespace team in the manifest nested/below/py.yaml"),
     ],
 )
-def test_another_namespace_is_named_beside_the_drained_one(warnings, line, place):
-    (warning,) = warnings(line)
-    assert f" uses {place}, but drain uses namespace default. " in warning
+def test_another_namespace_is_named_beside_the_drained_one(refusal, line, place):
+    assert f" uses {place}, but drain uses namespace default, " in refusal(line)
 
 
 @pytest.mark.parametrize(
     "line",
     [
         "py -- kubectl --context staging -n default --cluster s -s https://staging.example.com/",
-        "py -- kubectl --kubeconfig copy",
+        "py -- kubectl --kubeconfig copy -n default",
+        "-A -- kubectl --kubeconfig copy",
+        "py --kubeconfig copy --context production -n team -- kubectl delete pod py-0",
         "py -- kubectl --context= -n ''",
         "py -- kubectl -A=false --all-namespaces=false",
         "py -- kubectl patch -ojson -lname=py -p {}",
@@ -189,7 +174,7 @@ def test_another_namespace_is_named_beside_the_drained_one(warnings, line, place
         "py -n team -- kubectl apply -n team -f team.yaml",
         "py -n team -- kubectl logs -f -n team py-0",
         "py --context of-team -- kubectl --context of-team apply -f team.yaml",
-        "py -n team --context of-team -- helm upgrade --kube-context of-team",
+        "py --context of-team -- helm upgrade -n team",
         "py -n team -- helm upgrade --namespace team",
         "py -- helm upgrade -f team.yaml",
         "HELM_KUBECONTEXT=production HELM_NAMESPACE=team py --context production -n team -- helm upgrade",
@@ -200,39 +185,39 @@ def test_another_namespace_is_named_beside_the_drained_one(warnings, line, place
         "py -n team -- ./deploy.sh kubectl --context production",
     ],
 )
-def test_a_command_that_names_no_other_place_gets_no_warning(warnings, line):
-    assert warnings(line) == []
+def test_a_command_that_names_no_other_place_is_accepted(refusal, line):
+    assert refusal(line) is None
 
 
-def test_the_warning_advises_helm_to_use_the_namespace_of_its_release(warnings):
-    assert warnings("py -n team -- helm upgrade --install runtimes ./chart") == [
-        "helm uses namespace default, but drain uses namespace team. Runs on undrained Pods may end. Always"
-        " give Helm the namespace of its release, which helm list --all-namespaces shows, or it may install a"
-        " second one. If the release has Runtimes outside team, use drain -A with no Runtime and no -n. New"
-        " Runs then wait in all namespaces."
-    ]
-    assert "Helm" not in warnings("py -- kubectl -n team")[0]
+def test_a_kubeconfig_needs_a_namespace_because_it_replaces_the_pin(refusal):
+    assert refusal("py -n team -- kubectl --kubeconfig copy").endswith("give it -n with team")
+    assert "give it -n with the namespace of its release" in refusal("py -- helm --kubeconfig copy")
 
 
-@pytest.mark.parametrize("option", ["", "--kube-context production"])
-def test_advice_that_would_move_helm_to_another_namespace_says_so(warnings, option):
-    caution = "with the context of drain, Helm would use namespace team instead of default. Check first"
-    assert warnings(f"py --context of-team -- helm upgrade {option}")[1].startswith(caution)
-    assert len(warnings(f"py --context of-team -- helm upgrade {option} -n team")) == 1
-    assert len(warnings("py --context of-team -- kubectl delete pod py-0")) == 1
-    assert len(warnings("py -- helm upgrade --kubeconfig with-namespace")) == 1
+@pytest.mark.parametrize("options", ["py -n team", "py --context production", "-A --context of-team"])
+def test_helm_needs_a_namespace_if_the_pin_would_move_it(refusal, options):
+    assert "give helm -n with the namespace of its release" in refusal(f"{options} -- helm upgrade")
 
 
-def test_the_namespace_of_a_missing_context_is_not_guessed(warnings):
-    assert len(warnings("py --context of-team -n default -- helm upgrade --kube-context typo")) == 1
+def installed(namespace, name, release="runtimes"):
+    annotations = {"meta.helm.sh/release-namespace": "platform", "meta.helm.sh/release-name": release}
+    return decode_runtime({"metadata": {"namespace": namespace, "name": name, "annotations": annotations}})
 
 
-def test_no_warning_hides_another(warnings):
-    missing, cluster = warnings("py -n team -- kubectl delete pod py-0 --context production")
-    assert missing.startswith("add --namespace=team to kubectl too")
-    assert cluster.startswith("kubectl uses context production")
-    cluster, namespace = warnings("py -- kubectl --context production -n team")
-    assert namespace.startswith("kubectl uses namespace team")
+@pytest.mark.parametrize(
+    ("runtimes", "refused"),
+    [
+        ([installed("team", "py")], False),
+        ([installed("team", "py"), installed("prod", "py", "another")], False),
+        ([installed("team", "py"), installed("prod", "py")], True),
+        ([installed("team", "py"), installed("team", "js")], True),
+        ([installed("team", "py", "another")], True),
+    ],
+)
+def test_helm_may_use_another_namespace_if_the_runtimes_of_its_release_are_drained(
+    refusal, runtimes, refused
+):
+    assert bool(refusal("py -n team -- helm upgrade runtimes ./chart -n platform", runtimes)) is refused
 
 
 @pytest.mark.parametrize(
@@ -248,35 +233,60 @@ def test_no_warning_hides_another(warnings):
         "helm -n team --kube-token -nsecret",
     ],
 )
-def test_a_warning_has_no_credential(warnings, command):
-    (warning,) = warnings(f"py -- {command}")
-    assert "secret" not in warning
+def test_a_refusal_has_no_credential(refusal, command):
+    assert "secret" not in refusal(f"py -- {command}")
 
 
-def test_a_pipe_and_standard_input_are_left_to_kubectl(warnings, tmp_path):
+def test_a_pipe_and_standard_input_are_left_to_kubectl(refusal, tmp_path):
     pipe = tmp_path / "pipe.yaml"
     os.mkfifo(pipe)
     ends = os.open(pipe, os.O_RDWR | os.O_NONBLOCK)
     os.write(ends, IN_TEAM.encode())
     with Path("team.yaml").open() as redirected, os.fdopen(ends, "rb", buffering=0) as reader:
-        assert warnings(f"py -- kubectl apply -f {pipe},{tmp_path},-,/dev/fd/{redirected.fileno()}") == []
-        assert len(warnings(f"py -- kubectl --kubeconfig {pipe}")) == 1
+        assert refusal(f"py -- kubectl apply -f {pipe},{tmp_path},-,/dev/fd/{redirected.fileno()}") is None
+        assert refusal(f"py -- kubectl --kubeconfig {pipe}")
         assert reader.read() == IN_TEAM.encode()
 
 
-def test_in_a_pod_the_drained_place_is_that_of_the_pod(warnings):
-    assert warnings("py -- kubectl -n of-the-pod -s https://10.0.0.1:443", in_a_pod=True) == []
-    (namespace,) = warnings("py -n team -- helm upgrade", in_a_pod=True)
-    assert namespace.startswith("helm uses namespace of-the-pod, but drain uses namespace team. ")
-    (cluster,) = warnings("-A -- kubectl --kubeconfig config", in_a_pod=True)
-    assert "uses context staging of config, but drain uses the cluster of its Pod. " in cluster
+def test_in_a_pod_the_drained_place_is_that_of_the_pod(refusal):
+    assert refusal("py -- kubectl -n of-the-pod -s https://10.0.0.1:443", in_a_pod=True) is None
+    assert "give helm -n" in refusal("py -n team -- helm upgrade", in_a_pod=True)
+    cluster = refusal("-A -- kubectl --kubeconfig config", in_a_pod=True)
+    assert "uses context staging of config, but drain uses the cluster of its Pod, " in cluster
+
+
+@pytest.mark.usefixtures("refusal")
+@pytest.mark.parametrize(
+    ("options", "variables", "name", "namespace", "helm"),
+    [
+        ("py", {}, "staging", "default", None),
+        ("py -n team", {}, "staging", "team", command_pin.NO_HELM_NAMESPACE),
+        ("py -n team", {"HELM_NAMESPACE": "mine"}, "staging", "team", "mine"),
+        ("-A --context of-team", {}, "of-team", "team", command_pin.NO_HELM_NAMESPACE),
+        ("py --kubeconfig copy --context staging -n default", {}, "staging", "default", None),
+        ("py --kubeconfig moved", {}, "staging", "default", command_pin.NO_HELM_NAMESPACE),
+    ],
+)
+def test_the_pin_selects_the_drained_place_until_the_end(options, variables, name, namespace, helm):
+    pin = pin_of_drain(f"kruntimes drain {options}", {"KUBECONFIG": "config", **variables})
+    with pin.applied() as environment:
+        paths = environment["KUBECONFIG"].split(":")
+        context = read_context(paths, None)
+    assert (context.name, context.fields["namespace"]) == (name, namespace)
+    assert (context.server, environment.get("HELM_NAMESPACE")) == (pin.connection.server, helm)
+    assert not Path(paths[0]).parent.exists()
+
+
+def test_without_a_temporary_folder_no_command_runs_unpinned(tmp_path, monkeypatch):
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "missing"))
+    with pytest.raises(InputError, match="set TMPDIR"), pin_of_drain("kruntimes drain py", {}).applied():
+        pass
 
 
 IN_A_POD = {"KUBERNETES_SERVICE_HOST": "10.0.0.1", "KUBERNETES_SERVICE_PORT": "443"}
 FROM_VARIABLE = {**IN_A_POD, "POD_NAMESPACE": "of-the-variable"}
 
 
-@pytest.mark.parametrize("program", ["kubectl", "helm"])
 @pytest.mark.parametrize(
     ("variables", "kubeconfig", "files", "used"),
     [
@@ -290,13 +300,13 @@ FROM_VARIABLE = {**IN_A_POD, "POD_NAMESPACE": "of-the-variable"}
     ],
 )
 def test_in_a_pod_a_context_without_a_namespace_means_that_of_the_pod(
-    folder, tmp_path, monkeypatch, program, variables, kubeconfig, files, used
+    folder, tmp_path, monkeypatch, variables, kubeconfig, files, used
 ):
-    monkeypatch.setattr(command_target, "SERVICE_ACCOUNT", tmp_path)
+    monkeypatch.setattr(command_pin, "SERVICE_ACCOUNT", tmp_path)
     monkeypatch.setenv("HOME", str(tmp_path))
     for name in files:
         (tmp_path / name).write_text("of-the-file\n")
     environment = {**variables, "KUBECONFIG": str(folder / kubeconfig)} if kubeconfig else variables
-    found = warnings_of_drain(f"kruntimes drain py -- {program}", environment)
-    expected = [f"{program} uses namespace {used}"] if used else []
-    assert [warning.partition(",")[0] for warning in found] == expected
+    assert pin_of_drain("kruntimes drain py", environment).moves_helm is bool(used)
+    if used:
+        assert not pin_of_drain(f"kruntimes drain py -n {used}", environment).moves_helm

@@ -1,9 +1,7 @@
 """The command of `drain` does not reach another cluster or namespace in silence."""
 
-import asyncio
-import os
+import json
 import shlex
-import signal
 from dataclasses import replace
 from pathlib import Path
 
@@ -118,53 +116,21 @@ def test_in_a_pod_the_command_starts_unless_a_kubeconfig_appears(drain, monkeypa
     assert "a kubeconfig has appeared" in drain("", lambda: Path("config").rename(".kube/config"))
 
 
-WARNING = (
-    "warning: add --context=c --namespace=default to ./kubectl too,"
-    " or it may end Runs in another cluster or namespace\n"
-)
-ELSEWHERE = (
-    "warning: ./kubectl uses namespace team, but drain uses namespace default. Runs on undrained Pods may"
-    " end. Make the two agree. If the command must reach several namespaces, use drain -A with no Runtime"
-    " and no -n. New Runs then wait in all namespaces.\n"
-)
-PAUSE = "going on in 10 s, unless you press Ctrl-C\n"
-
-
-@pytest.mark.parametrize(
-    ("words", "interrupt", "errors", "starts"),
-    [
-        ("-- ./kubectl", False, WARNING + PAUSE, True),
-        ("-- ./kubectl", True, WARNING + PAUSE, False),
-        ("--dry-run -- ./kubectl", False, WARNING, False),
-        ("-- ./kubectl --context=c --namespace=default", False, "", True),
-        ("-- ./kubectl --context=c -n team", False, ELSEWHERE + PAUSE, True),
-    ],
-    ids=["waited", "interrupted", "dry run", "as advised", "elsewhere"],
-)
-def test_a_warning_gives_10_s_before_any_write(
-    idle_pod, monkeypatch, capfd, words, interrupt, errors, starts
-):
+@pytest.mark.parametrize("options", ["", "--dry-run"])
+def test_a_command_for_another_namespace_is_refused_before_any_write(idle_pod, capfd, options):
     before = idle_pod()
-    at_pauses = []
-    real_sleep = asyncio.sleep
-
-    async def sleep(seconds):
-        if seconds == 10:
-            at_pauses.append(idle_pod())
-            if not interrupt:
-                return
-            os.kill(os.getpid(), signal.SIGTERM)
-        await real_sleep(seconds)
-
-    monkeypatch.setattr(asyncio, "sleep", sleep)
-    code = main(shlex.split(f"drain --pod=py-1 --context=c -n default {words}"))
-    assert (code, capfd.readouterr().err) == (130 if interrupt else 0, errors)
-    assert at_pauses == ([before] if PAUSE in errors else [])
-    assert Path("started").exists() is starts
-    assert (idle_pod() != before) is starts
+    assert main(shlex.split(f"drain py {options} -- ./kubectl -n team delete pod py-1")) == 2
+    (line,) = capfd.readouterr().err.splitlines()
+    assert line.startswith("error: kubectl uses namespace team, but drain uses namespace default, ")
+    assert (idle_pod(), Path("started").exists()) == (before, False)
 
 
 @pytest.mark.usefixtures("idle_pod")
-def test_a_drain_without_a_namespace_compares_that_of_its_context(capfd):
-    assert main(shlex.split("drain py --dry-run -- ./kubectl -n team delete pod py-1")) == 0
-    assert capfd.readouterr().err == ELSEWHERE
+def test_the_pin_has_the_context_and_the_namespace_but_no_credential():
+    assert main(["drain", "--pod=py-1", "--", "sh", "-c", 'cp "${KUBECONFIG%%:*}" pin']) == 0
+    assert json.loads(Path("pin").read_text()) == {
+        "apiVersion": "v1",
+        "kind": "Config",
+        "current-context": "c",
+        "contexts": [{"name": "c", "context": {"cluster": "c", "user": "u", "namespace": "default"}}],
+    }

@@ -5,7 +5,6 @@ from pathlib import Path
 
 import pytest
 
-from kruntimes_core.cli import interruptible
 from kruntimes_core.cli.main import main
 from tests.cli.busy_runtime import busy_runtime
 from tests.cli.replicas import replica
@@ -58,34 +57,10 @@ def test_what_an_unset_variable_leaves_is_refused(capfd, value):
 
 
 @pytest.mark.usefixtures("api")
-def test_the_command_waits_for_a_busy_node_under_a_longer_name(capfd):
-    assert main(shlex.split("drain --node n1.lab --timeout 200ms -- touch started")) == 1
-    assert "the Run long on default/py-0" in capfd.readouterr().err
+@pytest.mark.parametrize("rest", ["-- touch started", "--undo", "--dry-run"])
+@pytest.mark.parametrize(("name", "nearest"), [("m1", "n1"), ("w1.lab", "w1.lab.internal"), ("w2?", "w2")])
+def test_an_unknown_name_is_refused_with_the_nearest(capfd, name, nearest, rest):
+    assert main(shlex.split(f"drain --node w2,{name} {rest}")) == 2
+    error = f"error: there is no Node {name}: the nearest name with a Runtime Pod is {nearest}\n"
+    assert capfd.readouterr() == ("", error)
     assert not Path("started").exists()
-
-
-@pytest.mark.usefixtures("api")
-def test_the_undo_command_has_the_full_name(capfd):
-    assert main(["drain", "--node", "w1"]) == 0
-    first, *_, last = capfd.readouterr().out.splitlines()
-    assert first == (
-        "warning: no Runtime Pod is on the node w1; also selecting w1.lab.internal,"
-        " because only the domain differs"
-    )
-    assert last.startswith("to reopen them, run: kruntimes drain --node=w1 --node=w1.lab.internal --kube")
-    assert main(shlex.split(last.partition("kruntimes")[2])) == 0
-    assert "reopened default/w1.lab.internal" in capfd.readouterr().out
-
-
-def test_a_node_that_becomes_empty_does_not_stand_for_another(api, monkeypatch):
-    lines = []
-
-    def say(line):
-        lines.append(line)
-        if line == "draining default/w2":
-            api.delete(api.resources.named("pods"), "default", "w2")
-
-    monkeypatch.setattr(interruptible, "say", say)
-    assert main(["drain", "--node", "w2"]) == 0
-    assert "draining default/w2" in lines
-    assert "zone-b" not in "".join(lines)

@@ -105,7 +105,7 @@ def test_only_scaling_up_warns_that_the_next_apply_removes_the_added_pods(words,
             0,
             "running echo\n--pod $HOME --help\nthe command has not deleted py-1 within 30 s\n",
         ),
-        ("--node gone -- true", 0, "warning: no Runtime Pod is on the node gone"),
+        ("--node gone -- true", 2, "error: there is no Node gone"),
         ("--pod py-1 -- sh -c 'exit 3'", 1, "stopped: the command failed with exit code 3"),
         ("--pod py-1 -- sh -c 'kill $$'", 1, "stopped: the command was ended by signal 15"),
         ("py --timeout 200ms -- true", 1, "stopped: timed out after 0.2 s"),
@@ -178,9 +178,11 @@ def test_a_signal_ends_the_command_of_the_user_before_the_pod_reopens(signalled)
 def test_a_namespace_may_have_the_name_of_a_kind(api, capsys):
     namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "pods"}}
     api.create(api.resources.named("namespaces"), "", namespace)
-    api.create(api.resources.named("pods"), "pods", replica("py-0"))
-    assert main(["drain", "--node=other", "--pod=pods/py-0", "--dry-run"]) == 0
-    assert capsys.readouterr().out.splitlines()[1:] == ["would drain pods/py-0"]
+    elsewhere = replica("py-0")
+    elsewhere["spec"]["nodeName"] = "n2"
+    api.create(api.resources.named("pods"), "pods", elsewhere)
+    assert main(["drain", "--node=n1", "--pod=pods/py-0", "--dry-run"]) == 0
+    assert "would drain pods/py-0" in capsys.readouterr().out.splitlines()
 
 
 @pytest.mark.usefixtures("api")
@@ -208,7 +210,7 @@ DRAIN = [
 @pytest.mark.usefixtures("api")
 def test_the_command_run_by_drain_inherits_the_environment_descriptors_and_ignored_signals(tmp_path):
     probe = (
-        'cat "$1"; env | grep -v ^_= | sort; ls /dev/fd/;'
+        'cat "$1"; env | grep -v -e ^_= -e ^KUBECONFIG= | sort; ls /dev/fd/;'
         ' for name in HUP INT PIPE TERM; do bash -c "trap -p $name"; done'
     )
     line = 'trap "" HUP; "${@:3}" bash -c "exec >$1; $2" probe <(echo rendered)'

@@ -3,22 +3,22 @@
 import re
 import subprocess
 
-from parsing import warnings_of_drain
+from parsing import refusal_of_drain
 
 from tests.docs.pages import ROOT, all_pages, page
 
 
-def drains_that_warn(text):
+def refused_drains(text):
     lines = re.findall(r"kruntimes drain [^`\n]* -- [^`\n]+", text.replace("\\\n", ""))
     assert lines
-    return [line for line in lines if warnings_of_drain(line, {})]
+    return [line for line in lines if refusal_of_drain(line, {})]
 
 
-def test_no_drain_of_the_manual_gets_a_warning(tmp_path, monkeypatch):
+def test_no_drain_of_the_manual_is_refused(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     paths = [ROOT / "deploy/chart/templates/NOTES.txt", *(one.path for one in all_pages())]
-    assert drains_that_warn("".join(path.read_text() for path in paths)) == []
-    assert drains_that_warn("Run `kruntimes drain py -n team-a -- kubectl delete pod py-0`.")
+    assert refused_drains("".join(path.read_text() for path in paths)) == []
+    assert refused_drains("Run `kruntimes drain py -n team-a -- kubectl delete pod py-0 -n team-b`.")
 
 
 def test_kubectl_gets_the_kubeconfig_of_the_tutorial_even_if_its_folder_is_missing(tmp_path):

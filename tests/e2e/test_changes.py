@@ -11,7 +11,7 @@ import json
 import os
 import signal
 from asyncio.subprocess import PIPE, STDOUT
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -23,7 +23,6 @@ from changes.standin import LONG, MISSING_IMAGE
 
 from embedded.bodies import run_body
 from kruntimes_core.explanation.paused_pods import replace_command
-from realcluster.access import Rule
 from realcluster.assets import ETCD, KUBE_APISERVER, KUBECTL, require
 from realcluster.client import RUNS, Resource
 from realcluster.fixtures import need
@@ -166,21 +165,21 @@ async def drain_makes_kubectl_drain_safe(site: Site) -> None:
 
 
 @sequence
-async def a_longer_name_stands_for_a_node_unless_drain_sees_a_node_of_that_name(site: Site) -> None:
+async def a_name_without_pods_must_be_that_of_a_node(site: Site) -> None:
     await site.create_runtime(1, stream=False)
     (pod,) = site.pods()
-    longer = f"{await site.node_of(pod)}.zone-b"
-
-    async def finds_the_pod(rules: Sequence[Rule] = ()) -> bool:
-        command = await site.run("drain", "--node", longer, "--dry-run", rules=rules)
-        assert command.code == 0
-        return pod in command.output
-
-    assert await finds_the_pod()
+    node = await site.node_of(pod)
+    longer = f"{node}.zone-b"
+    unknown = await site.run("drain", "--node", longer, "--", "true")
+    assert (unknown.code, unknown.output.split()[-1]) == (2, node)
     await site.api.send("POST", "/api/v1/nodes", {"metadata": {"name": longer}})
-    assert not await finds_the_pod()
+    empty = await site.run("drain", "--node", longer, "--dry-run")
+    assert (empty.code, empty.lines[-1]) == (0, "would drain no Pod")
     rules = yaml.safe_load((EXAMPLES / "drain-clusterrole.yaml").read_text())["rules"]
-    assert await finds_the_pod([rule for rule in rules if rule["resources"] != ["nodes"]])
+    without_nodes = [rule for rule in rules if rule["resources"] != ["nodes"]]
+    unsure = await site.run("drain", "--node", longer, "--dry-run", rules=without_nodes)
+    assert unsure.code == 2
+    assert "the permission to get nodes" in unsure.output
 
 
 @sequence

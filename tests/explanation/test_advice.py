@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from parsing import warnings_of_drain
+from parsing import refusal_of_drain
 
 from harness import SteppedScheduler
 from kruntimes_core import Reject
@@ -198,7 +198,9 @@ def test_advice_to_patch_includes_a_drain_and_mentions_the_guard_and_manifests(p
     kubeconfig.write_text(
         "contexts: [{name: prod, context: {cluster: c}}]\nclusters: [{name: c, cluster: {server: 'https://c'}}]"
     )
-    assert warnings_of_drain(on_cluster(action["command"], ClusterOptions(str(kubeconfig), "prod")), {}) == []
+    assert (
+        refusal_of_drain(on_cluster(action["command"], ClusterOptions(str(kubeconfig), "prod")), {}) is None
+    )
     assert "under a drain. New Runs then wait until the rollout has ended. Check first " in action["text"]
     assert " If the guard is installed, you need only the part of the command after `--`. " in action["text"]
     assert action["text"].endswith("its next apply undoes the patch:")

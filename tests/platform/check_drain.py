@@ -11,13 +11,15 @@ from tests.docs.pages import page
 
 @pytest.mark.timeout(1200)
 def test_every_run_succeeds_during_10_rollouts(platform, runtime):
-    # `drain` has only its Role. It does not pass the option on, so kubectl is the administrator.
+    # `drain` has only its Role. With a kubeconfig of its own, kubectl is the administrator.
     drain = ["kruntimes", "drain", "py", "-n", runtime.namespace, "--kubeconfig", runtime.account("drain")]
     replicas = 4
     with runtime.under_load():
         for spec in map(change, range(10)):
             before = runtime.pods().keys()
-            platform.run(*drain, "--", *patch_command(runtime, spec))
+            platform.run(
+                *drain, "--", *patch_command(runtime, spec), f"--kubeconfig={platform.cluster.kubeconfig}"
+            )
             assert runtime.pods().keys().isdisjoint(before)
             replicas = spec.get("replicas", replicas)
             runtime.wait_for_pods(replicas)
@@ -33,6 +35,7 @@ def test_every_run_succeeds_during_10_rollouts(platform, runtime):
 def test_every_run_succeeds_during_an_upgrade_of_the_platform(platform, runtime):
     drain = ["kruntimes", "drain", "-A", "--kubeconfig", runtime.account("drain", "clusterrole")]
     upgrade = ["helm", "upgrade", "--wait", "kruntimes", platform.release.chart, "--reuse-values"]
+    upgrade.append(f"--kubeconfig={platform.cluster.kubeconfig}")
     with runtime.under_load():
         # The second upgrade restores the image that the platform's suite waits for.
         for tag in ("next", "latest"):

@@ -1,15 +1,18 @@
 """Parses the arguments of one command without running it."""
 
 import shlex
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 import click
 
-from kruntimes_core.cli.command_target import DrainTarget, target_warnings
+from kruntimes_core.cli.command_pin import Pin
+from kruntimes_core.cli.command_target import check_target
 from kruntimes_core.cli.drain import drain
 from kruntimes_core.cli.main import app
 from kruntimes_core.cluster.client.connection import Connection
 from kruntimes_core.cluster.client.kubeconfig import existing_files, read_context
+from kruntimes_core.cluster.scaling.state import Runtime
+from kruntimes_core.model.messages import InputError
 
 
 def context_of(command: click.Command, arguments: Iterable[str], **options: bool) -> click.Context:
@@ -23,8 +26,22 @@ def context_of(command: click.Command, arguments: Iterable[str], **options: bool
     return command.make_context(command.name, list(arguments), **app.context_settings, **options)
 
 
-def warnings_of_drain(line: str, environment: Mapping[str, str]) -> list[str]:
-    """Return the warnings of `kruntimes drain ... -- COMMAND`. Without a kubeconfig, it runs as in a Pod."""
+def refusal_of_drain(
+    line: str, environment: Mapping[str, str], runtimes: Sequence[Runtime] = ()
+) -> str | None:
+    """Return why `kruntimes drain ... -- COMMAND` refuses its command, or None if it does not."""
+    given = context_of(drain, shlex.split(line)[2:], resilient_parsing=True).params
+    try:
+        check_target(
+            given["command"], pin_of_drain(line, environment), given["runtimes"] or (), lambda: runtimes
+        )
+    except InputError as error:
+        return str(error)
+    return None
+
+
+def pin_of_drain(line: str, environment: Mapping[str, str]) -> Pin:
+    """Return the pin of a line of `kruntimes drain`. Without a kubeconfig, it runs as in a Pod."""
     given = context_of(drain, shlex.split(line)[2:], resilient_parsing=True).params
     context = None
     if given["kubeconfig"] or "KUBECONFIG" in environment:
@@ -37,9 +54,5 @@ def warnings_of_drain(line: str, environment: Mapping[str, str]) -> list[str]:
         namespace=context.fields.get("namespace") if context else "of-the-pod",
     )
     everywhere = given["all_namespaces"] or given["nodes"]
-    target = DrainTarget(
-        connection=connection,
-        namespace=None if everywhere else given["namespace"] or connection.namespace or "default",
-        options={name: given[name] for name in ("kubeconfig", "context", "namespace")},
-    )
-    return target_warnings(given["command"], target, environment)
+    namespace = None if everywhere else given["namespace"] or connection.namespace or "default"
+    return Pin(connection=connection, namespace=namespace, environment=environment)

@@ -12,7 +12,8 @@
 Whatever stops it before step 3 leads to step 5. From step 3 on, reopening a Pod too early could end a Run. So
 the first interruption only ends the command, and steps 4 and 5 follow. If step 4 times out or is interrupted,
 the Pods that Kubernetes may still delete stay drained with the mark `GIVEN_UP`, and the user is told how to
-reopen them. A later `drain` that sees their rollout end reopens them too.
+reopen them. A later `drain` that sees their rollout end reopens them too. If the platform's controller has
+not reacted to a change, the mark is `NO_REACTION`, which a later `drain` removes only if it sees a reaction.
 
 A Pod never gets the marks of both `drain` and `scale`, because each stops at the other's mark, and every
 write is guarded by the version that was read.
@@ -40,7 +41,7 @@ from kruntimes_core.cluster.scaling.emptying import (
 from kruntimes_core.cluster.scaling.progress import Progress, StoppedError, active_runs, all_pods
 from kruntimes_core.cluster.scaling.rollouts import NO_CHANGE_SECONDS, Rollouts
 from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
-from kruntimes_core.cluster.scaling.state import GIVEN_UP, Pod
+from kruntimes_core.cluster.scaling.state import GIVEN_UP, NO_REACTION, Pod
 from kruntimes_core.cluster.scaling.usage import PodRuns
 from kruntimes_core.cluster.scaling.witness import Witness
 from kruntimes_core.model.messages import InputError, object_hint
@@ -168,8 +169,12 @@ class Drainer:
         if effects is None:
             return False
         if self._in_selected_runtime(pod):
-            return pod.runtime in effects.rollouts.unfinished
+            return pod.runtime in effects.rollouts.unfinished or self._lacks_reaction(pod)
         return effects.awaits_deletion
+
+    def _lacks_reaction(self, pod: Pod) -> bool:
+        """Return whether the platform's controller has not reacted to a change of the Pod's Runtime."""
+        return self._effects is not None and self._effects.rollouts.lacks_reaction(pod.runtime)
 
     @property
     def _marked(self) -> list[Pod]:
@@ -359,10 +364,9 @@ class Drainer:
         finally:
             marking.cancel()
             await asyncio.gather(marking, return_exceptions=True)
-        if harm := effects.harm(lost):
-            raise StoppedError(harm)
-        if failure:
-            raise StoppedError(f"the command {failure}")
+        reasons = [effects.harm(lost) or (failure and f"the command {failure}"), effects.missing_reaction()]
+        if any(reasons):
+            raise StoppedError("; ".join(filter(None, reasons)))
         effects.report_missing(self._selected)
 
     async def _lost_runs(self, witness: Witness) -> list[tuple[str, Key]]:
@@ -397,13 +401,14 @@ class Drainer:
         while True:
             self._pods = await self._api.pods()
             marked = [pod for pod in self._pods if self._id in pod.annotations.get(DRAIN_MARK, "")]
-            given_up = [pod for pod in self._selected if GIVEN_UP in pod.drained_by]
+            given_up = [pod for pod in self._selected if {GIVEN_UP, NO_REACTION} & {*pod.drained_by}]
             self._drained = {pod.uid: pod for pod in (*marked, *given_up)}
             if not marked:
                 break
             for pod in marked:
                 if pod.drained and self._at_risk(pod):
-                    await self._api.annotate(pod, pod.with_drain_given_up(self._id))
+                    mark = NO_REACTION if self._lacks_reaction(pod) else GIVEN_UP
+                    await self._api.annotate(pod, pod.with_drain_given_up(self._id, mark))
                 else:
                     await self._release(pod)
         self._report_drained("Kubernetes may still delete them")
@@ -411,10 +416,15 @@ class Drainer:
     async def _release(self, pod: Pod) -> None:
         """Remove this command's mark from a Pod.
 
-        If this command has seen the Pod's rollout end, remove the mark `GIVEN_UP` too.
+        If this command has seen the Pod's rollout end, remove the marks of those that gave up too.
         """
-        saw_the_end = self._effects is not None and self._in_selected_runtime(pod) and not self._at_risk(pod)
-        await self._unmark(pod, [self._id, GIVEN_UP] if saw_the_end else [self._id])
+        marks = [self._id]
+        if self._effects is not None and self._in_selected_runtime(pod) and not self._at_risk(pod):
+            marks.append(GIVEN_UP)
+            # A repeated command changes nothing, so it says nothing about the controller.
+            if self._effects.rollouts.deployment_changed(pod.runtime):
+                marks.append(NO_REACTION)
+        await self._unmark(pod, marks)
 
     async def _reopen_all(self) -> None:
         """Remove the marks of all calls of `drain` from the selected Pods."""
@@ -440,4 +450,7 @@ class Drainer:
     def _report_drained(self, why: str) -> None:
         if self._drained:
             self._say(f"still drained ({why}): {all_pods(self._drained.values())}")
-            self._say(f"when kubectl rollout status shows no rollout, reopen them with: {self._undo_command}")
+            when = "kubectl rollout status shows no rollout"
+            if any(NO_REACTION in pod.drained_by for pod in self._drained.values()):
+                when = f"the platform's controller is running and {when}"
+            self._say(f"when {when}, reopen them with: {self._undo_command}")

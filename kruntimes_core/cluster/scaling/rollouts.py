@@ -38,6 +38,9 @@ class _Changes:
     """
     reacted: bool = False
     """Whether a change of the Deployment has followed any change of the Runtime."""
+    runtime_was_last: bool = False
+    """Whether the Runtime has changed, and the Deployment has not changed since."""
+    deployment_changed: bool = False
 
     @property
     def ignored(self) -> bool:
@@ -67,6 +70,8 @@ class _Changes:
         self.unanswered = max(self.unanswered + runtime_changes - deployment_changes, 0)
         if runtime_changes or deployment_changes:
             self.seen_at = at
+            self.runtime_was_last = not deployment_changes
+        self.deployment_changed |= bool(deployment_changes)
 
 
 class Rollouts:
@@ -95,8 +100,20 @@ class Rollouts:
 
     @property
     def without_reaction(self) -> dict[Key, float]:
-        """The Runtimes with a change that had no effect of its own, and the seconds allowed for an effect."""
-        return {key: changes.patience for key, changes in self._changes.items() if changes.ignored}
+        """The Runtimes whose Deployments have not followed their last change, and the seconds allowed.
+
+        The controller may be down, and replace their Pods when it returns.
+        """
+        return {key: changes.patience for key, changes in self._changes.items() if self.lacks_reaction(key)}
+
+    def lacks_reaction(self, key: Key) -> bool:
+        """Return whether a Runtime is one of `without_reaction`."""
+        changes = self._changes.get(key)
+        return changes is not None and changes.ignored and changes.runtime_was_last
+
+    def deployment_changed(self, key: Key) -> bool:
+        """Return whether a Runtime's Deployment has changed, which shows that the controller works."""
+        return self._changes[key].deployment_changed
 
     def observe(
         self,

@@ -86,13 +86,12 @@ class RuntimeApi:
         """List the Runtime Pods."""
         return await self._list(selected, partial(decode_pod, with_namespace=self.namespace is None))
 
-    async def shows_node(self, name: str) -> bool:
-        """Return whether a Node exists and the user may read it. `drain` works without that permission."""
+    async def has_node(self, name: str) -> bool:
+        """Return whether a Node exists."""
         if not is_subdomain(name):
             return False
         get = partial(get_object, self._transport, self._clock, f"/api/v1/nodes/{name}", "nodes")
-        node = await self._read(partial(get, is_missing=lambda status: status.code in (403, 404)))
-        return node is not None
+        return await self._read(get) is not None
 
     async def runtimes(self) -> dict[Key, Runtime]:
         """List the Runtimes."""

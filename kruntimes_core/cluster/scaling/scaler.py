@@ -29,8 +29,9 @@ These cases follow from the rules:
   `removing`, it is too late to undo, and the Pods stay drained until Kubernetes deletes them.
 - **A Pod that an operator had drained.** Reopening restores the earlier annotations, so it stays drained.
 
-To scale up takes one write. `--add` computes its goal from the first state without a claim `removing`, and
-keeps it: a write whose response was lost may have been applied, so counting again could add the Pods twice.
+To scale up takes one write, and a wait until the Deployment has followed. `--add` computes its goal from the
+first state without a claim `removing`, and keeps it: a write whose response was lost may have been applied,
+so counting again could add the Pods twice.
 
 The rules cannot cover others who write `replicas` or the annotations, a Pod that turns unready between the
 last list and the deletion, or a scheduler or ReplicaSet controller that lags by more than the waits.
@@ -50,8 +51,9 @@ from kruntimes_core.cluster.scaling import emptying
 from kruntimes_core.cluster.scaling.choice import Goal, check_named, check_resizable, choose
 from kruntimes_core.cluster.scaling.emptying import Emptying, check_ties, pause_after, undo_until
 from kruntimes_core.cluster.scaling.progress import Progress, StoppedError, active_runs, all_pods
+from kruntimes_core.cluster.scaling.rollouts import NO_REACTION_SECONDS
 from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
-from kruntimes_core.cluster.scaling.shortage import pods_may_be_coming, shortage
+from kruntimes_core.cluster.scaling.shortage import not_followed, pods_may_be_coming, shortage
 from kruntimes_core.cluster.scaling.state import DRAINING, REMOVING, Pod, Runtime, State
 from kruntimes_core.cluster.scaling.usage import PodRuns
 from kruntimes_core.model.metadata import UNSCHEDULABLE
@@ -177,7 +179,19 @@ class Scaler:
             state = await self._finish_removal(await self._state())
             self._check(state)
         await self._reopen_abandoned()
+        await self._until_followed()
         self._say(self._result_line(before, self._size, "scaled"))
+
+    async def _until_followed(self) -> None:
+        """Wait until the Deployment has the Runtime's size, or raise `StoppedError`."""
+        began = loop_time()
+        while (state := await self._state()).lags:
+            waited = loop_time() - max(began, self._api.outages.caught_up_at)
+            # The last pause must end before the timeout, whose error would not give the cause.
+            if waited >= NO_REACTION_SECONDS or loop_time() + 2 * emptying.POLL_SECONDS >= self._deadline:
+                raise StoppedError(not_followed(state))
+            self._progress.wait_for("the Runtime's Deployment to catch up")
+            await asyncio.sleep(emptying.POLL_SECONDS)
 
     async def _attempt(self, state: State) -> bool:
         """Try to reach the goal from this state. Returns False if the state has to be read again."""

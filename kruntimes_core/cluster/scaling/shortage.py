@@ -26,6 +26,19 @@ def shortage(state: State) -> str | None:
     return f"Runtime {name} has {count} of {counted(replicas, 'Pod')}, {_reason(state, f'runtime-{name}')}"
 
 
+def not_followed(state: State) -> str:
+    """Explain why the Deployment of a Runtime lags behind it."""
+    _, name = state.runtime.key
+    replicas = state.runtime.replicas
+    wanted = f"Runtime {name} has replicas: {replicas}, but"
+    if state.deployment is not None and state.deployment.replicas == replicas:
+        return f"{wanted} Kubernetes has not acted on its Deployment: check kube-controller-manager"
+    return (
+        f"{wanted} its Deployment has not followed, because the Runtime is invalid or the platform's"
+        " controller is down: read that controller's log, and correct a mistake under kruntimes drain"
+    )
+
+
 def _reason(state: State, deployment: str) -> str:
     """Return why Pods are missing, as the end of a sentence."""
     if state.deployment is not None and state.deployment.refused:

@@ -30,6 +30,8 @@ LOWEST_COST = str(-(2**31))
 
 GIVEN_UP = "given-up"
 """In the mark of `drain`, in place of the ID of a call that has ended before it could reopen the Pod."""
+NO_REACTION = "no-reaction"
+"""Like `GIVEN_UP`, for a call whose change of the Runtime has not reached the Deployment."""
 
 READY_RANK = (True, 3)
 """The `Pod.rank` of a ready Pod, which is the highest."""
@@ -50,6 +52,8 @@ class Runtime(NamedTuple):
     claimed_by: str
     template: str = ""
     """Its `spec` without `replicas`, as JSON."""
+    release: Key = ("", "")
+    """The namespace and the name of the Helm release that has installed it, if one has."""
 
 
 class Deployment(NamedTuple):
@@ -166,11 +170,9 @@ class Pod:
         """Return the annotations of this Pod while a call of `drain` drains it, beside any others."""
         return self._drain_marks([*self.drained_by, command])
 
-    def with_drain_given_up(self, command: str) -> Annotations:
+    def with_drain_given_up(self, command: str, mark: str = GIVEN_UP) -> Annotations:
         """Return the annotations after a call of `drain` that has to leave this Pod drained."""
-        return self._drain_marks(
-            [GIVEN_UP if drain_id == command else drain_id for drain_id in self.drained_by]
-        )
+        return self._drain_marks([mark if drain_id == command else drain_id for drain_id in self.drained_by])
 
     def without_drains(self, commands: Collection[str]) -> Annotations:
         """Return the annotations after these calls of `drain`. The last one to leave reopens the Pod."""
@@ -238,7 +240,8 @@ def decode_runtime(obj: Object) -> Runtime:
     """Return the Runtime that an object describes."""
     metadata = members(obj.get("metadata"))
     spec = members(obj.get("spec"))
-    stage, _, command = texts(metadata.get("annotations")).get(CLAIM, "").partition(" ")
+    annotations = texts(metadata.get("annotations"))
+    stage, _, command = annotations.get(CLAIM, "").partition(" ")
     return Runtime(
         key=(text(metadata.get("namespace")), text(metadata.get("name"))),
         version=text(metadata.get("resourceVersion")),
@@ -247,6 +250,10 @@ def decode_runtime(obj: Object) -> Runtime:
         stage=stage,
         claimed_by=command,
         template=_as_json({key: value for key, value in spec.items() if key != "replicas"}),
+        release=(
+            annotations.get("meta.helm.sh/release-namespace", ""),
+            annotations.get("meta.helm.sh/release-name", ""),
+        ),
     )
 
 

@@ -138,6 +138,45 @@ def test_it_stops_a_scale_that_is_still_draining():
     under_load(scene, 5)
 
 
+class LateDeployment(Deployment):
+    """It keeps four replicas until `follows_at`."""
+
+    follows_at = float("inf")
+
+    def body(self):
+        body = super().body()
+        if loop_time() < self.follows_at:
+            body["spec"]["replicas"] = 4
+        return body
+
+
+def test_it_succeeds_only_when_the_deployment_has_followed():
+    async def scene(site):
+        deployment = LateDeployment(site)
+        deployment.follows_at = loop_time() + 5
+        command = Command(site, add=2).seeing(deployment)
+        await command.start()
+        assert loop_time() >= deployment.follows_at
+        assert command.lines[-1] == "Runtime py scaled from 4 to 6"
+
+    on_four_pods(scene)
+
+
+@pytest.mark.parametrize(
+    ("goal", "timeout", "seconds"),
+    [pytest.param({"add": 2}, 600, 90, marks=pytest.mark.heavy), ({"replicas": 6}, 10, 10)],
+)
+def test_it_fails_with_the_cause_if_the_deployment_does_not_follow(goal, timeout, seconds):
+    async def scene(site):
+        command, began = Command(site, **goal).seeing(LateDeployment(site)), loop_time()
+        with pytest.raises(StoppedError, match=r"replicas: 6, but its Deployment has not followed.* invalid"):
+            await command.start(timeout)
+        assert loop_time() - began == pytest.approx(seconds, abs=2)
+        assert not any("scaled" in line for line in command.lines)
+
+    on_four_pods(scene)
+
+
 # Missing Pods
 
 

@@ -120,24 +120,42 @@ def test_a_bind_that_was_in_flight_is_waited_for():
 
 
 @pytest.mark.heavy
-@pytest.mark.parametrize(
-    ("spec", "seconds", "line"),
-    [
-        ({}, 30, "nothing changed in Runtime py within 30 s"),
-        ({"port": 9000}, 90, "warning: a change of Runtime py caused no rollout of its own within 90 s"),
-    ],
-)
-def test_without_a_rollout_it_reopens_after_its_wait_and_says_so(spec, seconds, line):
+def test_without_any_change_it_reopens_after_its_wait_and_says_so():
     async def scene(site):
-        change = Change(lambda: site.change("runtimes", "py", spec=spec), seconds=50)
+        change = Change(seconds=50)
         command = Drain(site).seeing(Deployment(site))
         task = command.start(change, timeout=10)
         await change.started.wait()
-        await passes(50 + seconds - 1)
+        await passes(50 + 30 - 1)
         assert drained(site) == ALL
         await asyncio.wait_for(task, 3)
-        assert command.lines[-5].startswith(line)
-        assert ("the log of the platform's controller" in command.lines[-5]) == bool(spec)
+        assert command.lines[-5].startswith("nothing changed in Runtime py within 30 s")
+        assert_clean(site, 4)
+
+    on_four_pods(scene)
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize("end", ["undo", "a drain with a reaction"])
+def test_without_a_reaction_of_the_controller_the_pods_stay_drained(end):
+    async def scene(site):
+        deployment = Deployment(site)
+        change = Change(lambda: site.change("runtimes", "py", spec={"port": 9000}))
+        command = Drain(site).seeing(deployment)
+        with pytest.raises(
+            StoppedError, match=r"within 90 s. It may have needed none.* no Run starts .*--undo"
+        ):
+            await command.start(change, timeout=10)
+        assert drained(site) == ALL
+        assert command.lines[-1].startswith("when the platform's controller is running and ")
+        # A pipeline that tries again changes nothing, and the rollout is still to come.
+        with pytest.raises(StoppedError, match="not all Pods could be reopened"):
+            await Drain(site).seeing(deployment).start(change)
+        assert drained(site) == ALL
+        if end == "undo":
+            await Drain(site).undo()
+        else:
+            await Drain(site).seeing(deployment).start(Change(lambda: setattr(deployment, "generation", 2)))
         assert_clean(site, 4)
 
     on_four_pods(scene)

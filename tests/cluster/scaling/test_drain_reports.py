@@ -189,18 +189,16 @@ def test_it_reports_only_a_new_run_that_may_have_ended_with_a_selected_pod(pod, 
 def test_it_advises_to_wait_for_a_sync_only_if_no_runtime_has_changed():
     async def scene(site):
         site.runtime("js")
-        command = Drain(site, None, all_runtimes=True).seeing(Deployment(site))
-        await command.start(Change(lambda: site.change("runtimes", "py", spec={"port": 9000})))
-        nothing, warning = (line for line in command.lines if " within " in line)
+        deployment = Deployment(site)
+        command = Drain(site, None, all_runtimes=True).seeing(deployment)
+        await command.start(Change(lambda: setattr(deployment, "generation", 2)))
+        (nothing,) = (line for line in command.lines if " within " in line)
         assert nothing == "nothing changed in Runtime default/js within 30 s"
-        assert warning.endswith(f"later: {', '.join(f'default/{name}' for name in ALL)}")
 
         command = Drain(site, runtimes=["js"])
         await command.start(Change())
         assert command.lines[-3] == "waiting for a change of Runtime js, up to 30 s"
-        assert command.lines[-2].endswith(
-            "must wait for its effect. The command may also have gone to another cluster or namespace"
-        )
+        assert command.lines[-2].endswith("must wait for its effect")
 
     on_four_pods(scene)
 

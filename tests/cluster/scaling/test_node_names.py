@@ -1,4 +1,4 @@
-"""Which nodes a name stands for, with and without the permission to read Nodes."""
+"""A name without Runtime Pods counts as an empty node only if such a Node exists."""
 
 import json
 
@@ -6,60 +6,48 @@ import pytest
 
 from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.client.transport import Response
-from kruntimes_core.cluster.scaling.node_names import meant_nodes
-from tests.cli.replicas import replica
+from kruntimes_core.cluster.scaling.node_names import check_nodes
+from kruntimes_core.model.messages import InputError
 from tests.cluster.scaling.scene import Client, on_four_pods
 
 
-def resolve(names, status=404):
-    """Return the meant nodes, the output and the paths of the calls. `status` is that for any Node."""
+def check(name, status):
+    """Return the output, or the error. `status` is that of the response for any Node."""
     results = []
 
     async def nodes(call):
         return Response(status, json.dumps({"code": status}).encode()) if "/nodes/" in call.path else None
 
     async def scene(site):
-        for node in ("w1.lab.internal", "w1.other", "w10", "10.0.0.5", "10.0.0.6.lab"):
-            pod = replica(node)
-            pod["spec"]["nodeName"] = node
-            site.create("pods", pod)
         client = Client(site, None)
         client.transport.faults.append(nodes)
-        meant = await meant_nodes(client.api, names, client.progress.say)
-        results.extend([meant, client.lines, [call.path for _, _, call in client.transport.calls]])
+        try:
+            await check_nodes(client.api, [name], results.append)
+        except (InputError, ApiFailure) as error:
+            results.append(error)
 
     on_four_pods(scene)
     return results
 
 
+def test_the_node_of_a_runtime_pod_needs_no_permission_for_nodes():
+    assert check("worker-1", 403) == []
+
+
+def test_a_node_may_be_empty():
+    assert check("spare", 200) == ["no Runtime Pod is on the node spare"]
+
+
 @pytest.mark.parametrize(
-    ("name", "status", "similar"),
-    [
-        ("w1", 404, ["w1.lab.internal", "w1.other"]),
-        ("w1.lab", 403, ["w1.lab.internal"]),
-        ("w10.lab.internal", 404, ["w10"]),
-        ("10.0.0.5.lab", 404, ["10.0.0.5"]),
-        ("10", 404, []),
-        ("10.0.0", 403, []),
-        ("10.0.0.5.1", 404, []),
-        ("10.0.0.6", 404, []),
-        ("w1", 200, []),
-        ("w1.la", 404, []),
-        ("w1.lab.example", 404, []),
-    ],
+    ("status", "cause"), [(404, "there is no Node wroker-1"), (403, "needs the permission to get nodes")]
 )
-def test_a_name_without_pods_or_a_visible_node_also_stands_for_other_domains(name, status, similar):
-    meant, lines, _ = resolve([name], status)
-    assert meant == [name, *similar]
-    ending = f"; also selecting {', '.join(similar)}, because only the domain differs" if similar else ""
-    assert lines == [f"warning: no Runtime Pod is on the node {name}{ending}"]
+def test_any_other_name_is_refused_with_the_nearest(status, cause):
+    (error,) = check("wroker-1", status)
+    assert isinstance(error, InputError)
+    assert cause in str(error)
+    assert str(error).endswith("the nearest name with a Runtime Pod is worker-1")
 
 
-def test_nodes_are_read_only_if_a_name_is_in_doubt():
-    assert resolve([])[2] == []
-    assert resolve(["w10", "gone", "w10.what?"])[2] == ["/api/v1/pods"]
-
-
-def test_a_node_that_cannot_be_read_for_another_reason_is_not_guessed():
-    with pytest.raises(ApiFailure, match="nodes"):
-        resolve(["w1"], 401)
+def test_another_failure_is_reported_as_it_is():
+    (error,) = check("spare", 401)
+    assert isinstance(error, ApiFailure)

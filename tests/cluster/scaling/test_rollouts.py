@@ -66,6 +66,7 @@ def test_a_second_change_of_the_runtime_restarts_the_wait_for_the_deployment():
     one.at(101, runtimes={PY: runtime(generation=2)}, deployments={PY: deployment(generation=2)})
     one.at(102, runtimes={PY: runtime(generation=3)})
     assert [one.at(131), one.at(132)] == ["under way", "over"]
+    assert one.rollouts.without_reaction == {PY: 30}
 
 
 @pytest.mark.parametrize(("reactions", "later"), [(1, "under way"), (2, "over")])
@@ -73,6 +74,7 @@ def test_two_runtime_changes_in_one_list_need_two_deployment_updates(reactions, 
     one = Following()
     one.at(100, runtimes={PY: runtime(generation=3)}, deployments={PY: deployment(generation=1 + reactions)})
     assert [one.at(129), one.at(130)] == [later, "over"]
+    assert one.rollouts.without_reaction == {}  # the controller may have made one update of two
 
 
 def test_an_outage_after_the_reaction_prolongs_the_wait():

@@ -94,8 +94,9 @@ def test_it_says_that_it_waits_for_the_deployment_and_may_keep_the_size_during_a
         deployment = Deployment(site, rolling=True)
         deployment.observed = False
         command, began = Command(site, 4).seeing(deployment), loop_time()
+        asyncio.get_running_loop().call_later(19.9, setattr, deployment, "observed", True)
         await command.start()
-        assert (loop_time() - began, command.writes) == (15, 0)
+        assert (loop_time() - began, command.writes) == (pytest.approx(20), 0)
         assert command.lines == [
             "waiting for the Runtime's Deployment to catch up",
             "Runtime py already has replicas: 4",

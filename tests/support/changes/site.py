@@ -258,6 +258,10 @@ class Site:
         meanwhile: starts when the command has drained its first Pod, and is cancelled when it ends.
         """
         proxy = self.cleanup.enter_context(fault_proxy(self.cluster, self.folder)) if proxied else None
+        if proxy and "--" in words:
+            # kubectl does not use the proxy. `drain` would refuse its other address, but not behind `env`.
+            start = words.index("--") + 1
+            words = (*words[:start], "env", *words[start:])
         everywhere = "--node" in words
         place = [] if everywhere else [f"--namespace={self.api.namespace}"]
         token = await asyncio.to_thread(self._token, words[0], rules, everywhere=everywhere)
