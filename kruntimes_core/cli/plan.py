@@ -13,9 +13,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from kruntimes_core.cli.commands import Exit, UnlimitedCalls, with_time_limit
+from kruntimes_core.cli.commands import Exit, UnlimitedCalls
 from kruntimes_core.cli.options import (
-    CONFIG,
     FORMS,
     NAMESPACE,
     PLUGIN,
@@ -46,6 +45,7 @@ if TYPE_CHECKING:
     from kruntimes_core.explanation import AnswerDocument, AnswerOptions, WhatIf
     from kruntimes_core.framework.plugin_registry import PluginFile
     from kruntimes_core.lab.offline_plan.manifest_reader import Reader, Reading
+    from kruntimes_core.lab.offline_plan.plan_format import PlanHead
     from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
     from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
 
@@ -112,7 +112,12 @@ Each takes a function that looks up a namespace and a name, and returns what tha
     " With names of Runs: explain only these, as kruntimes why does; -o wide adds all details.",
 )
 @question_options
-@CONFIG
+@click.option(
+    "--config",
+    metavar="FILE",
+    help="The configuration to plan with. Default: the scheduler's with --live or a state dump, else all"
+    " defaults.",
+)
 @PLUGIN
 @output_option(
     FORMS,
@@ -168,11 +173,12 @@ def plan(
             if access
             else partial(_read_files, filenames, recursive)
         )
-        reading, planner, calls, last_words = _make_plan(
+        reading, planner, calls, last_words, configuration_problem = _make_plan(
             read, access, namespace, now, config, plugin_files, options.what_if, run_finders
         )
         decisions = list(planner.decision_documents())
     cluster = access.reached if access else cluster
+    head = _head(planner, configuration_problem)
     states = planner.pod_states
     stale = list(plan_output.stale(states))
     outage = states is not None and states.outage
@@ -190,11 +196,10 @@ def plan(
         answers = calls.call(
             lambda: _answers(planner, reading.world, run_finders, options, last_words, trial)
         )
-        _show_answers(planner, [answer_on_cluster(answer, cluster) for answer in answers], form, question)
+        _show_answers(head, [answer_on_cluster(answer, cluster) for answer in answers], form, question)
         error_count = print_notes(plan_output.broken_plugins(planner.plugin_errors))
         return _exit_code(answers, error_count)
     print_notes(plan_output.skipped(reading.skipped))
-    head = planner.head()
     plan_output.show(
         head,
         decisions,
@@ -216,6 +221,13 @@ def plan(
         print_notes(plan_output.what_waits(decisions, states))
         print_notes(replacement_notes(head.get("pausedPods", []), "live" if live else "file", cluster))
     return _exit_code(decisions, error_count)
+
+
+def _head(planner: Planner, configuration_problem: str | None) -> PlanHead:
+    head = planner.head()
+    if configuration_problem:
+        head["configurationProblem"] = configuration_problem
+    return head
 
 
 def _answers(
@@ -252,14 +264,13 @@ def _difference_notes(
     placed = () if trial else {decision["uid"] for decision in decisions if decision["pod"]}
     differing = last_words.differing(placed)
     if differing:
-        cause = "it may have other plugins or settings, which --config and --plugin give to a plan"
-        yield f"warning: the cluster's scheduler decides otherwise than this plan: {cause}"
+        yield "warning: the cluster's scheduler decides otherwise than this plan"
         yield from last_word_notes(differing)
     yield from last_words.events_note()
 
 
 def _show_answers(
-    planner: Planner, answers: Sequence[AnswerDocument], form: str, question: QuestionOptions
+    head: PlanHead, answers: Sequence[AnswerDocument], form: str, question: QuestionOptions
 ) -> None:
     """Print the answers for the named Runs. In JSON and YAML they replace the decisions."""
     from kruntimes_core.cli import plan_output
@@ -267,7 +278,7 @@ def _show_answers(
 
     screen = standard_output()
     if form in ("json", "yaml"):
-        plan_output.show(planner.head(), answers, None, screen, form=form)
+        plan_output.show(head, answers, None, screen, form=form)
         return
     for index, answer in enumerate(answers):
         if index > 0:
@@ -301,43 +312,42 @@ def _make_plan(
     plugin_files: Sequence[PluginFile],
     what_if: WhatIf,
     run_finders: _RunFinders,
-) -> tuple[Reading, Planner, AttendedCalls | UnlimitedCalls, LastWords | None]:
+) -> tuple[Reading, Planner, AttendedCalls | UnlimitedCalls, LastWords | None, str | None]:
     """Read the input, build the plugins, apply the what-if, and make the plan.
 
-    Notes about the input are printed along the way. If the input is judged at a time after its newest
-    heartbeat, that note comes first.
+    Notes about the input are printed along the way. The first says so if the defaults replace the scheduler's
+    configuration.
 
-    Returns: the input, the planner with its decisions, the object that calls the plugins, and the scheduler's
-    last words, which are None for a plan on files.
+    Returns: the input, the planner with its decisions, the object that calls the plugins, the scheduler's
+    last words, which are None for a plan on files, and why its configuration is not used, if that failed.
     """
     from kruntimes_core.cli import plan_output
+    from kruntimes_core.cli.plan_setup import SetupChoice
     from kruntimes_core.engine.engine import Settings
-    from kruntimes_core.framework.configuration import build_profiles, configuration_from, effective_document
-    from kruntimes_core.framework.plugin_registry import PluginRegistry
+    from kruntimes_core.framework.configuration import configuration_from, effective_document
     from kruntimes_core.lab.offline_plan.changed_input import changed_objects, changed_profiles
     from kruntimes_core.lab.offline_plan.planner import Planner
 
     given_time = _given_time(now)
-    configuration = configuration_from(config)
+    given = None if config is None else configuration_from(config)
     # Read all input first: plugins may change the working directory, the recursion limit and more.
     reading = read(namespace)
-    registry = PluginRegistry(files=plugin_files)
-    calls = with_time_limit(registry.current)
-    profiles = calls.call(lambda: build_profiles(configuration, registry))
+    choice = SetupChoice(given, access, reading.dumped_configurations, plugin_files)
+    registry, calls = choice.registry, choice.calls
+    setup = choice.setup()
+    configuration, profiles = setup.configuration, setup.profiles
+    if setup.problem:
+        print_note(f"warning: this plan uses the default configuration: {setup.problem}")
+    print_notes(setup.warnings)
+    world = reading.world
+    if world.only_namespace and not world.runs:
+        advice = "choose another with -n, or all with -A"
+        print_note(f"the namespace {world.only_namespace} has no Runs: {advice}")
     pending = _count_pending(reading.world, namespace)
     limit = Settings.of(configuration).heartbeat_staleness
     plan_time = given_time or _observed_time(reading.world, pending, limit)
     if pending and given_time is None:
         print_notes(plan_output.outlived(reading.world.time, limit))
-    active = {plugin.name for profile in profiles.all for plugin in profile.plugins}
-    lacking = ", ".join(sorted(reading.dumped_plugins - active))
-    if lacking:
-        advice = "to plan as it does, give its --config, and install its plugins or give them with --plugin"
-        print_notes([f"warning: active in the dump's scheduler, but not here: {lacking}; {advice}"])
-    world = reading.world
-    if world.history.pauses_were_off and configuration.pause_failing_pods:
-        difference = "the dump's scheduler has pauseFailingPods: false, but this plan pauses failing Pods"
-        print_notes([f"warning: {difference}; to plan as it does, give its --config"])
     runs = [find(reading.world.find) for find in run_finders]
     if what_if.changes:
         what_if.check(
@@ -367,7 +377,7 @@ def _make_plan(
     print_notes(f"warning: {note}" for note in planner.skipped_reserves)
     print_notes(f"warning: {note}; give -A to read all" for note in planner.partial_usage)
     follow(calls.values(planner.decisions()), "planning", pending)
-    return reading, planner, calls, last_words
+    return reading, planner, calls, last_words, setup.problem
 
 
 def _given_time(text: str | None) -> datetime | None:
@@ -388,10 +398,8 @@ def _cluster_access(cluster: ClusterOptions) -> ClusterAccess:
 
 def _read_live(access: ClusterAccess, all_namespaces: bool, namespace: str | None) -> Reading:
     namespace = None if all_namespaces else namespace or access.namespace
-    reading = access.read(namespace)
-    if namespace and not reading.world.runs:
-        print_note(f"the namespace {namespace} has no Runs: choose another with -n, or all with -A")
-    return reading
+    access.ask_about(namespace)
+    return access.read(namespace)
 
 
 def _read_files(filenames: Sequence[str], recursive: bool, namespace: str | None) -> Reading:

@@ -131,7 +131,7 @@ def test_only_a_namespaced_object_gets_the_default_namespace(command):
         (json.dumps(BARE), "x.yaml:1: Node n0 is given twice, and differs"),
         ("{apiVersion: v1, kind: Node, metadata: {}}", "x.yaml:1: Node: metadata.name is missing"),
         (
-            "{apiVersion: kruntimes.io/dump/v1, kind: List, items: [], watches: [3]}",
+            "{apiVersion: kruntimes.io/dump/v1, kind: List, items: [], configuration: {}, watches: [3]}",
             "x.yaml:1: watches is not",
         ),
     ],
@@ -229,29 +229,6 @@ def test_a_warning_says_that_the_watched_values_of_a_dump_came_from_other_plugin
         assert warning in command(f"{verb} -f dump.json --config spot.yaml")[2]
     assert warning not in command("plan -f dump.json --config gpu.yaml")[2]
     assert warning not in command("plan -f dump.json -f nodes.yaml --config spot.yaml")[2]
-
-
-def test_a_warning_names_the_plugins_of_a_dump_that_are_not_active_here(command):
-    scheduler = SteppedScheduler(build_profiles(Configuration(), PluginRegistry()))
-    scheduler.settle()
-    about = {"plugins": {"default": [{"name": "Gpu"}], "other": [{"name": "LabelFilter"}, 3], "odd": 3}}
-    Path("dump.json").write_text("".join(scheduler.engine.dump(scheduler.now).json_pieces(about)))
-    assert "scheduler, but not here: LabelFilter; " in command("plan -f dump.json")[2]
-    assert "not here" not in command("plan -f pods.yaml")[2]
-
-
-@pytest.mark.parametrize("pauses", [True, False])
-def test_a_warning_says_that_the_scheduler_of_a_dump_pauses_no_pod(command, pauses):
-    scheduler = SteppedScheduler(build_profiles(Configuration(), PluginRegistry()))
-    scheduler.pod()
-    scheduler.settle()
-    settings = {"apiVersion": "kruntimes.io/config/v1", "pauseFailingPods": pauses}
-    save("same.yaml", settings)
-    pieces = scheduler.engine.dump(scheduler.now).json_pieces({"configuration": settings})
-    Path("dump.json").write_text("".join(pieces))
-    warning = "the dump's scheduler has pauseFailingPods: false"
-    assert (warning in command("plan -f dump.json")[2]) == (not pauses)
-    assert warning not in command("plan -f dump.json --config same.yaml")[2]
 
 
 def test_simulated_pods_are_on_nodes(command):

@@ -116,7 +116,8 @@ def simulate(
         workloads = workload.read(scenario)
         config_source = config or "the default configuration"
     else:
-        from kruntimes_core.cli.simulate.live_input import SCHEDULERS, read_live
+        from kruntimes_core.cli.scheduler_configuration import SCHEDULERS
+        from kruntimes_core.cli.simulate.live_input import read_live
 
         workload.check_for_live(scenario)
         # Check early, or the corrected command would be refused because the folder of --save exists.

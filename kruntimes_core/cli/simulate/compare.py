@@ -108,7 +108,8 @@ def compare(
         name_a, name_b = arguments[:2]
         compared = _read_files(name_a, name_b)
     else:
-        from kruntimes_core.cli.simulate.live_input import SCHEDULERS, read_live
+        from kruntimes_core.cli.scheduler_configuration import SCHEDULERS
+        from kruntimes_core.cli.simulate.live_input import read_live
         from kruntimes_core.framework.configuration import configuration_from
 
         workload.check_for_live(None)

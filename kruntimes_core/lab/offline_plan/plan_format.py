@@ -36,6 +36,11 @@ class PlanHead(TypedDict):
     """
     plugins: list[PluginDocument]
     """The active plugins in calling order."""
+    configurationProblem: NotRequired[str]
+    """Why the plan could not use [the scheduler's configuration](cli.md#the-configuration-of-a-plan).
+
+    It is there only if the plan uses the defaults instead.
+    """
     pausedPods: NotRequired[list[PausedPodDocument]]
     """The [paused Pods](#a-paused-pod), if there are any."""
     holds: NotRequired[list[HoldDocument]]

@@ -310,3 +310,10 @@ def test_the_configuration_in_a_state_dump_is_mentioned_unless_one_is_given(comm
 def test_bad_input_gives_a_one_line_error(command, line, said):
     (error,) = command(line, 2)[1].splitlines()
     assert said in error
+
+
+@pytest.mark.slow
+def test_a_live_plan_gets_the_configuration_from_the_same_scheduler(command):
+    plan = json.loads(command(f"plan {LIVE} -o json")[0])
+    assert "configurationProblem" not in plan
+    assert "FairShare" in [plugin["name"] for plugin in plan["plugins"]]
