@@ -124,7 +124,9 @@ def simulate(
         checked_outputs(
             {key: name for key, name in output_names.items() if not is_in(name, live.save)}, rule_files
         )
-        live_input = read_live(live, workload, configuration if config else None, plugin_files)
+        live_input = read_live(
+            live, workload, configuration if config else None, plugin_files, targets=targets
+        )
         live_input.say_how_to_repeat(workload, {"--pods-for": pods_for}, plugin_files)
         workloads = live_input.workloads
         configuration = live_input.configuration

@@ -33,6 +33,12 @@ class Figure(NamedTuple):
     def __str__(self) -> str:
         return f"{self.breakdown}[{self.row}].{self.path}" if self.breakdown else self.path
 
+    def may_concern(self, runtime: str) -> bool:
+        """Return False if the figure is only about another Runtime."""
+        if self.breakdown == UTILIZATION:
+            return self.row.startswith(f"{runtime}/")
+        return self.breakdown != "byRuntime" or self.row == runtime
+
 
 Figures = Mapping[Figure, float | None]
 

@@ -1,0 +1,64 @@
+"""`simulate --live --pods-for` gives no number that depends on what a replay lacks."""
+
+import json
+
+import pytest
+
+from embedded.bodies import run_body
+from kruntimes_core.cli.main import main
+from kruntimes_core.lab.object_builders import build_term, build_terms
+from tests.cli.workstation import here
+
+__all__ = ["here"]
+WEB = {"app": "web"}
+REQUIRED = build_terms(required=[build_term(WEB)])
+APART = {"affinity": {"runAntiAffinity": REQUIRED}}
+ALL_RUNS = "--pods-for=waitSeconds.max<=1"
+
+
+@pytest.fixture
+def simulate(here, tmp_path, monkeypatch, capsys):
+    """Simulates a cluster with a plain Run of py, and with the Run web, which has this spec."""
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "defaults.yaml").touch()
+
+    def simulated(spec, *options):
+        here.runtime_pod()
+        here.create("runs", "team-a", run_body("plain"))
+        here.create("runs", "team-a", run_body("web", spec=spec, labels=WEB))
+        code = main(["simulate", "--live", "--config=defaults.yaml", "-o", "json", *options])
+        return code, *capsys.readouterr()
+
+    return simulated
+
+
+@pytest.mark.parametrize(
+    ("spec", "option"),
+    [
+        (APART, ALL_RUNS),
+        (APART, "--pods-for=byRuntime[py].waitSeconds.max<=1"),
+        (APART, "--pods-for=utilization[py/runs].mean<=0.5"),
+        ({"affinity": {"runAffinity": REQUIRED}}, ALL_RUNS),
+        ({"workspace": {"name": "w"}}, ALL_RUNS),
+    ],
+)
+def test_a_constraint_that_a_replay_lacks_gives_no_number(simulate, tmp_path, spec, option):
+    code, out, errors = simulate(spec, option, "--save=saved")
+    assert (code, out, errors.count("\n")) == (2, "", 1)
+    assert "1 Run (first: team-a/web, of the Runtime py)" in errors
+    assert not (tmp_path / "saved").exists()
+
+
+def test_a_preference_does_not_prevent_a_number(simulate):
+    preferred = {"affinity": {"runAntiAffinity": build_terms(preferred=[(1, build_term(WEB))])}}
+    _, out, _ = simulate(preferred, ALL_RUNS)
+    assert [finding["met"] for finding in json.loads(out)["podsFor"]] == [True]
+
+
+def test_another_runtime_can_be_sized(simulate):
+    _, out, _ = simulate(APART | {"runtime": "js"}, "--pods-for=byRuntime[py].waitSeconds.max<=1")
+    assert [finding["met"] for finding in json.loads(out)["podsFor"]] == [True]
+
+
+def test_a_simulation_without_a_search_still_runs(simulate):
+    assert simulate(APART)[0] == 0
