@@ -42,6 +42,7 @@ items:
   metadata: {name: w}
   status: {boundPod: py-0}
 - {apiVersion: v1, kind: Pod, metadata: {name: foreign, labels: {size: 3}}}
+configuration: {}
 """
 
 
