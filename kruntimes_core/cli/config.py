@@ -27,8 +27,8 @@ from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable
 
 if TYPE_CHECKING:
-    from kruntimes_core.framework.configuration import ActiveEntry, Setting
-    from kruntimes_core.framework.plugin_registry import PluginFile
+    from kruntimes_core.framework.configuration import ActiveEntry, Configuration, Setting
+    from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
 
 # The commands import what they need when they run: help needs neither pydantic nor YAML nor the plugins.
 
@@ -52,7 +52,10 @@ def validate(file: str, plugin_files: tuple[PluginFile, ...]) -> Exit:
     The check is the one that the scheduler makes when it starts, with the names and arguments of plugins.
     It also warns of settings that defeat their own purpose.
 
-    Exit codes: 0 the scheduler would start with this configuration, 2 it would not.
+    FILE may also be the chart's values. Their key config is then checked, and must have no secret argument.
+    Give each of their plugin files with --plugin.
+
+    Exit codes: 0 the scheduler would start with this configuration, 2 it would not, or values have a secret.
     """
     from kruntimes_core.framework.configuration import build_profiles, configuration_from, load_configuration
     from kruntimes_core.framework.plugin_registry import PluginRegistry
@@ -61,18 +64,35 @@ def validate(file: str, plugin_files: tuple[PluginFile, ...]) -> Exit:
     if file == "-":
         name = "standard input"
         note_waiting("a configuration")
-        configuration = load_configuration(read_stream(sys.stdin.buffer, name, SETTINGS_BYTES), name)
+        text = read_stream(sys.stdin.buffer, name, SETTINGS_BYTES)
+        configuration = load_configuration(text, name, or_values=True)
     else:
         name = file
-        configuration = configuration_from(file)
+        configuration = configuration_from(file, or_values=True)
     registry = PluginRegistry(files=plugin_files)
     profiles = with_time_limit(registry.current).call(lambda: build_profiles(configuration, registry))
+    if configuration.origin.key:
+        _refuse_secrets(configuration, registry)
+        name = f"config in {name}"
     profile_list = ", ".join(
         f"{profile.name} ({counted(len(profile.plugins), 'plugin')})" for profile in profiles.all
     )
     empty = "; it sets nothing: all defaults apply" if configuration.sets_nothing else ""
     write_output(printable(f"{name} is valid: {profile_list}{empty}"))
     return Exit.DONE
+
+
+def _refuse_secrets(configuration: Configuration, registry: PluginRegistry) -> None:
+    """Raise `ConfigurationError` if the chart's values give a plugin a secret argument."""
+    from kruntimes_core.framework.configuration import ConfigurationError, active_entries
+
+    for entry in active_entries(configuration, registry):
+        if entry.masked:
+            raise ConfigurationError(
+                f"{entry.origin}: {entry.name} has a secret argument, which the chart would store in a"
+                " ConfigMap or in annotations: pass it from a Secret, as"
+                " docs/operate/ship-plugins.md#give-a-plugin-a-token shows"
+            )
 
 
 @config.command(cls=PluginCommand, epilog=examples("kruntimes config schema > config.schema.json"))

@@ -43,7 +43,7 @@ _OWN_ERROR_KINDS = frozenset({"list", "mapping"})
 S = TypeVar("S", bound=Section)
 
 
-def configuration_from(path: str | None) -> Configuration:
+def configuration_from(path: str | None, *, or_values: bool = False) -> Configuration:
     """Return the configuration in the file at `path`, or the defaults if `path` is None.
 
     Raises `ConfigurationError` if the file cannot be opened, and passes on the errors of `read_file` and
@@ -58,16 +58,20 @@ def configuration_from(path: str | None) -> Configuration:
     except OSError as error:
         reason = error.strerror or type(error).__name__
         raise ConfigurationError(f"{path}: {reason.lower()}: {_ADVICE}") from error
-    return load_configuration(text, path)
+    return load_configuration(text, path, or_values=or_values)
 
 
-def load_configuration(text: str | bytes, source: str) -> Configuration:
+def load_configuration(text: str | bytes, source: str, *, or_values: bool = False) -> Configuration:
     """Parse and check a configuration, and return it. An empty text gives the defaults.
 
     `source` is the file's name in errors. Raises `YamlError` if the text is not YAML, and
     `ConfigurationError` for any other mistake that can be found without the installed plugins.
+
+    or_values: whether the text may instead be the chart's values, whose key `config` is then read.
     """
     origin = Origin(source, text)
+    if or_values and _are_chart_values(_only_document(origin)):
+        origin = Origin(source, text, ("config",))
     configuration = load_section(Configuration, origin, Configuration().api_version).read_from(origin)
     check_consistency(configuration)
     return configuration
@@ -78,12 +82,9 @@ def load_section(model: type[S], origin: Origin, api_version: str) -> S:
 
     Raises `YamlError` or `ConfigurationError`, as `load_configuration` does.
     """
-    documents = list(load_documents(origin.text, origin.source))
-    if len(documents) > 1:
-        line_number, _ = documents[1]
-        where = f"{origin.source}:{line_number}"
-        raise ConfigurationError(f"{where}: a second document: only one is allowed, so remove it")
-    value = documents[0][1] if documents else None
+    value = _only_document(origin)
+    for step in origin.key:
+        value = members(value).get(str(step))
     version_problem = other_format(members(value).get("apiVersion"), api_version)
     if version_problem:
         raise origin.error(("apiVersion",), version_problem)
@@ -92,6 +93,26 @@ def load_section(model: type[S], origin: Origin, api_version: str) -> S:
     except ValidationError as error:
         # Not "from error", whose traceback would show the values, secrets among them.
         raise _first_mistake(error, origin, model) from None
+
+
+def _only_document(origin: Origin) -> object:
+    """Return the file's YAML document, or None if it has none. Refuse a second one."""
+    documents = list(load_documents(origin.text, origin.source))
+    if len(documents) > 1:
+        line_number, _ = documents[1]
+        where = f"{origin.source}:{line_number}"
+        raise ConfigurationError(f"{where}: a second document: only one is allowed, so remove it")
+    return documents[0][1] if documents else None
+
+
+def _are_chart_values(document: object) -> bool:
+    """Return whether a document has a key of the chart's values, and none that only a configuration has."""
+    top = members(document)
+    paths: set[Path] = {(key,) for key in top if key != "plugins"}
+    paths |= {("plugins", key) for key in members(top.get("plugins"))}
+    own: set[Path] = {(key,) for key in _known_keys(Configuration, ())}
+    own |= {("plugins", key) for key in _known_keys(Configuration, ("plugins",))}
+    return bool(paths & _CHART_KEYS) and not paths & own
 
 
 def check_consistency(configuration: Configuration) -> None:

@@ -52,11 +52,13 @@ class Origin:
 
     source: str = field(default="", compare=False)
     text: str | bytes = field(default="", compare=False, repr=False)
+    key: Path = field(default=(), compare=False)
+    """The path of the configuration in the file. It is empty unless the file has the chart's values."""
 
     def error(self, path: Path, problem: str) -> ConfigurationError:
         """Return, without raising it, the error `FILE:LINE: path: problem` for the field at `path`."""
         # A key among a plugin's arguments may be a secret.
-        shown = tuple(without_secrets(step) if isinstance(step, str) else step for step in path)
+        shown = tuple(without_secrets(step) if isinstance(step, str) else step for step in (*self.key, *path))
         error = ConfigurationError(": ".join(filter(None, (self.location(path), dotted(shown), problem))))
         error.path = path
         error.problem = problem
@@ -64,7 +66,7 @@ class Origin:
 
     def location(self, path: Path) -> str:
         """Return `FILE:LINE` for the field at `path`, only `FILE` if no line is found, or "" if no file."""
-        line = locate(self.text, path) if self.source else None
+        line = locate(self.text, (*self.key, *path)) if self.source else None
         return f"{self.source}:{line}" if line is not None else self.source
 
     def complaint(self, path: Path, problem: str) -> ConfigurationError:
