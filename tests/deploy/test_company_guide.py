@@ -77,7 +77,7 @@ def cluster(kubectl, tmp_path_factory):
         follow(COMPANY.blocks, environment, folder)
         user, namespace = person(started, "user"), make_namespace(started.client())
         started.server.wait_until(
-            lambda: "the label tenant" in create(user, namespace, {}).message, 20, "the policy in force"
+            lambda: "the label tenant" in str(create(user, namespace, {}).body), 20, "the policy in force"
         )
         yield started
 
