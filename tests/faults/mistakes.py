@@ -8,6 +8,7 @@ part of takeovers, holds, shares, limits, watches or pauses. Each is a patch tha
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 
@@ -38,6 +39,7 @@ from kruntimes_core.engine.stranded_runs import StrandedRuns
 from kruntimes_core.framework.runtime import ScheduleResult, postfilter, prefilter, watch_reads
 from kruntimes_core.framework.runtime.admission import UsageReads
 from kruntimes_core.framework.runtime.plan_results import HoldResult
+from kruntimes_core.framework.runtime.runner import Runner
 
 Mistake = Callable[[pytest.MonkeyPatch], None]
 
@@ -62,6 +64,8 @@ def dependencies_kept_by_profile_name(patch: pytest.MonkeyPatch) -> None:
 def kept_targets_go_unnoticed(patch: pytest.MonkeyPatch) -> None:
     """A prefilter keeps `targets` for its filter, and the scheduler thinks that the state uses none."""
     patch.setattr(prefilter, "ref", lambda targets: lambda: None)
+    # The repeated prefilter before a reservation would see the current targets, and correct the choice.
+    patch.setattr(Runner, "_with_current_states", lambda self, inputs, chosen, log: chosen)
 
 
 def status_200_counts_as_applied(patch: pytest.MonkeyPatch) -> None:
@@ -276,7 +280,7 @@ def largest_charge_goes_first(patch: pytest.MonkeyPatch) -> None:
 
 def usage_counted_again_at_a_reload(patch: pytest.MonkeyPatch) -> None:
     """The groups keep what they have counted, and are told of each active Run once more."""
-    patch.setattr(Groups, "clear", lambda self: None)
+    patch.setattr(Groups, "counting_again", lambda self: nullcontext())
 
 
 def dropped_group_stays_due(patch: pytest.MonkeyPatch) -> None:
