@@ -12,3 +12,4 @@ resources:
   - deployment.yaml
   - service.yaml
   - poddisruptionbudget.yaml
+  - readable-runs-policy.yaml

@@ -332,6 +332,7 @@ def _make_plan(
     given = None if config is None else configuration_from(config)
     # Read all input first: plugins may change the working directory, the recursion limit and more.
     reading = read(namespace)
+    reading.refuse_new_unreadable_runs(namespace)
     choice = SetupChoice(given, access, reading.dumped_configurations, plugin_files)
     registry, calls = choice.registry, choice.calls
     setup = choice.setup()

@@ -1,4 +1,4 @@
-"""`plan` warns of a Run that the platform cannot read, and decides as it would without the warning."""
+"""`plan` refuses a new Run that the platform cannot read, and warns of one that a cluster already has."""
 
 import pytest
 import yaml
@@ -6,7 +6,7 @@ import yaml
 from kruntimes_core.cli.main import main
 from kruntimes_core.testing import pod_object
 from tests.cli.workstation import here
-from tests.model.platform_values import BACKOFF, PATHS, REQUEST, TIMEOUT, cases, run_with
+from tests.model.platform_values import BACKOFF, PATHS, TIMEOUT, cases, run_with
 
 __all__ = ["here"]
 WORDS = "the platform cannot read Run team-a/r"
@@ -19,13 +19,15 @@ def plan(tmp_path, capsys):
         file = tmp_path / "given.yaml"
         file.write_text(yaml.safe_dump_all([run, pod_object("py-0", namespace="team-a")]))
         code = main(["plan", "-f", str(file), *arguments])
-        return code, capsys.readouterr().err
+        shown = capsys.readouterr()
+        assert code != 2 or "Scheduled" not in shown.out
+        return code, shown.err
 
     return planned
 
 
 @pytest.mark.parametrize("path", PATHS)
-def test_the_warning_has_the_field_and_its_line(plan, tmp_path, path):
+def test_a_new_run_is_refused_with_the_field_and_its_line(plan, tmp_path, path):
     value = next(value for value, readable in cases(path) if not readable)
     code, notes = plan(run_with(path, value))
     lines = (tmp_path / "given.yaml").read_text().splitlines()
@@ -34,7 +36,7 @@ def test_the_warning_has_the_field_and_its_line(plan, tmp_path, path):
     assert f"given.yaml:{number}: " in warning
     assert path in warning
     assert warning.endswith("correct the value before you apply the file")
-    assert code == (2 if path == REQUEST else 0)
+    assert code == 2
 
 
 def test_an_ended_run_of_a_cluster_is_reported_unless_another_namespace_is_planned(plan):

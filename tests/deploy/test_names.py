@@ -22,7 +22,9 @@ def check(rendered: Rendered) -> None:
         metadata = one["metadata"]
         # Only the names of roles and their bindings may have a colon.
         namespace = "([-a-z0-9]+:)?" if "Role" in one["kind"] else ""
-        assert re.fullmatch(namespace + SERVICE_NAME, metadata["name"])
+        # That of an admission policy is a DNS subdomain, which ends in the release's namespace.
+        suffix = r"\.[-a-z0-9]+" if "AdmissionPolicy" in one["kind"] else ""
+        assert re.fullmatch(namespace + SERVICE_NAME + suffix, metadata["name"])
         assert isinstance(metadata.get("namespace", ""), str)
         assert all(re.fullmatch(LABEL_VALUE, value) for value in metadata["labels"].values()), metadata
         if one["kind"] in ("Deployment", "Pod", "RoleBinding", "Service"):

@@ -37,7 +37,7 @@ def _advice_in(message):
 
 
 def _from_the_policy():
-    policy, _ = yaml.safe_load_all((ROOT / "deploy/examples/readable-runs-policy.yaml").read_text())
+    policy, _ = yaml.safe_load_all((ROOT / "deploy/manifests/readable-runs-policy.yaml").read_text())
     messages = [validation["message"] for validation in policy["spec"]["validations"]]
     for path, _ in _UNREADABLE:
         (message,) = [message for message in messages if path.partition("[")[0] in message]

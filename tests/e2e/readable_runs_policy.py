@@ -8,7 +8,7 @@ import yaml
 from realcluster.client import RUNS, Resource
 from tests.model.platform_values import TIMEOUT, run_with
 
-_POLICY = Path(__file__).parents[2] / "deploy/examples/readable-runs-policy.yaml"
+POLICY = Path(__file__).parents[2] / "deploy/manifests/readable-runs-policy.yaml"
 _RESOURCES = [
     Resource("admissionregistration.k8s.io", "v1", plural)
     for plural in ("validatingadmissionpolicies", "validatingadmissionpolicybindings")
@@ -24,7 +24,7 @@ def is_accepted(response):
     """Return whether a write passed. Only the policy, or a newer server's check of int32, may refuse it."""
     if response.status in (200, 201):
         return True
-    assert "kruntimes-readable-runs" in response.message or "int32" in response.message, response.message
+    assert "-readable-runs." in response.message or "int32" in response.message, response.message
     return False
 
 
@@ -35,7 +35,7 @@ def policy_in_force(cluster):
     def accepts_a_bad_run():
         return is_accepted(try_to_create(client, run_with(TIMEOUT, "1d")))
 
-    objects = list(zip(_RESOURCES, yaml.safe_load_all(_POLICY.read_text()), strict=True))
+    objects = list(zip(_RESOURCES, yaml.safe_load_all(POLICY.read_text()), strict=True))
     for resource, obj in objects:
         created = client.create(resource, obj)
         assert created.status == 201, created.message

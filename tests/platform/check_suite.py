@@ -7,17 +7,10 @@ import pytest
 from realcluster.client import RUNS
 from realplatform.installation import NAMESPACE
 from realplatform.release import Release
-from tests.e2e.readable_runs_policy import policy_in_force
 
 RELEASE = Release.from_environment()
 FAILED_EXEC = "kill runtimed returned expected process termination error"
 """One test ends runtimed with an exec, which our kubelet cannot serve. It logs this and waits."""
-
-
-@pytest.fixture(scope="module", autouse=True)
-def policy(platform):
-    with policy_in_force(platform.cluster):
-        yield
 
 
 def terminate_runtimed(platform):

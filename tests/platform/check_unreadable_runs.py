@@ -13,13 +13,30 @@ from realcluster.client import RUNS, KeptClient
 from realcluster.servers import running_cluster
 from realplatform.release import Release
 from tests.docs.pages import page
-from tests.e2e.readable_runs_policy import is_accepted, policy_in_force, try_to_create
+from tests.e2e.readable_runs_policy import POLICY, is_accepted, policy_in_force, try_to_create
 from tests.model.platform_values import BACKOFF, IDLE, PATHS, TIMEOUT, TTL, cases, run_with, spec_with
 
 pytestmark = pytest.mark.timeout(900)
 
 RELEASE = Release.from_environment()
 RUNBOOK = page("docs/runbooks.md").section("RunsNotStarted")
+
+
+@pytest.fixture
+def without_policy(platform):
+    """The installed policy is gone during the test, as in a release with `clusterScoped: false`."""
+    client = platform.cluster.client()
+
+    def accepts_a_bad_run():
+        return is_accepted(try_to_create(client, run_with(TIMEOUT, "1d")))
+
+    platform.run("kubectl", "delete", "--filename", POLICY)
+    try:
+        platform.wait_until(accepts_a_bad_run, "the end of the policy")
+        yield
+    finally:
+        platform.run("kubectl", "apply", "--filename", POLICY)
+        platform.wait_until(lambda: not accepts_a_bad_run(), "the policy in force")
 
 
 def wait_for_standstill(platform, runtime):
@@ -52,6 +69,7 @@ def follow_the_runbook(platform, namespace, path, remedy):
     platform.run("bash", "-c", command.replace("RUN", "bad").replace("NAMESPACE", namespace))
 
 
+@pytest.mark.usefixtures("without_policy")
 def test_the_runbook_ends_a_standstill_by_deleting_the_run(platform, runtime):
     run = run_with(TIMEOUT, "1d", name="bad", finalizers=["example.com/keep"])
     assert is_accepted(platform.cluster.client().create(RUNS, run, runtime.namespace))
@@ -64,6 +82,7 @@ def test_the_runbook_ends_a_standstill_by_deleting_the_run(platform, runtime):
     assert runtime.outcomes() == {"Succeeded": 1}
 
 
+@pytest.mark.usefixtures("without_policy")
 def test_the_runbook_ends_a_standstill_by_correcting_the_ttl_of_an_ended_run(platform, runtime):
     runtime.submit("bad", "true")
     assert runtime.outcomes() == {"Succeeded": 1}

@@ -1,14 +1,24 @@
+{{- if and (include "kruntimes-scheduler.clusterScoped" .) (not .Values.dryRun) }}
+{{- /* Releases in two namespaces may have one name. */}}
+{{- $name := printf "%s-readable-runs.%s" (include "kruntimes-scheduler.fullname" .) .Release.Namespace }}
 # Refuses a Run with a value that the CRD accepts and the platform cannot read, such as `timeout: 1d`.
 # One such Run stops all Runs of its namespace from starting: see "The platform" in docs/limits.md.
 # Only new values are checked, so an existing Run can always be corrected, deleted or freed of its finalizers.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
-  name: kruntimes-readable-runs
+  name: {{ $name | quote }}
+  labels:
+    {{- include "kruntimes-scheduler.labels" . | nindent 4 }}
 spec:
   # `duration` and `int` fail for a number that is too large, and that must refuse the Run.
   failurePolicy: Fail
   matchConstraints:
+    {{- with .Values.namespaces }}
+    namespaceSelector:
+      matchExpressions:
+      - {key: kubernetes.io/metadata.name, operator: In, values: {{ toJson . }}}
+    {{- end }}
     resourceRules:
     - {apiGroups: [kruntimes.io], apiVersions: [v1alpha1], resources: [runs], operations: [CREATE, UPDATE]}
   variables:
@@ -47,7 +57,10 @@ spec:
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
-  name: kruntimes-readable-runs
+  name: {{ $name | quote }}
+  labels:
+    {{- include "kruntimes-scheduler.labels" . | nindent 4 }}
 spec:
-  policyName: kruntimes-readable-runs
+  policyName: {{ $name | quote }}
   validationActions: [Deny]
+{{- end }}
