@@ -43,6 +43,8 @@ revisionHistoryLimit: 10
 dryRun: false
 # Place Runs in these namespaces only, with a Role in each instead of the ClusterRole. Empty: in all namespaces.
 namespaces: []
+# Whether an upgrade may empty `namespaces`, so that the release takes over the whole cluster. Not together with `namespaces`.
+allNamespaces: false
 # Whether the chart may create cluster-scoped objects. With false it creates none, so the release has no admission policy and no guard,
 # and needs `namespaces`.
 clusterScoped: true
@@ -66,6 +68,8 @@ plugins:
   # Plugins as Python source, each under the name of its file without `.py`, as in `--set-file plugins.files.my_rule=my_rule.py`. A name
   # that begins with `_` is a module that the others may import. With files, the Pods take `config` from their template too.
   files: {}
+  # The names of the installed files that an upgrade may drop. It fails if it lacks any other installed file.
+  removedFiles: []
   # Packages to install when a Pod starts: the lines of a requirements file in which each package has a hash.
   requirements: ""
   # A volume (core/v1, without its name) with the wheels of those packages. Empty: pip downloads them from an index.

@@ -95,7 +95,7 @@ def test_helm_installs_upgrades_and_removes_the_chart(site: AdminKubectl, place:
     assert client.get(CLUSTER_ROLES, name).status == 404
     # Without any value, Helm keeps those of before.
     for values in ({"dryRun": True}, {"dryRun": False}):
-        release.upgrade(values)
+        release.upgrade(values | {"allNamespaces": True})
         said = render(values).one("Deployment")["spec"]
         there = client.get(DEPLOYMENTS, name, place).body["spec"]
         assert (there["strategy"], there["replicas"]) == (said["strategy"], said["replicas"])

@@ -170,7 +170,7 @@ def test_the_config_map_keeps_its_data_only_while_there_are_files(
     with_a_file = f"--set-file=plugins.files.a={ROOT / RULE}"
     assert upgrade(11, "--set=plugins.requirements=a==1") == ["11", "a==1"]
     assert upgrade(12, with_a_file) == upgrade(13, with_a_file) == ["11", "a==1"]
-    assert upgrade(14) == ["14"]
+    assert upgrade(14, "--set=plugins.removedFiles={a}") == ["14"]
     assert after("rollback") == ["11", "a==1"]
     assert after("rollback") == ["14"]
 

@@ -105,6 +105,7 @@ class RuleSite:
         """Remove a rule as the manual says, with nothing at hand but what Helm has stored."""
         values = yaml.safe_load(self.run(GET_VALUES))
         del values["plugins"]["files"][key]
+        values["plugins"]["removedFiles"] = [key]
         values["config"]["plugins"]["enabled"].remove(_PLUGINS[key])
         (self._folder / "values.yaml").write_text(yaml.safe_dump(values))
         del self.files[key]
