@@ -395,4 +395,5 @@ def test_the_platforms_deployment_works_with_only_the_image_changed(
 @pytest.mark.parametrize("release", ["kruntimes", "kruntimes-scheduler", "next", "x" * 20, "x" * 53])
 def test_no_object_name_can_collide_with_the_scheduler_of_the_platform(release: str) -> None:
     names = {one["metadata"]["name"] for one in render(release=release).objects}
-    assert not [name for name in names if name.endswith("-scheduler") or len(name) > 63]
+    # The name of an admission policy goes on with a dot and the namespace, and may be longer as a whole.
+    assert not [name for name in names if name.endswith("-scheduler") or len(name.split(".")[0]) > 63]
