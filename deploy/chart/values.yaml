@@ -10,7 +10,8 @@ commonLabels: {}
 extraObjects: []
 
 image:
-  # Where the image is. No image is published: build one from deploy/Dockerfile, push it, and name it here.
+  # Where the image is. No image is published: build one from deploy/Dockerfile, push it, and name it here. The chart refuses
+  # this placeholder.
   repository: registry.example.com/kruntimes-scheduler
   # Its tag, which may end in a digest, as in `v1@sha256:...`. Empty: the chart's appVersion.
   tag: ""
@@ -81,7 +82,8 @@ plugins:
 
 guard:
   # Whether to install the guard, a webhook that delays the deletion of a Runtime Pod until its Runs have ended. Not with dryRun.
-  enabled: false
+  # Unset: on, except in a dry run or with `clusterScoped: false`. The upgrade of a release that has no guard fails until you set it.
+  enabled: null
   # How long the guard waits for a Pod's Runs, such as `12h`. It then deletes the Pod, which ends them. Empty: no limit.
   timeLimit: ""
   # The port of the webhook in the Pod. The firewalls of managed clusters usually let the control plane reach 10250, the kubelet's port.

@@ -1,3 +1,5 @@
+# These manifests have no guard, because they cannot contain its private key.
+# A rollout of a Runtime therefore ends its Runs. Install the chart instead, or follow docs/operate/drain.md.
 # Refuses a Run with a value that the CRD accepts and the platform cannot read, such as `timeout: 1d`.
 # One such Run stops all Runs of its namespace from starting: see "The platform" in docs/limits.md.
 # Only new values are checked, so an existing Run can always be corrected, deleted or freed of its finalizers.

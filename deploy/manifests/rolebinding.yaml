@@ -1,3 +1,5 @@
+# These manifests have no guard, because they cannot contain its private key.
+# A rollout of a Runtime therefore ends its Runs. Install the chart instead, or follow docs/operate/drain.md.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:

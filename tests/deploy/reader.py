@@ -14,7 +14,7 @@ from pathlib import Path
 
 import yaml
 
-from deployment.chart import Object
+from deployment.chart import PLACEHOLDER, REGISTRY, Object
 from tests.deploy.image import Image
 from tests.deploy.scratch import Builder
 from tests.docs.pages import ROOT, Block, blocks_of, page
@@ -51,13 +51,17 @@ def follow(blocks: Iterable[Block], environment: dict[str, str], folder: Path) -
         if block.role == "write":
             target = checkout / block.target
             target.parent.mkdir(exist_ok=True)
-            target.write_text(block.text)
+            target.write_text(_with_own_registry(block.text))
         if block.role == "set in":
             target = checkout / block.target
             before = yaml.safe_load(target.read_text()) if target.exists() else {}
-            target.write_text(yaml.safe_dump(before | yaml.safe_load(block.text)))
+            target.write_text(yaml.safe_dump(before | yaml.safe_load(_with_own_registry(block.text))))
         if block.role == ROLE:
             _type(block, checkout, environment)
+
+
+def _with_own_registry(values: str) -> str:
+    return values.replace(f"repository: {PLACEHOLDER}/", f"repository: {REGISTRY}/")
 
 
 def make_wheels(checkout: Path, image: Image, plugin: Path = ROOT / "docs/examples/zone-spread") -> Path:

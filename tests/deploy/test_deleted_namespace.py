@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from deployment.chart import DEPLOY
+from deployment.chart import DEPLOY, IMAGE
 from programs import HELM, HELM_3
 
 
@@ -24,7 +24,7 @@ def test_upgrades_fail_until_the_namespace_is_removed_or_created_again(helm, env
         return done.stdout
 
     def upgrade(namespaces):
-        values = json.dumps({"namespaces": namespaces.split(), "guard": {"enabled": True}})
+        values = json.dumps({"namespaces": namespaces.split(), "image": IMAGE})
         release = ["shard", DEPLOY / "chart", "--namespace=default"]
         return attempt(helm.need(), "upgrade", "--install", *release, "--values=-", text=values)
 

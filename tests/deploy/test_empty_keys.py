@@ -8,7 +8,7 @@ from typing import Any, get_args
 
 import pytest
 
-from deployment.chart import CHART, RELEASE, ChartError, render
+from deployment.chart import CHART, RELEASE, ChartError, completed, render
 from kruntimes_core.framework.configuration.files import load_configuration
 from kruntimes_core.framework.configuration.models import Configuration, ConfigurationError, Section
 from programs import HELM, HELM_3, Program
@@ -82,7 +82,7 @@ def test_an_empty_key_means_the_same_beside_plugin_files(program: Program) -> No
 def test_a_parent_chart_may_leave_a_key_empty(program: Program, path: str, tmp_path: Path) -> None:
     shutil.copytree(CHART, tmp_path / "charts" / RELEASE)
     (tmp_path / "Chart.yaml").write_text("apiVersion: v2\nname: parent\nversion: 1.0.0\n")
-    (tmp_path / "values.yaml").write_text(json.dumps({RELEASE: {"config": CONFIGS[path]}}))
+    (tmp_path / "values.yaml").write_text(json.dumps({RELEASE: completed({"config": CONFIGS[path]})}))
     rendered = render(chart=tmp_path, program=program)
     assert read(rendered.files["config.yaml"]) == read(json.dumps(CONFIGS[path]))
 

@@ -5,7 +5,7 @@ from collections.abc import Callable
 
 import pytest
 
-from deployment.chart import CHART, ChartError, Values, helm, render
+from deployment.chart import CHART, ChartError, Values, completed, helm, render
 from programs import HELM, HELM_3
 from tests.deploy.admin_kubectl import AdminKubectl
 
@@ -19,7 +19,7 @@ Upgrade = Callable[[Values], None]
 def upgrade(request: pytest.FixtureRequest, site: AdminKubectl, place: str) -> Upgrade:
     def run(values: Values) -> None:
         where = (f"--kubeconfig={site.cluster.kubeconfig}", f"--namespace={place}")
-        text = json.dumps({"guard": {"enabled": False}, **values})
+        text = json.dumps(completed(values))
         helm("upgrade", "--install", place, CHART, *where, "--values=-", values=text, program=request.param)
 
     return run

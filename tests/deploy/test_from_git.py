@@ -7,7 +7,17 @@ from functools import reduce
 import pytest
 import yaml
 
-from deployment.chart import CHART, DEPLOY, HOST, NAMESPACE, RELEASE, mounted_files, render
+from deployment.chart import (
+    CHART,
+    DEPLOY,
+    HOST,
+    NAMESPACE,
+    PLACEHOLDER,
+    REGISTRY,
+    RELEASE,
+    mounted_files,
+    render,
+)
 from kruntimes_core.cli.main import main
 
 RULE = DEPLOY.parent / "docs/examples/one-at-a-time/one_at_a_time.py"
@@ -15,7 +25,7 @@ RULE = DEPLOY.parent / "docs/examples/one-at-a-time/one_at_a_time.py"
 
 def example(name, *, with_rule):
     """Read an example. With a rule, uncomment its lines and put in the names, as the example says."""
-    text = (DEPLOY / f"examples/{name}.yaml").read_text()
+    text = (DEPLOY / f"examples/{name}.yaml").read_text().replace(PLACEHOLDER, REGISTRY)
     if with_rule:
         text = re.sub(r"^( *)## ", r"\1", text, flags=re.MULTILINE)
         text = text.replace("my_rule", RULE.stem).replace("MyRule", "OneAtATime")

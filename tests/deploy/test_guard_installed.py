@@ -13,7 +13,18 @@ from typing import Any
 
 import pytest
 
-from deployment.chart import CHART, NAMESPACE, ChartError, Object, Release, helm, notes, render, value_sets
+from deployment.chart import (
+    CHART,
+    IMAGE,
+    NAMESPACE,
+    ChartError,
+    Object,
+    Release,
+    helm,
+    notes,
+    render,
+    value_sets,
+)
 from kruntimes_core.cluster.guard.pod_api import UID_OF_NO_POD
 from kruntimes_core.model.metadata import DRAIN_MARK, RETIRED, RETIRED_AT, UNSCHEDULABLE
 from kruntimes_core.model.pod import RUNTIMED_READY
@@ -36,7 +47,7 @@ RELEASE = "runtime"
 """With this name, the guard's own Pods begin with `runtime-` too."""
 GUARD = "runtime-kruntimes-scheduler-host-guard"
 ACCOUNT = f"system:serviceaccount:{HOME}:{GUARD}"
-VALUES: dict[str, Any] = {"guard": {"enabled": True}, "namespaces": [HOME, SERVED]}
+VALUES: dict[str, Any] = {"image": IMAGE, "guard": {}, "namespaces": [HOME, SERVED]}
 LABELS = {"runtime": "py", "app": "kruntimes-py"}
 
 
@@ -368,7 +379,7 @@ def test_the_runbooks_show_what_waits_and_remove_the_webhook(
     admin = AdminKubectl(untouched, kubectl)
     admin.have_namespace(SERVED, restricted=False)
     site = InstalledGuard(untouched, Release(untouched.kubeconfig, NAMESPACE), untouched.client())
-    site.release.install({"guard": {"enabled": True}}, create_namespace=True)
+    site.release.install({"guard": {}}, create_namespace=True)
     admin.kubectl("delete", "service", "kruntimes-scheduler-host-guard", f"--namespace={NAMESPACE}")
     site.until_guarded(True)
 

@@ -47,12 +47,13 @@ def certificate_secret(rendered: Rendered) -> str:
     return str(rendered.pod["spec"]["volumes"][0]["secret"]["secretName"])
 
 
-def test_the_guard_is_off_by_default_and_changes_nothing_of_the_scheduler() -> None:
-    assert guard().objects == []
+def test_the_guard_is_on_by_default_and_changes_nothing_of_the_scheduler() -> None:
+    assert guard().pod == guard(enabled=True).pod
+    assert guard(enabled=False).objects == []
     # `--reuse-values` omits the defaults that the former chart did not have.
-    assert render({"guard": None}).objects == render().objects
+    assert split(render({"guard": None}))[0].pod == guard().pod
     assert guard(enabled=True, port=None, timeLimit=None).pod == guard(enabled=True).pod
-    assert split(render(ALL))[1].objects == render({**ALL, "guard": {}}).objects
+    assert split(render(ALL))[1].objects == render({**ALL, "guard": {"enabled": False}}).objects
 
 
 @pytest.mark.parametrize("release", ["1.5", "a" * 53])

@@ -8,7 +8,7 @@ import kubernetes_validate
 import pytest
 import yaml
 
-from deployment.chart import CHART, Rendered, render, value_sets
+from deployment.chart import CHART, Rendered, completed, render, value_sets
 
 EVERYTHING = {**value_sets()["everything"], "nameOverride": "", "fullnameOverride": "", "extraObjects": []}
 SERVICE_NAME = r"[a-z]([-a-z0-9]{0,61}[a-z0-9])?"
@@ -77,7 +77,7 @@ def test_the_chart_can_be_a_dependency_that_a_condition_turns_on_and_off(alias: 
     )
     (tmp_path / "templates").mkdir()
     (tmp_path / "templates" / "_helpers.tpl").write_text("".join(helpers))
-    rendered = render({alias: {**EVERYTHING, "enabled": True}}, release="platform", chart=tmp_path)
+    rendered = render({alias: completed({**EVERYTHING, "enabled": True})}, release="platform", chart=tmp_path)
     check(rendered)
     assert rendered.one("Deployment")["metadata"]["name"].startswith("platform-")
     assert render({alias: {"enabled": False}}, chart=tmp_path).objects == []

@@ -1,4 +1,4 @@
-"""The plain manifests are what the chart gives by default. Neither has a CRD: the platform owns those."""
+"""The plain manifests are the chart without its guard. Neither has a CRD: the platform owns those."""
 
 import yaml
 
@@ -18,6 +18,10 @@ def test_the_manifests_have_all_kinds_of_the_chart_and_do_not_mention_helm() -> 
     plain = [one for name in generated for one in objects_in(FILES[name], name)]
     assert {one["kind"] for one in plain} == {one["kind"] for one in render().installed}
     assert not any("elm" in text.replace("helm.sh", "") for text in FILES.values())
+
+
+def test_each_manifest_begins_by_saying_that_there_is_no_guard() -> None:
+    assert all(text.startswith("# These manifests have no guard") for text in FILES.values())
 
 
 def test_the_kustomization_includes_all_manifests() -> None:

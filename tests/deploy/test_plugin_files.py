@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from deployment.chart import CHART, ChartError, Rendered, notes, render
+from deployment.chart import CHART, SET_IMAGE, ChartError, Rendered, notes, render
 from programs import HELM, HELM_3
 from realcluster.workload import workload_in
 from tests.deploy.admin_kubectl import AdminKubectl
@@ -20,6 +20,7 @@ from tests.docs.pages import ROOT
 SOURCE = (ROOT / RULE).read_text()
 DEFAULT_CONFIGURATION = "apiVersion: kruntimes.io/config/v1\nkind: SchedulerConfiguration\n"
 REQUIREMENTS = "a==1 \\\n  --hash=sha256:0123\n"
+WITHOUT_GUARD = (SET_IMAGE, "--set=guard.enabled=false")
 
 
 @pytest.fixture(params=[HELM_3, HELM], ids=["Helm 3", "Helm 4"])
@@ -113,7 +114,11 @@ def test_a_file_that_cannot_be_shipped_is_refused_with_the_cause(
 ) -> None:
     (tmp_path / "rule.py").write_bytes(content)
     done = subprocess.run(
-        [helm, "template", CHART, option], cwd=tmp_path, capture_output=True, text=True, check=False
+        [helm, "template", CHART, SET_IMAGE, option],
+        cwd=tmp_path,
+        capture_output=True,
+        text=True,
+        check=False,
     )
     assert done.returncode == 1
     assert error in done.stderr
@@ -140,7 +145,7 @@ def test_files_as_people_save_them_reach_the_api_server_unchanged(
         (tmp_path / name).write_bytes(source.encode())
     options = [f"--set-file=plugins.files.{name}={tmp_path / name}" for name in sources]
     where = [f"--kubeconfig={site.cluster.kubeconfig}", f"--namespace={place}"]
-    subprocess.run([helm, "install", place, CHART, *where, *options], check=True)
+    subprocess.run([helm, "install", place, CHART, *where, *WITHOUT_GUARD, *options], check=True)
     # To remove a rule, the manual takes the other files from the values that Helm has stored.
     stored = subprocess.check_output([helm, "get", "values", place, *where, "--output=yaml"])
     subprocess.run([helm, "upgrade", place, CHART, *where, "--values=-"], input=stored, check=True)
@@ -165,7 +170,8 @@ def test_the_config_map_keeps_its_data_only_while_there_are_files(
         return [data["config.yaml"].split()[-1], *data.get("requirements.txt", "").split()]
 
     def upgrade(seconds: int, *options: str) -> list[str]:
-        return after("upgrade", CHART, "--install", f"--set=config.sweepIntervalSeconds={seconds}", *options)
+        interval = f"--set=config.sweepIntervalSeconds={seconds}"
+        return after("upgrade", CHART, "--install", *WITHOUT_GUARD, interval, *options)
 
     with_a_file = f"--set-file=plugins.files.a={ROOT / RULE}"
     assert upgrade(11, "--set=plugins.requirements=a==1") == ["11", "a==1"]

@@ -328,12 +328,6 @@ def test_the_notes_give_the_commands_to_inspect_the_release(rendered: Rendered, 
     assert f":{host(rendered)['ports'][1]['containerPort']}/readyz" in text
 
 
-@pytest.mark.parametrize("repository", ["registry.example.com/kruntimes-scheduler", "registry.internal/x"])
-def test_the_notes_say_when_no_image_was_named(repository: str) -> None:
-    text = notes({"image": {"repository": repository}})
-    assert ("image.repository is not set" in text) is repository.startswith("registry.example.com/")
-
-
 def test_large_numbers_arrive_as_numbers() -> None:
     rendered = render(
         {

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from changes.rule_site import BROKEN, CONFLICT, CONTROLLERS, FORCE, plugin_files, rule_site
 
-from deployment.chart import HOST, NAMESPACE, mounted_files
+from deployment.chart import HOST, NAMESPACE, SET_IMAGE, mounted_files
 from deployment.pods import installed_in
 from kruntimes_core.cluster.informers.pause import RESTORE_THE_ROLE
 from programs import HELM, HELM_3, Program
@@ -83,7 +83,7 @@ def test_upgrades_undo_changes_by_kubectl(
         generation = kubectl(f"get deployment/{HOST} --output=jsonpath={{.metadata.generation}}")
         kubectl(f"wait deployment/{HOST} --for=jsonpath={{.status.observedGeneration}}={generation}")
 
-    values = f"--set guard.enabled=true,namespaces={{{NAMESPACE}}} --set-file plugins.files.rule={RULE}"
+    values = f"{SET_IMAGE} --set namespaces={{{NAMESPACE}}} --set-file plugins.files.rule={RULE}"
     assert attempt(f"--install --create-namespace {values}", installer) == ""
     installed = state()
     remove_verb(admin, f"role/{GUARD}", "pods", "patch")
@@ -118,7 +118,7 @@ def test_a_rollback_after_kubectl_scale_restores_the_good_rule(
 
     def ship(rule: Path) -> None:
         value = shlex.quote(f"plugins.files.rule={rule}")
-        done = run(f"{REPAIR} --install --create-namespace --set-file {value}")
+        done = run(f"{REPAIR} --install --create-namespace {SET_IMAGE} --set-file {value}")
         assert done.returncode == 0, done.stderr
 
     def deployed_rule() -> str:

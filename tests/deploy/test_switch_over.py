@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from deployment.chart import NAMESPACE, Object, Release, Rendered, render
+from deployment.chart import IMAGE, NAMESPACE, PLACEHOLDER, REGISTRY, Object, Release, Rendered, render
 from kruntimes_core.model.metadata import RETIRED, RETIRED_AT
 from kruntimes_core.model.quantity import read_quantity
 from realcluster.client import LEASES, PODS, RUNS, RUNTIMES, WORKSPACES, Resource
@@ -241,6 +241,7 @@ def test_the_guides_to_switch_monitor_add_a_plugin_upgrade_and_go_back_work_in_o
             scheduler.wait_until(lambda: scheduler.get("probes", "/readyz")[0] == 200)
             assert (walk.replicas(), walk.holder, status(work, "task")["phase"]) == ([2, 2], "go", "Pending")
 
+            assert walk.names("deployments,validatingwebhookconfigurations") == [HOST]
             walk.follow("Stop the Go scheduler")
             walk.release.upgrade({}, reuse_values=True)
             assert walk.replicas() == [0, 2]
@@ -277,7 +278,7 @@ def test_the_guides_to_switch_monitor_add_a_plugin_upgrade_and_go_back_work_in_o
         assert walk.names("deployments") == walk.names("servicemonitors") == [HOST, GUARD]
         assert walk.names("clusterrolebindings") == [f"{NAMESPACE}:{HOST}-plugins"]
         (container,) = walk.installed(HOST).pod["spec"]["containers"]
-        assert container["image"] == tag
+        assert container["image"] == tag.replace(PLACEHOLDER, REGISTRY)
         assert {"--debug-bind-address=127.0.0.1:8082", "--namespaces=team-a"} <= set(container["args"])
         work.end(["task", "function", "step"])
         with walk.scheduler(derived.process(*derived.entry_point)) as scheduler:
@@ -298,7 +299,7 @@ def test_the_guides_to_switch_monitor_add_a_plugin_upgrade_and_go_back_work_in_o
 
 
 def test_the_release_next_is_replaced_while_its_guard_waits_for_a_run(walk: Walk) -> None:
-    values = {"guard": {"enabled": True}}
+    values = {"image": IMAGE, "guard": {}}
     (walk.checkout / "values.yaml").write_text(yaml.safe_dump(values))
     Release(walk.site.cluster.kubeconfig, NAMESPACE, "next").install(values)
     former = [f"next-{HOST}", f"next-{GUARD}"]

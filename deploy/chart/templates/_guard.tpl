@@ -1,6 +1,28 @@
 {{- /* "yes" if the guard is installed; else nothing. After `--reuse-values` from an older chart, any value of `guard` may be missing. */ -}}
 {{- define "kruntimes-scheduler.guards" -}}
+{{- if kindIs "bool" (.Values.guard).enabled -}}
 {{- if (.Values.guard).enabled }}yes{{ end -}}
+{{- else if and (not .Values.dryRun) (include "kruntimes-scheduler.clusterScoped" .) }}yes{{ end -}}
+{{- end -}}
+
+{{- /* An upgrade must not add the guard unasked, because the cluster may not be ready for it. */ -}}
+{{- define "kruntimes-scheduler.checkGuardIsWanted" -}}
+{{- if and .Release.IsUpgrade (not (kindIs "bool" (.Values.guard).enabled)) }}
+{{- /* Either object shows that there is a guard, so an upgrade can restore the other. Their names change with fullnameOverride. */}}
+{{- $deployments := lookup "apps/v1" "Deployment" .Release.Namespace "" }}
+{{- $accounts := lookup "v1" "ServiceAccount" .Release.Namespace "" }}
+{{- $selector := fromYaml (include "kruntimes-scheduler.guardSelector" .) }}
+{{- $installed := false }}
+{{- range concat ($deployments.items | default list) ($accounts.items | default list) }}
+{{- if deepEqual $selector (pick (.metadata.labels | default dict) "app.kubernetes.io/name" "app.kubernetes.io/instance") }}
+{{- $installed = true }}
+{{- end }}
+{{- end }}
+{{- /* A preview that does not read the cluster gets no list at all, not even an empty one. */}}
+{{- if and $deployments (not $installed) }}
+{{- fail "guard.enabled: this release has no guard, so set this value to true or false. Without the guard, each rollout of a Runtime ends its Runs. Before you set true, check that the Go scheduler has stopped, and that a quota in this namespace allows four Pods more than replicas. Afterwards run the probe that Helm prints, because no Runtime Pod can be deleted while the API server cannot reach the guard. See docs/operate/guard.md" }}
+{{- end }}
+{{- end }}
 {{- end -}}
 
 {{- define "kruntimes-scheduler.guardName" -}}
@@ -13,7 +35,7 @@
 {{- end -}}
 
 {{- define "kruntimes-scheduler.guardPort" -}}
-{{- .Values.guard.port | default 10250 | int -}}
+{{- (.Values.guard).port | default 10250 | int -}}
 {{- end -}}
 
 {{- /* The name differs from the scheduler's, so that no selector of one matches the Pods of the other. */ -}}
@@ -41,7 +63,7 @@ labels:
 
 {{- /* The Secret with the certificate, if the user or cert-manager provides it; nothing if the chart makes it. */ -}}
 {{- define "kruntimes-scheduler.guardProvidedCertificate" -}}
-{{- if .Values.guard.certManager }}{{ include "kruntimes-scheduler.guardName" . }}-tls{{ else }}{{ .Values.guard.tlsSecret | default "" }}{{ end -}}
+{{- if (.Values.guard).certManager }}{{ include "kruntimes-scheduler.guardName" . }}-tls{{ else }}{{ (.Values.guard).tlsSecret | default "" }}{{ end -}}
 {{- end -}}
 
 {{- /* An expression: whether `oldObject` is a Runtime Pod. One that has lost its label `app` still gets Runs, and is known by its heartbeat. */ -}}

@@ -49,7 +49,7 @@ spec:
             - --cert-dir=/etc/kruntimes/certificate
             - --path-secret-file=/etc/kruntimes/webhook/path-secret
             - --webhook-bind-address=:{{ include "kruntimes-scheduler.guardPort" . }}
-            {{- with .Values.guard.timeLimit }}
+            {{- with (.Values.guard).timeLimit }}
             - --time-limit={{ . }}
             {{- end }}
             {{- with .Values.namespaces }}

@@ -3,9 +3,9 @@
 {{- $name := include "kruntimes-scheduler.guardName" . }}
 {{- $installed := (lookup "v1" "Secret" .Release.Namespace $name).data | default dict }}
 {{- /* The API server accepts no capitals in a webhook's path. */}}
-{{- $pathSecret := .Values.guard.pathSecret | default (get $installed "path-secret" | b64dec) | default (randAlphaNum 32 | lower) }}
+{{- $pathSecret := (.Values.guard).pathSecret | default (get $installed "path-secret" | b64dec) | default (randAlphaNum 32 | lower) }}
 {{- $data := dict "path-secret" (b64enc $pathSecret) }}
-{{- $caBundle := .Values.guard.caBundle | default "" | b64enc }}
+{{- $caBundle := (.Values.guard).caBundle | default "" | b64enc }}
 {{- if not (include "kruntimes-scheduler.guardProvidedCertificate" .) }}
 {{- $files := pick $installed "ca.crt" "tls.crt" "tls.key" }}
 {{- if ne (len $files) 3 }}
@@ -32,7 +32,7 @@ metadata:
   annotations:
     # AKS otherwise rewrites each namespaceSelector, and the next `helm upgrade` fails with a conflict.
     admissions.enforcer/disabled: "true"
-    {{- if .Values.guard.certManager }}
+    {{- if (.Values.guard).certManager }}
     cert-manager.io/inject-ca-from: {{ .Release.Namespace }}/{{ $name }}-tls
     {{- end }}
 {{- /* Do not rename or add a webhook. Argo CD keeps the installed caBundle by the webhook's name, so a new one would not trust the guard. */}}

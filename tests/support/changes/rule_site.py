@@ -22,7 +22,7 @@ import yaml
 
 from changes.stage import Outcome
 from changes.standin import DEPLOYMENTS, REPLICA_SETS
-from deployment.chart import CHART, HOST, NAMESPACE, Object, mounted_files
+from deployment.chart import CHART, HOST, NAMESPACE, Object, completed, mounted_files
 from deployment.pods import Kubelet, Replica, installed_in
 from programs import HELM_3, Program
 from realcluster.access import make_namespace
@@ -150,7 +150,7 @@ class RuleSite:
         watches = [{"resource": "configmaps", "namespace": self.namespace}] * self.granted
         values = {"replicas": self._replicas, "namespaces": self._namespaces, "config": config}
         (self._folder / "values.yaml").write_text(
-            yaml.safe_dump(values | {"rbac": {"pluginWatches": watches}})
+            yaml.safe_dump(completed(values | {"rbac": {"pluginWatches": watches}}))
         )
         for key, source in self.files.items():
             (self._folder / f"{key}.py").write_text(source)

@@ -30,6 +30,10 @@ NAMESPACE = "kruntimes-system"
 HOST = f"{RELEASE}-host"
 """The name of the scheduler's Deployment, and of most other objects of that release."""
 MOUNT = "/etc/kruntimes"
+PLACEHOLDER, REGISTRY = "registry.example.com", "registry.internal"
+"""The registry in the defaults and in the manual, which the chart refuses, and the one of the tests."""
+IMAGE = {"repository": f"{REGISTRY}/kruntimes-scheduler"}
+SET_IMAGE = f"--set=image.repository={IMAGE['repository']}"
 _SOURCE = re.compile(r"^---\n# Source: .*/(.*)\n", re.MULTILINE)
 
 
@@ -112,6 +116,14 @@ def helm(*arguments: str | Path, values: str = "{}", program: Program = HELM) ->
     return done.stdout
 
 
+def completed(values: Values) -> Values:
+    """Add an image, and turn the guard off unless the values have the key `guard`.
+
+    Most tests are about the scheduler's own objects. `{"guard": {}}` gives the chart's default.
+    """
+    return {"guard": {"enabled": False}, **values, "image": IMAGE | values.get("image", {})}
+
+
 def render(
     values: Values | None = None,
     *,
@@ -120,8 +132,8 @@ def render(
     chart: Path = CHART,
     program: Program = HELM,
 ) -> Rendered:
-    """What `helm template` gives for these values. Raises `ChartError`."""
-    return _template(json.dumps(values or {}), release, namespace, chart, program)
+    """What `helm template` gives for these values, once they are `completed`. Raises `ChartError`."""
+    return _template(json.dumps(completed(values or {})), release, namespace, chart, program)
 
 
 @cache
@@ -159,9 +171,8 @@ def objects_in(text: str, source: str) -> list[Object]:
 
 def lint(values: Values) -> list[str]:
     """What `helm lint --strict` complains of; advice is left out."""
-    printed = helm(
-        "lint", CHART, "--strict", f"--namespace={NAMESPACE}", "--values=-", values=json.dumps(values)
-    )
+    given = json.dumps(completed({"guard": {}, **values}))
+    printed = helm("lint", CHART, "--strict", f"--namespace={NAMESPACE}", "--values=-", values=given)
     return re.findall(r"^\[(?:WARNING|ERROR)\].*", printed, re.MULTILINE)
 
 
@@ -180,13 +191,17 @@ BY_HAND = frozenset({"namespace.yaml", "kustomization.yaml"})
 
 # True of a release alone.
 _OF_HELM = re.compile(r"^ *(app\.kubernetes\.io/managed-by|helm\.sh/chart): .*\n", re.MULTILINE)
+_NO_GUARD = """\
+# These manifests have no guard, because they cannot contain its private key.
+# A rollout of a Runtime therefore ends its Runs. Install the chart instead, or follow docs/operate/drain.md.
+"""
 
 
 def plain_manifests() -> dict[str, str]:
-    """The text of each file by its name: what the default values give, without what Helm says of itself."""
+    """The text of each file by its name: the defaults without the guard, and without Helm's own labels."""
     texts = render().texts
     return {
-        name: _OF_HELM.sub("", text.strip() + "\n")
+        name: _NO_GUARD + _OF_HELM.sub("", text.strip() + "\n").replace(REGISTRY, PLACEHOLDER)
         for name, text in texts.items()
         if name.endswith(".yaml") and name != HELM_TEST
     }
@@ -221,11 +236,12 @@ class Release:
 
     def install(self, values: Values, *, create_namespace: bool = False) -> None:
         """`helm install`."""
-        self._apply("install", values, f"--create-namespace={create_namespace}")
+        self._apply("install", completed(values), f"--create-namespace={create_namespace}")
 
     def upgrade(self, values: Values, *, reuse_values: bool = False) -> None:
         """`helm upgrade`."""
-        self._apply("upgrade", values, f"--reuse-values={reuse_values}")
+        given = values if reuse_values else completed(values)
+        self._apply("upgrade", given, f"--reuse-values={reuse_values}")
 
     def uninstall(self) -> None:
         """`helm uninstall`."""

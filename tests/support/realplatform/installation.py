@@ -14,6 +14,7 @@ from pathlib import Path
 
 import yaml
 
+from deployment.chart import SET_IMAGE
 from programs import HELM
 from realcluster.access import install_crds
 from realcluster.assets import KUBECTL, require
@@ -86,18 +87,13 @@ def running_platform(release: Release, folder: Path) -> Iterator[Platform]:
 
 @contextmanager
 def guarded(platform: Platform) -> Iterator[None]:
-    """Our chart, with the guard, takes the place of the plain manifests until the block ends."""
+    """Our chart, with its guard, takes the place of the plain manifests until the block ends."""
     scale = ["kubectl", "scale", "deployment", "--all", "--namespace=kruntimes-system"]
     where = "--namespace=guarded"
     with ExitStack() as undo:
         platform.run(*scale, "--replicas=0")
         undo.callback(platform.run, *scale, "--replicas=2")
-        options = [
-            "--create-namespace",
-            "--skip-crds",
-            "--set=guard.enabled=true,fullnameOverride=ours",
-            "--wait",
-        ]
+        options = ["--create-namespace", SET_IMAGE, "--set=fullnameOverride=ours", "--wait"]
         platform.run("helm", "install", "ours", DEPLOY / "chart", where, *options)
         undo.callback(platform.run, "helm", "uninstall", "ours", where)
         service = json.loads(platform.run("kubectl", "get", "service", "ours-guard", where, "--output=json"))
