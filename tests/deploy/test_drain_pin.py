@@ -11,7 +11,7 @@ from kruntimes_core.cli.main import main
 from kruntimes_core.cluster.client.connection import Connection
 from kruntimes_core.cluster.scaling import effects, emptying, rollouts
 from programs import HELM, HELM_3
-from tests.deploy.test_replicas_handover import operator
+from tests.deploy.operator_shell import operator
 
 __all__ = ["operator"]
 

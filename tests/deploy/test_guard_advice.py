@@ -14,11 +14,10 @@ from changes.guard import running_guard
 
 from deployment.chart import NAMESPACE, Object, notes
 from embedded.bodies import pod_body
-from realcluster.client import PODS
+from realcluster.client import PODS, WEBHOOKS
 from realcluster.controllers import controller_manager
 from realcluster.servers import Cluster
 from tests.deploy.admin_kubectl import AdminKubectl
-from tests.deploy.test_guard_installed import WEBHOOKS
 from tests.docs.pages import blocks_of, page
 
 pytestmark = pytest.mark.xdist_group("guard-advice")

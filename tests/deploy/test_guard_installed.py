@@ -30,7 +30,7 @@ from kruntimes_core.model.metadata import DRAIN_MARK, RETIRED, RETIRED_AT, UNSCH
 from kruntimes_core.model.pod import RUNTIMED_READY
 from programs import OLDEST_SERVER
 from realcluster.assets import KUBE_APISERVER
-from realcluster.client import PODS, Answer, Client, Resource
+from realcluster.client import PODS, WEBHOOKS, Answer, Client, Resource
 from realcluster.servers import Cluster, running_cluster
 from realcluster.workload import workload_in
 from tests.deploy.admin_kubectl import AdminKubectl
@@ -41,7 +41,6 @@ pytestmark = [pytest.mark.xdist_group("guard-chart"), pytest.mark.slow]
 
 SERVICES = Resource("", "v1", "services")
 SECRETS = Resource("", "v1", "secrets")
-WEBHOOKS = Resource("admissionregistration.k8s.io", "v1", "validatingwebhookconfigurations")
 HOME, SERVED, OTHER = "home", "served", "other"
 RELEASE = "runtime"
 """With this name, the guard's own Pods begin with `runtime-` too."""

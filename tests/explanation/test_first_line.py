@@ -97,7 +97,7 @@ def why(monkeypatch, tmp_path):
 
     def run(answer):
         monkeypatch.setattr("kruntimes_core.cli.why.find_run", lambda *_: answer)
-        return main(["why", "r"])
+        return main(["why", "r", "--debug-address=127.0.0.1:8082"])
 
     return run
 

@@ -15,8 +15,8 @@ from kruntimes_core.cluster.client.transport import Response
 from kruntimes_core.cluster.clock import loop_time
 from kruntimes_core.cluster.guard.guard import Guard
 from kruntimes_core.model.metadata import RETIRED
-from tests.cluster.scaling.scene import on_four_pods
-from tests.lab.runtimes.scene import NAMESPACE
+from tests.cluster.scaling.scene import on_four_pods, place
+from tests.lab.runtimes.scene import NAMESPACE, passes
 
 REPLICA_SET = "system:serviceaccount:kube-system:replicaset-controller"
 RUN_SECONDS = 60
@@ -79,6 +79,11 @@ class Replica:
         refusal = await self.guard.admission.review({**request, **fields})
         self.answered_after = loop_time() - began
         return refusal
+
+
+async def make_busy(site, pod="py-0", run="long"):
+    place(site, run, pod)
+    await passes(1)
 
 
 def is_alive(site, pod):

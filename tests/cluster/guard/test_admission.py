@@ -11,14 +11,9 @@ from kruntimes_core.cluster.guard.admission import HOLD_SECONDS
 from kruntimes_core.cluster.scaling import state
 from kruntimes_core.model.metadata import RETIRED, UNSCHEDULABLE
 from kruntimes_core.model.pod import RUNTIMED_READY
-from tests.cluster.guard.scene import REPLICA_SET, Replica, is_alive, retired, with_guard
+from tests.cluster.guard.scene import REPLICA_SET, Replica, is_alive, make_busy, retired, with_guard
 from tests.cluster.scaling.scene import annotations, place, stranger
 from tests.lab.runtimes.scene import passes
-
-
-async def make_busy(site, pod="py-0", run="long"):
-    place(site, run, pod)
-    await passes(1)
 
 
 @pytest.mark.parametrize("verb", ["delete", "evict"])

@@ -5,8 +5,7 @@ import asyncio
 import pytest
 from virtual.calls import always, status
 
-from tests.cluster.guard.scene import REPLICA_SET, Replica, retired, with_guard
-from tests.cluster.guard.test_admission import make_busy
+from tests.cluster.guard.scene import REPLICA_SET, Replica, make_busy, retired, with_guard
 from tests.lab.runtimes.scene import passes
 
 
