@@ -70,6 +70,15 @@ def missing_objects_in(message: str) -> MissingObjects | None:
     return None
 
 
+def _no_values(watch: Watch) -> KeptValues:
+    """Return the values of a watch that has no list.
+
+    A watch of all Nodes has then seen none. If each Node counted as seen, `changed_since` could not name
+    those for which the next list changes that, and cached results for their Pods would stay.
+    """
+    return KeptValues(watch.index, seen=SortedMap() if has_all_nodes(watch) else None)
+
+
 @dataclass(slots=True, eq=False)
 class WatchStore:
     """One watch of one plugin in one profile."""
@@ -181,7 +190,7 @@ class Watches:
                 for name, watch in plugin.watches.items():
                     store = former.get((profile.name, plugin.name, name))
                     if store is None or store.watch is not watch:
-                        store = WatchStore(profile, plugin, name, watch, KeptValues(watch.index))
+                        store = WatchStore(profile, plugin, name, watch, _no_values(watch))
                     store.profile = profile
                     store.plugin = plugin
                     self.stores.append(store)
@@ -344,7 +353,7 @@ class Watches:
         if (store.missing, store.detail) != (reason, event.detail):
             store.missing = reason
             store.detail = event.detail
-            store.values = KeptValues(store.watch.index)
+            store.values = _no_values(store.watch)
             self._publish(store, [])
 
     def _apply(self, store: WatchStore, values: Mapping[str, object], exist: Mapping[str, bool]) -> None:

@@ -1,9 +1,17 @@
 """A filter that depends on a watch of all Nodes does not judge a Pod until the watch has seen its Node."""
 
+from dataclasses import replace
+
 import pytest
 
+from harness import SteppedScheduler
 from kruntimes_core import Reject, Watch, hookimpl
+from kruntimes_core.engine.clock import ticks
+from kruntimes_core.engine.engine import Settings
+from kruntimes_core.engine.events import ObjectsUnavailable
 from kruntimes_core.testing import Cluster
+from kruntimes_core.testing.plugins import profiles_of, supplied_plugins
+from tests.engine.scheduling_queue.wakeups.watched_nodes import NODES, listed, node, watching
 
 NO = Reject("Tainted")
 
@@ -84,3 +92,52 @@ def test_the_pods_on_other_nodes_still_get_runs():
 )
 def test_a_run_does_not_wait_for_a_node_that_no_filter_needs(plugin):
     assert cluster_with(plugin).place("a").pod == "py-0"
+
+
+def with_quiet_pods(plugin, nodes):
+    """The Pods on n0 and n1 send no heartbeats, which would discard their cached results."""
+    settings = Settings(heartbeat_staleness=ticks(3_600))
+    scheduler = SteppedScheduler(profiles_of(*supplied_plugins(), plugin), settings=settings)
+    for number in range(2):
+        scheduler.pod(f"py-{number}", runs=9, node=f"n{number}", beating=False)
+    listed(scheduler, *nodes)
+    return scheduler
+
+
+def lose_the_watch(scheduler):
+    """Keep the Nodes unavailable until the caches have been told of it."""
+    scheduler.tell(ObjectsUnavailable(NODES, forbidden=True))
+    releases = scheduler.works["ReleaseWork"]
+    scheduler.advance(301)
+    assert scheduler.works["ReleaseWork"] > releases
+
+
+READERS = {
+    "by key": {"filter": lambda pod, watched: Reject("NoGpu") if watched["nodes"].get(pod.node) else None},
+    "through the state": {
+        "prefilter": lambda watched: frozenset(watched["nodes"]),
+        "filter": lambda pod, state: Reject("NoGpu") if pod.node in state else None,
+    },
+}
+
+
+@pytest.mark.parametrize("supplied", [False, True])
+@pytest.mark.parametrize("hooks", READERS.values(), ids=READERS)
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [([], [], None), (["n0", "n1"], [], None), ([], ["n1"], "py-1")],
+    ids=["never there", "gone", "new"],
+)
+def test_only_the_new_list_tells_which_nodes_are_seen_after_an_outage(
+    before, after, expected, hooks, supplied, caplog
+):
+    # No call of a supplied plugin is repeated, so nothing would correct a stale result.
+    scheduler = with_quiet_pods(replace(watching(**hooks), supplied=supplied), map(node, before))
+    scheduler.run("a")
+    scheduler.settle()
+    lose_the_watch(scheduler)
+    listed(scheduler, *map(node, after))
+    scheduler.run("b")
+    scheduler.settle()
+    assert scheduler.pod_of("b") == expected
+    assert not caplog.records
