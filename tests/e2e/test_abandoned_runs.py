@@ -25,6 +25,8 @@ def test_after_a_switch_a_run_fails_only_if_it_was_stranded_long_ago(cluster, tm
             failed = work.wait_for("old", lambda now: now["phase"] == "Failed")
             assert "over a day old" in failed["message"]
             assert condition(failed, "Completed")["reason"] == "PodGone"
+            # Otherwise its bind could cross the deletion of that Pod.
+            work.wait_for("recent", lambda now: now.get("assignedPod") == "stuck")
             work.delete_pod("stuck")
             work.pod("new")
             for name in ("recent", "weekend"):

@@ -1,4 +1,4 @@
-"""Fair shares last for a term, whatever happens to the watches meanwhile."""
+"""Fair shares last, whatever happens to the watches or the Lease meanwhile."""
 
 import pytest
 from virtual.calls import always, status
@@ -25,10 +25,8 @@ async def lose_the_lease(site):
 
 
 @pytest.mark.heavy
-@pytest.mark.parametrize(
-    ("event", "terms", "kept"), [(nothing, 1, True), (cut_the_watches, 1, True), (lose_the_lease, 2, False)]
-)
-def test_shares_begin_anew_only_with_a_new_term(event, terms, kept):
+@pytest.mark.parametrize(("event", "terms"), [(nothing, 1), (cut_the_watches, 1), (lose_the_lease, 2)])
+def test_shares_outlast_a_cut_watch_and_a_new_term(event, terms):
     async def scene(site):
         only = site.replica("only")
         site.pod("py-0", runs=1)
@@ -47,7 +45,7 @@ def test_shares_begin_anew_only_with_a_new_term(event, terms, kept):
             await site.passes(60)
             order += [name for name in waiting if site.pod_of(name) and name not in order]
         assert only.elector.terms == terms
-        assert all(name.startswith("light") for name in order[1:]) is kept, order
+        assert all(name.startswith("light") for name in order[1:]), order
 
     configuration = Configuration.model_validate({"plugins": {"enabled": ["FairShare"]}})
     play(build_profiles(configuration, PluginRegistry()), scene, on=ReplicatedCluster)
