@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from pathlib import Path
+from urllib.parse import urlsplit
 
 import pytest
 import yaml
@@ -68,8 +69,12 @@ def dispatched(client: Client) -> dict[tuple[str, str], float]:
 
 @pytest.mark.usefixtures("applied")
 def test_the_requests_of_the_scheduler_use_their_own_priority_level(
-    cluster: Cluster, account: ServiceAccount, work: Workload, start: Start
+    cluster: Cluster, account: ServiceAccount, work: Workload, start: Start, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    # As in a Pod, where the scheduler looks for no other Leases.
+    server = urlsplit(cluster.url)
+    monkeypatch.setenv("KUBERNETES_SERVICE_HOST", str(server.hostname))
+    monkeypatch.setenv("KUBERNETES_SERVICE_PORT", str(server.port))
     client = cluster.client()
     before = dispatched(client)
     start(token=account.token)
