@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: "kruntimes-scheduler"
     app.kubernetes.io/instance: "kruntimes-scheduler"
-    app.kubernetes.io/version: "0.15.6"
+    app.kubernetes.io/version: "0.15.7"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
