@@ -80,7 +80,7 @@ def test_the_supplied_plugins_accept_a_configuration(file, tmp_path):
     assert main(["config", "validate", str(file), "--plugin", str(tmp_path / "frozen.py")]) == 0
 
 
-@each("dumps/*.json")
+@each("dumps/**/*.json")
 def test_a_dump_opens_whole(file):
     content, reader = file.read_bytes(), Reader(Decoder())
     list(reader.read(InputSource(file.name, content)))
@@ -98,6 +98,13 @@ def test_the_runs_of_a_dump_wait_for_the_same_reason(file, document_of):
     plan = document_of("plan", "-f", file)
     reasons = {one["run"]: one["reason"] for one in plan["decisions"]}
     assert reasons == dict.fromkeys(WAITING, "InsufficientCapacity")
+
+
+@each("dumps/paused/*.json")
+def test_the_pause_of_a_dump_is_restored_although_the_failed_runs_are_gone(file, document_of):
+    plan = document_of("plan", "-f", file)
+    assert [(one["pod"], one["failures"]) for one in plan["pausedPods"]] == [("py-0", 9)]
+    assert [one["reason"] for one in plan["decisions"]] == ["PodPaused"]
 
 
 def test_the_holds_of_a_dump_are_restored(document_of):
