@@ -334,9 +334,11 @@ def _make_plan(
     reading = read(namespace)
     reading.refuse_new_unreadable_runs(namespace)
     choice = SetupChoice(given, access, reading.dumped_configurations, plugin_files)
-    registry, calls = choice.registry, choice.calls
+    registry = choice.registry
+    calls = choice.calls
     setup = choice.setup()
-    configuration, profiles = setup.configuration, setup.profiles
+    configuration = setup.configuration
+    profiles = setup.profiles
     if setup.problem:
         print_note(f"warning: this plan uses the default configuration: {setup.problem}")
     print_notes(setup.warnings)

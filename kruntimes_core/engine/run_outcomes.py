@@ -2,7 +2,7 @@
 
 A Run speaks against its Pod if it fails there at once, and for it if it succeeds or lasts. Being cancelled or
 timed out says nothing. A Run that the platform retries on its Pod speaks against it only once, so that a
-single bad Run is no streak. Only the Runs' status is read, so a standby knows the same as the leader.
+single bad Run is no streak. Only the Runs' status is read, so a standby knows the pauses too.
 """
 
 from __future__ import annotations
@@ -71,7 +71,8 @@ class RunOutcomes:
         on_pod: dict[PodKey, list[RunEntry]] = {key: [] for key in pauses.without_runs(namespace)}
         if not on_pod:
             return
-        for entry in self.runs if namespace is None else self.runs.in_namespace(namespace):
+        listed = self.runs if namespace is None else self.runs.in_namespace(namespace)
+        for entry in listed:
             seen = entry.observation
             entries = on_pod.get((seen.run.namespace, seen.assigned_pod or ""))
             if entries is not None and seen.phase is not Phase.PENDING:
@@ -96,7 +97,9 @@ class RunOutcomes:
         last_worked = _last_worked([entry.observation for entry in entries], now)
         streak = [failed_at for failed_at in failures if last_worked is None or failed_at > last_worked]
         self.cache.pauses.restore(key, PodRecord(Tally(len(entries), len(failures) - len(streak))))
-        for entry in entries if streak else ():
+        if not streak:
+            return []
+        for entry in entries:
             started = entry.observation.started_at
             if _is_executing(entry.observation) and started is not None and now - started < QUICK:
                 self._notice_when_it_lasts(entry, min(started + QUICK - now, QUICK))
