@@ -26,9 +26,9 @@ GRAFANA = {"$__rate_interval": "5m"}
 @cache
 def documented() -> Mapping[str, frozenset[str]]:
     """The labels of each metric of the reference; another test compares its names with a registry."""
-    found = {}
+    found = dict.fromkeys(re.findall(r"`(process_\w+)`", REFERENCE.text), frozenset[str]())
     for line in REFERENCE.text.splitlines():
-        for name, labels in re.findall(r"\| `((?:kruntimes_scheduler|process)_\w+)` \| ([^|:]*)", line):
+        for name, labels in re.findall(r"\| `(kruntimes_scheduler_\w+)` \| ([^|:]*)", line):
             found[name] = frozenset(re.findall(r"`(\w+)`", labels))
     return found
 

@@ -18,14 +18,12 @@ from reference.markup import code, table
 
 _REGISTERED_BY: dict[str, list[Callable[..., None]]] = {
     "always": [scheduler_metrics.register_scheduler_metrics, take_backs.report_take_backs],
-    "pending": [scheduler_metrics.register_pending_runs],
-    "unstarted": [scheduler_metrics.register_unstarted_runs],
+    "pending": [scheduler_metrics.register_pending_runs, scheduler_metrics.register_unstarted_runs],
     "tenants": [scheduler_metrics.register_tenants],
     "slots": [scheduler_metrics.register_slots_and_holds],
     "election": [register_election_metrics],
     "events": [register_event_metrics],
     "dry-run": [register_dry_run_metrics],
-    "process": [Metrics.register_process],
     "runtime-label": [scheduler_metrics.register_missing_pods],
 }
 
