@@ -24,6 +24,12 @@ def test_exit_codes_are_those_of_the_command() -> None:
     ]
 
 
+def test_the_overview_leads_to_every_command() -> None:
+    overview = COMMAND.text.partition("\n## ")[0]
+    linked = re.findall(r"\[`([a-z ]+)`\]", overview)
+    assert sorted(f"kruntimes {words}" for words in linked) == sorted(one.command_path for one in contexts())
+
+
 def test_states_of_plugins_are_those_that_are_shown() -> None:
     listed = [cell for cell in first_column(COMMAND.section("kruntimes plugins list")) if cell[0] != "-"]
     assert listed == [state.value for state in ActivationState]

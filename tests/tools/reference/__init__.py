@@ -16,7 +16,6 @@ DOCS = Path(__file__).parents[3] / "docs"
 PARTS: dict[str, Callable[..., str]] = {
     "change-table": changes.change_table,
     "command": commands.command,
-    "command-table": commands.command_table,
     "common-options": commands.common_options,
     "keys": keys.keys,
     "document": documents.document,

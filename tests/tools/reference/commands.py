@@ -17,9 +17,11 @@ _CODE = re.compile(
     r"`[^`]*`|\"[^\"]+\"|(?<!\w)'[^' ]+'|(?<![\w-])--?[a-z][\w-]*|-[AR]\b|[^\s(]*[*<${\[]\S*[^\s.,;:)?]"
     r"|helm list --[\w-]+"
 )
+_WIDE_RANGE = re.compile(r"\s*\[(?:x>=?[01]|[01]<=x<=\d{7,})\]$")
+"""A range that refuses only numbers which nobody would give."""
 _COMMON_FROM_COMMANDS = 5
 """An option is explained only once if this many commands have it with the same help text."""
-_SIMILAR_COMMANDS = {("compare",): "simulate", ("plan",): "why"}
+_SIMILAR_COMMANDS = {("compare",): "simulate", ("plan",): "why", ("queue",): "why"}
 """Commands that share many options with an earlier one, whose section explains them."""
 
 
@@ -35,13 +37,8 @@ def contexts(parent: click.Context | None = None) -> Iterator[click.Context]:
             yield from contexts(click.Context(group.get_command(context, name), context, name))
 
 
-def command_table() -> str:
-    """One row for each command."""
-    return table(("command", "what it does"), map(_row, contexts()))
-
-
 def command(*words: str) -> str:
-    """The usage, description, options and examples of `kruntimes WORDS`."""
+    """The usage, description, options and first example of `kruntimes WORDS`."""
     context = _context(words)
     found = context.command
     own = _options(context)
@@ -51,19 +48,25 @@ def command(*words: str) -> str:
         own = [one for one in own if one not in explained]
         if names:
             references.append(f"{link}: {code(names)}.")
-    examples = inspect.cleandoc((found.epilog or "").partition("Examples:")[2])
     return paragraphs(
         block("text", " ".join([context.command_path, *found.collect_usage_pieces(context)])),
         _marked(inspect.cleandoc(found.help or "")),
         _option_table(own),
         *references,
-        examples and paragraphs("Examples:", block("text", examples)),
+        _example(found),
     )
 
 
 def common_options() -> str:
     """The options that many commands have, which `command` lists only by name."""
     return _option_table(_common_options())
+
+
+def _example(found: click.Command) -> str:
+    examples = inspect.cleandoc((found.epilog or "").partition("Examples:")[2])
+    if found.name == "completion":
+        return paragraphs("Examples:", block("text", examples))  # its description refers to all of them
+    return f"Example: `{examples.splitlines()[0]}`"
 
 
 def _spellings(option: str) -> str:
@@ -99,13 +102,8 @@ def _options(context: click.Context) -> list[tuple[str, str]]:
 
 
 def _option_table(options: list[tuple[str, str]]) -> str:
-    return table(("option", "meaning"), ((f"`{option}`", _marked(text)) for option, text in options))
-
-
-def _row(context: click.Context) -> tuple[str, str]:
-    path = context.command_path
-    link = "scheduler.md" if context.info_name == "scheduler" else "#" + path.replace(" ", "-")
-    return f"[`{path}`]({link})", _marked(context.command.get_short_help_str(limit=200))
+    rows = ((f"`{option}`", _marked(_WIDE_RANGE.sub("", text))) for option, text in options)
+    return table(("option", "meaning"), rows)
 
 
 def _marked(text: str) -> str:
