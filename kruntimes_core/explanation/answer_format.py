@@ -182,8 +182,8 @@ class BasisDocument(TypedDict):
     source: str
     """`host` (the scheduler), `live` (a plan on live objects) or `file`."""
     at: str
-    """The time at which the Pods' state was taken. If the Run was placed within the last 1,000 decisions,
-    this is the time of its placement. Otherwise it is the present time.
+    """The time at which the Pods' state was taken. This is the time of a recent placement, or else the
+    present time.
     """
     profile: str
     """The Run's profile."""
@@ -215,17 +215,15 @@ class AnswerDocument(DecisionDocument):
     error: str | None
     """The error of that plugin, if it failed."""
     since: str | None
-    """When the Run became Pending. For a Run that is no longer Pending, the time of this scheduler's
-    decision, or else the time of the bind if the Run is Scheduled in its first attempt.
+    """When the Run became Pending. For a Run that is no longer Pending, the time of the decision, if that is
+    known.
     """
     ahead: int | None
     """How many Runs with the same [needs](#a-group) are tried before this one. If a plugin orders tenants,
     only the same tenant's Runs count. It is null if the number is not known.
     """
     expectedStartSeconds: float | None
-    """The estimated seconds until the Run starts; null if waiting does not help, if other Runs are likely to
-    keep it waiting, or if too little is known.
-    """
+    """The [estimated seconds](explanations.md#the-expected-start) until the Run starts, or null."""
     request: dict[str, int]
     """The requested amount of each resource."""
     whatIf: list[ChangeDocument]

@@ -46,8 +46,8 @@ class HoldDocument(InRuntime):
     since: str
     """When the hold began on this Pod."""
     latestStart: str | None
-    """When the waiting Run would fit if every Run on the Pod ran until its timeout, or null. It is null too
-    while another waiting Run may pass the hold, and once such a Run has delayed the holder.
+    """When the waiting Run would fit if every Run on the Pod ran until its timeout, or null if that is not
+    certain.
     """
     text: str
     """The hold in words."""
@@ -145,9 +145,7 @@ class GroupDocument(InRuntime):
     nextTry: str | None
     """When a timer will retry that Run, or null if only [a change](../design/scheduling.md#wakeups) will."""
     lastExpectedStartSeconds: float | None
-    """The `expectedStartSeconds` of the group's last Run; null if too little is known about one of its Runs,
-    if waiting does not help, or if later Runs keep passing its oldest Run.
-    """
+    """The `expectedStartSeconds` of the group's last Run, or null if there is no estimate."""
     request: dict[str, int]
     """The requested amount of each resource."""
     needs: str
@@ -166,9 +164,8 @@ class QueuedRunDocument(TypedDict):
     tenant: str | None
     """Null if no plugin orders tenants."""
     expectedStartSeconds: float | None
-    """The estimated seconds until the Run starts, from the recent pace alone; null if waiting does not help,
-    if too little is known, or if the plugin that orders the queue keeps putting later Runs first. Unlike in
-    [an explanation](#answer), it is also given if smaller or long-running Runs may keep the Run waiting.
+    """The [estimated seconds](explanations.md#the-expected-start) until the Run starts, from the recent pace
+    alone, or null.
     """
 
 

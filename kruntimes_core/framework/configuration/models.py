@@ -149,17 +149,16 @@ class EnabledPlugin(Section):
     name: Name
     """The plugin's name, as `kruntimes plugins list` shows it."""
 
+    # At 1,000, one point of this scorer outweighs the full score of nine others at 1, so a higher weight
+    # would change nothing.
     configured_weight: int | None = Field(default=None, alias="weight", ge=1, le=MAX_PLUGIN_WEIGHT)
     """The factor of a scorer's normalized score (0..100) in a Pod's total. Without it, the plugin's
-    `default_weight` counts, or else [the default](../operate/configure.md#choose-weights). At 1,000, one
-    point of this scorer outweighs the full score of nine others at 1, so a higher weight would change
-    nothing.
+    `default_weight` counts, or else [the default](../operate/configure.md#choose-weights).
     """
 
     arguments: dict[str, Any] | None = Field(default=None, repr=False)
-    """The mapping with which the plugin is built, checked against its own `Arguments`; an unknown key is
-    refused. Only JSON values are allowed: text, finite numbers, booleans, null, lists, and mappings with text
-    as keys.
+    """The mapping with which the plugin is built, checked against its own `Arguments`. An unknown key is
+    refused, and only JSON values are allowed.
     """
 
 
@@ -204,32 +203,32 @@ class ProfileSection(Section):
 class Backoff(Section):
     """The delay before a Run is tried again after a plugin error, a conflict or a failed write."""
 
+    # The default is kube-scheduler's, and long enough for a watch to catch up.
     initial_seconds: float = Field(default=1.0, ge=0.001, le=3_600, allow_inf_nan=False)
-    """The delay after the first failure; each further failure doubles it. The default is kube-scheduler's,
-    and long enough for a watch to catch up.
-    """
+    """The delay after the first failure; each further failure doubles it."""
 
+    # The default equals the longest retry delay.
     max_seconds: float = Field(default=60.0, ge=0.001, le=3_600, allow_inf_nan=False)
-    """The longest delay, not below `initialSeconds`. The default equals the longest retry delay."""
+    """The longest delay, not below `initialSeconds`."""
 
 
 class Events(Section):
     """Which Events (events.k8s.io/v1) are written, and how many."""
 
+    # The default is the longest delay between two tries, and longer than most Pods take to start, so a
+    # passing problem causes no Event.
     after_seconds: float = Field(default=60.0, ge=1, le=86_400, allow_inf_nan=False)
-    """How long a Run must wait, or fail to be placed, before an Event reports it. The default is the longest
-    delay between two tries, and longer than most Pods take to start, so a passing problem causes no Event.
-    """
+    """How long a Run must wait, or fail to be placed, before an Event reports it."""
 
+    # The default is that of Kubernetes' own recorder: twice in the hour for which an API server keeps an
+    # Event.
     repeat_seconds: float = Field(default=1_800.0, ge=1, le=3_600, allow_inf_nan=False)
-    """How often the count of an Event is increased while its cause persists. The default is that of
-    Kubernetes' own recorder: twice in the hour for which an API server keeps an Event.
-    """
+    """How often the count of an Event is increased while its cause persists."""
 
+    # The default is a fiftieth of what a small API server takes, and enough to report 9,000 waiting Runs
+    # every half hour.
     per_second: float = Field(default=5.0, ge=0, le=100, allow_inf_nan=False)
-    """The most Events per second, with bursts of five times as many; 0 turns Events off. The default is a
-    fiftieth of what a small API server takes, and enough to report 9,000 waiting Runs every half hour.
-    """
+    """The most Events per second, with bursts of five times as many; 0 turns Events off."""
 
     placements: bool = False
     """Whether each bind causes an Event too. An Event costs the API server as much as the bind, and the Run's
@@ -252,17 +251,17 @@ class Configuration(Section):
     profiles: Annotated[tuple[ProfileSection, ...], Listed] = ()
     """A list of further profiles, each for some Runtimes."""
 
+    # The default is three times the period of runtimed, so that one lost heartbeat takes no Pod away.
     heartbeat_staleness_seconds: float = Field(default=15.0, ge=1, le=3_600, allow_inf_nan=False)
-    """A Runtime Pod whose last heartbeat is older than this takes no Runs. The default is three times the
-    period of runtimed, so that one lost heartbeat takes no Pod away.
-    """
+    """A Runtime Pod whose last heartbeat is older than this takes no Runs."""
 
     backoff: Backoff = Backoff()
     """Delays after failures."""
 
+    # The default is seldom enough to cost nothing, and soon enough to help.
     sweep_interval_seconds: float = Field(default=30.0, ge=1, le=3_600, allow_inf_nan=False)
     """The time between two sweeps. A sweep tries every class of waiting Runs once more, in case a wakeup was
-    lost. The default is seldom enough to cost nothing, and soon enough to help.
+    lost.
     """
 
     allow_no_capacity_filter: bool = False
@@ -271,23 +270,20 @@ class Configuration(Section):
     """
 
     take_back_stranded_runs: bool = True
-    """Whether a Scheduled Run is made Pending again if its Pod is gone or has ended. Such a Run has never
-    started, and no other part of the platform moves it on: with `false` it stays Scheduled for ever, as with
-    the Go scheduler. A Run is failed instead if its bind is over a day old and the scheduler never saw its
+    """Whether a Scheduled Run is made Pending again if its Pod is gone or has ended. With `false` it stays
+    Scheduled for ever. A Run is failed instead if its bind is over a day old and the scheduler never saw its
     Pod alive.
     """
 
     pause_failing_pods: bool = True
     """Whether a Pod is paused if Runs fail on it at once, and far more often than on the other Pods of its
-    Runtime. A Pod with a full disk stays ready and is always the least loaded: with `false` it fails most of
-    the queue, as with the Go scheduler.
+    Runtime. With `false`, a Pod with a full disk can fail most of the queue.
     """
 
+    # The default keeps an API server busy (a thousand a second if it responds in 30 ms) without crowding
+    # other clients out.
     requests_in_flight: int = Field(default=32, ge=1, le=256)
-    """How many binds, other status writes and reads may be in flight, each on a connection of its own. At
-    most an eighth of them, but at least one, are of low priority. The default keeps an API server busy (a
-    thousand a second if it responds in 30 ms) without crowding other clients out.
-    """
+    """How many binds, other status writes and reads may be in flight, each on a connection of its own."""
 
     events: Events = Events()
     """Events about problems that persist or need an operator."""
