@@ -12,10 +12,9 @@ from kruntimes_core.cli.main import app
 from reference.markup import block, code, paragraphs, table
 
 # What a terminal shows plainly, but Markdown would take for markup or make hard to read: quoted examples,
-# options, and words with `*`, `<`, `$`, `{` or `[`. `helm list` is marked together with its option.
+# options, and words with `*`, `<`, `$`, `{` or `[`.
 _CODE = re.compile(
     r"`[^`]*`|\"[^\"]+\"|(?<!\w)'[^' ]+'|(?<![\w-])--?[a-z][\w-]*|-[AR]\b|[^\s(]*[*<${\[]\S*[^\s.,;:)?]"
-    r"|helm list --[\w-]+"
 )
 _WIDE_RANGE = re.compile(r"\s*\[(?:x>=?[01]|[01]<=x<=\d{7,})\]$")
 """A range that refuses only numbers which nobody would give."""
@@ -49,8 +48,8 @@ def command(*words: str) -> str:
         if names:
             references.append(f"{link}: {code(names)}.")
     return paragraphs(
-        block("text", " ".join([context.command_path, *found.collect_usage_pieces(context)])),
-        _marked(inspect.cleandoc(found.help or "")),
+        _usage(context),
+        _description(found),
         _option_table(own),
         *references,
         _example(found),
@@ -60,6 +59,20 @@ def command(*words: str) -> str:
 def common_options() -> str:
     """The options that many commands have, which `command` lists only by name."""
     return _option_table(_common_options())
+
+
+def _usage(context: click.Context) -> str:
+    """The usage line, unless the command takes nothing but options."""
+    pieces = context.command.collect_usage_pieces(context)
+    return "" if pieces == ["[OPTIONS]"] else block("text", " ".join([context.command_path, *pieces]))
+
+
+def _description(found: click.Command) -> str:
+    parts = inspect.cleandoc(found.help or "").split("\n\n")
+    if found.name == "drain":
+        # A page of its own says the rest.
+        parts = [parts[0], *(part for part in parts if "exit code" in part.lower())]
+    return _marked(paragraphs(*parts))
 
 
 def _example(found: click.Command) -> str:
