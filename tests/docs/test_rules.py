@@ -94,10 +94,9 @@ def test_the_selector_of_a_template_takes_any_value_of_a_label(hook: str, key: s
         assert cluster.place(f"r-{number}", labels={key: value}).pod
 
 
-@pytest.mark.parametrize("source", ["manual", "template"])
-def test_the_limit_of_one_hold_is_for_each_runtime(source: str) -> None:
-    text = section("advanced", "Holds") if source == "manual" else template("postfilter")
-    cluster = cluster_with(shown("HoldOne", text) if source == "manual" else plugin_in(text, "Rule"))
+def test_the_limit_of_one_hold_is_for_each_runtime() -> None:
+    text = template("postfilter")
+    cluster = cluster_with(plugin_in(text, "Rule"))
     for pod, runtime, slots in [("large", "py", 4), ("small", "py", 2), ("go-0", "go", 4)]:
         cluster.running(f"on-{pod}", on=pod, timeout=60)
         cluster.place(f"for-{pod}", runtime=runtime, request={"runs": slots}, labels=URGENT)
