@@ -5,7 +5,6 @@ import tomllib
 from pathlib import Path
 
 from kruntimes_core.framework.configuration import SUPPLIED
-from kruntimes_core.framework.plugin_registry import PluginRegistry
 from reference.markup import paragraphs
 
 _PLUGINS = Path(__file__).parents[3] / "plugins"
@@ -29,5 +28,4 @@ def _section(name: str, folder: Path) -> str:
     text = "\n".join((folder / "README.md").read_text().splitlines()[1:-1])
     text = text.replace("](../../docs/", "](../")
     lowered = re.sub(r"^##", "####", text.strip(), flags=re.MULTILINE)
-    host_api = PluginRegistry().load(name).value.host_api
-    return paragraphs(f"### {name}", f"Distribution: `{folder.name}`. Host API: `{host_api}`.", lowered)
+    return paragraphs(f"### {name}", f"Distribution: `{folder.name}`.", lowered)
