@@ -37,20 +37,16 @@ class CompetingHooks:
         """Decide whether a Run may be placed now, regardless of the Pod. This is the hook for quotas.
 
         Called in each plan before the filters, in the configured order of plugins, until the first rejection.
-        If that is not `permanent`, the later hooks that take a usage are still called, and a permanent
-        rejection by one of them replaces it. A Run that is rejected here gets no hold.
+        A Run that is rejected here gets no hold.
 
-        state: what this plugin's `prefilter` returned.
-        namespace_usage: what the Runs of the Run's namespace use now. The scheduler notes what the plugin
-            reads of it and of `watched`. It places the Run only if that is unchanged, and tries a rejected
-            Run again if it changes. It needs host API 1.7.
+        state: as for `filter`.
+        namespace_usage: what the Runs of the Run's namespace use now. The scheduler places the Run only if
+            what the hook read is unchanged, and tries a rejected Run again if it changes.
         cluster_usage: the same for all namespaces that the scheduler serves. Until the Runs of each have been
-            listed once, a Run for which the hook reads it waits with the reason `UsageNotListed`. That is
-            also so while a namespace stays paused since a takeover. One that is paused later counts with its
-            last known usage. It needs host API 1.7.
+            listed once, a Run for which the hook reads it waits with the reason `UsageNotListed`.
         watched: as for `prefilter`.
-        namespace: the Run's namespace.
-        runtime: the name of the Run's Runtime.
+        namespace: as for `prefilter`.
+        runtime: as for `prefilter`.
         now: the time, aware and UTC. Its passing wakes no Run, so give a rejection that ends with time its
             `retry_at`. An explanation may call the hook with a time in the future.
         Returns: None to admit the Run, or `Reject(reason)` with a reason from the plugin's `reasons`.
@@ -71,36 +67,29 @@ class CompetingHooks:
     ) -> Any:
         """Return a Run's sort key in the queue. Runs with smaller keys leave the queue first.
 
-        Called once for each attempt that needs a Pod, when the attempt first becomes eligible, in order of
-        arrival, on one thread; called again only if the Run's labels change. The Run keeps its key while it
-        waits, and after wakeups and errors. At most one plugin may implement this hook, and it may keep
-        state. Without such a plugin, Runs leave the queue in order of arrival.
+        Called once for each attempt that needs a Pod, in order of arrival and on one thread. It is called
+        again only if the Run's labels change. The plugin may keep state.
 
         Most orders need only `run` and `queued_at`. The other arguments are for
         [advanced plugins](../plugins/advanced.md#let-tenants-take-turns).
 
-        run: the Run.
+        run: as for `prefilter`.
         queued_at: the time at which the Run began to wait, aware and UTC. That is when it was created, when
             its retry became due, or when its labels changed. A restart, a reload or a change of leader does
-            not reset it: the waiting Runs then count from their creation or their last attempt, and get their
-            keys in that order. Needs host API 1.7.
+            not reset it.
         last: the greatest key of the Runs placed so far, or None.
         last_of_runtime: the same among the Runs of this Run's namespace and Runtime, which share its Pods.
-            The scheduler keeps it for at least the 8,192 Runtimes and groups that placed a Run most recently.
         group: the Run's group if a plugin orders groups, and else None. Keys count only within a group.
         last_of_group: the greatest key placed so far in that group; without groups, `last_of_runtime`.
         last_in_order: the same, but only among the Runs that overtook no waiting Run of their flow. A flow
             consists of a group's Runs with equal values of the plugin's `flow_labels`, in the order in which
-            they got their keys. A Run does not count as waiting in backoff, or if at its last try it could
-            never fit.
+            they got their keys.
         overtaken: the keys of the waiting Runs that the Run with the key `last_of_group` overtook in its
             flow, in that order. It has only the first 1,000.
         durations: the durations in seconds of the Runtime's last 200 ended Runs, the oldest first.
         watched: as for `prefilter`. No Run of any profile gets a key or a Pod before the plugin's objects are
             listed. A later change does not alter the keys that were given.
-        Returns: a key that can be compared with all other keys of this plugin. Two keys that cannot are
-            ordered by their types, and reported as an error. If a call with a greatest key fails, it is
-            repeated at once as if no Run had been placed, because an odd key of another Run may be the cause.
+        Returns: a key that can be compared with all other keys of this plugin.
         """
 
     def group_key(
@@ -114,13 +103,12 @@ class CompetingHooks:
 
         The plugin's attribute `group_label` is the label whose value is a Run's group. Runs without it are in
         the group "". Called while Runs wait in the Runtime, for each group whose arguments have changed.
-        Between equal keys, the charge decides (see `group_cost`). Within a group, Runs go by `queue_key` or
-        in order of arrival. At most one plugin may implement this hook and `group_cost`. Their results are
-        reused even if the plugin is `stateful`. A standby calls both hooks too, to keep the charges.
+        Between equal keys, the charge decides (see `group_cost`). At most one plugin may implement this hook
+        and `group_cost`. Their results are reused even if the plugin is `stateful`.
 
         group: the name of the group, which is the value of that label.
         used: the sum of the requests of the group's active and assumed Runs of this namespace and Runtime. It
-            omits the resources that the group does not use.
+            omits unused resources.
         capacity: the sum of the capacities of the Runtime's Pods that are available and not drained. It is
             empty if there is no such Pod.
         watched: as for `prefilter`.
@@ -162,29 +150,24 @@ class CompetingHooks:
         """Choose a Pod to hold for a Run that was admitted, but found no Pod.
 
         The scheduler [enforces the hold](../design/scheduling.md#holds): a Run that it keeps off the Pod
-        waits with the reason `RoomHeld`. At most one plugin may implement this hook.
+        waits with the reason `RoomHeld`.
 
-        Called in each plan that finds no Pod, unless a reservation was refused earlier in the same cycle.
-        After each change of a Pod or a hold, the first Runs of the queue are planned again, until every Pod
-        has a Run that waits for it. A holder is planned again when its Pod changes, and after any change if
-        the last call read `candidates`.
+        Called in each plan that finds no Pod. A holder is planned again when its Pod changes, and after any
+        change if the last call read `candidates`.
 
         run: the Run that found no Pod.
         hold: the Run's own hold, or None if it has none or its Pod can no longer be held.
         holds: the holds of the Runtime's other Runs.
         candidates: the holds that the Run could have now. There is one for each Pod that no other Run holds,
             that lacks capacity, and that would pass the filters if its Runs had ended. Unless the Run has a
-            hold already, the Pods that an earlier Run waits for are left out. The earliest start comes first,
-            and then the Pod that lacks least. They are computed only if they are read, and have no length or
-            index. `needed_holds` selects those that would help the Run. Stateful filters are not asked, so
-            a candidate may be a Pod that one of them rejects.
+            hold already, the Pods that an earlier Run waits for are left out. The earliest start comes first.
+            `needed_holds` selects those that would help the Run. Stateful filters are not asked.
         now: the time, aware and UTC.
         durations: as for `queue_key`.
         watched: as for `prefilter`.
         replaceable: those of `holds` that the Run may pass because of its queue key, and so may take over, in
-            the order of their Runs in the queue. It is empty if the Run has a hold, or may not begin one now.
-            If the hook takes this parameter, these Pods can be `candidates` although they are held.
-            Nominating one of them ends the other Run's hold.
+            the order of their Runs in the queue. If the hook takes this parameter, these Pods can be
+            `candidates` although they are held. Nominating one of them ends the other Run's hold.
         Returns: a `Nomination`, or None for no hold. A hold lasts only as long as each call nominates its
             Pod, and `can_start` is true for it.
         """

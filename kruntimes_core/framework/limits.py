@@ -59,7 +59,7 @@ _Amount = Annotated[int, BeforeValidator(_whole_amount, json_schema_input_type=i
 
 
 class Limits:
-    """The most that the Runs with each value of one label may use together. It needs host API 1.7.
+    """The most that the Runs with each value of one label may use together.
 
     `table` has the amounts by value and resource, as in `{"ml": {"gpu": 8}}`. The value `"*"` gives each
     unlisted value a limit of its own, and `""` limits the Runs without a value together. In a plugin's
@@ -127,8 +127,7 @@ class Limits:
     def applies_to(self, argument: str) -> dict[str, dict[str, object]]:
         """Return the entries of a plugin's `applies_to`, if `argument` is the path of the table.
 
-        With them, simulations also report the peak use of each limit: in the whole cluster if the plugin's
-        `admit` takes `cluster_usage`, and otherwise in each namespace.
+        With them, simulations also report the peak use of each limit.
         """
         subjects: dict[str, dict[str, object]] = {}
         for value, amounts in self._table.items():

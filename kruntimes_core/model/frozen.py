@@ -41,8 +41,7 @@ class RefusedLookupError(LookupError):
 class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
     """An immutable, hashable mapping, equal to any mapping with the same items.
 
-    items: any mapping, or None for an empty map; they are copied once. The hash is computed at the
-    first use and kept, so that a map may be a part of many cache keys.
+    items: any mapping, or None for an empty map; they are copied once.
     """
 
     __slots__ = ("__weakref__", "_hash", "_items")
@@ -75,7 +74,7 @@ class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
         return self._items.get(key, default)
 
     def items(self) -> ItemsView[K, V_co]:
-        """Return a view of the items. Like the map, it cannot be changed."""
+        """Return a view of the items."""
         return self._items.items()
 
     def values(self) -> ValuesView[V_co]:

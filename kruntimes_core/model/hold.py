@@ -161,7 +161,6 @@ def needed_holds(candidates: Iterable[Hold]) -> Iterable[Hold]:
     """Return the `candidates` of `postfilter`, without those on which the Run only waits for its turn.
 
     A Run only waits for its turn on a Pod if it lacks a resource whose next release frees all that it lacks.
-    That is so if every Run that uses this resource is at least as large in each resource that is lacking.
     Examples are a Run of one slot, and equal Runs that queue for a GPU. A hold would not help such a Run.
     """
     # The scheduler's own candidates register a quicker way, which makes no `Hold` for the other Pods.

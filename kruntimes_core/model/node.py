@@ -16,5 +16,5 @@ class Node:
     targets: Targets = field(default_factory=Targets)
     """The active and assumed Runs on all Runtime Pods of the Node, in all Runtimes and served namespaces.
 
-    A Pod without a Node shares none with other Pods, so these are then only its own Runs.
+    For a Pod without a Node, these are only its own Runs.
     """

@@ -77,8 +77,8 @@ def read_quantity(value: object) -> int | Fraction:
 def parse_amount(value: object) -> int | Fraction:
     """Convert a whole number, or a quantity such as `8Gi`, `1.2Gi` or `500m`, to an exact number.
 
-    The result is an `int` if it is whole, and otherwise a `Fraction`, which needs host API 1.7.
-    Raises `ValueError` unless the value is a quantity from 0 to 2^63-1.
+    The result is an `int` if it is whole, and otherwise a `Fraction`. Raises `ValueError` unless the value is
+    a quantity from 0 to 2^63-1.
     """
     amount = read_quantity(value)
     if amount < 0:
@@ -180,8 +180,8 @@ class _RatioParts(NamedTuple):
 class Ratio(_RatioParts):
     """An exact ratio of two integers. Ratios compare and hash by their value, so 1/2 equals 2/4.
 
-    Use it for scores. It compares as a tuple whose first part, an integer, tells most ratios apart at once.
-    Comparing two fractions takes ten times as long, and a scorer compares thousands.
+    Use it for scores. Two ratios compare much faster than two fractions, because `rounded` tells most of them
+    apart.
 
     rounded: the ratio in units of 2^-64, rounded down.
     exact: the ratio as a `fractions.Fraction`.

@@ -23,7 +23,7 @@ V_co = TypeVar("V_co", covariant=True)
 def can_be_advertised(resource: str) -> bool:
     """Return whether a Pod can advertise a resource with this name, as it can `gpu` but not `nvidia.com/gpu`.
 
-    Use it to refuse a name in a plugin's arguments. It needs host API 1.7.
+    Use it to refuse a name in a plugin's arguments.
     """
     # The name ends the key of an annotation. The platform's controller does not check that it can, and fails
     # to update the Runtime's Deployment instead.

@@ -21,13 +21,11 @@ D = TypeVar("D")
 
 
 class Pods(Mapping[str, RuntimePod]):
-    """The Pods of one Runtime in one namespace, as an immutable mapping from their names.
+    """The Pods of one Runtime in one namespace, as an immutable mapping from their names."""
 
-    Every change makes a new `Pods`. The old and the new one share the unchanged Pods, and a log of the names
-    of changed Pods. If a reader remembers the `mark` of an earlier version, `changed_since` tells which Pods
-    changed after it, without comparing all Pods.
-    """
-
+    # Every change makes a new `Pods`. The old and the new one share the unchanged Pods, and a log of the
+    # names of changed Pods. If a reader remembers the `mark` of an earlier version, `changed_since` tells
+    # which Pods changed after it, without comparing all Pods.
     __slots__ = ("_by_name", "mark")
 
     def __init__(self, pods: Mapping[str, RuntimePod] | None = None) -> None:
@@ -72,7 +70,7 @@ class Pods(Mapping[str, RuntimePod]):
     def get(self, name: str, default: D, /) -> RuntimePod | D: ...
 
     def get(self, name: str, default: object = None, /) -> object:
-        """Return the Pod of that name, or `default`. This is faster than `Mapping.get`."""
+        """Return the Pod of that name, or `default`."""
         return self._by_name.get(name, default)
 
     def __getitem__(self, name: str) -> RuntimePod:

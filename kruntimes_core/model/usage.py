@@ -25,10 +25,7 @@ def added(totals: Mapping[str, Any], amounts: Mapping[str, Any], sign: int = 1) 
 
 
 class Usage:
-    """What the active and assumed Runs of a namespace or of the cluster use now, over all Runtimes.
-
-    It is immutable.
-    """
+    """What the active and assumed Runs of a namespace or of the cluster use now, over all Runtimes."""
 
     __slots__ = ("_totals",)
 
@@ -41,8 +38,7 @@ class Usage:
     def of(self, label: str, value: str) -> Mapping[str, int]:
         """Return the sum of the requests of the Runs whose `label` has this value.
 
-        The empty value includes the Runs without the label. The result omits the resources that these Runs
-        do not use.
+        The empty value includes the Runs without the label. The result omits unused resources.
         """
         totals = self._totals
         if value:

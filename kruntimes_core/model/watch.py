@@ -71,8 +71,7 @@ class Watch:
     """Objects of the cluster that a plugin reads, and what it keeps of each: an entry of its `watches`.
 
     In a hook, `watched[name][key]` is what `keep` returned for the object `key` of the watch `name`. An
-    `Object` is an API object as JSON. A wrong argument raises `TypeError` or `ValueError`. Secrets cannot be
-    watched.
+    `Object` is an API object as JSON.
     """
 
     resource: str
@@ -84,19 +83,18 @@ class Watch:
     keep: Callable[[Object], Any]
     """A pure function that takes an object and returns the JSON value that the hooks need.
 
-    If it returns None, nothing is kept of that object. A change of the object that leaves this value equal
-    causes no new plan.
+    If it returns None, nothing is kept of that object.
     """
     version: str = _DefaultVersion("v1")
     """The version of the API group, without the group.
 
     If you leave it out, the scheduler uses `v1` if that is served, and else the version that the API server
-    prefers. The attribute is `v1` in both cases.
+    prefers.
     """
     namespace: str | None = None
     """The namespace to watch. Use None for all namespaces, and for a resource without namespaces.
 
-    If it is set, hooks may look an object up by its name alone, which needs host API 1.7.
+    If it is set, hooks may look an object up by its name alone.
     """
     selector: str = ""
     """A label selector, as for `kubectl -l`. There is no field selector: look an object up by its key."""
@@ -104,7 +102,7 @@ class Watch:
     """The objects' `kind`, by which files and the testing kit find them. Set it if the plural is irregular.
     """
     index: str | None = None
-    """The name under which hooks look objects up, in place of their keys. It needs host API 1.5.
+    """The name under which hooks look objects up, in place of their keys.
 
     `keep` must then return None, or a dict with a string under this name. `watched[name][string]` is a tuple
     of all those dicts with that string, in the order of their objects' keys.

@@ -12,11 +12,7 @@ from kruntimes_core.model.validation import check_instance, check_optional_text,
 
 
 class WorkspacePhase(StrEnum):
-    """`status.phase` of a PersistentWorkspace.
-
-    The API has no `MISSING`, `FORBIDDEN` or `UNKNOWN`. They mean that the workspace does not exist, that the
-    scheduler may not read it, or that it does not know its phase.
-    """
+    """`status.phase` of a PersistentWorkspace."""
 
     PENDING = "Pending"
     BOUND = "Bound"
@@ -46,7 +42,8 @@ class Workspace:
     """`status.boundPod`. It refers to whichever Pod has this name now."""
     binding_implemented: bool = True
     """False if the platform reports that it binds no workspace: the message of the condition `Accepted`
-    contains "binding is not implemented". Since host API 1.2."""
+    contains "binding is not implemented".
+    """
 
     def __post_init__(self) -> None:
         """Check the fields, and accept the phase as a string.

@@ -113,9 +113,8 @@ def run_object(
 ) -> ObjectDict:
     """Build a Run with an inline task as JSON. It is Pending, or Running if given a `pod`.
 
-    `phase` overrides that, and `pod_uid` is `uid-<pod>` by default. In `requests`, integer types become `int`
-    and other values are not checked, so that a test can give bad ones. `metadata`, `spec` and `status` add or
-    replace fields.
+    `phase` overrides that, and `pod_uid` is `uid-<pod>` by default. `requests` is not checked, so that a test
+    can give bad values. `metadata`, `spec` and `status` add or replace fields.
     """
     amounts = None if requests is None else {key: _number(value) for key, value in requests.items()}
     run_spec = build_task_spec(runtime, amounts, affinity)

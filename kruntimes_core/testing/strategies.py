@@ -126,8 +126,7 @@ def runs(**fields: st.SearchStrategy[Any]) -> st.SearchStrategy[Run]:
 def pods(draw: st.DrawFn, /, **fields: st.SearchStrategy[Any]) -> RuntimePod:
     """Draw a `RuntimePod`, which may be unavailable or overcommitted.
 
-    `fields` are strategies for arguments of `make_pod`. Unless you give `usage`, the Pod has one entry in
-    `runs` for each target, and its usage is the sum of their requests.
+    `fields` are strategies for arguments of `make_pod`.
     """
     defaults: dict[str, st.SearchStrategy[Any]] = {
         "name": st.integers(0, 9).map("py-{}".format),

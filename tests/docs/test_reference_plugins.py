@@ -88,7 +88,7 @@ def test_the_diagram_of_a_run_has_all_hooks_in_their_order() -> None:
 
 @pytest.mark.parametrize("name", SCHEDULER_ONLY)
 def test_what_only_the_scheduler_needs_is_marked_and_no_plugin_uses_it(name: str) -> None:
-    marked = API.section(name).partition("| only the scheduler needs |")[2]
-    assert tuple(re.findall(r"^\| `(\w+)", marked, re.MULTILINE)) == SCHEDULER_ONLY[name]
+    marked = API.section(name).partition("Only the scheduler needs")[2]
+    assert tuple(re.findall(r"`(\w+)`", marked)) == SCHEDULER_ONLY[name]
     for path in (*ROOT.glob("plugins/*/src/**/*.py"), *ROOT.glob("docs/examples/**/*.py")):
         assert not re.search(rf"\.({'|'.join(SCHEDULER_ONLY[name])})\b", path.read_text()), path

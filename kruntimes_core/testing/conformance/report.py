@@ -20,25 +20,17 @@ class Check(StrEnum):
 
     LOAD = "load"
     """Fails if the scheduler refuses the plugin or cannot build it. Warns if a packaged plugin has no
-    `host_api`. Also warns of `unreserve` without `reserve`, and of a global name that a file uses but never
-    defines, as pyflakes finds it.
+    `host_api`. Also warns of `unreserve` without `reserve`, and of undefined names.
     """
     IMPORT = "import"
     """Warns if the import takes more than 1 s of CPU time."""
     OBJECTS = "objects"
-    """Fails if a hook or `keep` raises for a test object. Warns if `prefilter` raises `InvalidRun` for every
-    Run, if a key that a hook looks up in a watch lacks a namespace or has one that it must not have, or if
-    `keep` needs a field of a kind that the check does not know.
+    """Fails if a hook or `keep` raises for a test object. Warns of likely mistakes, such as a `prefilter`
+    that fails every Run.
     """
     ANSWERS = "answers"
     """Fails if a result breaks the contract of its hook, as an undeclared reason or a score above 100 does.
-    This includes a `permanent` rejection that ends when usage falls, and a filter that provides `capacity`
-    but accepts a full Pod. It also fails if a result of `keep` does not fit the watch's `index`, or if a
-    state is or contains an iterator.
-    Warns if a result changes with time but has no `retry_at` or a wrong one, if
-    `admit` always rejects without `permanent`, if a group's key falls as it uses more, or if `postfilter`
-    gives up a new hold at once. Also warns if `prefilter` returns a rejection, but the Run is placed all the
-    same.
+    Warns of doubtful results, such as a rejection that ends with time but has no `retry_at`.
     """
     SCORES = "scores"
     """Fails if raw scores cannot be ordered, or if the promise `normalize_keeps_best` is broken. Warns if
@@ -57,18 +49,15 @@ class Check(StrEnum):
     MUTATION = "mutation"
     """Fails if a hook or `keep` tries to change its arguments."""
     DETERMINISM = "determinism"
-    """Fails if equal arguments give different results, for example in a new instance, in another order of
-    calls, or after a reservation in a plugin that is not `stateful`. Counters and correct caches in `self`
-    are allowed, and so is an `admit` that reads the starts which its `reserve` recorded with `now`.
+    """Fails if equal arguments give different results, for example in a new instance or in another order of
+    calls. Counters and correct caches in `self` are allowed.
     """
     UNRESERVE = "unreserve"
     """Fails if `unreserve` does not give back what `reserve` took, or if it changes the plugin when it is
     repeated or has no reservation.
     """
     THREADS = "threads"
-    """Fails if a second instance cannot be built, or if two instances on two threads disturb each other.
-    Warns if two profiles that share a module disturb each other.
-    """
+    """Fails if a second instance cannot be built, or if two instances on two threads disturb each other."""
     SPEED = "speed"
     """Warns if one decision on 1,000 Pods takes 0.2 s of CPU time, and fails at 2.5 s. Also fails if the
     hooks take 20 s over all test objects. Warns if a hook loops over a whole watch of Runs, Events or Pods.

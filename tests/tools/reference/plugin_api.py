@@ -14,9 +14,8 @@ from reference.docstrings import of_attributes, parsed, summary, written
 from reference.markup import block, code, paragraphs, table
 
 _WIDTH = 100
-CORE_HOOKS = ("prefilter", "filter", "score", "normalize", "reserve")
+_FIRST_HOOKS = ("prefilter", "filter", "score", "normalize", "reserve", "unreserve")
 """The hooks that an author learns first."""
-_KINDS = {**dict.fromkeys(CORE_HOOKS, "**core**"), "unreserve": "companion of `reserve`"}
 SCHEDULER_ONLY = {
     "Pods": ("mark", "replacing", "detached", "changed_since"),
     "Snapshot": ("watched",),
@@ -29,13 +28,12 @@ SCHEDULER_ONLY = {
 def hook_table() -> str:
     """One row for each hook, in the order of a cycle."""
     return table(
-        ("hook", "purpose", "plugins that may implement it", "kind"),
+        ("hook", "purpose", "plugins that may implement it"),
         (
             (
                 f"[`{hook}`](#{hook})",
                 summary(getattr(SchedulerHooks, hook)),
                 "one" if any(hook in hooks for hooks in SINGLE_HOOKS) else "any number",
-                _KINDS.get(hook, "additional"),
             )
             for hook in hook_names()
         ),
@@ -44,7 +42,7 @@ def hook_table() -> str:
 
 def hooks() -> str:
     """A section for each hook, beginning with the core hooks."""
-    return paragraphs(*map(_hook, sorted(hook_names(), key=lambda hook: hook not in _KINDS)))
+    return paragraphs(*map(_hook, sorted(hook_names(), key=lambda hook: hook not in _FIRST_HOOKS)))
 
 
 def host_api() -> str:
@@ -62,6 +60,8 @@ def public_names() -> str:
 def _hook(name: str) -> str:
     function = getattr(SchedulerHooks, name)
     prose, entries = parsed(function, argument_names(name))
+    # The page says that a shared parameter is explained where it first appears.
+    entries = [(names, text) for names, text in entries if not re.fullmatch(r"as for `\w+`\.", text)]
     return paragraphs(
         f"### {name}",
         block("python", _wrapped(f"def {name}{_signature(function)}: ...")),
@@ -83,13 +83,13 @@ def _name(name: str, thing: Callable[..., object]) -> str:
         signature = signature.partition(" -> ")[0]
         entries += _members(thing)
     marked = SCHEDULER_ONLY.get(name, ())
-    internal = [entry for entry in entries if re.split(r"[(:]", entry[0][0])[0] in marked]
+    for_plugins = [entry for entry in entries if re.split(r"[(:]", entry[0][0])[0] not in marked]
     return paragraphs(
         f"### {name}",
         block("text", _wrapped(signature)),
         prose,
-        *_entries("attribute", [entry for entry in entries if entry not in internal]),
-        *_entries("only the scheduler needs", internal),
+        *_entries("attribute", for_plugins),
+        f"Only the scheduler needs {code(marked)}." if marked else "",
     )
 
 
@@ -122,11 +122,12 @@ def _signature(function: Callable[..., object]) -> str:
     # Annotations are strings in our source, so `inspect` shows them in quotes.
     text = re.sub(r"(: |-> )'(.*?)'", r"\1\2", str(inspect.signature(function)))
     text = re.sub(r"<(\w+\.\w+): [^>]*>", r"\1", text)
+    text = re.sub(r", _\w+: [^,)]*", "", text)  # a private parameter
     return text.replace("<factory>", "...").replace("datetime.", "")
 
 
 def _wrapped(signature: str) -> str:
     """The signature in lines that break only between parameters."""
-    unbroken = re.sub(r"(?<!,) | (?=[^\[]*\])", "\N{NO-BREAK SPACE}", signature)
+    unbroken = re.sub(r"(?<!,) | (?!\w+: )", "\N{NO-BREAK SPACE}", signature)
     lines = textwrap.fill(unbroken, _WIDTH, subsequent_indent="    ", break_long_words=False)
     return lines.replace("\N{NO-BREAK SPACE}", " ")
