@@ -103,10 +103,11 @@ class ClusterAccess:
         context = self.connection.context
         if context is None:
             return options
-        options = options._replace(kubeconfig=None, context=context.name)
-        if len(context.paths) > 1:
-            return options._replace(kubeconfig_list=":".join(context.paths))
-        return options if context.in_default_file else options._replace(kubeconfig=context.paths[0])
+        return options._replace(
+            kubeconfig=context.kubeconfig_option,
+            context=context.name,
+            kubeconfig_list=context.kubeconfig_list,
+        )
 
     def _named_kubeconfig_works(self) -> bool:
         """Return whether the user has named a kubeconfig or a context, and it can be read."""

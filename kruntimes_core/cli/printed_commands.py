@@ -15,6 +15,7 @@ from kruntimes_core.explanation.paused_pods import ABOUT_REPLACING, replace_comm
 from kruntimes_core.explanation.question import BasisSource
 from kruntimes_core.explanation.queue_format import PausedPodDocument
 from kruntimes_core.explanation.summary import summary
+from kruntimes_core.model.messages import kubeconfig_variable
 
 _ASK_THE_SCHEDULER = ("why", "queue", "ui")
 _READ_NO_CLUSTER = ("config", "plugins")
@@ -36,14 +37,14 @@ def on_cluster(command: str, cluster: ClusterOptions) -> str:
     inner = words[separator:]
     options = _options(outer, cluster)
     line = shlex.join([*outer, *options, *inner, *_options(inner[1:], cluster)])
-    return _variable(cluster) + line if options else line
+    return kubeconfig_variable(cluster.kubeconfig_list) + line if options else line
 
 
 def undo_of_drain(selection: list[str], namespace: str | None, cluster: ClusterOptions) -> str:
     """Return the command that reopens the selected Pods in a namespace, or in all for None."""
     namespace_flags = [f"--namespace={namespace}"] if namespace else []
     words = ["kruntimes", "drain", *selection, *namespace_flags, *cluster.flags, "--undo"]
-    return _variable(cluster) + shlex.join(words)
+    return kubeconfig_variable(cluster.kubeconfig_list) + shlex.join(words)
 
 
 def answer_on_cluster(answer: AnswerDocument, cluster: ClusterOptions) -> AnswerDocument:
@@ -87,11 +88,6 @@ def _cluster_is_unknown(source: str, cluster: ClusterOptions) -> bool:
     """Return whether an answer comes from a file or an address, and the user has named no cluster."""
     by_address = source == BasisSource.HOST and cluster.debug_address is not None
     return (source == BasisSource.FILE or by_address) and not cluster.flags
-
-
-def _variable(cluster: ClusterOptions) -> str:
-    """Return the assignment that precedes a command if the kubeconfig has several files, else nothing."""
-    return f"KUBECONFIG={shlex.quote(cluster.kubeconfig_list)} " if cluster.kubeconfig_list else ""
 
 
 def _options(words: list[str], cluster: ClusterOptions) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
 _LONGEST_QUOTE = 120  # a message quotes up to four pieces, and no more than 512 characters in all
@@ -30,6 +31,11 @@ def cluster_flags(kubeconfig: str | None, context: str | None) -> list[str]:
     """Return the options that a suggested command needs to reach the cluster that the user chose."""
     given = {"kubeconfig": kubeconfig, "context": context}
     return [f"--{name}={value}" for name, value in given.items() if value]
+
+
+def kubeconfig_variable(kubeconfig_list: str | None) -> str:
+    """Return the assignment that precedes a suggested command if the kubeconfig has several files."""
+    return f"KUBECONFIG={shlex.quote(kubeconfig_list)} " if kubeconfig_list else ""
 
 
 def quoted(value: object) -> str:

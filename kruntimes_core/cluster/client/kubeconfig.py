@@ -53,9 +53,15 @@ class Context:
         return f"context {self.name} of {':'.join(self.paths)}"
 
     @property
-    def in_default_file(self) -> bool:
-        """Whether it was read from ~/.kube/config alone."""
-        return list(self.paths) == [os.path.abspath(os.path.expanduser(_DEFAULT))]
+    def kubeconfig_option(self) -> str | None:
+        """The `--kubeconfig` that finds this context. It is None for ~/.kube/config and for several files."""
+        is_default = self.paths[0] == os.path.abspath(os.path.expanduser(_DEFAULT))
+        return None if is_default or self.kubeconfig_list else self.paths[0]
+
+    @property
+    def kubeconfig_list(self) -> str | None:
+        """The $KUBECONFIG that finds this context if it has several files, which no option can express."""
+        return ":".join(self.paths) if len(self.paths) > 1 else None
 
     @property
     def impersonation(self) -> tuple[tuple[str, str], ...]:

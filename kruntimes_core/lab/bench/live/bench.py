@@ -21,7 +21,7 @@ from kruntimes_core.cluster.client.connection import (
     try_connection,
 )
 from kruntimes_core.cluster.client.http import HttpTransport
-from kruntimes_core.cluster.client.kubeconfig import has_default_kubeconfig
+from kruntimes_core.cluster.client.kubeconfig import Context, has_default_kubeconfig
 from kruntimes_core.cluster.client.transport import TransportError
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Log
@@ -49,7 +49,7 @@ from kruntimes_core.lab.bench.live.scheduler import (
 )
 from kruntimes_core.lab.bench.live.watch import BenchWatch
 from kruntimes_core.lab.bench.objects import BENCH_LABEL
-from kruntimes_core.model.messages import InputError, cluster_flags, counted
+from kruntimes_core.model.messages import InputError, cluster_flags, counted, kubeconfig_variable
 from kruntimes_core.model.times import format_time
 
 Tell = Callable[[str], None]
@@ -82,7 +82,7 @@ async def measure(settings: BenchSettings, folder: Path, tell: Tell, log: Log) -
     ):
         await try_connection(transport, connection, clock)
         api = Api(transport, _CREATES_IN_FLIGHT)
-        kubectl = shlex.join(["kubectl", *cluster_flags(settings.kubeconfig, settings.context)])
+        kubectl = _kubectl_for(connection.context)
         await check_crds(api, kubectl)
         watch = BenchWatch(watch_transport, clock, Random(), log, name)  # noqa: S311 - for jitter
         cluster = LoadedCluster(api, watch, settings.load, name)
@@ -92,6 +92,14 @@ async def measure(settings: BenchSettings, folder: Path, tell: Tell, log: Log) -
             _cleaning_up(cluster, settings.waits.namespaces, tell, kubectl),
         ):
             return await _Bench(settings, cluster, ceiling, folder, tell).run(connection.server)
+
+
+def _kubectl_for(context: Context | None) -> str:
+    """Return how a kubectl command begins that reaches this context from another terminal too."""
+    if context is None:
+        return "kubectl"
+    flags = cluster_flags(context.kubeconfig_option, context.name)
+    return kubeconfig_variable(context.kubeconfig_list) + shlex.join(["kubectl", *flags])
 
 
 def _uses_kubeconfig(settings: BenchSettings) -> bool:

@@ -12,6 +12,7 @@ from statistics import harmonic_mean
 from typing import Any
 
 import pytest
+import yaml
 from badscheduler import bad_scheduler
 
 from kruntimes_core.cli.bench.report import ROWS
@@ -266,7 +267,9 @@ def test_a_lost_connection_gives_an_error_and_a_cleanup_command(
     monkeypatch.setattr(HttpTransport, "request", lost_at_the_first_run)
     with pytest.raises(InputError, match="was lost: no connection: check that it still runs"):
         bench(settings, told)
-    assert f"no connection: kubectl --kubeconfig={settings.kubeconfig} delete namespaces -l" in told[-1]
+    context = yaml.safe_load(Path(settings.kubeconfig).read_text())["current-context"]
+    kubectl = f"kubectl --kubeconfig={settings.kubeconfig} --context={context}"
+    assert f"no connection: {kubectl} delete namespaces -l" in told[-1]
     client = place.client()
     for name in made(place, told[-1].rpartition(" ")[2]):
         for resource in (RUNS, PODS):
