@@ -1,8 +1,7 @@
 """Gets the answer, the document that explains one Run, for `kruntimes why`.
 
 The answer normally comes from the leader's page `/answer`. If the leader cannot give it, or the user asks for
-a plan, we plan on the live objects with the local plugins. Those may differ from the scheduler's plugins, and
-a note in the answer says so.
+a plan, we plan on the live objects with the local plugins.
 """
 
 from __future__ import annotations
@@ -14,14 +13,14 @@ from typing import cast
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError, both_failed
 from kruntimes_core.cli.idle_namespaces import idle_namespace
 from kruntimes_core.cli.live_planner import LivePlanner
+from kruntimes_core.cli.scheduler_configuration import unasked_error
 from kruntimes_core.explanation import ANSWER_API_VERSION, AnswerDocument, BasisSource, NoSuchRunError
 from kruntimes_core.framework.plugin_registry import PluginFile
 from kruntimes_core.lab.offline_plan.last_word_documents import with_idle_namespace
+from kruntimes_core.lab.offline_plan.unstartable_runs import UnstartableRuns
 from kruntimes_core.model.messages import InputError, wrong_format
 from kruntimes_core.model.run import Phase
 from kruntimes_core.server.answer_query import QuestionOptions
-
-_LOCAL_PLUGINS = "the scheduler may have other plugins or another configuration than this plan"
 
 
 class ClusterAnswers:
@@ -61,16 +60,17 @@ class ClusterAnswers:
         return cast("AnswerDocument", answer)
 
     def by_plan(self, namespace: str, name: str) -> AnswerDocument:
-        """Explain a Run by planning on the live objects with the local plugins and configuration."""
+        """Explain a Run by planning on the live objects with the local plugins."""
         self._access.ask_about(namespace)
+        unreachable = None
         try:
             # Any page will do: only a failure tells that no scheduler places the Runs of the namespace.
             self._access.get("/plugins")
         except (SchedulerUnreachableError, PageError) as error:
             if idle_namespace(error, namespace):
                 return self._fall_back_to_plan(namespace, name, str(error), error)
-        answer, _ = self._plan_answer(namespace, name)
-        answer["basis"]["notes"].append(_LOCAL_PLUGINS)
+            unreachable = unasked_error(error)
+        answer, _ = self._plan_answer(namespace, name, unreachable)
         return answer
 
     def _fall_back_to_plan(
@@ -81,8 +81,9 @@ class ClusterAnswers:
         If no scheduler places the Runs of the namespace, the answer gives that as the reason why the Run
         waits.
         """
+        unreachable = unasked_error() if isinstance(scheduler_error, SchedulerUnreachableError) else None
         try:
-            answer, unreported = self._plan_answer(namespace, name)
+            answer, unreported = self._plan_answer(namespace, name, unreachable)
         except NoSuchRunError:
             raise
         except InputError as error:
@@ -93,24 +94,34 @@ class ClusterAnswers:
         )
         # A waiting message suggests that a scheduler serves the namespace, even if it was not found.
         if idle and really_pending and (idle.certain or unreported):
+            # No configuration has a part in this answer.
+            answer["basis"].pop("configurationProblem", None)
             return with_idle_namespace(
                 answer, self._options, reason=idle.reason, cause=idle.cause, action=idle.action
             )
-        answer["basis"]["notes"] += [problem, _LOCAL_PLUGINS]
+        answer["basis"]["notes"].append(problem)
         return answer
 
-    def _plan_answer(self, namespace: str, name: str) -> tuple[AnswerDocument, bool]:
+    def _plan_answer(
+        self, namespace: str, name: str, unreachable: InputError | None
+    ) -> tuple[AnswerDocument, bool]:
         """Make a plan. Return its answer, and whether the Run is Pending with no report from a scheduler."""
         # Plugins may change the working directory and more, so read the cluster before loading them.
         world = self._access.read(namespace).world
         run = world.find(namespace, name)
-        planner, last_words = self._local_planner.planned(self._access, world, namespace, run)
+        planner, last_words, setup = self._local_planner.planned(
+            self._access, world, namespace, run, unreachable=unreachable
+        )
         answer = self._local_planner.calls.call(lambda: planner.answer(run, self._options, BasisSource.LIVE))
+        if setup.problem:
+            answer["basis"]["configurationProblem"] = setup.problem
         answer["basis"]["notes"] += [
+            *setup.warnings,
             *planner.skipped_reserves,
             *planner.partial_usage,
             *last_words.events_note(run),
         ]
         trial = self._local_planner.is_trial or bool(self._options.what_if.changes)
         unreported = run.uid in last_words.silent and run.uid not in last_words.reported
-        return last_words.completed(answer, run, self._options, trial), unreported
+        answer = last_words.completed(answer, run, self._options, trial)
+        return UnstartableRuns(world).answer(answer), unreported

@@ -1,8 +1,8 @@
-"""Plans on the live objects of a cluster, with the plugins and the configuration of this machine.
+"""Plans on the live objects of a cluster, with the plugins of this machine.
 
-The cluster's scheduler may have other plugins, and so may block a Run that the plan would place. We therefore
-also read its *last word* on each Pending Run, which is what it reported in the Run's message or in an Event.
-A last word can overrule the plan's decision.
+The cluster's scheduler may have other plugins, or plugins with a state, and so may block a Run that the plan
+would place. We therefore also read its *last word* on each Pending Run, which is what it reported in the
+Run's message or in an Event. A last word can overrule the plan's decision.
 """
 
 from __future__ import annotations
@@ -11,11 +11,11 @@ from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from kruntimes_core.cli.cluster_access import ClusterAccess
-from kruntimes_core.cli.commands import with_time_limit
+from kruntimes_core.cli.plan_setup import Setup, SetupChoice
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.explanation import AnswerDocument, AnswerOptions
 from kruntimes_core.explanation.survey import unreplayed_plugins
-from kruntimes_core.framework.configuration import Configuration, build_profiles, configuration_from
+from kruntimes_core.framework.configuration import Configuration, configuration_from
 from kruntimes_core.framework.configuration.models import configured_profiles
 from kruntimes_core.framework.configuration.selection import configured_plugins
 from kruntimes_core.framework.plugin_registry import LoadedPlugin, PluginFile, PluginRegistry
@@ -81,29 +81,35 @@ class LivePlanner:
 
     def __init__(self, config: str | None, files: Sequence[PluginFile]) -> None:
         """Load the configuration from the path `config`. Raise `InputError` if it cannot be used."""
-        self.configuration = configuration_from(config)
-        self.registry = PluginRegistry(files=files)
-        self.calls = with_time_limit(self.registry.current)
+        self._choice = SetupChoice(None if config is None else configuration_from(config), files)
+        self.calls = self._choice.calls
         self.is_trial = config is not None or bool(files)
         """Whether the user chose the plugins, and so wants to see what those would decide."""
 
     def planned(
-        self, access: ClusterAccess, world: PlanInput, namespace: str | None, *asked: Run
-    ) -> tuple[Planner, LastWords]:
-        """Plan with new instances of the plugins, and return the planner and the scheduler's last words.
+        self,
+        access: ClusterAccess,
+        world: PlanInput,
+        namespace: str | None,
+        *asked: Run,
+        unreachable: InputError | None = None,
+    ) -> tuple[Planner, LastWords, Setup]:
+        """Plan with new instances of the plugins. Return the planner, the last words and the setup.
 
         asked: the Runs that stay in the plan even if their last word overrules it.
+        unreachable: see `SetupChoice.for_cluster`.
         Raises: `InputError` if the plugins cannot be built or the cluster cannot be read.
         """
-        configuration = self.configuration
-        registry = self.registry
+        setup = self._choice.for_cluster(access, unreachable)
+        configuration = setup.configuration
+        profiles = setup.profiles
+        registry = self._choice.registry
         kept = None if self.is_trial else asked
-        profiles = self.calls.call(lambda: build_profiles(configuration, registry))
         world, words = live_input(access, world, profiles, configuration, registry, kept)
         now = world.time.at(Settings.of(configuration).heartbeat_staleness)
         planner = Planner(world, profiles, configuration, now, namespace, registry.current, live=True)
         self.calls.call(lambda: list(planner.decisions()))
-        return planner, words
+        return planner, words, setup
 
 
 def live_input(

@@ -57,6 +57,10 @@ LIVE = click.option(
     " --config and --plugin imply it.",
 )
 
+LIVE_CONFIG = click.option(
+    "--config", metavar="FILE", help="The configuration to plan with. Default: the scheduler's."
+)
+
 FORMS = ("table", "wide", "json", "yaml", "name")
 """All forms of `-o`, named as in kubectl."""
 TABLE_OR_DOCUMENT = ("table", "json")

@@ -162,6 +162,7 @@ def plan(
     # Imported late, as below: help needs neither YAML nor the engine.
     from kruntimes_core.cli import plan_output
     from kruntimes_core.cli.printed_commands import answer_on_cluster, replacement_notes
+    from kruntimes_core.lab.offline_plan.unstartable_runs import UnstartableRuns
     from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 
     options = question.parsed()
@@ -176,7 +177,8 @@ def plan(
         reading, planner, calls, last_words, configuration_problem = _make_plan(
             read, access, namespace, now, config, plugin_files, options.what_if, run_finders
         )
-        decisions = list(planner.decision_documents())
+        unstartable = UnstartableRuns(reading.world)
+        decisions = list(map(unstartable.decision, planner.decision_documents()))
     cluster = access.reached if access else cluster
     head = _head(planner, configuration_problem)
     states = planner.pod_states
@@ -196,6 +198,7 @@ def plan(
         answers = calls.call(
             lambda: _answers(planner, reading.world, run_finders, options, last_words, trial)
         )
+        answers = list(map(unstartable.answer, answers))
         _show_answers(head, [answer_on_cluster(answer, cluster) for answer in answers], form, question)
         error_count = print_notes(plan_output.broken_plugins(planner.plugin_errors))
         return _exit_code(answers, error_count)
@@ -203,7 +206,7 @@ def plan(
     plan_output.show(
         head,
         decisions,
-        calls.values(planner.explained_decisions()) if explain else None,
+        map(unstartable.decision, calls.values(planner.explained_decisions())) if explain else None,
         standard_output(),
         form=form,
         namespace=namespace,
@@ -322,7 +325,7 @@ def _make_plan(
     last words, which are None for a plan on files, and why its configuration is not used, if that failed.
     """
     from kruntimes_core.cli import plan_output
-    from kruntimes_core.cli.plan_setup import SetupChoice
+    from kruntimes_core.cli.plan_setup import SetupChoice, defaults_warning
     from kruntimes_core.engine.engine import Settings
     from kruntimes_core.framework.configuration import configuration_from, effective_document
     from kruntimes_core.lab.offline_plan.changed_input import changed_objects, changed_profiles
@@ -333,14 +336,13 @@ def _make_plan(
     # Read all input first: plugins may change the working directory, the recursion limit and more.
     reading = read(namespace)
     reading.refuse_new_unreadable_runs(namespace)
-    choice = SetupChoice(given, access, reading.dumped_configurations, plugin_files)
+    choice = SetupChoice(given, plugin_files)
     registry = choice.registry
     calls = choice.calls
-    setup = choice.setup()
+    setup = choice.for_cluster(access) if access else choice.for_files(reading.dumped_configurations)
     configuration = setup.configuration
     profiles = setup.profiles
-    if setup.problem:
-        print_note(f"warning: this plan uses the default configuration: {setup.problem}")
+    print_notes(defaults_warning(setup.problem))
     print_notes(setup.warnings)
     world = reading.world
     if world.only_namespace and not world.runs:

@@ -226,7 +226,7 @@ def guessed_usage(unreadable: Iterable[Unreadable], namespace: str | None) -> It
 
 
 def platform_problems(reading: Reading, namespace: str | None) -> Iterator[str]:
-    """Yield a warning for each Run that the platform cannot read. It changes no decision of the plan."""
+    """Yield a warning for each Run that the platform cannot read, in any phase."""
     for observation, where in reading.platform_problems:
         run = observation.run
         problem = observation.platform_problem

@@ -1,7 +1,7 @@
-"""Chooses the configuration of `kruntimes plan`, and builds its plugins.
+"""Chooses the configuration of a plan or of a simulation, and builds its plugins.
 
-That of `--config` comes first, and then the scheduler's. If the scheduler's cannot be had or loaded, the plan
-uses the defaults, because a stored dump must open on any machine.
+That of `--config` comes first, and then the scheduler's. If the scheduler's cannot be had or loaded, the
+defaults replace it, because a stored dump must open on any machine.
 """
 
 from __future__ import annotations
@@ -37,49 +37,60 @@ class Setup:
     warnings: Sequence[str] = ()
 
 
+def defaults_warning(problem: str | None, what: str = "plan") -> list[str]:
+    """Return the line with which a command begins if its `Setup` has a problem, else no line."""
+    return [f"warning: this {what} uses the default configuration: {problem}"] if problem else []
+
+
 class SetupChoice:
-    """Chooses between the given configuration, the scheduler's and the defaults."""
+    """Chooses between the given configuration, the scheduler's and the defaults.
 
-    def __init__(
-        self,
-        given: Configuration | None,
-        access: ClusterAccess | None,
-        dumped: Sequence[object],
-        plugin_files: Sequence[PluginFile],
-    ) -> None:
-        """Get the scheduler's configuration if it is needed, before a plugin can change the process.
+    Each method builds new instances of the plugins. It raises `InputError` if the given configuration or the
+    defaults do not work.
+    """
 
-        access: the cluster of a live plan, or None for a plan on files.
-        dumped: the configuration of each state dump in the input.
-        """
+    def __init__(self, given: Configuration | None, plugin_files: Sequence[PluginFile]) -> None:
+        """Import no plugin yet, because plugins may change the working directory and more."""
         self._given = given
-        self._document: object = None
-        self._versions: Mapping[str, str] = {}
-        self._problem: str | None = None
-        try:
-            if given is None and access is not None:
-                self._document, self._versions = fetch_configuration(access)
-            elif given is None and dumped:
-                self._document = dumped_configuration(dumped)
-        except InputError as error:
-            self._problem = str(error)
         self.registry = PluginRegistry(files=plugin_files)
         self.calls = with_time_limit(self.registry.current)
 
-    def setup(self) -> Setup:
-        """Build the plugins. Raise `InputError` if the given configuration or the defaults do not work."""
-        if self._document is None:
-            configuration = self._given or Configuration()
-            return Setup(configuration, self._build(configuration), self._problem)
+    def for_cluster(self, access: ClusterAccess, unreachable: InputError | None = None) -> Setup:
+        """Choose the setup for live objects.
+
+        unreachable: the problem to report if asking the scheduler has just failed, which can take long.
+        """
+        if self._given is not None:
+            return Setup(self._given, self._build(self._given))
+        if unreachable is not None:
+            return self._defaults(unreachable)
         try:
-            configuration = usable_configuration(self._document, self._versions, self.registry)
+            document, versions = fetch_configuration(access)
+        except InputError as error:
+            return self._defaults(error)
+        return self._of_scheduler(document, versions)
+
+    def for_files(self, dumped: Sequence[object]) -> Setup:
+        """Choose the setup for files. `dumped` has the configuration of each state dump among them."""
+        if self._given is not None or not dumped:
+            configuration = self._given or Configuration()
+            return Setup(configuration, self._build(configuration))
+        try:
+            document = dumped_configuration(dumped)
+        except InputError as error:
+            return self._defaults(error)
+        return self._of_scheduler(document, {})
+
+    def _of_scheduler(self, document: object, versions: Mapping[str, str]) -> Setup:
+        try:
+            configuration = usable_configuration(document, versions, self.registry)
         except InputError as error:
             return self._defaults(error)
         try:
             profiles = self._build(configuration)
         except (ConfigurationError, LoadError) as error:
             return self._defaults(unusable_error(error))
-        return Setup(configuration, profiles, warnings=list(version_warnings(profiles, self._versions)))
+        return Setup(configuration, profiles, warnings=list(version_warnings(profiles, versions)))
 
     def _defaults(self, problem: InputError) -> Setup:
         configuration = Configuration()

@@ -40,14 +40,20 @@ def fetch_configuration(access: ClusterAccess) -> tuple[dict[str, Any], dict[str
         document = access.get("/configuration")
         plugins = access.get("/plugins")
     except (SchedulerUnreachableError, PageError) as error:
-        raise InputError(f"cannot ask the scheduler, so {_CONFIG_ADVICE}; {error}") from error
+        raise unasked_error(error) from error
     problem = wrong_format(document, Configuration().api_version) or wrong_format(
         plugins, plugins_document([])["apiVersion"]
     )
     if problem:
-        raise InputError(f"cannot ask the scheduler, so {_CONFIG_ADVICE}; {problem}")
+        raise unasked_error(problem)
     active = (plugin for plugin in plugins["plugins"] if plugin["state"] == "active")
     return document, {plugin["name"]: f"{plugin['distribution']} {plugin['version']}" for plugin in active}
+
+
+def unasked_error(cause: Exception | str | None = None) -> InputError:
+    """Return the error for a scheduler that cannot be asked. Omit a cause that is reported elsewhere."""
+    problem = f"cannot ask the scheduler, so {_CONFIG_ADVICE}"
+    return InputError(f"{problem}; {cause}" if cause else problem)
 
 
 def dumped_configuration(documents: Sequence[object]) -> object:

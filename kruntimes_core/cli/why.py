@@ -8,8 +8,8 @@ import click
 
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import (
-    CONFIG,
     LIVE,
+    LIVE_CONFIG,
     NAMESPACE,
     PLUGIN,
     ClusterOptions,
@@ -19,7 +19,7 @@ from kruntimes_core.cli.options import (
 )
 from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.cli.question_options import find_run, question_options
-from kruntimes_core.output.screen import print_lines, standard_output
+from kruntimes_core.output.screen import print_lines, print_notes, standard_output
 from kruntimes_core.server.answer_query import QuestionOptions
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 )
 @question_options
 @LIVE
-@CONFIG
+@LIVE_CONFIG
 @PLUGIN
 @cluster_options
 @output_option(
@@ -77,6 +77,7 @@ def why(
     from kruntimes_core.cli.answer_output import answer_lines
     from kruntimes_core.cli.cluster_access import ClusterAccess
     from kruntimes_core.cli.cluster_answers import ClusterAnswers
+    from kruntimes_core.cli.plan_setup import defaults_warning
     from kruntimes_core.cli.printed_commands import answer_on_cluster
     from kruntimes_core.output.documents import write_json, write_yaml
 
@@ -85,6 +86,7 @@ def why(
         ask = answers.by_plan if live or config or plugin_files else answers.by_scheduler
         found = find_run(run, namespace, lambda named, name: ask(named or access.namespace, name))
         answer = answer_on_cluster(found, access.reached)
+    print_notes(defaults_warning(answer["basis"].get("configurationProblem")))
     if form in ("table", "wide"):
         screen = standard_output()
         print_lines(answer_lines(answer, screen, question, wide=form == "wide"), screen)

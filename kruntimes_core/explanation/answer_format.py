@@ -6,9 +6,7 @@ The docstring of each key is its text in docs/reference/formats.md.
 # Ruff cannot see that a base class from another module is a TypedDict, whose keys may be in camel case.
 # ruff: noqa: N815
 
-from __future__ import annotations
-
-from typing import Literal, TypedDict
+from typing import Literal, NotRequired, TypedDict
 
 from kruntimes_core.engine.decision_format import (
     CandidateDocument,
@@ -191,6 +189,9 @@ class BasisDocument(TypedDict):
     """The active plugins of that profile."""
     notes: list[str]
     """Remarks in words."""
+    configurationProblem: NotRequired[str]
+    """Only if a plan uses the defaults: why it cannot use
+    [the scheduler's configuration](cli.md#the-configuration-of-a-plan)."""
 
 
 class AnswerDocument(DecisionDocument):

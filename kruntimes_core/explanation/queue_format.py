@@ -3,9 +3,7 @@
 The docstring of each key is its text in docs/reference/formats.md.
 """
 
-from __future__ import annotations
-
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 
 class InRuntime(TypedDict):
@@ -176,6 +174,9 @@ class QueueBasisDocument(TypedDict):
     """`host` (the scheduler) or `live` (a plan on live objects)."""
     notes: list[str]
     """Remarks in words."""
+    configurationProblem: NotRequired[str]
+    """Only if a plan uses the defaults: why it cannot use
+    [the scheduler's configuration](cli.md#the-configuration-of-a-plan)."""
 
 
 class QueueDocument(TypedDict):
@@ -186,7 +187,7 @@ class QueueDocument(TypedDict):
     now: str
     """When the document was made."""
     basis: QueueBasisDocument
-    """`source` and `notes`, as in [an explanation](#basis)."""
+    """`source`, `notes` and `configurationProblem`, as in [an explanation](#basis)."""
     summary: str
     """The state of the queue in words."""
     states: dict[str, int]

@@ -1,4 +1,4 @@
-"""`plan` uses the configuration of a dump's or a cluster's scheduler, or says that it cannot."""
+"""Plans and simulations use the configuration of a dump's or a cluster's scheduler, or say why not."""
 
 import json
 from pathlib import Path
@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from embedded.bodies import run_body
-from kruntimes_core.cli.cluster_access import ClusterAccess
+from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
 from kruntimes_core.cli.main import main
 from kruntimes_core.framework.configuration import effective_document, load_configuration, plugins_document
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
@@ -123,3 +123,77 @@ def test_a_live_plan_asks_the_scheduler_and_works_without_one(here, plan, monkey
     assert plan("--live") == (1, None)
     # The pages are used up, so this would fail if it asked the scheduler.
     assert plan("--live --config defaults.yaml") == (2, None)
+
+
+@pytest.fixture
+def blocked(here, plan, capsys):
+    """Returns whether `why` or `queue` finds r2 blocked, and why it uses the defaults, or None."""
+    here.runtime_pod()
+    for name in ("r1", "r2"):
+        here.create("runs", "team-a", run_body(name, labels=TENANT))
+
+    def asked(line):
+        main([*line.split(), "-o", "json"])
+        out, notes = capsys.readouterr()
+        document = json.loads(out)
+        problem = document["basis"].get("configurationProblem")
+        assert notes.startswith(f"{DEFAULTS}{problem}\n") if problem else DEFAULTS not in notes
+        causes = document["groups"] if line.startswith("queue") else [document]
+        return any(cause["plugin"] == "FairShare" for cause in causes), problem
+
+    return asked
+
+
+@pytest.mark.parametrize("line", ["why r2 --live", "why r2", "queue --live", "queue"])
+def test_why_and_queue_plan_with_the_quota_of_the_scheduler(blocked, monkeypatch, line):
+    pages = {"/configuration": as_served(QUOTA), "/plugins": plugins_document([])}
+
+    def get(_, path, query=None):
+        if path not in pages:
+            raise PageError(503, "not the leader")
+        return pages[path]
+
+    monkeypatch.setattr(ClusterAccess, "get", get)
+    assert blocked(line) == (True, None)
+    assert blocked(f"{line} --config defaults.yaml") == (False, None)
+    pages["/configuration"] = enabling("Gpu") | {"apiVersion": "kruntimes.io/config/v1"}
+    is_blocked, problem = blocked(line)
+    assert (is_blocked, "this machine lacks: Gpu" in problem) == (False, True)
+
+
+@pytest.mark.parametrize("line", ["why r2 --live", "why r2", "queue --live", "queue"])
+def test_an_unreachable_scheduler_is_asked_only_once(blocked, monkeypatch, line):
+    asked = []
+
+    def get(_, path, query=None):
+        asked.append(path)
+        raise SchedulerUnreachableError("no route")
+
+    monkeypatch.setattr(ClusterAccess, "get", get)
+    is_blocked, problem = blocked(line)
+    assert (is_blocked, problem.startswith("cannot ask the scheduler"), len(asked)) == (False, True, 1)
+
+
+def test_a_simulation_follows_the_quota_of_a_dump(plan, capsys):
+    Path("t.csv").write_text("arrival,duration,runtime,label.tenant\n0,10,py,a\n0,10,py,a\n")
+
+    def simulated(options):
+        assert main(["simulate", "--trace", "t.csv", "-o", "json", *options.split()]) == 0
+        out, notes = capsys.readouterr()
+        document = json.loads(out)
+        problem = document.get("configurationProblem")
+        warning = f"warning: this simulation uses the default configuration: {problem}\n"
+        assert notes.startswith(warning) == bool(problem)
+        return round(document["waitSeconds"]["max"]), problem
+
+    given = dump(as_served(QUOTA))
+    assert simulated(given) == (10, None)
+    assert simulated(f"{given} --pods 2") == (10, None)
+    Path("s.yaml").write_text(
+        "apiVersion: kruntimes.io/scenario/v1\ndump: dump.json\nstreams: [{name: s, trace: {file: t.csv}}]"
+    )
+    assert main(["simulate", "s.yaml"]) == 0
+    assert "plugins with the scheduler's configuration: " in capsys.readouterr().err
+    assert simulated(f"{given} --config defaults.yaml") == (0, None)
+    wait, problem = simulated(dump(enabling("Gpu")))
+    assert (wait, "this machine lacks: Gpu" in problem) == (0, True)

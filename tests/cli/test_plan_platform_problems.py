@@ -1,4 +1,6 @@
-"""`plan` refuses a new Run that the platform cannot read, and warns of one that a cluster already has."""
+"""`plan` refuses a new Run that the platform cannot read, and calls none of a cluster Scheduled."""
+
+import json
 
 import pytest
 import yaml
@@ -51,11 +53,23 @@ def test_the_advice_for_a_bare_number_is_a_unit_and_not_quotes(plan, path):
     assert "warning" not in plan(run_with(path, "5s"))[1]
 
 
-@pytest.mark.parametrize("arguments", [[], ["--explain", "r"]])
-def test_a_live_plan_warns_too(here, capsys, arguments):
+@pytest.mark.parametrize("arguments", [[], ["--explain"], ["--explain", "r"]])
+def test_a_pending_run_of_a_cluster_is_not_called_scheduled(plan, arguments):
+    code, notes = plan(run_with(TIMEOUT, "1d", uid="1"), *arguments)
+    assert (code, "delete the Run" in notes) == (1, True)
+    assert plan(run_with(TIMEOUT, "24h", uid="1"), *arguments)[0] == 0
+
+
+@pytest.mark.parametrize("line", ["plan --live", "plan --live --explain r", "why r --live"])
+def test_a_live_plan_says_that_the_run_never_starts(here, capsys, line):
     here.runtime_pod()
     here.create("runs", "team-a", run_with(TIMEOUT, "1d"))
-    assert main(["plan", "--live", *arguments]) == 0
-    notes = capsys.readouterr().err
-    assert f"warning: the cluster: {WORDS}" in notes
-    assert "delete the Run" in notes
+    assert main(line.split()) == 1
+    out, notes = capsys.readouterr()
+    assert ("Scheduled" in out, "never start" in out, "spec.timeout: '1d'" in out) == (False, True, True)
+    assert "delete the Run" in (out + notes).replace("Delete", "delete")
+    main([*line.split(), "-o", "json"])
+    document = json.loads(capsys.readouterr().out)
+    (decision,) = document.get("decisions", [document])
+    assert (decision["outcome"], decision["pod"], decision["never"]) == ("Waiting", None, True)
+    assert decision["reason"] == "PlatformCannotRead"

@@ -126,6 +126,12 @@ def test_a_scenario_places_the_same_number_of_runs(file, document_of):
     assert result["runs"]["placed"] == placed
 
 
+def test_a_result_that_fell_back_to_the_defaults_can_be_compared(document_of):
+    stored = HERE / "results/0.16.0-defaults.json"
+    assert "configurationProblem" in json.loads(stored.read_text())
+    assert document_of("compare", stored, stored)["figures"]["waitSeconds.mean"]["a"] > 0
+
+
 @each("traces/*.csv")
 def test_a_trace_waits_the_same_and_its_result_can_be_compared(file, document_of, tmp_path):
     stored, today = HERE / f"results/{file.stem}.json", tmp_path / "today.json"

@@ -9,6 +9,7 @@ from typing import cast
 
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError, both_failed
 from kruntimes_core.cli.live_planner import LivePlanner
+from kruntimes_core.cli.scheduler_configuration import unasked_error
 from kruntimes_core.engine.pending_runs import PendingState
 from kruntimes_core.explanation.queue_document import QUEUE_API_VERSION
 from kruntimes_core.explanation.queue_format import GroupDocument, QueueDocument, QueuedRunDocument
@@ -42,20 +43,25 @@ class ClusterQueue:
             return self._fall_back_to_plan(problem)
         return cast("QueueDocument", document)
 
-    def by_plan(self) -> QueueDocument:
+    def by_plan(self, unreachable: InputError | None = None) -> QueueDocument:
         """Compute the queue from a plan with the local plugins, and from the scheduler's last words.
 
+        unreachable: see `SetupChoice.for_cluster`.
         Raises: `InputError` if the plugins cannot be built or the cluster cannot be read.
         """
         world = self.access.read(self.namespace).world
-        planner, last_words = self.planner.planned(self.access, world, self.namespace)
+        planner, last_words, setup = self.planner.planned(
+            self.access, world, self.namespace, unreachable=unreachable
+        )
         document = self.planner.calls.call(
             lambda: planner.queue(self.runs, reported_groups(last_words.left_out))
         )
+        if setup.problem:
+            document["basis"]["configurationProblem"] = setup.problem
         notes = document["basis"]["notes"]
         placed = {decision["uid"] for decision in planner.decision_documents() if decision["pod"]}
         notes += [*last_word_notes(last_words.differing(placed)), *last_words.events_note()]
-        notes.append("planned on live objects: the scheduler may have other plugins or settings")
+        notes.extend(setup.warnings)
         if document["states"][PendingState.QUEUED]:
             notes.append("the queued Runs fit now: if they stay Pending, check that a scheduler is running")
         notes.extend(planner.skipped_reserves)
@@ -65,8 +71,9 @@ class ClusterQueue:
 
     def _fall_back_to_plan(self, problem: str, scheduler_error: Exception | None = None) -> QueueDocument:
         """Compute the queue by a plan, and add a note that says why the scheduler did not give it."""
+        unreachable = unasked_error() if isinstance(scheduler_error, SchedulerUnreachableError) else None
         try:
-            document = self.by_plan()
+            document = self.by_plan(unreachable)
         except InputError as error:
             raise both_failed(error, problem, scheduler_error) from error
         document["basis"]["notes"].insert(0, problem)

@@ -8,8 +8,8 @@ import click
 
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import (
-    CONFIG,
     LIVE,
+    LIVE_CONFIG,
     NAMESPACE,
     PLUGIN,
     ClusterOptions,
@@ -44,7 +44,7 @@ _EXAMPLES = examples("kruntimes queue -A", "kruntimes queue -n team-a -o wide", 
     help="List only the first N Runs. Default: 1000.",
 )
 @LIVE
-@CONFIG
+@LIVE_CONFIG
 @PLUGIN
 @cluster_options
 def queue(

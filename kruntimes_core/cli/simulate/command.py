@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from contextlib import chdir, closing
 from dataclasses import replace
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
@@ -16,8 +18,10 @@ from kruntimes_core.cli.simulate.workload_options import WorkloadOptions, worklo
 from kruntimes_core.output.screen import print_lines, print_note, print_notes, standard_output
 
 if TYPE_CHECKING:
+    from kruntimes_core.cli.plan_setup import Setup
     from kruntimes_core.framework.plugin_registry import PluginFile
     from kruntimes_core.lab.simulation.simulation_format import Simulation
+    from kruntimes_core.lab.simulation.workloads import Workloads
 
 
 def _print_schema(ctx: click.Context, _: click.Parameter, asked: bool) -> None:
@@ -53,7 +57,8 @@ def _print_schema(ctx: click.Context, _: click.Parameter, asked: bool) -> None:
 @click.option(
     "--config",
     metavar="FILE",
-    help="The configuration to simulate. Default: with --live the scheduler's, else all defaults.",
+    help="The configuration to simulate. Default: the scheduler's with --live or a state dump, else all"
+    " defaults.",
 )
 @PLUGIN
 @output_file_option(
@@ -96,7 +101,8 @@ def simulate(
     2 bad input, a broken plugin, or the cluster cannot be read.
     """
     # Imported late: help needs neither YAML nor the engine.
-    from kruntimes_core.cli.simulate.plugin_notes import plugin_lines, unused_dump_lines
+    from kruntimes_core.cli.scheduler_configuration import SCHEDULERS
+    from kruntimes_core.cli.simulate.plugin_notes import plugin_lines
     from kruntimes_core.cli.simulate.running import SimulationRunner
     from kruntimes_core.framework.configuration import configuration_from
     from kruntimes_core.lab.simulation.cluster_objects import lacking_resources
@@ -112,11 +118,15 @@ def simulate(
         workload = workload._replace(pods=1)
     rule_files = [file for file in (config, *(plugin.file for plugin in plugin_files)) if file]
     output_names = {"--runs-out": runs_out, "--html": html}
+    config_source = config or "the default configuration"
+    problem = None
     if live is None:
-        workloads = workload.read(scenario)
-        config_source = config or "the default configuration"
+        workloads, setup = _read_files(workload, scenario, plugin_files, has_config=config is not None)
+        if setup is not None:
+            configuration = setup.configuration
+            problem = setup.problem
+        from_scheduler = setup is not None and problem is None
     else:
-        from kruntimes_core.cli.scheduler_configuration import SCHEDULERS
         from kruntimes_core.cli.simulate.live_input import read_live
 
         workload.check_for_live(scenario)
@@ -130,8 +140,10 @@ def simulate(
         live_input.say_how_to_repeat(workload, {"--pods-for": pods_for}, plugin_files)
         workloads = live_input.workloads
         configuration = live_input.configuration
-        config_source = config or SCHEDULERS
-        rule_files = rule_files if config else [SCHEDULERS, *rule_files]
+        from_scheduler = config is None
+    if from_scheduler:
+        config_source = SCHEDULERS
+        rule_files = [SCHEDULERS, *rule_files]
     outputs = checked_outputs(output_names, [*workloads.files, *rule_files])
     if scenario is None and not targets:
         workloads = workloads.with_pod_history(print_note)
@@ -148,9 +160,9 @@ def simulate(
         simulator = runner.simulate(sample, "simulating")
         findings = []
     print_notes(plugin_lines(simulator.engine.profiles, config_source))
-    if config is None:
-        print_notes(unused_dump_lines(simulator.engine.profiles, workloads.cluster.dumped_plugins))
     document = result_of(simulator, other_pods=workloads.other_pods or bool(targets))
+    if problem:
+        document["configurationProblem"] = problem
     document["workload"] = fingerprint(sample)
     document["podsFor"] = findings
     # Write the files first, because the reader of the output may go away.
@@ -163,6 +175,29 @@ def simulate(
     _show(document, form)
     met = all(finding["met"] for finding in findings)
     return Exit.DONE if met and not document["runs"]["unplaced"] else Exit.NEGATIVE_RESULT
+
+
+def _read_files(
+    workload: WorkloadOptions, scenario: str | None, plugin_files: tuple[PluginFile, ...], *, has_config: bool
+) -> tuple[Workloads, Setup | None]:
+    """Read the workloads. Also return the setup for their state dumps, unless `--config` replaces it."""
+    from kruntimes_core.cli.plan_setup import SetupChoice, defaults_warning
+
+    # The notes wait, because a warning about the configuration must be the first line.
+    notes: list[str] = []
+    try:
+        workloads = workload.read(scenario, notes.append)
+        dumped = workloads.cluster.dumped_configurations
+        if has_config or not dumped:
+            return workloads, None
+        choice = SetupChoice(None, plugin_files)
+        # A plugin may change the working directory, and the command has yet to use relative paths.
+        with chdir(Path.cwd()), closing(choice.calls):
+            setup = choice.for_files(dumped)
+        print_notes(defaults_warning(setup.problem, "simulation"))
+        return workloads, setup
+    finally:
+        print_notes(notes)
 
 
 def _show(document: Simulation, form: str) -> None:

@@ -120,7 +120,7 @@ def _sentences(planned: AnswerDocument, reported: ReportedRun) -> Iterator[str]:
     if word.tier is Tier.NEVER:
         yield "Waiting does not help."
     if not word.overrules:
-        yield f"A plan with the default plugins and settings would place it on {planned['pod']} now."
+        yield f"A plan on the live objects would place it on {planned['pod']} now."
     elif planned["tier"] in (Tier.NOW, Tier.NEVER) and planned["message"] != word.message:
         yield f"Apart from that, it would be {planned['message']}."
 

@@ -46,8 +46,8 @@ class ClusterObjects:
     workspaces: Sequence[Workspace] = ()
     files: Sequence[str] = ()
     watched: WatchedInput = field(default_factory=lambda: WatchedInput(follows_dump=False))
-    dumped_plugins: frozenset[str] = frozenset()
-    """The plugins that were active in the scheduler, if the files include a state dump."""
+    dumped_configurations: tuple[object, ...] = ()
+    """The unchecked `configuration` of each state dump among the files."""
 
     @property
     def pods_created(self) -> dict[str, datetime]:
@@ -183,4 +183,4 @@ def read_dump(filenames: Sequence[str], note: Note) -> ClusterObjects:
         left_out_runs=[f"{observation.run.namespace}/{observation.run.name}" for observation in world.runs],
     )
     workspaces = [observation.workspace for observation in world.workspaces]
-    return ClusterObjects(pods, workspaces, files, watched, reading.dumped_plugins)
+    return ClusterObjects(pods, workspaces, files, watched, reading.dumped_configurations)

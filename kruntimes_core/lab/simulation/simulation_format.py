@@ -256,6 +256,9 @@ class Simulation(_Head, RunFigures):
     warnings: NotRequired[list[str]]
     """Warnings about settings without effect, and about
     [real waits that differ](#when-real-and-simulated-waits-differ)."""
+    configurationProblem: NotRequired[str]
+    """Only if the simulation uses the defaults: why it cannot use
+    [a state dump's configuration](cli.md#the-configuration-of-a-plan)."""
     workload: NotRequired[Fingerprint]
     """Digests that do not depend on the configuration or on watched objects."""
     podsFor: NotRequired[list[Sizing]]

@@ -274,16 +274,15 @@ def test_an_unusable_configuration_from_the_scheduler_gives_an_error_that_asks_f
     assert said in line
 
 
-def test_the_configuration_in_a_state_dump_is_mentioned_unless_one_is_given(command, kubeconfig):
+def test_the_configuration_in_a_state_dump_is_used_if_its_plugins_are_here(command, kubeconfig):
     (extension,) = yaml.safe_load(kubeconfig.read_text())["contexts"][0]["context"]["extensions"]
     with urlopen(f"http://{extension['extension']['address']}/dump") as page:
         Path("dump.json").write_bytes(page.read())
     Path("t.csv").write_text("arrival,duration\n0,1\n")
     line = "simulate --trace t.csv -f dump.json"
-    assert "the configuration in the state dump, which enables Closed, FairShare, is not" in command(line)[1]
-    Path("c.json").write_text(json.dumps(json.loads(Path("dump.json").read_text())["configuration"]))
-    errors = command(f"{line} --config c.json --plugin closed.py")[1]
-    assert ("state dump" in errors, "FairShare, Closed" in errors) == (False, True)
+    assert "this machine lacks: Closed" in command(line)[1].splitlines()[0]
+    errors = command(f"{line} --plugin closed.py")[1]
+    assert ("default configuration" in errors, "FairShare, Closed" in errors) == (False, True)
 
 
 @pytest.mark.slow

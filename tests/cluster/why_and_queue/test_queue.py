@@ -125,7 +125,8 @@ def test_permissions_in_one_namespace_are_enough_for_a_local_plan(here: Workstat
     groups = [(one["state"], one["reason"]) for one in document["groups"]]
     assert groups == [("waiting", "InsufficientCapacity"), ("queued", None)]
     assert [(run["name"], run["group"]) for run in document["runs"]] == [("a", 1), ("b", 1), ("c", 0)]
-    assert notes.startswith("the scheduler gave no queue: ")
+    assert notes.startswith("warning: this plan uses the default configuration: cannot ask the scheduler")
+    assert notes.splitlines()[1].startswith("the scheduler gave no queue: ")
     assert "check that a scheduler is running" in notes
 
     assert main(["queue", "-A"]) == 2

@@ -244,7 +244,8 @@ async def the_commands_that_only_look_show_the_cause(site: AdvisedSite) -> None:
     await _succeeds(site, RBAC, [f"{rbac} --config={site.scheduler.config}"], "configmaps")
     while "message" not in (await site.api.get(RUNS, "limited")).get("status", {}):
         await asyncio.sleep(0.2)
-    details = await site.paste(_one(WHY, await site.why("limited", "limit", "--live")))
+    # Without the plugin Budgets, the plan uses the defaults, and knows the limit only from the last word.
+    details = await site.paste(_one(WHY, await site.why("limited", "limit", "--live", with_plugins=False)))
     assert (details.code, "tenant ci" in " ".join(details.output.split())) == (1, True)
 
     await site.make_unready(*site.pods())

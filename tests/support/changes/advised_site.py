@@ -140,7 +140,7 @@ class AdvisedSite(GuardedSite):
             assert time.monotonic() < deadline, f"waited in vain for {sign!r} in {page.body}"
             await asyncio.sleep(_POLL_SECONDS)
 
-    async def why(self, run: str, sign: str, *options: str) -> list[str]:
+    async def why(self, run: str, sign: str, *options: str, with_plugins: bool = True) -> list[str]:
         """Return the commands that `why` prints, once the scheduler's summary of the Run contains `sign`."""
         await self._until_summary_has(run, sign)
         cluster = [
@@ -148,7 +148,7 @@ class AdvisedSite(GuardedSite):
             f"--debug-address={self.scheduler.debug_address}",
         ]
         line = shlex.join(["kruntimes", "why", run, "-n", self.api.namespace, *cluster, *options])
-        command = await self._shell(line)
+        command = await self._shell(line if with_plugins else f"PYTHONPATH= {line}")
         assert command.code == 1
         self.quoted = re.findall(r"`(kubectl [^`]+)`", " ".join(command.output.split()))
         # A sentence that was wrapped can also begin with the name of a program, but it is indented less.
