@@ -7,13 +7,17 @@ from __future__ import annotations
 
 import json
 import re
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 import yaml
+from changes.standin import DEPLOYMENTS, deployment
 
 from kruntimes_core.cli.main import main
 from programs import HELM, HELM_3
+from realcluster.client import RUNTIMES
+from realcluster.ledger import Follower
 from tests.deploy.operator_shell import MANIFEST, operator
 from tests.docs.pages import blocks_of, page
 
@@ -35,6 +39,29 @@ CHANGE = APPLY | {
     f" --patch '{json.dumps({'spec': LARGER | {'replicas': 4}})}'",
     "replace": "kubectl replace --filename runtime.yaml",
 }
+
+
+@pytest.fixture(autouse=True)
+def _deployments_follow(cluster, namespace):
+    """Give each Runtime a Deployment of its size, because `scale` waits for that."""
+    client, sizes = cluster.client(), {}
+
+    def follow(_, event):
+        name, size = event["object"]["metadata"]["name"], event["object"]["spec"]["replicas"]
+        if name not in sizes:
+            labels = {"runtime": name, "app": f"kruntimes-{name}"}
+            pod_spec = {"containers": [{"name": "runtime", "image": "unused"}]}
+            client.create(DEPLOYMENTS, deployment(name, labels, size, pod_spec), namespace)
+        if sizes.get(name) != size:
+            sizes[name] = size
+            resized = client.patch(DEPLOYMENTS, name, {"spec": {"replicas": size}}, namespace)
+            status = {"observedGeneration": resized.body["metadata"]["generation"]}
+            client.patch(DEPLOYMENTS, name, {"status": status}, namespace, "status")
+
+    with closing(Follower(client, RUNTIMES, namespace, follow)):
+        yield
+    for name in sizes:
+        client.delete(DEPLOYMENTS, name, namespace)
 
 
 def advice(section):
@@ -126,7 +153,7 @@ def test_a_helm_upgrade_with_the_current_sizes_keeps_them(operator, helm):
     (operator.folder / "helm").symlink_to(helm.need())
     (operator.folder / "runtimes-chart").symlink_to(Path(__file__).with_name("data") / "runtimes-chart")
     operator.run("helm install runtimes ./runtimes-chart")
-    # No controller runs here, so `drain` would see no rollout. `tests/platform` runs the whole line.
+    # No Pods run here, so `drain` would see no rollout. `tests/platform` runs the whole line.
     upgrade = re.sub(r"kruntimes drain [a-z ]+ -- ", "", advice("Helm"))
 
     for size in (5, 7):

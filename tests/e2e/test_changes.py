@@ -31,7 +31,7 @@ from realcluster.servers import Cluster
 
 pytestmark = [pytest.mark.xdist_group("changes"), pytest.mark.timeout(1800)]
 
-ROLE_OF_0_3_0 = [
+ROLE_WITHOUT_DEPLOYMENTS = [
     {"apiGroups": ["kruntimes.io"], "resources": ["runtimes"], "verbs": ["get", "patch"]},
     {"apiGroups": ["kruntimes.io"], "resources": ["runs", "persistentworkspaces"], "verbs": ["list"]},
     {"apiGroups": [""], "resources": ["pods"], "verbs": ["list", "patch"]},
@@ -226,12 +226,13 @@ async def scale_goes_from_8_to_5_with_two_busy_and_six_pending_pods(site: Site) 
 
 
 @sequence
-async def scale_works_and_warns_with_the_role_of_0_3_0(site: Site) -> None:
+async def scale_needs_to_list_deployments_and_ignores_other_pods(site: Site) -> None:
     await site.create_runtime(3)
     await site.add_stranger()
-    command = await site.run("scale", "py", "--replicas=2", rules=ROLE_OF_0_3_0)
-    assert (command.code, len(site.pods())) == (0, 2)
-    assert "deployments" in command.output.lower()
+    command = await site.run("scale", "py", "--replicas=2", rules=ROLE_WITHOUT_DEPLOYMENTS)
+    assert (command.code, await site.replicas(), site.drained()) == (2, 3, [])
+    assert "cannot list deployments.apps" in command.output
+    assert ((await site.run("scale", "py", "--replicas=2")).code, len(site.pods())) == (0, 2)
 
 
 @sequence

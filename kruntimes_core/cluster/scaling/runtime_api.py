@@ -65,6 +65,8 @@ class RuntimeApi:
         self.outages = Outages(progress)
         self.deployments_forbidden: ApiFailure | None = None
         """The refusal to list Deployments, once there has been one."""
+        self.serves_deployments = False
+        """Whether a list of Deployments has succeeded."""
 
     async def state(self, name: str) -> State:
         """Read a Runtime, its Pods and the Deployments. Raise `InputError` if there is no such Runtime.
@@ -102,13 +104,16 @@ class RuntimeApi:
         if self.deployments_forbidden is not None:
             return {}
         try:
-            listed = await self._list_if_served(DEPLOYMENTS, decode_deployment)
+            listed = await self._list(DEPLOYMENTS, decode_deployment)
         except ApiFailure as failure:
+            if failure.kind is FailureKind.MISSING:
+                return {}
             # A permission that is withdrawn later must not make a rollout look finished.
             if failure.kind is not FailureKind.FORBIDDEN or self.outages.tolerated:
                 raise
             self.deployments_forbidden = failure
             return {}
+        self.serves_deployments = True
         pods = await self.pods() if any(deployment.rolling for deployment in listed) else ()
         stuck = [pod for pod in pods if pod.problem]
         return {deployment.runtime: deployment.with_problems_of(stuck) for deployment in listed}

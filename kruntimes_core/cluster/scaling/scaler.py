@@ -126,15 +126,13 @@ class Scaler:
         """Read the state, once the controllers have had time to react to a change that was just made."""
         patient_until = loop_time() + SETTLE_SECONDS
         state = await self._state()
+        # Only the Deployment shows a rollout that waits for a quota, and whether a new size takes effect.
+        if self._api.deployments_forbidden is not None:
+            raise self._api.deployments_forbidden
         while self._is_unsettled(state) and loop_time() < patient_until:
             self._progress.wait_for("the Runtime's Deployment to catch up")
             await asyncio.sleep(emptying.POLL_SECONDS)
             state = await self._state()
-        if self._api.deployments_forbidden is not None:
-            self._say(
-                "warning: without the permission to list deployments.apps, a rollout that waits for a quota"
-                " goes unnoticed, and scaling may then end Runs: add it to your Role"
-            )
         return state
 
     def _is_unsettled(self, state: State) -> bool:
@@ -185,13 +183,19 @@ class Scaler:
     async def _until_followed(self) -> None:
         """Wait until the Deployment has the Runtime's size, or raise `StoppedError`."""
         began = loop_time()
-        while (state := await self._state()).lags:
+        while not self._has_followed(state := await self._state()):
             waited = loop_time() - max(began, self._api.outages.caught_up_at)
             # The last pause must end before the timeout, whose error would not give the cause.
             if waited >= NO_REACTION_SECONDS or loop_time() + 2 * emptying.POLL_SECONDS >= self._deadline:
                 raise StoppedError(not_followed(state))
             self._progress.wait_for("the Runtime's Deployment to catch up")
             await asyncio.sleep(emptying.POLL_SECONDS)
+
+    def _has_followed(self, state: State) -> bool:
+        if state.deployment is None:
+            # The server of `kruntimes dev` has no Deployments, so there is nothing to wait for.
+            return not self._api.serves_deployments
+        return not state.lags
 
     async def _attempt(self, state: State) -> bool:
         """Try to reach the goal from this state. Returns False if the state has to be read again."""

@@ -27,15 +27,16 @@ def shortage(state: State) -> str | None:
 
 
 def not_followed(state: State) -> str:
-    """Explain why the Deployment of a Runtime lags behind it."""
+    """Explain why the Deployment of a Runtime is missing or lags behind it."""
     _, name = state.runtime.key
     replicas = state.runtime.replicas
     wanted = f"Runtime {name} has replicas: {replicas}, but"
     if state.deployment is not None and state.deployment.replicas == replicas:
         return f"{wanted} Kubernetes has not acted on its Deployment: check kube-controller-manager"
+    problem = "it has no Deployment" if state.deployment is None else "its Deployment has not followed"
     return (
-        f"{wanted} its Deployment has not followed, because the Runtime is invalid or the platform's"
-        " controller is down: read that controller's log, and correct a mistake under kruntimes drain"
+        f"{wanted} {problem}, because the Runtime is invalid or the platform's controller is down: read that"
+        " controller's log, and correct a mistake under kruntimes drain"
     )
 
 
@@ -49,7 +50,7 @@ def _reason(state: State, deployment: str) -> str:
     if pod := next((pod for pod in state.pods if pod.cannot_start), None):
         return f"because its Pod {pod.name} {pod.problem}"
     if state.deployment is None:
-        return f"and its Deployment {deployment}, which would say why, is missing or cannot be listed"
+        return f"because its Deployment {deployment} is missing (read the log of the platform's controller)"
     if state.lags:
         advice = "if that lasts, read the log of the platform's controller"
         return f"because the controllers have not yet updated its Deployment {deployment} ({advice})"

@@ -177,6 +177,29 @@ def test_it_fails_with_the_cause_if_the_deployment_does_not_follow(goal, timeout
     on_four_pods(scene)
 
 
+@pytest.mark.parametrize("replicas", [4, 6])
+def test_it_fails_with_the_cause_if_the_runtime_has_no_deployment(replicas):
+    async def scene(site):
+        with pytest.raises(StoppedError, match=f"replicas: {replicas}, but it has no Deployment.* invalid"):
+            await Command(site, replicas).seeing().start(timeout=5)
+
+    on_four_pods(scene)
+
+
+def test_it_waits_for_the_deployment_of_a_new_runtime():
+    async def scene(site):
+        command = Command(site, 6).seeing()
+        task = command.start()
+        await passes(3)
+        assert not task.done()
+        command.transport.faults.clear()
+        command.seeing(Deployment(site))
+        await task
+        assert command.lines[-1] == "Runtime py scaled from 4 to 6"
+
+    on_four_pods(scene)
+
+
 # Missing Pods
 
 
@@ -221,7 +244,7 @@ def test_a_retired_pod_is_not_a_replica_but_is_reported_as_using_quota():
 @pytest.mark.parametrize(
     ("seen", "reason"),
     [
-        ("forbidden", "runtime-py, which would say why, is missing or cannot be listed"),
+        ("missing", "its Deployment runtime-py is missing (read the log of the platform"),
         ("lagging", "not yet updated its Deployment runtime-py (if that lasts, read the log of the platform"),
         ("silent", "its Deployment runtime-py gives no reason"),
     ],
@@ -232,21 +255,11 @@ def test_add_waits_15_seconds_for_pods_that_are_missing_without_a_known_reason(s
         resize(site, 5)
         deployment, began = Deployment(site), loop_time()
         deployment.observed = seen != "lagging"
-        command = Command(site, add=1).seeing(deployment)
-        if seen == "forbidden":
-            command.forbidding("GET", "deployments")
+        command = Command(site, add=1).seeing(*([] if seen == "missing" else [deployment]))
         assert reason in await refusal(command)
         assert loop_time() - began == pytest.approx(15)
 
     on_four_pods(scene)
-
-
-def test_it_needs_no_permission_to_list_deployments():
-    async def scene(site):
-        resize(site, 5)
-        await Command(site, add=1).forbidding("GET", "deployments").start()
-
-    under_load(scene, 6)
 
 
 def test_during_a_rollout_add_refuses_and_says_what_blocks_the_rollout():

@@ -493,13 +493,16 @@ def test_it_stops_at_a_change_of_the_runtime_that_the_deployment_does_not_show_y
     on_four_pods(scene)
 
 
-def test_with_the_role_of_an_earlier_release_it_works_and_warns_once():
+@pytest.mark.parametrize("goal", [{"replicas": 2}, {"replicas": 6}, {"add": 1}])
+def test_without_the_permission_to_list_deployments_it_changes_nothing(goal):
     async def scene(site):
-        command = Command(site, 2).forbidding("GET", "deployments")
-        await command.start()
-        assert [line for line in command.lines if "list deployments.apps" in line] == command.lines[:1]
+        command = Command(site, **goal).forbidding("GET", "deployments")
+        for call in (command.scaler.describe, command.start):
+            with pytest.raises(ApiFailure, match=r"cannot list deployments\.apps in default: forbidden"):
+                await call()
+        assert command.writes == 0
 
-    under_load(scene, 2)
+    on_four_pods(scene)
 
 
 @pytest.mark.parametrize(("replicas", "left"), [(6, 4), (4, 4), (3, 3)])
