@@ -1,11 +1,11 @@
 """`kruntimes drain` ends no Run when the real controller and Deployment replace the Pods."""
 
 import re
-import subprocess
 
 import pytest
 
-from realplatform.rollouts import change, patch_command
+from realplatform.installation import without_controller
+from realplatform.rollouts import change, dns_policy, patch_command
 from tests.docs.pages import page
 
 
@@ -48,23 +48,14 @@ def test_every_run_succeeds_during_an_upgrade_of_the_platform(platform, runtime)
 
 
 def test_the_manual_corrects_a_typo_after_a_scale_down_without_ending_a_run(platform, runtime):
-    def set_dns_policy(value):
-        return patch_command(runtime, {"template": {"spec": {"dnsPolicy": value}}})
-
-    def failure_of(*command):
-        done = subprocess.run(command, env=platform.environment, capture_output=True, text=True, check=False)
-        assert done.returncode == 1, done
-        return done.stdout + done.stderr
-
     advice = page("docs/reference/cli.md").section("Why drain or scale stops")
     words = re.search('`scale` has stopped and said "(.*?)"', advice)[1]
     where = f"--namespace={runtime.namespace}"
-    correct = ["kruntimes", "drain", "py", where, "--", *set_dns_policy("Default")]
+    correct = ["kruntimes", "drain", "py", where, "--", *patch_command(runtime, dns_policy("Default"))]
     with runtime.under_load():
-        # The Runtime's CRD accepts this value, but a Deployment does not.
-        platform.run(*set_dns_policy("Defualt"))
-        scaled = failure_of("kruntimes", "scale", "py", where, "--replicas=3", "--timeout=30s")
-        assert "kruntimes scale has drained" in failure_of(*correct)
+        platform.run(*patch_command(runtime, dns_policy("Defualt")))
+        scaled = platform.failure_of("kruntimes", "scale", "py", where, "--replicas=3", "--timeout=30s")
+        assert "kruntimes scale has drained" in platform.failure_of(*correct)
 
         named = re.search(rf"{words}.* (\S+)", scaled)[1]
         platform.run("kubectl", "delete", "pod", named, where)
@@ -72,6 +63,25 @@ def test_the_manual_corrects_a_typo_after_a_scale_down_without_ending_a_run(plat
         runtime.wait_for_pods(3)
 
     assert runtime.outcomes().keys() == {"Succeeded"}
+
+
+@pytest.mark.timeout(400)
+def test_a_rollout_that_waits_for_the_controller_ends_no_run(platform, runtime):
+    drain = ["kruntimes", "drain", "py", f"--namespace={runtime.namespace}"]
+    before = runtime.pods().keys()
+    with without_controller(platform):
+        said = platform.failure_of(*drain, "--", *patch_command(runtime, change(0)))
+        print(said)  # noqa: T201 - `-rP` shows it
+        assert "It may have needed none" in said
+        assert "no Run starts on them until you run drain with --undo" in said
+        assert set(runtime.drained()) == before
+        # It would still be running on an old Pod when the controller returns.
+        runtime.submit("late", "sleep 20")
+
+    platform.wait_until(lambda: before.isdisjoint(runtime.pods()), "the late rollout")
+    assert runtime.outcomes() == {"Succeeded": 1}
+    platform.run(*drain, "--undo")
+    assert runtime.drained() == []
 
 
 def test_a_rollout_without_a_drain_ends_a_run(platform, runtime):

@@ -6,7 +6,7 @@ import json
 import os
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -61,14 +61,25 @@ class Platform:
 
     def run(self, *command: str | Path, stdin: str = "") -> str:
         """Run a command as the administrator, and return its output. It must succeed."""
-        done = subprocess.run(
-            command, input=stdin, env=self.environment, capture_output=True, text=True, check=False
-        )
-        assert done.returncode == 0, f"{command} ended with {done.returncode}:\n{done.stdout}{done.stderr}"
-        return done.stdout
+        return self._run(command, stdin, exit_code=0).stdout
+
+    def failure_of(self, *command: str | Path) -> str:
+        """Run a command that must exit with 1, and return its output and its errors."""
+        done = self._run(command, "", exit_code=1)
+        return done.stdout + done.stderr
 
     def wait_until(self, condition: Callable[[], bool], what: str, seconds: float = 120) -> None:
         self.cluster.server.wait_until(condition, seconds, what)
+
+    def _run(
+        self, command: Sequence[str | Path], stdin: str, exit_code: int
+    ) -> subprocess.CompletedProcess[str]:
+        done = subprocess.run(
+            command, input=stdin, env=self.environment, capture_output=True, text=True, check=False
+        )
+        code = done.returncode
+        assert code == exit_code, f"{command} ended with {code}:\n{done.stdout}{done.stderr}"
+        return done
 
 
 @contextmanager
@@ -93,12 +104,31 @@ def guarded(platform: Platform) -> Iterator[None]:
     with ExitStack() as undo:
         platform.run(*scale, "--replicas=0")
         undo.callback(platform.run, *scale, "--replicas=2")
-        options = ["--create-namespace", SET_IMAGE, "--set=fullnameOverride=ours", "--wait"]
+        # The image is the only value, so the guard is on by default.
+        options = ["--create-namespace", SET_IMAGE, "--wait"]
         platform.run("helm", "install", "ours", DEPLOY / "chart", where, *options)
         undo.callback(platform.run, "helm", "uninstall", "ours", where)
-        service = json.loads(platform.run("kubectl", "get", "service", "ours-guard", where, "--output=json"))
+        name = "ours-kruntimes-scheduler-host-guard"
+        service = json.loads(platform.run("kubectl", "get", "service", name, where, "--output=json"))
         with serving(platform.kubelet, service, "webhook"):
             yield
+
+
+@contextmanager
+def without_controller(platform: Platform) -> Iterator[None]:
+    """The platform's controller is down until the block ends."""
+    name = "kruntimes-controller"
+    scale = partial(platform.run, "kubectl", "scale", "deployment", name, f"--namespace={NAMESPACE}")
+
+    def stopped() -> bool:
+        return not any(pod["metadata"]["name"].startswith(name) for pod in platform.kubelet.pods())
+
+    scale("--replicas=0")
+    try:
+        platform.wait_until(stopped, "the end of the controller")
+        yield
+    finally:
+        scale("--replicas=1")
 
 
 @contextmanager

@@ -18,7 +18,7 @@ from realplatform.kubelet import is_true
 
 _RUNS_PER_SECOND = 2.5
 """With a mean duration of 3 s, this fills about half of four Pods."""
-_CONTAINER = {
+CONTAINER = {
     "name": "runtime",
     "image": "kruntimes-bash-runtime:latest",
     "args": ["--port=9091", "--work-dir=/workspace"],
@@ -34,7 +34,7 @@ class Runtime:
         self._client = platform.cluster.client()
 
     def create(self, replicas: int, **fields: object) -> None:
-        template = {"spec": {"containers": [_CONTAINER]}}
+        template = {"spec": {"containers": [CONTAINER]}}
         spec = {"replicas": replicas, "capacity": {"resources": {"runs": 4}}, "template": template}
         self._create(RUNTIMES, "Runtime", {"name": self.name}, spec | fields)
         self.wait_for_pods(replicas)
