@@ -1,10 +1,12 @@
-"""A queue from which the items of some profiles can be left out, at no cost for each item left out."""
+"""Queues from which the items of some profiles can be left out, at no cost for each item left out."""
 
 from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Set
 from typing import Any, Generic, TypeVar
+
+from kruntimes_core.engine.runs import RunEntry
 
 T = TypeVar("T")
 
@@ -51,16 +53,15 @@ class ProfileQueue(Generic[T]):
                     del self._rows[profile]
                 return
 
-    def sort(self, key: Callable[[T], Any]) -> None:
-        """Put the items of all profiles in the order of their keys. Equal items keep their order."""
-        queued = [
-            (key(item), number, profile, item)
-            for profile, row in self._rows.items()
-            for number, item in row.values()
-        ]
-        self._rows = {}
-        for _, _, profile, item in sorted(queued):
-            self.add(profile, item)
+    def items(self) -> list[tuple[str, T]]:
+        """Return each item after the name of its profile, the oldest first."""
+        rows = [(number, name, item) for name, row in self._rows.items() for number, item in row.values()]
+        return [(profile, item) for _, profile, item in sorted(rows)]
+
+    def first(self, profile: str | None = None) -> T | None:
+        """Return the oldest item of a profile, or of all profiles. Return None if there is none."""
+        firsts = [next(iter(row.values())) for name, row in self._rows.items() if profile in (None, name)]
+        return min(firsts)[1] if firsts else None
 
     def pop(self, without: Set[str] = NO_PROFILES) -> T | None:
         """Remove and return the oldest item whose profile is not in `without`, or None if there is none."""
@@ -72,3 +73,60 @@ class ProfileQueue(Generic[T]):
         _, item = min(firsts)
         self.discard(item)
         return item
+
+
+class RunLine:
+    """A `ProfileQueue` of Runs, from which the next Run of one namespace can be taken too."""
+
+    def __init__(self) -> None:
+        self._all: ProfileQueue[RunEntry] = ProfileQueue()
+        self.lines: dict[str, ProfileQueue[RunEntry]] = {}
+        """The same Runs by namespace. No line is empty."""
+
+    def __len__(self) -> int:
+        return len(self._all)
+
+    def __contains__(self, entry: RunEntry) -> bool:
+        return entry in self._all
+
+    def __iter__(self) -> Iterator[RunEntry]:
+        return iter(self._all)
+
+    def add(self, profile: str, entry: RunEntry) -> None:
+        """Append a Run, as `ProfileQueue.add` does."""
+        namespace = entry.run.namespace
+        if namespace not in self.lines:
+            self.lines[namespace] = ProfileQueue()
+        self.lines[namespace].add(profile, entry)
+        self._all.add(profile, entry)
+
+    def discard(self, entry: RunEntry) -> None:
+        """Remove a Run, if it is queued."""
+        line = self.lines.get(entry.run.namespace)
+        if line is None:
+            return
+        self._all.discard(entry)
+        line.discard(entry)
+        if not line:
+            del self.lines[entry.run.namespace]
+
+    def sort(self, key: Callable[[RunEntry], Any]) -> None:
+        """Put the Runs in the order of their keys. Equal ones keep their order."""
+        items = sorted(self._all.items(), key=lambda item: key(item[1]))
+        self._all = ProfileQueue()
+        self.lines = {}
+        for profile, entry in items:
+            self.add(profile, entry)
+
+    def first(self, namespace: str, profile: str | None = None) -> RunEntry | None:
+        """Return the oldest Run of a namespace, in one profile or in all. Return None if there is none."""
+        line = self.lines.get(namespace)
+        return line.first(profile) if line is not None else None
+
+    def pop(self, without: Set[str], namespace: str | None) -> RunEntry | None:
+        """Remove and return the oldest Run of one namespace or of all, as `ProfileQueue.pop` does."""
+        line = self._all if namespace is None else self.lines.get(namespace)
+        entry = line.pop(without) if line is not None else None
+        if entry is not None:
+            self.discard(entry)
+        return entry

@@ -3,11 +3,11 @@
 A woken class has the position of its first Run. If changes wake many old classes faster than they can be
 tried, the queue begins again at its head after each change, and never reaches the later Runs.
 
-So the time that a profile spends on retries *in vain* is measured. The profile is *overloaded* if its queue
-was never empty during a quarter of a second of work, and such retries took more than a third of that time.
-A *scan* then goes once through its queue. It uses the queue's own order, and so follows priorities and
+So the time that a profile spends on retries *in vain* is measured in each namespace. It is *overloaded* there
+if the queue was never empty for a quarter of a second, and such retries took more than a third of its work.
+A *scan* then goes once through that queue. It uses the queue's own order, and so follows priorities and
 shares, but it skips each Run that has been retried in vain since the scan began. New Runs join it
-until it has tried all that were there at its beginning.
+until it has tried all that were there at its beginning. Other namespaces get their time from `turns.py`.
 
 The head of the queue is still tried, so that freed capacity goes to the first Runs. The head and the scan
 may spend equal time in vain. So a scan lasts about twice as long as trying each woken class once. After a
@@ -26,13 +26,15 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Callable, Set
 from dataclasses import dataclass, field
+from datetime import datetime
 from math import inf
 from typing import NamedTuple
 
 from kruntimes_core.engine.clock import SECOND, EngineClock
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.runs import Order, RunEntry
-from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue, Queued
+from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue
+from kruntimes_core.engine.scheduling_queue.namespace_queue import NamespaceQueue, Queued, first_run
 from kruntimes_core.engine.scheduling_queue.shares import Group
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
 from kruntimes_core.framework.runtime import RunIdentityRead, Unschedulable
@@ -67,7 +69,7 @@ class OverloadCause(NamedTuple):
 
 @dataclass(slots=True)
 class _Scan:
-    """A copy of a profile's queue that a change does not send back to its beginning.
+    """A copy of a profile's queue in one namespace, which a change does not send back to its beginning.
 
     Trying a Run or class makes its entry stale in all queues. Runs are noted by their arrival numbers.
     """
@@ -76,8 +78,8 @@ class _Scan:
     cause: OverloadCause
     """The most frequent cause in the measurement that led to this scan."""
     began: int
-    queue: ActiveQueue
-    earlier_runs: ActiveQueue
+    queue: NamespaceQueue
+    earlier_runs: NamespaceQueue
     """A copy of `queue` without the Runs that have arrived since the scan began."""
     closed_at: float = inf
     """When `earlier_runs` became empty. Later arrivals stay out, or they could keep the scan from ending."""
@@ -98,7 +100,7 @@ class _Scan:
     def follow(self, group: Group | None, order: Order, queued: Queued) -> None:
         """Add a Run or class that has entered the real queue, unless the scan skips it."""
         self.head_tries = _HEAD_TRIES
-        first = queued if isinstance(queued, RunEntry) else queued.first()
+        first = first_run(queued)
         if first is None or first.arrival in self.skipped or first.pending_since > self.closed_at:
             return
         self.queue.insert(self.profile, group, order, queued)
@@ -130,8 +132,9 @@ class _Turn:
 
 @dataclass(slots=True)
 class _Measurement:
-    """How a profile has spent its latest turns."""
+    """How a profile has spent its latest turns in a namespace."""
 
+    began: int
     ticks: int = 0
     ticks_in_vain: float = 0
     causes: dict[OverloadCause, int] = field(default_factory=dict)
@@ -140,13 +143,15 @@ class _Measurement:
 
 @dataclass(slots=True)
 class _Load:
-    """What is known of a profile, from its first retry in vain until its queue is empty."""
+    """What is known of a profile in a namespace, from its first retry in vain until its queue is empty."""
 
-    measurement: _Measurement = field(default_factory=_Measurement)
+    measurement: _Measurement
     turn: _Turn | None = None
     overloaded: bool = False
     report_at: int = 0
     scan: _Scan | None = None
+    scanned_until: int | None = None
+    """When the latest scan began that has come to its end."""
 
     def end_turn(self, now: int) -> None:
         """Add the time of the current turn, if there is one, to the measurement and the scan's credit."""
@@ -191,19 +196,31 @@ class Overload:
 
         The time as a standby would otherwise count as part of the last turn.
         """
-        self.loads: dict[str, _Load] = {}
-        """The profiles that are being measured. While there are none, `pop` need not be used."""
+        self.loads: dict[tuple[str, str], _Load] = {}
+        """The profiles and namespaces that are being measured. Without any, `pop` need not be used."""
+        self._latest: dict[str, str] = {}
+        """For each profile, the namespace of its latest turn, if it is being measured there."""
         self._rotation = deque(profile.name for profile in self._profiles.current.all)
         self._active.followers.clear()
 
-    def scans(self, profile: str) -> bool:
-        """Return whether a scan of this profile's queue is under way."""
-        return profile in self._active.followers
+    def scans(self, profile: str, namespace: str | None = None) -> bool:
+        """Return whether a scan of this profile's queue is under way in a namespace, or in any."""
+        if namespace is None:
+            return any(scanned == profile for scanned, _ in self._active.followers)
+        return (profile, namespace) in self._active.followers
+
+    def scanned_until(self, profile: str, namespace: str) -> datetime | None:
+        """Return the time since which a scan has tried each Run of an overloaded queue, or None."""
+        load = self.loads.get((profile, namespace))
+        if load is None or load.scanned_until is None:
+            return None
+        return self._clock.wall_at(load.scanned_until)
 
     def rerank(self, group: Group) -> None:
-        """Move a group to the position of its new rank in each scan."""
-        for load in self.loads.values():
-            if load.scan is not None:
+        """Move a group to the position of its new rank in the scans of its namespace."""
+        for profile in self._rotation:
+            load = self.loads.get((profile, group.namespace))
+            if load is not None and load.scan is not None:
                 load.scan.queue.rerank(group)
 
     def retried_in_vain(
@@ -217,9 +234,10 @@ class Overload:
         """
         run = entry.run
         profile = self._profiles.of(run)
-        load = self.loads.get(profile.name)
+        load = self.loads.get((profile.name, run.namespace))
         if load is None:
-            self.loads[profile.name] = _Load()
+            self.loads[profile.name, run.namespace] = _Load(_Measurement(self._clock.now.ticks))
+            self._latest.setdefault(profile.name, run.namespace)
             return
         if load.turn is None:  # the sweep made this retry, and it has its own share of the turns
             return
@@ -242,19 +260,35 @@ class Overload:
         if not load.turn.of_scan:
             load.scan.head_tries = max(load.scan.head_tries - 1, 0)
 
-    def pop(self, without: Set[str]) -> Queued | None:
-        """Remove and return the Run or class to try next, or return None. Skip the profiles in `without`."""
-        overloaded = False
-        for profile, load in self.loads.items():
-            if profile in without:
-                continue
+    def end_turns(self, without: Set[str]) -> None:
+        """End the turns of the profiles that are not in `without`. Forget a load whose queue is empty now."""
+        for profile in self._latest.keys() - without:
+            namespace = self._latest.pop(profile)
+            load = self.loads[profile, namespace]
             load.end_turn(self._clock.now.ticks)
-            if load.scan is None and load.measurement.ticks >= _SHORTEST_MEASUREMENT:
-                self._end_measurement(profile, load)
-            overloaded |= load.overloaded
-        if overloaded:
-            return self._pop_by_rotation(without)
-        return self._pop_head(without)
+            queue = self._active.queues.get(namespace)
+            if queue is None or queue.next_of(profile) is None:
+                self._forget(profile, namespace)
+            elif (
+                load.scan is None and self._clock.now.ticks - load.measurement.began >= _SHORTEST_MEASUREMENT
+            ):
+                self._end_measurement(profile, namespace, load)
+
+    def caught_up(self, without: Set[str]) -> None:
+        """Forget the loads of the profiles that are not in `without`, because they have no work."""
+        for profile, namespace in list(self.loads):
+            if profile not in without:
+                self._forget(profile, namespace)
+
+    def pop(self, without: Set[str], namespace: str) -> Queued | None:
+        """Remove and return the Run or class of a namespace to try next, or return None.
+
+        without: the names of the profiles to skip. Call `end_turns` with them first.
+        """
+        loads = [self.loads.get((profile, namespace)) for profile in self._rotation if profile not in without]
+        if any(load is not None and load.overloaded for load in loads):
+            return self._pop_by_rotation(without, namespace)
+        return self._pop_head(without, namespace)
 
     def _report(self, load: _Load, scan: _Scan) -> None:
         """Pass the cause of an overload to the listeners, if that is due."""
@@ -265,25 +299,25 @@ class Overload:
         for listener in self.listeners:
             listener(scan.cause)
 
-    def _end_measurement(self, profile: str, load: _Load) -> None:
-        """End the measurement of a profile, and begin a scan if it shows an overload."""
-        measured = load.measurement
-        load.measurement = _Measurement()
+    def _end_measurement(self, profile: str, namespace: str, load: _Load) -> None:
+        """End the measurement of a profile in a namespace, and begin a scan if it shows an overload."""
         now = self._clock.now.ticks
+        measured = load.measurement
+        load.measurement = _Measurement(now)
         if not load.overloaded:
             load.report_at = now + _REPORT_INTERVAL
         load.overloaded = measured.ticks_in_vain > _MOST_IN_VAIN * measured.ticks
         if not load.overloaded:
             return
         # Each change also restarts the capacity offer and the hold search, so they may never reach a class.
-        runtimes = {(cause.namespace, cause.runtime) for cause in measured.causes}
-        for namespace, runtime in sorted(runtimes):
+        for runtime in sorted({cause.runtime for cause in measured.causes}):
             self._unschedulable.wake_untried(namespace, runtime)
         most_frequent = max(measured.causes, key=measured.causes.__getitem__)
-        load.scan = _Scan(profile, most_frequent, now, self._active.copy(profile), self._active.copy(profile))
-        self._active.followers[profile] = load.scan.follow
+        queue = self._active.queues[namespace]
+        load.scan = _Scan(profile, most_frequent, now, queue.copy(profile), queue.copy(profile))
+        self._active.followers[profile, namespace] = load.scan.follow
 
-    def _pop_by_rotation(self, without: Set[str]) -> Queued | None:
+    def _pop_by_rotation(self, without: Set[str], namespace: str) -> Queued | None:
         """Take from the profile that has waited longest for a turn, and has something to try.
 
         A driver may wait for a quick plan instead of asking for other work. By the order of the queue alone,
@@ -293,38 +327,41 @@ class Overload:
             self._rotation.rotate(-1)
             if profile in without:
                 continue
-            queued = self._pop_scanned(profile)
+            queued = self._pop_scanned(profile, namespace)
             if queued is None:
-                queued = self._pop_head(without=set(self._rotation) - {profile})
+                queued = self._pop_head(set(self._rotation) - {profile}, namespace)
             if queued is not None:
                 return queued
         return None
 
-    def _pop_scanned(self, profile: str) -> Queued | None:
-        """Take the next Run or class of a profile's scan if that has the turn. End a scan that is over."""
-        load = self.loads.get(profile)
+    def _pop_scanned(self, profile: str, namespace: str) -> Queued | None:
+        """Take the next Run or class of a scan if that has the turn. End a scan that is over."""
+        load = self.loads.get((profile, namespace))
         if load is None or load.scan is None or not load.scan.has_turn:
             return None
         queued = load.scan.pop(self._clock.now.ticks)
         if queued is None:
-            self._end_scan(profile)
+            load.scanned_until = load.scan.began
+            load.scan = None
+            del self._active.followers[profile, namespace]
         else:
-            load.turn = _Turn(self._clock.now.ticks, of_scan=True)
+            self._begin_turn(profile, namespace, of_scan=True)
         return queued
 
-    def _pop_head(self, without: Set[str]) -> Queued | None:
-        """Take the head of the active queue. If there is none, forget the loads of the profiles asked for."""
-        queued = self._active.pop(without)
+    def _pop_head(self, without: Set[str], namespace: str) -> Queued | None:
+        """Take the head of a namespace's queue, or return None."""
+        queued = self._active.queues[namespace].pop(without)
         if queued is None:
-            for profile in self.loads.keys() - without:
-                self._end_scan(profile)
-                del self.loads[profile]
             return None
         profile = self._profiles.of(queued.run).name if isinstance(queued, RunEntry) else queued.key.profile
-        if profile in self.loads:
-            self.loads[profile].turn = _Turn(self._clock.now.ticks)
+        if (profile, namespace) in self.loads:
+            self._begin_turn(profile, namespace, of_scan=False)
         return queued
 
-    def _end_scan(self, profile: str) -> None:
-        self.loads[profile].scan = None
-        self._active.followers.pop(profile, None)
+    def _begin_turn(self, profile: str, namespace: str, of_scan: bool) -> None:
+        self.loads[profile, namespace].turn = _Turn(self._clock.now.ticks, of_scan)
+        self._latest[profile] = namespace
+
+    def _forget(self, profile: str, namespace: str) -> None:
+        del self.loads[profile, namespace]
+        self._active.followers.pop((profile, namespace), None)

@@ -33,7 +33,7 @@ def test_a_scan_ends_although_new_runs_arrive_faster_than_they_are_planned():
     add_stuck_runs(scheduler, 2)
     scheduler.stream("new", per_second=12, seconds=4, labels={"pool": "b"})
     until_a_scan_begins(scheduler)
-    load = scheduler.engine.queue.overload.loads["default"]
+    load = scheduler.engine.queue.overload.loads["default", "team-a"]
     first_scan = load.scan
 
     scheduler.until(4)

@@ -132,37 +132,6 @@ def test_a_time_as_a_standby_does_not_count_against_the_head():
     assert scheduler.plans["head"] >= scheduler.plans.total() // 2 > 0
 
 
-@pytest.mark.heavy
-@pytest.mark.parametrize("queued", ["a new Run", "a woken class"])
-def test_a_paused_namespace_does_not_keep_a_scan_from_ending(queued):
-    scheduler = BusyScheduler(with_supplied(pools(), active_plugin("PrioritySort")))
-    scheduler.pool("b", runs=999)
-    scheduler.pool("c")
-    if queued == "a woken class":
-        scheduler.submit("paused", **QUIET)
-        scheduler.until_idle()
-    scheduler.submit("first", labels={"pool": "c", "priority": "9"})
-    add_stuck_runs(scheduler, priority="9")
-    scheduler.submit("old", labels={"pool": "c", "priority": "9"})
-    scheduler.stream("new", per_second=45, seconds=6, labels={"pool": "b"}, lasts=1)
-    scheduler.until(0.5)
-    scheduler.pool("n", namespace="quiet")
-    if queued == "a new Run":
-        scheduler.submit("paused", **QUIET)
-    until_a_scan_begins(scheduler)
-
-    scheduler.engine.pause("quiet", scheduler.now)
-    scheduler.until(3)
-    scheduler.end("first")
-    scheduler.until(6)
-    assert "old" in scheduler.bound_at
-    assert "paused" not in scheduler.bound_at
-
-    scheduler.engine.resume("quiet", scheduler.now)
-    scheduler.until_idle()
-    assert "paused" in scheduler.bound_at
-
-
 def test_one_very_long_turn_does_not_stop_the_scan_for_as_long():
     scheduler = behind_a_slow_head(seconds=9)
     scheduler.pool("n", namespace="quiet")
@@ -395,7 +364,7 @@ def test_a_scan_gives_a_run_four_plans_if_they_are_outdated(outdated, in_one_sca
     def admit(state, namespace_usage):
         if state:
             namespace_usage.of("tenant", "a")
-            plans.append(scheduler.engine.queue.overload.loads["default"].scan)
+            plans.append(scheduler.engine.queue.overload.loads["default", "team-a"].scan)
             if len(plans) <= outdated:
                 scheduler.end(f"old-{len(plans)}")
 

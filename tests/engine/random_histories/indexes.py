@@ -22,8 +22,7 @@ def check_indexes(engine: Engine) -> None:
     _check_runtimes(waiting_runs, classes)
     _check_wakeups(waiting_runs, classes)
     _check_estimates(waiting_runs, classes)
-    heaps = engine.queue.active._all_heaps()
-    queued = {target for heap in heaps for _, _, target, token in heap if token == target.token}
+    queued = {target for queue in engine.queue.active.queues.values() for target in queue}
     assert {one for one in classes if one.awake and not one.in_cycle} <= queued, (
         "an awake class is not queued"
     )

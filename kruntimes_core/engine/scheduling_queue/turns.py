@@ -1,0 +1,249 @@
+"""Lets the namespaces take turns at the planner's time, once planning has fallen behind.
+
+Namespaces share no Pods, so no Run needs to wait for the queue of another one. Planning has *fallen behind*
+if a profile has had work for 20 ms without a break. Until it has none left, the next *turn* goes to the
+namespace that has used the least time. A turn is one piece of work, with the checks and the calls of
+`reserve` that follow from it. Within a namespace, the order stays as it is.
+
+Namespaces do share the seats of a limit on `cluster_usage`, which go to the Run that has waited longest. So a
+Run that is about to take a seat *defers* if another namespace has an older Run to try, and if any other has
+work for a Run that counts towards the same limit. Its namespace then gives its turns to the older Runs.
+
+Where plans take no time, as in a simulation, planning never falls behind.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Set
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from kruntimes_core.engine.clock import SECOND, EngineClock
+from kruntimes_core.engine.current_profiles import CurrentProfiles
+from kruntimes_core.engine.profile_queue import NO_PROFILES, RunLine
+from kruntimes_core.engine.runs import RunEntry, Stage
+from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue
+from kruntimes_core.engine.scheduling_queue.namespace_order import NamespaceOrder, Position
+from kruntimes_core.engine.scheduling_queue.namespace_queue import first_run
+from kruntimes_core.engine.scheduling_queue.overload import Overload
+from kruntimes_core.engine.scheduling_queue.queue_sort import seniority
+from kruntimes_core.framework.runtime.admission import UsageReads
+from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
+
+_LONGEST_KEEPING_UP = SECOND // 50
+_HEAD_START = SECOND // 200
+"""A namespace that had no work goes first for this long, which is enough to give a Run its key and a Pod."""
+_SHORTEST_LIFE = 1024
+
+
+class _Used(NamedTuple):
+    ticks: int
+    last_turn: int
+    """The tick at which the latest turn ended. It breaks ties, which are common at the level."""
+
+
+@dataclass(slots=True)
+class _Contest:
+    """What is known of the namespaces from the moment when planning falls behind, until it has caught up."""
+
+    by_time: NamespaceOrder
+    by_seniority: NamespaceOrder
+    latest_turns: BoundedCache[str, _Used] = field(default_factory=lambda: BoundedCache(4 * MIB, KIB))
+    """What each namespace had used when its latest turn ended."""
+    level: int = 0
+    """What the namespace of the latest turn had used. No namespace saves up time by staying behind this."""
+    deferring: dict[str, RunEntry] = field(default_factory=dict)
+    """The Run that has deferred last in each namespace."""
+    label_values: dict[str, dict[str, set[str]]] = field(default_factory=dict)
+    """For the labels that `admit` has read: the namespaces that have had work, by the value of its Run."""
+    label_values_life: int = 0
+    """How many more Runs are added to `label_values`, before it is built anew without the former Runs."""
+
+    def changed(self, namespace: str) -> None:
+        self.by_time.changed[namespace] = None
+        self.by_seniority.changed[namespace] = None
+
+    def used(self, namespace: str) -> _Used:
+        least = self.level - _HEAD_START
+        used = self.latest_turns.get(namespace) or _Used(least, 0)
+        return used if used.ticks >= least else _Used(least, used.last_turn)
+
+
+class Turns:
+    """Measures the time of each turn, and says which namespace is next."""
+
+    def __init__(
+        self,
+        profiles: CurrentProfiles,
+        active: ActiveQueue,
+        overload: Overload,
+        awaiting_key: RunLine,
+        awaiting_plan: RunLine,
+        clock: EngineClock,
+    ) -> None:
+        self._profiles = profiles
+        self._active = active
+        self._overload = overload
+        self._awaiting_key = awaiting_key
+        self._awaiting_plan = awaiting_plan
+        self._clock = clock
+        self.reset()
+
+    def reset(self) -> None:
+        """Forget all measurements. Call this when the profiles change, or the Lease is lost."""
+        self.busy_since: dict[str, int] = {}
+        """For each profile that has had work without a break: the tick at which that began."""
+        self._turns: dict[str, tuple[str, int]] = {}
+        """The namespace and the first tick of each profile's current turn."""
+        self._contest: _Contest | None = None
+        self._active.listener = None
+
+    def are_due(self, without: Set[str]) -> bool:
+        """End the turns of the profiles that are not in `without`, and return whether any is behind."""
+        now = self._clock.now.ticks
+        if self._contest is not None:
+            self._end_turns(self._contest, without)
+        for profile, since in self.busy_since.items():
+            if now - since >= _LONGEST_KEEPING_UP and profile not in without:
+                return True
+        return False
+
+    def is_behind(self, profile: str) -> bool:
+        """Return whether planning has fallen behind in a profile."""
+        now = self._clock.now.ticks
+        return now - self.busy_since.get(profile, now) >= _LONGEST_KEEPING_UP
+
+    def candidates(self, without: Set[str]) -> Iterator[tuple[str, str]]:
+        """Yield the namespaces that have work, starting with the one whose turn it is.
+
+        Each comes after the namespace that pays for the turn, which is another one if that has deferred.
+        """
+        contest = self._contest or self._begin_contest()
+        tried: set[str] = set()
+        while (first := contest.by_time.first(without, skip=tried)) is not None:
+            _, payer = first
+            deferring = contest.deferring.get(payer)
+            while deferring is not None and deferring.stage is Stage.QUEUED:
+                older = self._older_namespace(contest, deferring, without, tried)
+                if older is None:
+                    break
+                tried.add(older)
+                contest.changed(older)
+                yield payer, older
+            tried.add(payer)
+            contest.changed(payer)
+            yield payer, payer
+
+    def began(self, profile: str, payer: str) -> None:
+        """Record that a profile has got a piece of work in the turn of the namespace `payer`."""
+        now = self._clock.now.ticks
+        self.busy_since.setdefault(profile, now)
+        if self._contest is not None:
+            self._turns[profile] = (payer, now)
+            self._contest.level = max(self._contest.level, self._contest.used(payer).ticks)
+
+    def caught_up(self, without: Set[str]) -> None:
+        """Record that the profiles that are not in `without` have no work."""
+        for profile in self.busy_since.keys() - without:
+            del self.busy_since[profile]
+        if self._contest is not None and not self.busy_since:
+            self.reset()
+
+    def got_work(self, entry: RunEntry) -> None:
+        """Record that a Run has joined the active queue, or the line for a key or for a further plan."""
+        contest = self._contest
+        if contest is None:
+            return
+        contest.changed(entry.run.namespace)
+        for label, namespaces in contest.label_values.items():
+            namespaces.setdefault(entry.run.labels.get(label, ""), set()).add(entry.run.namespace)
+        contest.label_values_life -= 1
+
+    def defers(self, entry: RunEntry, reads: UsageReads) -> bool:
+        """Return whether a Run that has found a Pod must defer. If so, the caller must queue it again."""
+        contest = self._contest
+        namespace = entry.run.namespace
+        # If it has deferred before, this turn shows that no older Run could be tried any more.
+        if contest is None or contest.deferring.pop(namespace, None) is entry:
+            return False
+        sums = [(label, value) for scope, label, value in reads if scope is None]
+        if all(self._namespaces_with(contest, label, value) <= {namespace} for label, value in sums):
+            return False
+        if self._older_namespace(contest, entry, NO_PROFILES, set()) is None:
+            return False
+        contest.deferring[namespace] = entry
+        return True
+
+    # Time
+
+    def _begin_contest(self) -> _Contest:
+        by_time = NamespaceOrder(self._profiles, self._time_position)
+        contest = _Contest(by_time, NamespaceOrder(self._profiles, self._seniority_position))
+        for namespace in (*self._active.queues, *self._awaiting_key.lines, *self._awaiting_plan.lines):
+            contest.changed(namespace)
+        self._contest = contest
+        self._active.listener = self.got_work
+        return contest
+
+    def _end_turns(self, contest: _Contest, without: Set[str]) -> None:
+        now = self._clock.now.ticks
+        for profile in self._turns.keys() - without:
+            payer, began = self._turns.pop(profile)
+            ticks = contest.used(payer).ticks + now - began
+            contest.latest_turns.keep(payer, _Used(ticks, now), KIB)
+
+    def _time_position(self, profile: str, namespace: str) -> Position | None:
+        if self._contest is None or self._next_run(profile, namespace) is None:
+            return None
+        return 0, self._contest.used(namespace)
+
+    def _next_run(self, profile: str, namespace: str) -> RunEntry | None:
+        """Return the Run that a profile works for in the next turn of a namespace, or None."""
+        entry = self._awaiting_plan.first(namespace, profile)
+        owner = self._profiles.current.queue_profile
+        if entry is None and owner is not None and owner.name == profile:
+            entry = self._awaiting_key.first(namespace)
+        if entry is not None or namespace not in self._active.queues:
+            return entry
+        found = self._active.queues[namespace].next_of(profile)
+        return first_run(found[-1]) if found is not None else None
+
+    # Seats
+
+    def _older_namespace(
+        self, contest: _Contest, entry: RunEntry, without: Set[str], tried: Set[str]
+    ) -> str | None:
+        """Return the other namespace whose next Run has waited longest, if that is older than this Run."""
+        skip = {entry.run.namespace, *tried, *self._active.giving_way}
+        first = contest.by_seniority.first(without, skip)
+        if first is None:
+            return None
+        (_, oldest), namespace = first
+        return namespace if oldest < seniority(entry, self._clock.now) else None
+
+    def _seniority_position(self, profile: str, namespace: str) -> Position | None:
+        entry = self._next_run(profile, namespace)
+        if entry is None:
+            return None
+        waits_since, arrival = seniority(entry, self._clock.now)
+        # An overloaded namespace always has an old Run to retry, so only its Runs since the last scan count.
+        scanned_until = self._overload.scanned_until(profile, namespace)
+        return 0, (max(waits_since, scanned_until or waits_since), arrival)
+
+    def _namespaces_with(self, contest: _Contest, label: str, value: str) -> Set[str]:
+        """Return at least those namespaces that have work for a Run with this value of a label."""
+        if contest.label_values_life <= 0:
+            contest.label_values = {}
+        if label not in contest.label_values:
+            runs = [entry.run for entry in self._all_runs()]
+            namespaces = contest.label_values[label] = {}
+            for run in runs:
+                namespaces.setdefault(run.labels.get(label, ""), set()).add(run.namespace)
+            contest.label_values_life = max(len(runs), _SHORTEST_LIFE)
+        return contest.label_values[label].get(value, frozenset())
+
+    def _all_runs(self) -> Iterator[RunEntry]:
+        yield from self._awaiting_plan
+        yield from self._awaiting_key
+        for queue in self._active.queues.values():
+            yield from filter(None, map(first_run, queue))
