@@ -1,0 +1,204 @@
+"""Once planning has fallen behind, the namespaces take turns at the planner's time."""
+
+from collections import Counter
+
+import pytest
+
+from kruntimes_core import Reject
+from kruntimes_core.testing.builders import NAMESPACE
+from kruntimes_core.testing.plugins import active_plugin, fake_plugin
+from tests.engine.busy.driver import BusyScheduler, spend, with_supplied
+from tests.engine.busy.rules import BY_NAME, BY_STATE, PREFILTERS, backfill, pools
+from tests.engine.busy.scenes import (
+    add_changing_pool,
+    add_stuck_runs,
+    play_with_neighbour,
+    until_a_scan_begins,
+)
+
+PLAN_SECONDS = 0.01
+A_FEW_PLANS = 6 * PLAN_SECONDS
+SEAT = {"licence": "solver"}
+
+
+def with_all():
+    return with_supplied(pools(), backfill(), active_plugin("FairShare"), active_plugin("PrioritySort"))
+
+
+def add_backlog(scheduler, namespace, count, **fields):
+    """Submit Runs for which a Pod of their namespace has room."""
+    scheduler.pool(namespace, runs=count, namespace=namespace)
+    for number in range(count):
+        scheduler.submit(f"{namespace}-{number}", namespace=namespace, **fields)
+
+
+def seats(count):
+    """Return a plugin that admits so many Runs with the label `licence` in the whole cluster."""
+
+    def admit(state, cluster_usage):
+        is_full = state and cluster_usage.of("licence", "solver").get("runs", 0) >= count
+        return Reject("NoSeat") if is_full else None
+
+    return fake_plugin("Seats", reasons=["NoSeat"], prefilter=lambda labels: "licence" in labels, admit=admit)
+
+
+# Neighbours
+
+
+@pytest.mark.parametrize("signature", [BY_NAME, "snapshot"])
+def test_retries_in_vain_do_not_delay_another_namespace(signature):
+    scheduler = BusyScheduler(with_supplied(pools(signature)))
+    add_changing_pool(scheduler, seconds=2)
+    add_stuck_runs(scheduler, 50)
+
+    assert play_with_neighbour(scheduler, seconds=2) <= A_FEW_PLANS
+
+
+def test_placements_do_not_delay_another_namespace():
+    scheduler = BusyScheduler(with_supplied(), plan_seconds=0.05)
+    add_backlog(scheduler, "busy", 40)
+
+    assert play_with_neighbour(scheduler, seconds=2) <= 2 * scheduler.plan_seconds
+
+
+def test_a_run_that_reserve_refuses_on_one_pod_after_another_does_not_delay_another_namespace():
+    def reserve(state, pod):
+        return Reject("Refused") if state == "a" else None
+
+    plugin = fake_plugin(reasons=["Refused"], prefilter=PREFILTERS[BY_STATE], reserve=reserve)
+    scheduler = BusyScheduler(with_supplied(plugin), plan_seconds=0.05)
+    scheduler.pool("a", pods=40)
+    scheduler.submit("refused", labels={"pool": "a"})
+
+    assert play_with_neighbour(scheduler, seconds=2) <= 3 * scheduler.plan_seconds
+    assert scheduler.plans["refused"] > 30
+
+
+@pytest.mark.parametrize("event", ["reload", "takeover"])
+def test_new_keys_for_a_long_queue_do_not_delay_another_namespace(event):
+    scheduler = BusyScheduler(with_all(), key_seconds=0.02)
+    add_stuck_runs(scheduler, 60)
+    scheduler.until_idle()
+    if event == "reload":
+        scheduler.engine.reload(with_all(), scheduler.now)
+    else:
+        scheduler.engine.stand_down(scheduler.now)
+        scheduler.engine.reload(with_all(), scheduler.now)
+        scheduler.engine.lead(scheduler.now)
+
+    assert play_with_neighbour(scheduler, seconds=1) <= 8 * scheduler.key_seconds
+    assert scheduler.busy
+
+
+def test_a_namespace_that_had_no_work_does_not_wait_for_a_turn_of_each_busy_one():
+    scheduler = BusyScheduler(with_supplied())
+    for number in range(20):
+        add_backlog(scheduler, f"busy{number}", 6)
+    scheduler.until(0.3)
+    scheduler.pool("n", namespace="quiet")
+
+    scheduler.submit("neighbour", namespace="quiet")
+    scheduler.advance(3 * PLAN_SECONDS)
+
+    assert "neighbour" in scheduler.bound_at
+
+
+# The order
+
+
+def test_the_order_of_the_whole_queue_holds_while_planning_keeps_up():
+    scheduler = BusyScheduler(with_supplied(), plan_seconds=0.001)
+    add_backlog(scheduler, "a", 8)
+    add_backlog(scheduler, "b", 8)
+
+    scheduler.until_idle()
+
+    assert list(scheduler.bound_at) == list(scheduler.submitted_at)
+
+
+def test_namespaces_get_equal_time_and_not_equally_many_turns():
+    def admit(state):
+        spend(2 * PLAN_SECONDS if state else 0)
+
+    plugin = fake_plugin(prefilter=lambda labels: "slow" in labels, admit=admit)
+    scheduler = BusyScheduler(with_supplied(plugin))
+    add_backlog(scheduler, "slow", 40, labels={"slow": "yes"})
+    add_backlog(scheduler, "quick", 40)
+
+    scheduler.until(0.63)
+
+    bound = Counter(name.partition("-")[0] for name in scheduler.bound_at)
+    assert bound == pytest.approx({"slow": 11, "quick": 30}, abs=1)
+    assert scheduler.started("quick") == [f"quick-{number}" for number in range(bound["quick"])]
+
+
+def test_a_namespace_saves_up_no_time_while_it_has_no_work():
+    scheduler = BusyScheduler(with_supplied())
+    add_backlog(scheduler, "first", 60)
+    scheduler.until(0.4)
+    before = len(scheduler.bound_at)
+
+    add_backlog(scheduler, "second", 30)
+    scheduler.advance(0.2)
+
+    assert len(scheduler.started("first")) - before == pytest.approx(10, abs=1)
+
+
+def test_a_pause_during_a_scan_lets_the_scheduler_rest_and_loses_no_run():
+    scheduler = BusyScheduler(with_supplied(pools("snapshot")))
+    add_changing_pool(scheduler, seconds=1)
+    add_stuck_runs(scheduler)
+    until_a_scan_begins(scheduler)
+    scheduler.submit("paused", labels={"pool": "b"})
+
+    scheduler.engine.pause(NAMESPACE, scheduler.now)
+    scheduler.until(1)
+    scheduler.until_idle()
+    assert "paused" not in scheduler.bound_at
+
+    scheduler.engine.resume(NAMESPACE, scheduler.now)
+    scheduler.until_idle()
+    assert "paused" in scheduler.bound_at
+
+
+# Seats
+
+
+def test_a_seat_goes_to_the_older_run_although_that_is_behind_a_backlog():
+    scheduler = BusyScheduler(with_supplied(seats(1)))
+    add_backlog(scheduler, "busy", 20)
+    scheduler.pool("more", namespace="busy")
+    scheduler.submit("older", namespace="busy", labels=SEAT)
+    scheduler.until(0.05)
+    scheduler.pool("n", namespace="quiet")
+    scheduler.submit("younger", namespace="quiet", labels=SEAT)
+
+    scheduler.until_idle()
+
+    assert "older" in scheduler.bound_at
+    assert "younger" not in scheduler.bound_at
+
+
+def test_a_run_does_not_wait_for_a_backlog_that_needs_none_of_its_seats():
+    scheduler = BusyScheduler(with_supplied(seats(1)))
+    add_backlog(scheduler, "busy", 20)
+    scheduler.until(0.05)
+    scheduler.pool("n", namespace="quiet")
+
+    scheduler.submit("seated", namespace="quiet", labels=SEAT)
+    scheduler.advance(3 * PLAN_SECONDS)
+
+    assert "seated" in scheduler.bound_at
+
+
+def test_older_runs_that_never_fit_do_not_keep_a_seat_empty():
+    scheduler = BusyScheduler(with_supplied(pools("snapshot"), seats(1)))
+    add_changing_pool(scheduler, seconds=3)
+    add_stuck_runs(scheduler, **SEAT)
+    scheduler.until(0.5)
+    scheduler.pool("n", namespace="quiet")
+
+    scheduler.submit("seated", namespace="quiet", labels={"pool": "n", **SEAT})
+    scheduler.until(2.5)
+
+    assert "seated" in scheduler.bound_at
