@@ -35,10 +35,10 @@ def add_changing_pool(scheduler, pool="b", *, per_second=10, seconds=SECONDS, ru
     scheduler.churn(f"{pool}-0", per_second=per_second, seconds=seconds, runtime=runtime)
 
 
-def play_with_neighbour(scheduler, seconds=SECONDS):
-    """Let time pass while another namespace gets Runs for an idle Pod, and return their longest wait."""
-    scheduler.pool("n", runs=99, namespace="quiet")
-    scheduler.stream("neighbour", per_second=1, seconds=seconds, namespace="quiet", labels={"pool": "n"})
+def play_with_neighbour(scheduler, seconds=SECONDS, **place):
+    """Let time pass while another Runtime gets Runs for an idle Pod, and return their longest wait."""
+    scheduler.pool("n", runs=99, runtime="go", **place)
+    scheduler.stream("neighbour", per_second=1, seconds=seconds, runtime="go", labels={"pool": "n"}, **place)
     scheduler.advance(seconds)
     return scheduler.longest_wait("neighbour")
 

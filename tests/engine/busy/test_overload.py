@@ -17,7 +17,7 @@ from tests.engine.busy.scenes import (
     until_a_scan_begins,
 )
 
-QUIET = {"namespace": "quiet", "labels": {"pool": "n"}}
+NEIGHBOUR = {"runtime": "go", "labels": {"pool": "n"}}
 
 
 class WaitingScheduler(BusyScheduler):
@@ -76,17 +76,17 @@ def test_a_second_profile_gets_turns_although_the_first_never_shows_as_busy():
 
 
 def test_a_second_profile_with_a_few_retries_goes_on_beside_a_scan_of_the_first():
-    scheduler = WaitingScheduler(two_profiles([pools("snapshot")], [pools("snapshot")]), plan_seconds=0.009)
-    scheduler.submit("retried", runtime="js", namespace="quiet", labels={"pool": "missing"})
+    scheduler = WaitingScheduler(two_profiles([pools("snapshot")], [pools()]), plan_seconds=0.009)
+    scheduler.submit("retried", runtime="js", labels={"pool": "missing"})
     scheduler.until_idle()
     add_changing_pool(scheduler, seconds=5)
     add_stuck_runs(scheduler, 25)
     until_a_scan_begins(scheduler)
-    scheduler.pool("n", runtime="js", namespace="quiet")
+    scheduler.pool("n", runtime="js")
     scheduler.advance(0.2)
     assert scheduler.plans["retried"] == 2
 
-    scheduler.submit("fresh", runtime="js", **QUIET)
+    scheduler.submit("fresh", runtime="js", labels={"pool": "n"})
     scheduler.advance(0.2)
 
     assert "fresh" in scheduler.bound_at
@@ -97,8 +97,8 @@ def test_a_scan_gets_as_much_time_as_a_slow_head_and_not_as_many_turns(pool):
     scheduler = behind_a_slow_head()
     for number in range(20):
         scheduler.submit(f"cheap-{number}", labels={"pool": pool}, requests={"memory": number + 1})
-    scheduler.pool("n", namespace="quiet")
-    scheduler.submit("last", **QUIET)
+    scheduler.pool("n", runtime="go")
+    scheduler.submit("last", **NEIGHBOUR)
 
     scheduler.until(2)
 
@@ -134,9 +134,9 @@ def test_a_time_as_a_standby_does_not_count_against_the_head():
 
 def test_one_very_long_turn_does_not_stop_the_scan_for_as_long():
     scheduler = behind_a_slow_head(seconds=9)
-    scheduler.pool("n", namespace="quiet")
+    scheduler.pool("n", runtime="go")
     add_stuck_runs(scheduler, 1, cost="2.5")
-    scheduler.submit("next", **QUIET)
+    scheduler.submit("next", **NEIGHBOUR)
     until_planned(scheduler, "stuck-py-0")
     until_planned(scheduler, "stuck-py-0")  # only a retry is in vain
 
@@ -147,20 +147,20 @@ def test_one_very_long_turn_does_not_stop_the_scan_for_as_long():
 
 def test_a_slot_that_is_freed_during_a_scan_goes_to_the_head():
     scheduler = behind_a_slow_head(active_plugin("PrioritySort"))
-    scheduler.pool("n", namespace="quiet")
-    scheduler.pool("other", namespace="quiet")
-    scheduler.run("occupant", namespace="quiet", pod="n-0", pod_uid="")
-    scheduler.submit("urgent", namespace="quiet", labels={"pool": "n", "priority": "10"})
+    scheduler.pool("n", runtime="go")
+    scheduler.pool("other", runtime="go")
+    scheduler.run("occupant", runtime="go", pod="n-0", pod_uid="")
+    scheduler.submit("urgent", runtime="go", labels={"pool": "n", "priority": "10"})
     for number in range(40):
-        scheduler.submit(f"later-{number}", requests={"memory": number + 1}, **QUIET)
+        scheduler.submit(f"later-{number}", requests={"memory": number + 1}, **NEIGHBOUR)
     until_a_scan_begins(scheduler)
     # After two retries in vain, the scan skips the urgent Run for good.
     for number in range(2):
-        scheduler.pool(f"new-{number}", namespace="quiet")
+        scheduler.pool(f"new-{number}", runtime="go")
         until_planned(scheduler, "urgent")
     until_planned(scheduler, f"later-{sum(name.startswith('later') for name in scheduler.plans)}")
 
-    scheduler.end("occupant", "quiet")
+    scheduler.end("occupant")
     scheduler.advance(0.5)
 
     assert list(scheduler.bound_at) == ["urgent"]
@@ -168,17 +168,17 @@ def test_a_slot_that_is_freed_during_a_scan_goes_to_the_head():
 
 def test_a_run_that_lacked_capacity_earlier_in_the_scan_keeps_its_priority():
     scheduler = behind_a_slow_head(active_plugin("PrioritySort"), seconds=5)
-    scheduler.pool("n", namespace="quiet")
-    scheduler.run("occupant", namespace="quiet", pod="n-0", pod_uid="")
+    scheduler.pool("n", runtime="go")
+    scheduler.run("occupant", runtime="go", pod="n-0", pod_uid="")
     for name in ("high-0", "high-1"):
-        scheduler.submit(name, namespace="quiet", labels={"pool": "n", "priority": "5"}, lasts=0.5)
+        scheduler.submit(name, runtime="go", labels={"pool": "n", "priority": "5"}, lasts=0.5)
     add_stuck_runs(scheduler, 12, priority="3", cost="0.1")
-    scheduler.submit("low", namespace="quiet", labels={"pool": "n", "priority": "1"}, requests={"memory": 1})
+    scheduler.submit("low", runtime="go", labels={"pool": "n", "priority": "1"}, requests={"memory": 1})
     until_a_scan_begins(scheduler)
     scheduler.advance(0.7)
 
     # After high-0 has taken the slot, high-1 is retried in vain.
-    scheduler.end("occupant", "quiet")
+    scheduler.end("occupant")
     scheduler.until(5)
 
     assert list(scheduler.bound_at)[:2] == ["high-0", "high-1"]
@@ -186,11 +186,11 @@ def test_a_run_that_lacked_capacity_earlier_in_the_scan_keeps_its_priority():
 
 def test_a_scan_follows_the_shares_as_they_change():
     scheduler = behind_a_slow_head(active_plugin("FairShare"))
-    scheduler.pool("n", runs=99, namespace="quiet")
+    scheduler.pool("n", runs=99, runtime="go")
     for tenant in "ab":
         for number in range(4):
             labels = {"pool": "n", "tenant": tenant, "cost": "0.05"}
-            scheduler.submit(f"{tenant}-{number}", namespace="quiet", labels=labels)
+            scheduler.submit(f"{tenant}-{number}", runtime="go", labels=labels)
     until_a_scan_begins(scheduler)
 
     scheduler.until(3)
@@ -318,8 +318,8 @@ def test_a_cycle_gives_way_if_the_usage_that_admit_reads_keeps_changing(verdict)
     scheduler.pool("j", runtime="js", runs=99)
     scheduler.churn("j-0", per_second=10, seconds=4, runtime="js", labels={"tenant": "a"})
     scheduler.submit("slow", labels={"tenant": "a"})
-    scheduler.pool("n", namespace="quiet")
-    scheduler.submit("next", **QUIET)
+    scheduler.pool("n", runtime="go")
+    scheduler.submit("next", **NEIGHBOUR)
 
     scheduler.until(3.8)
     assert list(scheduler.bound_at) == ["next"]
@@ -332,8 +332,8 @@ def test_a_cycle_gives_way_if_each_check_of_its_pod_is_outdated():
     scheduler.pool("slow")
     add_changing_pool(scheduler, runtime="js", seconds=4)
     scheduler.submit("slow", labels={"pool": "slow"})
-    scheduler.pool("n", namespace="quiet")
-    scheduler.submit("next", **QUIET)
+    scheduler.pool("n", runtime="go")
+    scheduler.submit("next", **NEIGHBOUR)
 
     scheduler.until(3.8)
 

@@ -51,14 +51,14 @@ def test_retries_in_vain_do_not_delay_another_namespace(signature):
     add_changing_pool(scheduler, seconds=2)
     add_stuck_runs(scheduler, 50)
 
-    assert play_with_neighbour(scheduler, seconds=2) <= A_FEW_PLANS
+    assert play_with_neighbour(scheduler, seconds=2, namespace="quiet") <= A_FEW_PLANS
 
 
 def test_placements_do_not_delay_another_namespace():
     scheduler = BusyScheduler(with_supplied(), plan_seconds=0.05)
     add_backlog(scheduler, "busy", 40)
 
-    assert play_with_neighbour(scheduler, seconds=2) <= 2 * scheduler.plan_seconds
+    assert play_with_neighbour(scheduler, seconds=2, namespace="quiet") <= 2 * scheduler.plan_seconds
 
 
 def test_a_run_that_reserve_refuses_on_one_pod_after_another_does_not_delay_another_namespace():
@@ -70,7 +70,7 @@ def test_a_run_that_reserve_refuses_on_one_pod_after_another_does_not_delay_anot
     scheduler.pool("a", pods=40)
     scheduler.submit("refused", labels={"pool": "a"})
 
-    assert play_with_neighbour(scheduler, seconds=2) <= 3 * scheduler.plan_seconds
+    assert play_with_neighbour(scheduler, seconds=2, namespace="quiet") <= 3 * scheduler.plan_seconds
     assert scheduler.plans["refused"] > 30
 
 
@@ -86,7 +86,7 @@ def test_new_keys_for_a_long_queue_do_not_delay_another_namespace(event):
         scheduler.engine.reload(with_all(), scheduler.now)
         scheduler.engine.lead(scheduler.now)
 
-    assert play_with_neighbour(scheduler, seconds=1) <= 8 * scheduler.key_seconds
+    assert play_with_neighbour(scheduler, seconds=1, namespace="quiet") <= 8 * scheduler.key_seconds
     assert scheduler.busy
 
 
