@@ -23,8 +23,7 @@ from tests.docs.pages import page, rows
 
 PAGE = page("docs/operate/replace-the-go-scheduler.md")
 DIFFERENCES = PAGE.section("Differences from the Go scheduler").partition("### Reasons")[0]
-TABLES = DIFFERENCES + PAGE.section("Edge cases")
-SAID = {row[0]: row[-1] for row in rows(TABLES)}
+SAID = {row[0]: row[-1] for row in rows(DIFFERENCES)}
 BESIDE_A = affinity_object(required=[term_object({"app": "a"})])
 
 
