@@ -25,6 +25,7 @@ from kruntimes_core.explanation.replay_queue import ReplayQueue, Turn
 from kruntimes_core.explanation.survey import Surveyor, in_time
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import ScheduleResult, Unschedulable
+from kruntimes_core.framework.runtime.plan_results import HoldResult
 from kruntimes_core.model.active_runs import Stay
 from kruntimes_core.model.metadata import is_retired
 from kruntimes_core.model.pausing import Pausing
@@ -185,6 +186,9 @@ class Replay:
                 in_time(error)
                 return None
             if isinstance(result, Unschedulable):
+                if excluded and holds is not None:
+                    # Such a plan calls no `postfilter`, and the hold search would wake the Run for ever.
+                    return replace(result, postfilter=HoldResult(left=holds.may_hold))
                 return result
             if not isinstance(result, ScheduleResult):
                 return None
