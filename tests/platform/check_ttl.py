@@ -8,7 +8,7 @@ def test_an_ended_run_stays_if_its_ttl_is_removed_in_time(platform, runtime):
     def exists(name):
         return platform.cluster.client().get(RUNS, name, runtime.namespace).status == 200
 
-    (block,) = blocks_of(page("CHANGELOG.md").section("0.15.2"))
+    (block,) = blocks_of(page("CHANGELOG.md").section("Earlier upgrade steps"))
     runtime.submit("kept", "true", ttlSecondsAfterFinished=15)
     assert runtime.outcomes() == {"Succeeded": 1}
 
