@@ -135,9 +135,9 @@ class Replay:
             turn = queue.pop()
             if turn is None:
                 break
-            calls_before = self._runner.calls
+            visits_before = self._runner.calls + self._runner.visits
             result = self._plan(turn) if queue.has_rank(turn) else None
-            queue.visits += self._runner.calls - calls_before
+            queue.visits += self._runner.calls + self._runner.visits - visits_before
             if isinstance(result, Unschedulable):
                 queue.sleep(turn, result)
             elif result is None:

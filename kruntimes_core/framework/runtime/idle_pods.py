@@ -102,6 +102,7 @@ class IdlePods:
         results = self.cache.of(idle_inputs)
         filtered = self._filters.run(idle_inputs, results.filters, among)
         inputs.idle_retry_times += tuple([moment for moment, _ in self._filters.retry_times(filtered)])
+        inputs.visits += idle_inputs.calls
         inputs.watch_reads += idle_inputs.watch_reads
         inputs.depends_on_run |= idle_inputs.depends_on_run
         return filtered.feasible
