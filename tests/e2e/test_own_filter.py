@@ -15,7 +15,6 @@ from statistics import median
 from typing import NamedTuple
 
 import pytest
-from prometheus_client.parser import text_string_to_metric_families
 
 import needs
 from realcluster.access import RULES, make_namespace
@@ -23,6 +22,7 @@ from realcluster.client import PODS
 from realcluster.ended_runs import store_copies
 from realcluster.scheduler import running_scheduler
 from realcluster.workload import in_phase, placed, workload_in
+from tests.e2e.busy_namespace import FILTERS, HEAD, pause_until, total
 from tests.e2e.long_queue import cluster
 from timed import TIMED
 
@@ -34,46 +34,6 @@ SLOTS = 20
 ENDS_PER_SECOND = 10
 PATIENCE_SECONDS = 120
 MOST_PASSES = 4
-
-HEAD = """
-from kruntimes_core import Reject, hookimpl
-
-reasons = {"OtherPool": "a runtime pod of its pool"}
-"""
-FILTERS = {
-    "filter(state, pod)": """
-@hookimpl
-def prefilter(labels):
-    return labels.get("pool")
-
-@hookimpl
-def filter(state, pod):
-    if state != pod.labels.get("pool"):
-        return Reject("OtherPool")
-""",
-    "filter(run, pod)": """
-@hookimpl
-def filter(run, pod):
-    if run.labels.get("pool") != pod.labels.get("pool"):
-        return Reject("OtherPool")
-""",
-    "filter(run, pod) that reads run.name": """
-@hookimpl
-def filter(run, pod):
-    if run.labels.get("pool") != pod.labels.get("pool"):
-        return Reject("OtherPool", f"{run.name} needs another pool")
-""",
-    "filter(snapshot, state, pod)": """
-@hookimpl
-def prefilter(run, snapshot):
-    return run.labels.get("pool")
-
-@hookimpl
-def filter(snapshot, state, pod):
-    if state != pod.labels.get("pool"):
-        return Reject("OtherPool")
-""",
-}
 
 
 class Figures(NamedTuple):
@@ -158,17 +118,6 @@ class TwoNamespaces:
         self.other.wait_for(name, placed, PATIENCE_SECONDS)
         events = [event for event in self.other.ledger.events if event.object["metadata"]["name"] == name]
         return next(event.heard_at for event in events if placed(event.object.get("status", {})))
-
-
-def pause_until(moment):
-    if TIMED:
-        time.sleep(max(0, moment - time.monotonic()))
-
-
-def total(scheduler, name):
-    _, text = scheduler.get("metrics", "/metrics")
-    samples = [sample for family in text_string_to_metric_families(text) for sample in family.samples]
-    return sum(sample.value for sample in samples if sample.name == name)
 
 
 @needs.PROC

@@ -6,6 +6,7 @@ import json
 import secrets
 import uuid
 from base64 import b64encode
+from collections.abc import Callable
 from contextlib import closing
 from copy import deepcopy
 
@@ -23,17 +24,25 @@ def store_ended_runs(cluster: Cluster, namespace: str, count: int) -> None:
     store_copies(cluster, _ended_run(cluster.client(), namespace, f"ended-{secrets.token_hex(4)}"), count - 1)
 
 
-def store_copies(cluster: Cluster, original: Object, count: int) -> None:
+def store_copies(
+    cluster: Cluster,
+    original: Object,
+    count: int,
+    vary: Callable[[Object, int], None] = lambda run, number: None,
+) -> None:
     """Add copies of a stored Run, and wait until the API server's cache has them.
 
     Requests to the API server are slow, so the copies are put into etcd, each with a revision of its own.
+
+    vary: gets each copy and its number, and may change the copy.
     """
     client, run = cluster.client(), deepcopy(original)
     namespace, first = run["metadata"]["namespace"], run["metadata"]["name"]
     names = [first, *(f"{first}-{number:06}" for number in range(count))]
     del run["metadata"]["resourceVersion"]
     with closing(KeptClient(Client(cluster.etcd_url))) as etcd:
-        for name in names[1:]:
+        for number, name in enumerate(names[1:]):
+            vary(run, number)
             run["metadata"] |= {"name": name, "uid": str(uuid.uuid4())}
             key = f"/registry/{RUNS.group}/{RUNS.plural}/{namespace}/{name}"
             answer = etcd.request(
