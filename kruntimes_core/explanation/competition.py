@@ -114,6 +114,11 @@ class RunStandings:
     barred: frozenset[str] = frozenset()
     """The held Pods to which the Run may not go."""
 
+    @property
+    def limit(self) -> WaitingMessage | None:
+        """The rejection by `admit` for which the Run's class waits, if there is one."""
+        return next((limited.message for limited in self.standings.limited), None)
+
     def document(self, now: datetime) -> RunStandingsDocument:
         """Return the keys `holds`, `share` and `limit` of the answer document.
 
