@@ -203,3 +203,22 @@ def test_an_unknown_plugin_in_the_configuration_is_reported_and_the_list_is_stil
     shown = capsys.readouterr()
     assert "Room" in shown.out
     assert shown.err.startswith(f"the scheduler would not start: {config}:1: ")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "plugins: {enabled: [FairQueue]}\nprofiles: [{name: gpu, runtimes: [py]}]",
+        "profiles: [{name: gpu, runtimes: [py], plugins: {enabled: [FairQueue]}}]",
+    ],
+    ids=["top level", "profile"],
+)
+def test_the_plugin_that_orders_the_queue_is_active_in_all_profiles(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], text: str
+) -> None:
+    assert main(["plugins", "list", "--config", written(tmp_path, text), "-o", "json"]) == 0
+    rows = [row for row in json.loads(capsys.readouterr().out)["plugins"] if row["name"] == "FairQueue"]
+    assert [(row["profile"], row["state"], row["why"]) for row in rows] == [
+        ("default", "active", None),
+        ("gpu", "active", None),
+    ]
