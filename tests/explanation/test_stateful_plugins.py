@@ -16,7 +16,7 @@ from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing import Cluster
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin, profiles_of
-from tests.explanation.asking import ask
+from tests.explanation.asking import ask, helps
 
 
 class Warm:
@@ -179,3 +179,36 @@ def test_the_testing_kit_shows_the_rejections_of_the_plugins_that_are_enabled_no
     assert cluster.place("r").rejections == {"a": "X", "b": "Y"}
     cluster.enable(shutting("b"))
     assert cluster.run("r").rejections == {"a": "Y", "b": "X"}
+
+
+def licence(**options: Any) -> ActivePlugin:
+    reject = Reject("NoSeat", "3 of 3 matlab", **options)
+    return fake_plugin("Licence", admit=lambda: reject, reasons=["NoSeat"], stateful=True)
+
+
+@pytest.mark.parametrize("permanent", [False, True])
+def test_a_stateful_admit_is_the_cause_although_the_pods_are_full(
+    profiles: Profiles, permanent: bool
+) -> None:
+    scheduler, calls = scheduler_with(profiles, licence(permanent=permanent), pods="")
+    scheduler.pod("a", runs=1)
+    scheduler.run("busy", pod="a")
+    scheduler.run("r")
+    scheduler.settle()
+    calls.clear()
+    answer = ask(scheduler)
+    assert (answer["plugin"], answer["never"], calls) == ("Licence", permanent, [])
+    assert "it is waiting for NoSeat (3 of 3 matlab)." in answer["summary"]
+    assert all("the plugin Licence" in action["text"] for action in answer["explanation"]["actions"])
+    assert all("Licence is disabled" in suggestion for suggestion in helps(answer))
+    assert answer["missingPods"] is not None
+    assert "would start" not in answer["missingPods"]["text"]
+
+
+def test_a_run_that_is_too_large_is_not_told_to_wait_for_a_stateful_admit(profiles: Profiles) -> None:
+    scheduler, _ = scheduler_with(profiles, licence())
+    scheduler.run("r", requests={"runs": 5})
+    scheduler.settle()
+    summary = ask(scheduler)["summary"]
+    assert "which is more than a Pod of Runtime py has. Waiting does not help." in summary
+    assert "matlab" not in summary
