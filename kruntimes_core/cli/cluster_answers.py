@@ -96,6 +96,7 @@ class ClusterAnswers:
         if idle and really_pending and (idle.certain or unreported):
             # No configuration has a part in this answer.
             answer["basis"].pop("configurationProblem", None)
+            answer["basis"].pop("usageProblem", None)
             return with_idle_namespace(
                 answer, self._options, reason=idle.reason, cause=idle.cause, action=idle.action
             )
@@ -118,7 +119,6 @@ class ClusterAnswers:
         answer["basis"]["notes"] += [
             *setup.warnings,
             *planner.skipped_reserves,
-            *planner.partial_usage,
             *last_words.events_note(run),
         ]
         trial = self._local_planner.is_trial or bool(self._options.what_if.changes)

@@ -11,6 +11,7 @@ from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from kruntimes_core.cli.cluster_access import ClusterAccess
+from kruntimes_core.cli.other_namespaces import with_other_namespaces
 from kruntimes_core.cli.plan_setup import Setup, SetupChoice
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.explanation import AnswerDocument, AnswerOptions
@@ -105,6 +106,7 @@ class LivePlanner:
         profiles = setup.profiles
         registry = self._choice.registry
         kept = None if self.is_trial else asked
+        world = with_other_namespaces(access, world, profiles, reachable=setup.reachable)
         world, words = live_input(access, world, profiles, configuration, registry, kept)
         now = world.time.at(Settings.of(configuration).heartbeat_staleness)
         planner = Planner(world, profiles, configuration, now, namespace, registry.current, live=True)
@@ -127,7 +129,11 @@ def live_input(
     kept: the Runs that must not be left out, or None to keep all.
     """
     world = access.with_watched(world, profiles)
-    pending = [observation for observation in world.runs if observation.phase is Phase.PENDING]
+
+    def is_shown(run: Run) -> bool:
+        return world.only_namespace in (None, run.namespace)
+
+    pending = [seen for seen in world.runs if seen.phase is Phase.PENDING and is_shown(seen.run)]
     events, events_error = (
         _try_read_events(access, {observation.run.namespace for observation in pending})
         if pending
@@ -151,7 +157,9 @@ def live_input(
         report.run for uid, report in reported.items() if uid in left_out or report.word.plugin in uncertain
     )
     world = replace(world, runs=runs, blocked=blocked)
-    return world, LastWords(reported, events_error, silent, list(left_out.values()))
+    shown = {uid: report for uid, report in reported.items() if is_shown(report.run)}
+    shown_left_out = [report for report in left_out.values() if is_shown(report.run)]
+    return world, LastWords(shown, events_error, silent, shown_left_out)
 
 
 def _imported_plugins(configuration: Configuration, registry: PluginRegistry) -> list[LoadedPlugin]:

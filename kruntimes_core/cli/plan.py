@@ -325,7 +325,7 @@ def _make_plan(
     last words, which are None for a plan on files, and why its configuration is not used, if that failed.
     """
     from kruntimes_core.cli import plan_output
-    from kruntimes_core.cli.plan_setup import SetupChoice, defaults_warning
+    from kruntimes_core.cli.plan_setup import SetupChoice, defaults_warning, usage_warning
     from kruntimes_core.engine.engine import Settings
     from kruntimes_core.framework.configuration import configuration_from, effective_document
     from kruntimes_core.lab.offline_plan.changed_input import changed_objects, changed_profiles
@@ -343,7 +343,6 @@ def _make_plan(
     configuration = setup.configuration
     profiles = setup.profiles
     print_notes(defaults_warning(setup.problem))
-    print_notes(setup.warnings)
     world = reading.world
     if world.only_namespace and not world.runs:
         advice = "choose another with -n, or all with -A"
@@ -368,7 +367,10 @@ def _make_plan(
     last_words = None
     if access is not None:
         from kruntimes_core.cli.live_planner import live_input
+        from kruntimes_core.cli.other_namespaces import with_other_namespaces
 
+        world = with_other_namespaces(access, world, profiles, reachable=setup.reachable)
+        print_notes(usage_warning(world.usage_problem))
         # The table shows every Run. An explanation leaves out the same Runs as `why` does.
         kept = runs if runs and config is None and not plugin_files else None
         world, last_words = live_input(access, world, profiles, configuration, registry, kept)
@@ -379,8 +381,8 @@ def _make_plan(
     planner = Planner(
         world, profiles, configuration, plan_time, namespace, registry.current, live=access is not None
     )
+    print_notes(setup.warnings)
     print_notes(f"warning: {note}" for note in planner.skipped_reserves)
-    print_notes(f"warning: {note}; give -A to read all" for note in planner.partial_usage)
     follow(calls.values(planner.decisions()), "planning", pending)
     return reading, planner, calls, last_words, setup.problem
 

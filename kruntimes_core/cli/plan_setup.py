@@ -7,7 +7,7 @@ defaults replace it, because a stored dump must open on any machine.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from kruntimes_core.cli.commands import with_time_limit
@@ -35,11 +35,18 @@ class Setup:
     problem: str | None = None
     """Why the defaults replace the scheduler's configuration, if they do."""
     warnings: Sequence[str] = ()
+    reachable: bool = True
+    """False if the scheduler could not be asked. Another attempt can take long."""
 
 
 def defaults_warning(problem: str | None, what: str = "plan") -> list[str]:
     """Return the line with which a command begins if its `Setup` has a problem, else no line."""
     return [f"warning: this {what} uses the default configuration: {problem}"] if problem else []
+
+
+def usage_warning(problem: str | None) -> list[str]:
+    """Return the line with which a command begins if its plan has a `usage_problem`, else no line."""
+    return [f"warning: this plan may differ from the scheduler: {problem}"] if problem else []
 
 
 class SetupChoice:
@@ -61,13 +68,13 @@ class SetupChoice:
         unreachable: the problem to report if asking the scheduler has just failed, which can take long.
         """
         if self._given is not None:
-            return Setup(self._given, self._build(self._given))
+            return Setup(self._given, self._build(self._given), reachable=unreachable is None)
         if unreachable is not None:
-            return self._defaults(unreachable)
+            return replace(self._defaults(unreachable), reachable=False)
         try:
             document, versions = fetch_configuration(access)
         except InputError as error:
-            return self._defaults(error)
+            return replace(self._defaults(error), reachable=False)
         return self._of_scheduler(document, versions)
 
     def for_files(self, dumped: Sequence[object]) -> Setup:

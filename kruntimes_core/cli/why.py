@@ -77,7 +77,7 @@ def why(
     from kruntimes_core.cli.answer_output import answer_lines
     from kruntimes_core.cli.cluster_access import ClusterAccess
     from kruntimes_core.cli.cluster_answers import ClusterAnswers
-    from kruntimes_core.cli.plan_setup import defaults_warning
+    from kruntimes_core.cli.plan_setup import defaults_warning, usage_warning
     from kruntimes_core.cli.printed_commands import answer_on_cluster
     from kruntimes_core.output.documents import write_json, write_yaml
 
@@ -87,6 +87,7 @@ def why(
         found = find_run(run, namespace, lambda named, name: ask(named or access.namespace, name))
         answer = answer_on_cluster(found, access.reached)
     print_notes(defaults_warning(answer["basis"].get("configurationProblem")))
+    print_notes(usage_warning(answer["basis"].get("usageProblem")))
     if form in ("table", "wide"):
         screen = standard_output()
         print_lines(answer_lines(answer, screen, question, wide=form == "wide"), screen)

@@ -192,6 +192,8 @@ class BasisDocument(TypedDict):
     configurationProblem: NotRequired[str]
     """Only if a plan uses the defaults: why it cannot use
     [the scheduler's configuration](cli.md#the-configuration-of-a-plan)."""
+    usageProblem: NotRequired[str]
+    """Only if a plan may miscount [a limit for all namespaces](cli.md#live-objects): why."""
 
 
 class AnswerDocument(DecisionDocument):

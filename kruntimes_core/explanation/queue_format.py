@@ -177,6 +177,8 @@ class QueueBasisDocument(TypedDict):
     configurationProblem: NotRequired[str]
     """Only if a plan uses the defaults: why it cannot use
     [the scheduler's configuration](cli.md#the-configuration-of-a-plan)."""
+    usageProblem: NotRequired[str]
+    """Only if a plan may miscount [a limit for all namespaces](cli.md#live-objects): why."""
 
 
 class QueueDocument(TypedDict):
@@ -187,7 +189,7 @@ class QueueDocument(TypedDict):
     now: str
     """When the document was made."""
     basis: QueueBasisDocument
-    """`source`, `notes` and `configurationProblem`, as in [an explanation](#basis)."""
+    """`source`, `notes`, `configurationProblem` and `usageProblem`, as in [an explanation](#basis)."""
     summary: str
     """The state of the queue in words."""
     states: dict[str, int]

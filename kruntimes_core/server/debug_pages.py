@@ -43,6 +43,7 @@ from kruntimes_core.server.error_codes import (
     NAMESPACE_NOT_SERVED,
     NAMESPACE_PAUSED,
 )
+from kruntimes_core.server.options import NAMESPACES_API_VERSION
 from kruntimes_core.server.web.live_page import LivePage
 
 REPORT_PATH = "/dry-run"
@@ -74,6 +75,7 @@ def debug_pages(scheduler: Scheduler, clock: Clock, in_force: InForce) -> dict[s
     pages: dict[str, Page] = {
         "/queue": queue_page(scheduler, clock),
         "/answer": answer_page(scheduler),
+        "/namespaces": lambda _: _namespaces_page(scheduler),
         **decider_pages(in_force),
         **LivePage(scheduler, clock).pages(),
         "/dump": lambda _: (dump_chunks(scheduler, clock, *in_force()[:2]), "application/json"),
@@ -175,6 +177,11 @@ def answer_page(scheduler: Scheduler) -> Page:
         return await asyncio.to_thread(json_page, answer)
 
     return page
+
+
+def _namespaces_page(scheduler: Scheduler) -> tuple[str, str]:
+    """Return the page with the scheduler's `--namespaces`. The list is empty if it serves all."""
+    return json_page({"apiVersion": NAMESPACES_API_VERSION, "namespaces": sorted(scheduler.namespaces or ())})
 
 
 async def _cache_comparison(scheduler: Scheduler) -> tuple[str, str]:

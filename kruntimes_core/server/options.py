@@ -13,6 +13,9 @@ from kruntimes_core.cluster.leader_election import LEASE_SECONDS, RENEW_DEADLINE
 if TYPE_CHECKING:
     from kruntimes_core.framework.plugin_registry import PluginFile
 
+NAMESPACES_API_VERSION = "kruntimes.io/namespaces/v1"
+"""The format of the debug page that shows a scheduler's option `namespaces`."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SchedulerOptions:

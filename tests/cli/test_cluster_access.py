@@ -397,29 +397,6 @@ def test_live_plans_list_what_plugins_watch_or_name_the_users_permission(
         assert "your permission to list configmaps in team-a" in " ".join(capsys.readouterr().out.split())
 
 
-@pytest.mark.parametrize(
-    "hook",
-    [
-        "def admit(cluster_usage): return Reject('NoSeat') if cluster_usage.of('', '') else None",
-        "def filter(node): return Reject('NoSeat') if node.targets else None",
-    ],
-    ids=["cluster_usage", "node"],
-)
-def test_a_command_that_reads_one_namespace_says_that_a_limit_covers_all(
-    here: Workstation, capsys: pytest.CaptureFixture[str], hook: str
-) -> None:
-    (plugin := here.folder / "seats.py").write_text(
-        f"from kruntimes_core import Reject, hookimpl\nreasons = {{'NoSeat': 'a seat'}}\n@hookimpl\n{hook}\n"
-    )
-    here.runtime_pod()
-    here.create("runs", "team-a", run_body("ours"))
-    note = "counts the Runs of all namespaces, but only team-a was read"
-    for command in (["plan", "--live"], ["why", "ours"], ["queue"], ["plan", "--live", "-A"]):
-        main([*command, f"--plugin={plugin}"])
-        printed = capsys.readouterr()
-        assert (note in " ".join((printed.out + printed.err).split())) is ("-A" not in command)
-
-
 def reserving_plugin(folder: Path, reserve: str, unreserve: str) -> str:
     """The option for a plugin that writes its calls to the file `hooks`. reserve, unreserve: parameters."""
     (folder / "hooks").write_text("")

@@ -65,7 +65,6 @@ class ClusterQueue:
         if document["states"][PendingState.QUEUED]:
             notes.append("the queued Runs fit now: if they stay Pending, check that a scheduler is running")
         notes.extend(planner.skipped_reserves)
-        notes.extend(planner.partial_usage)
         notes.extend(error.with_place for error in planner.plugin_errors)
         return document
 

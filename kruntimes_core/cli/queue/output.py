@@ -9,7 +9,7 @@ from datetime import datetime
 
 from kruntimes_core.cli.competition_output import competition_lines, runtime_text
 from kruntimes_core.cli.options import ClusterOptions
-from kruntimes_core.cli.plan_setup import defaults_warning
+from kruntimes_core.cli.plan_setup import defaults_warning, usage_warning
 from kruntimes_core.cli.printed_commands import on_cluster, replacement_notes
 from kruntimes_core.engine.decisions import HOST, Tier
 from kruntimes_core.explanation.competition import tenant_text
@@ -40,6 +40,7 @@ def show_queue(
     watching: whether more documents will follow.
     """
     print_notes(defaults_warning(document["basis"].get("configurationProblem")))
+    print_notes(usage_warning(document["basis"].get("usageProblem")))
     if form == "json":
         write_json(document)
     elif form == "yaml":

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from contextlib import chdir, closing
 from dataclasses import replace
 from pathlib import Path
@@ -120,6 +121,7 @@ def simulate(
     output_names = {"--runs-out": runs_out, "--html": html}
     config_source = config or "the default configuration"
     problem = None
+    warnings: Sequence[str] = ()
     if live is None:
         workloads, setup = _read_files(workload, scenario, plugin_files, has_config=config is not None)
         if setup is not None:
@@ -139,6 +141,7 @@ def simulate(
         )
         live_input.say_how_to_repeat(workload, {"--pods-for": pods_for}, plugin_files)
         workloads = live_input.workloads
+        warnings = live_input.warnings
         configuration = live_input.configuration
         from_scheduler = config is None
     if from_scheduler:
@@ -163,6 +166,7 @@ def simulate(
     document = result_of(simulator, other_pods=workloads.other_pods or bool(targets))
     if problem:
         document["configurationProblem"] = problem
+    document["warnings"] += warnings
     document["workload"] = fingerprint(sample)
     document["podsFor"] = findings
     # Write the files first, because the reader of the output may go away.

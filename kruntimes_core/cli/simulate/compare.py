@@ -104,6 +104,7 @@ def compare(
     _check_arguments(arguments, config, live=live is not None)
     scenario = arguments[2] if len(arguments) > 2 else None
     workloads = None
+    warnings: Sequence[str] = ()
     if live is None:
         name_a, name_b = arguments[:2]
         compared = _read_files(name_a, name_b)
@@ -123,6 +124,7 @@ def compare(
         )
         compared = _Configurations(live_input.configuration, new)
         workloads = live_input.workloads
+        warnings = live_input.warnings
 
     random_seeds: Sequence[int] = ()
     other_pods = False
@@ -143,6 +145,7 @@ def compare(
     document = comparison_document(
         Side(name_a, results.a), Side(name_b, results.b), conditions, random_seeds, other_pods=other_pods
     )
+    document["warnings"] += warnings
     _show(document, form, from_result_files=isinstance(compared, _Results))
     if any(check["failed"] for check in document["failIf"]):
         return Exit.NEGATIVE_RESULT

@@ -107,7 +107,7 @@ def last_words(
     unlisted = {listing.source for listing in world.watched.listed if isinstance(listing, ObjectsUnavailable)}
     known_words = cache(
         lambda runtime: _known_words(
-            runtime, profiles.of(runtime), installed, unlisted, world.only_namespace is not None
+            runtime, profiles.of(runtime), installed, unlisted, world.usage_problem is not None
         )
     )
     reported = {}
@@ -166,17 +166,17 @@ def _known_words(
     profile: Profile,
     installed: Sequence[LoadedPlugin],
     unlisted: Collection[Source],
-    has_one_namespace: bool,
+    has_usage_problem: bool,
 ) -> dict[str, LastWord]:
     """Return the meaning of each message that a Run of this Runtime is known to get, by the message.
 
     unlisted: what the user may not list. If the profile watches any of it, the plan can give no other reason.
-    has_one_namespace: if so, the plan cannot judge a limit on the usage of the whole cluster.
+    has_usage_problem: if so, the plan cannot judge a limit on the usage of the whole cluster.
     """
     watches = (watch for plugin in profile.plugins for watch in plugin.watches.values())
     lacks_objects = any(source_of(watch) in unlisted for watch in watches)
     lacks_usage = {
-        plugin.name for plugin in profile.plugins if has_one_namespace and counts_all_namespaces(plugin)
+        plugin.name for plugin in profile.plugins if has_usage_problem and counts_all_namespaces(plugin)
     }
     words: dict[str, LastWord] = {}
 

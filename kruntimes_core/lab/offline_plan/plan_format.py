@@ -41,6 +41,8 @@ class PlanHead(TypedDict):
 
     It is there only if the plan uses the defaults instead.
     """
+    usageProblem: NotRequired[str]
+    """Only if a plan may miscount [a limit for all namespaces](cli.md#live-objects): why."""
     pausedPods: NotRequired[list[PausedPodDocument]]
     """The [paused Pods](#a-paused-pod), if there are any."""
     holds: NotRequired[list[HoldDocument]]

@@ -103,3 +103,13 @@ def test_other_commands_and_files_still_get_the_saved_pods(command):
     del objects["simulatedNamespace"]
     Path("all.json").write_text(json.dumps(objects))
     assert "the 2 Pods" in command("simulate --trace saved/runs.csv -f saved/objects.json -f all.json")[1]
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize("line", ["simulate", "compare quota.yaml --seeds 1"])
+def test_the_first_line_and_the_document_say_that_a_limit_is_counted_in_one_namespace(command, line):
+    Path("quota.yaml").write_text("plugins: {enabled: [Quota]}")
+    out, notes = command(f"{line} --live --config quota.yaml -n team-a -o json")
+    first = notes.splitlines()[0].removeprefix("warning: ")
+    assert "only team-a was read" in first
+    assert first in json.loads(out)["warnings"]

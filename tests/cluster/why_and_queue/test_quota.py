@@ -1,5 +1,7 @@
 """What `why` and `queue` say of Runs that Quota blocks because of Runs in another namespace."""
 
+import json
+
 import pytest
 from virtual.scheduler_cluster import play
 
@@ -72,3 +74,17 @@ def test_a_run_that_alone_exceeds_a_limit_is_told_that_waiting_does_not_help(blo
         assert "Waiting does not help." in answer["summary"]
 
     blocked(scene, *before, QUOTA)
+
+
+@pytest.mark.parametrize("namespaces", [None, ["team-a", "secret"]])
+def test_the_scheduler_tells_a_plan_which_namespaces_it_counts(capsys, profiles, namespaces):
+    async def scene(site):
+        site.start()
+        await site.passes(1)
+        document = json.loads(await Terminal(site, capsys).page("/namespaces"))
+        assert document == {
+            "apiVersion": "kruntimes.io/namespaces/v1",
+            "namespaces": sorted(namespaces or ()),
+        }
+
+    play(profiles, scene, namespaces=namespaces)
