@@ -56,7 +56,7 @@ def read_file(path: str | Path, most: int) -> bytes:
 def read_stream(stream: BinaryIO, name: str, most: int) -> bytes:
     """Return the rest of a stream of at most `most` bytes. Error messages call the stream `name`.
 
-    Raises `InputError` above `most` bytes.
+    Raises `InputError` above `most` bytes, and as soon as a long stream turns out not to be text.
     """
     # A single `read(most + 1)` would allocate `most` bytes for any file, which fails under `ulimit -v`.
     chunks: list[bytes] = []
@@ -64,11 +64,19 @@ def read_stream(stream: BinaryIO, name: str, most: int) -> bytes:
     # Stop after a short read, or a user at a terminal would have to press Ctrl-D twice.
     while not chunks or len(chunks[-1]) == _CHUNK_BYTES:
         chunk = stream.read(_CHUNK_BYTES)
+        if not chunks and len(chunk) == _CHUNK_BYTES and _has_null_character(chunk):
+            raise InputError(f"{name} is not text, because it has null characters: name a text file")
         chunks.append(chunk)
         left -= len(chunk)
         if left < 0:
             raise _too_large(name, most)
     return b"".join(chunks)
+
+
+def _has_null_character(beginning: bytes) -> bool:
+    """Return whether a text begins with bytes that have the character U+0000, which no YAML or JSON has."""
+    # Null bytes alone prove nothing, because UTF-16 and UTF-32 are full of them.
+    return b"\0" in beginning and "\0" in beginning.decode(json.detect_encoding(beginning), "replace")
 
 
 def _too_large(name: str, most: int) -> InputError:

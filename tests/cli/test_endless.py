@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import subprocess
 import sys
 from pathlib import Path
@@ -37,7 +38,6 @@ def test_a_file_without_end_is_refused(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("kruntimes_core.lab.offline_plan.sources.MANIFEST_BYTES", 1 << 20)
     Path("folder").mkdir()
     Path("folder/a.yaml").symlink_to(ZERO)
     Path("run.yaml").touch()
@@ -45,16 +45,15 @@ def test_a_file_without_end_is_refused(
     said = capsys.readouterr().err
     assert said.startswith("error: ")
     assert said.count("\n") == 1
-    assert ("folder/a.yaml has more than" if "folder" in arguments else ZERO) in said
+    assert ("folder/a.yaml is not text" if "folder" in arguments else ZERO) in said
 
 
 def test_standard_input_without_end_is_refused(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr("kruntimes_core.lab.offline_plan.sources.MANIFEST_BYTES", 1 << 20)
-    with open(ZERO) as zero:
-        monkeypatch.setattr(sys, "stdin", zero)
-        assert main(["plan", "-f", "-"]) == 2
+    monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(b"\n" * (2 << 20))))
+    assert main(["plan", "-f", "-"]) == 2
     assert capsys.readouterr() == ("", "error: <stdin> has more than 1 MiB: name a smaller file\n")
 
 

@@ -301,6 +301,20 @@ def test_reading_an_endless_stream_stops_at_the_size_limit(most: int) -> None:
     assert endless.taken <= most + MIB
 
 
+@pytest.mark.parametrize("pattern", [b"\0", b"\xff\x80a\0"])
+def test_an_endless_stream_that_is_not_text_is_refused_after_one_read(pattern: bytes) -> None:
+    binary = io.BytesIO(pattern * 2 * MIB)
+    with pytest.raises(InputError, match=r"^<stdin> is not text, because it has null characters"):
+        read_stream(binary, "<stdin>", MANIFEST_BYTES)
+    assert binary.tell() == MIB
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-16", "utf-16-be", "utf-32", "utf-32-be"])
+def test_a_long_text_is_read_although_its_encoding_has_null_bytes(encoding: str) -> None:
+    content = ("a: \u0100a\U0001f600\n" * (MIB // 8)).encode(encoding)
+    assert read_stream(io.BytesIO(content), "t", MANIFEST_BYTES) == content
+
+
 def test_an_oversized_file_is_refused_by_its_size_without_being_read(tmp_path: Path) -> None:
     large = tmp_path / "large"
     with large.open("wb") as file:
