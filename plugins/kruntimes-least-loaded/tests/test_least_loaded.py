@@ -175,3 +175,14 @@ class TestContract(PluginContract):
     plugin = "LeastLoaded"
     host_api = "1.0"
     strict = True
+
+
+def test_pods_that_tie_in_their_highest_load_are_ranked_without_comparing_fractions(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    capacity: dict[str, int | Fraction] = {"runs": 4, "memory": 1000}
+    scores = [raw(capacity, {"runs": 2, "memory": used}, {"runs": 1}) for used in range(5)]
+    comparisons = []
+    monkeypatch.setattr(Fraction, "__eq__", lambda *pair: comparisons.append(pair) or True)
+    assert by_place(scores) == [100, 75, 50, 25, 0]
+    assert not comparisons

@@ -35,7 +35,13 @@ def _spare(capacity: Capacity, usage: FrozenMap[str, int], request: Request) -> 
     """Compute the raw score. It is cached, because the Pods of a Runtime are alike."""
     denominator, units = _units(capacity)
     loads = [(usage.get(name, 0) + request.get(name, 0)) * unit for name, unit in units.items()]
-    return Spare(Ratio.of(-max(loads, default=0), denominator), Ratio.of(-sum(loads), denominator))
+    return Spare(_shared_ratio(-max(loads, default=0), denominator), Ratio.of(-sum(loads), denominator))
+
+
+@lru_cache(maxsize=4096)
+def _shared_ratio(numerator: int, denominator: int) -> Ratio:
+    """Return one object for each value. Many Pods tie in their highest load, and identity compares fast."""
+    return Ratio.of(numerator, denominator)
 
 
 @lru_cache(maxsize=4096)
