@@ -15,6 +15,8 @@ _GAP = "   "
 _BELOW_INDENT = "  "
 # Text wrapped to fewer columns than this is hard to read.
 _MIN_WRAP_COLUMNS = 20
+# Without a screen's edge, one huge cell would add its length in spaces to every other row.
+_MAX_PADDED_COLUMNS = 200
 
 
 Colours = Mapping[str, Mapping[str, str]]
@@ -41,7 +43,7 @@ def table(
     """
     cells = [[_cell(value) for value in row] for row in rows]
     columns = [
-        _Column(index, texts[0], max(map(width, texts)), colours.get(texts[0], {}))
+        _Column(index, texts[0], _column_width(texts, screen), colours.get(texts[0], {}))
         for index, texts in enumerate(zip(headings, *cells, strict=True))
     ]
     available = sys.maxsize if screen.columns is None else screen.columns - len(indent)
@@ -63,6 +65,14 @@ class _Column:
 
 def _cell(value: object) -> str:
     return NONE if value is None or value == "" else printable(str(value))
+
+
+def _column_width(texts: Sequence[str], screen: Screen) -> int:
+    """Return the width of a column's widest cell. On a screen without an edge, huge cells stick out."""
+    widths = map(width, texts)
+    if screen.columns is not None:
+        return max(widths)
+    return max((cell for cell in widths if cell <= _MAX_PADDED_COLUMNS), default=0)
 
 
 def _columns_that_fit(

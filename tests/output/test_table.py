@@ -24,6 +24,15 @@ def test_columns_are_as_wide_as_their_widest_cell() -> None:
     ]
 
 
+def test_a_huge_cell_does_not_lengthen_the_other_rows_in_a_pipe() -> None:
+    huge = "x" * 10_000
+    assert lines(Screen(), [("a", huge, "first"), ("b", "Failed", "second")]) == [
+        "RUN   OUTCOME   MESSAGE",
+        f"a     {huge}   first",
+        "b     Failed    second",
+    ]
+
+
 def test_a_table_without_rows_is_its_headings() -> None:
     assert lines(Screen(), rows=[], indent="  ") == ["  RUN   OUTCOME   MESSAGE"]
 
