@@ -7,6 +7,7 @@ notice that the Pod of a Run was deleted.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from functools import partial
 
 from kruntimes_core.lab.apiserver.requests import AcceptedWrite
@@ -36,6 +37,8 @@ class PlatformSteps:
         self._server = scheduler.server
         self._scheduled: dict[_Key, None] = {}
         """The Runs that were bound since the last call of `start_runs`, in that order."""
+        self._assigned: defaultdict[str, set[_Key]] = defaultdict(set)
+        """The Runs that were ever assigned to a Pod, by the Pod's UID."""
         self._server.api.observers.append(self._observe)
 
     def start_runs(self) -> bool:
@@ -88,6 +91,8 @@ class PlatformSteps:
 
     def _observe(self, write: AcceptedWrite) -> None:
         """Track the Runs that are bound, and set a timer for the Runs of a Pod that is deleted."""
+        if write.plural == "runs" and write.after and "assignedPodUID" in write.after["status"]:
+            self._assigned[write.after["status"]["assignedPodUID"]].add(_key(write.after))
         if write.plural == "runs" and write.after and write.after["status"]["phase"] == "Scheduled":
             self._scheduled[_key(write.after)] = None
         elif write.plural == "runs" and write.before and write.after is None:
@@ -97,7 +102,8 @@ class PlatformSteps:
 
     def _reap(self, pod_uid: str) -> None:
         """Mark each Running Run of a deleted Pod as having lost its Pod."""
-        for run in list(self._server.all(RUNS)):
+        keys = sorted(self._assigned.pop(pod_uid, ()))
+        for run in [self._get(key) for key in keys if self._server.exists(RUNS, *key)]:
             if (run["status"]["phase"], run["status"].get("assignedPodUID")) == ("Running", pod_uid):
                 self._take_steps(run, run_life.lose_pod)
 

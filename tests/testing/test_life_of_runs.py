@@ -220,3 +220,18 @@ def test_a_pod_says_since_when_it_is_ready():
         "runtime": True,
         "runtimed": True,
     }
+
+
+def test_noticing_a_deleted_pod_visits_only_its_own_runs(monkeypatch):
+    cluster = Cluster()
+    cluster.pods("lost", "other", runs=20)
+    cluster.running("mine", "deleted", on="lost")
+    cluster.running(*(f"run-{number}" for number in range(20)), on="other")
+    cluster.delete_run("deleted")
+    cluster.delete_pod("lost")
+    server = cluster._scheduler.server
+    visited = set()
+    monkeypatch.setattr(server, "_with_test_version", lambda obj: visited.add(obj["metadata"]["name"]) or obj)
+    cluster.advance(30)
+    assert visited == {"mine", "other"}
+    assert cluster.run("mine").phase == "Failed"
