@@ -7,7 +7,7 @@ also show a limit that did not hold.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from heapq import heappop, heappush
 from math import inf
 from typing import NamedTuple
@@ -15,6 +15,7 @@ from typing import NamedTuple
 from kruntimes_core.framework.profile import ActivePlugin, Profiles
 from kruntimes_core.lab.simulation.simulation_format import LimitUse
 from kruntimes_core.lab.simulation.simulator import SimulatedRun
+from kruntimes_core.model.selectors import LabelSelector, Operator
 
 _RunsByValue = dict[str, dict[str, list[SimulatedRun]]]
 """The Runs by the name of a label, and then by its value. The value of a Run without the label is empty."""
@@ -70,9 +71,22 @@ def _rules(plugin: ActivePlugin, runs: Sequence[SimulatedRun], by_value: _RunsBy
         label, amount = subject.limit
         if label not in by_value:
             by_value[label] = _by_value(runs, label)
-        for value in by_value[label]:
-            if subject.runs.matches({label: value} if value else {}):
-                yield _Rule(plugin.name, label, value, subject.request, amount, whole_cluster)
+        for value in _selected_values(subject.runs, label, by_value[label]):
+            yield _Rule(plugin.name, label, value, subject.request, amount, whole_cluster)
+
+
+def _selected_values(selector: LabelSelector, label: str, values: Collection[str]) -> Iterator[str]:
+    """Yield the values of a label that a selector matches. An empty value stands for a missing label."""
+    requirements = selector.requirements
+    # There may be a limit for each of thousands of tenants, so a limit that lists values visits only those.
+    candidates = values
+    for requirement in requirements:
+        if requirement.key == label and requirement.operator is Operator.IN:
+            candidates = [value for value in requirement.values if value in values]
+    for value in candidates:
+        labels = {label: value} if value else {}
+        if all(requirement.matches(labels) for requirement in requirements):
+            yield value
 
 
 def _by_value(runs: Sequence[SimulatedRun], label: str) -> dict[str, list[SimulatedRun]]:

@@ -5,8 +5,10 @@ import re
 from pathlib import Path
 
 import pytest
+from counting.effort import counted_lines
 
 from kruntimes_core.cli.main import main
+from kruntimes_core.lab.simulation.limit_use import limit_use
 
 TRACE = """\
 arrival,duration,request.gpu,label.tenant,runtime
@@ -122,3 +124,25 @@ def test_compare_reports_the_highest_peak_of_any_seed(output):
     compared = json.loads(output("compare default.yaml c.yaml s.yaml --seeds 4 -o json"))
     assert len(set(peaks)) > 1
     assert fields(compared["b"]["limitUse"], "peak") == [(max(peaks),)]
+
+
+def test_finding_the_runs_of_each_limit_costs_no_more_if_there_are_more_tenants(output, monkeypatch):
+    def lines_per_tenant(tenants):
+        rows = "".join(f"{number},1,t{number}\n" for number in range(tenants))
+        Path("t.csv").write_text("arrival,duration,label.tenant\n" + rows)
+        limits = {f"t{number}": {"runs": 1} for number in range(tenants)}
+        Path("c.yaml").write_text(enabling("FairShare", json.dumps(limits)))
+        assert (
+            len(json.loads(output("simulate --trace t.csv --config c.yaml -o json"))["limitUse"]) == tenants
+        )
+        return counts.pop() / tenants
+
+    def counted_limit_use(*arguments):
+        with counted_lines() as lines:
+            entries = limit_use(*arguments)
+        counts.append(lines())
+        return entries
+
+    counts = []
+    monkeypatch.setattr("kruntimes_core.lab.simulation.results.limit_use", counted_limit_use)
+    assert lines_per_tenant(50) <= 1.2 * lines_per_tenant(5)
