@@ -28,7 +28,7 @@ from kruntimes_core.framework.runtime.plugin_calls import shown_score
 from kruntimes_core.framework.runtime.waiting_message import USAGE_NOT_LISTED
 from kruntimes_core.model.bounded import KIB, MIB
 from kruntimes_core.model.frozen import FrozenMap
-from kruntimes_core.model.pod import Capacity, RuntimePod, typical_pods
+from kruntimes_core.model.pod import Capacity, RuntimePod, typical_pods, typicality
 from kruntimes_core.model.run import Request, Run, run_size
 from kruntimes_core.model.snapshot import Pods, Snapshot
 from kruntimes_core.model.times import format_time
@@ -291,12 +291,12 @@ def _corrected_for_refusal(decision: Decision, history: History) -> Decision:
 class NeverFits:
     """Checks whether a waiting Run is too large for every Pod of its Runtime, even an idle one.
 
-    Many decisions share the same Pods, so their distinct capacities are cached.
+    The Pods of successive decisions mostly differ only in their usage, so the distinct capacities of each
+    Runtime are cached until something else changes.
     """
 
     def __init__(self) -> None:
-        self._pods: Pods | None = None
-        self._capacities: frozenset[Capacity] = frozenset()
+        self._known: dict[tuple[str, str], tuple[Pods, frozenset[Capacity]]] = {}
 
     def of(self, decision: Decision) -> bool:
         """Return whether the decision is Waiting, and waiting can never help the Run.
@@ -309,10 +309,25 @@ class NeverFits:
             return False
         if decision.permanent or decision.snapshot.watched.missing is not None:
             return decision.permanent
-        if self._pods is not decision.snapshot.pods:
-            self._pods = decision.snapshot.pods
-            self._capacities = capacities_of(self._pods)
-        return never_fits(self._capacities, decision.run.request)
+        return never_fits(self._capacities(decision.snapshot), decision.run.request)
+
+    def _capacities(self, snapshot: Snapshot) -> frozenset[Capacity]:
+        runtime = (snapshot.namespace, snapshot.runtime)
+        known = self._known.get(runtime)
+        is_valid = known is not None and _same_sizes(known[0], snapshot.pods)
+        capacities = known[1] if known and is_valid else capacities_of(snapshot.pods)
+        self._known[runtime] = (snapshot.pods, capacities)
+        return capacities
+
+
+def _same_sizes(former: Pods, pods: Pods) -> bool:
+    """Return True only if the changes between two versions of the Pods cannot affect `capacities_of`."""
+    changed = pods.changed_since(former.mark)
+    return changed is not None and all(_size(former.get(name)) == _size(pods.get(name)) for name in changed)
+
+
+def _size(pod: RuntimePod | None) -> object:
+    return pod and (pod.capacity, typicality(pod))
 
 
 def tier_of(decision: Decision) -> Tier | None:
