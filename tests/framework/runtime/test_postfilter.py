@@ -2,13 +2,16 @@
 
 from dataclasses import replace
 from datetime import timedelta
+from random import Random
 
 import pytest
+from counting.effort import counted_lines
 
 from kruntimes_core import ActiveRun, Hold, Nomination, Reject, Request, needed_holds
 from kruntimes_core.framework.profile import PluginError, Profile
 from kruntimes_core.framework.runtime import NO_PODS, Held, HoldsView, idle_pods, postfilter
 from kruntimes_core.framework.runtime.runner import Runner
+from kruntimes_core.model.hold import fits_beside_staying
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.model.pod import Unavailability, lacks_capacity, offers_capacity
 from kruntimes_core.testing.builders import NOW, make_pod, make_run, make_snapshot
@@ -245,3 +248,49 @@ def test_only_changed_pods_are_examined_again(plan, monkeypatch):
         monkeypatch.setattr(module, function.__name__, noting(function))
     assert plan.names(a, pod("b", active(5))) == "ab"
     assert examined == ["b", "b"]
+
+
+def test_the_pods_that_a_run_waits_for_follow_the_pods_the_request_and_the_expected_duration(plan):
+    random = Random(1)
+
+    def any_pod(name):
+        runs = [
+            active(
+                random.randint(1, 3),
+                age=random.choice([0, 30, 60, 200]) + 100,
+                left=random.choice([None, None, -70, 5]),
+                function=random.random() < 0.1,
+            )
+            for _ in range(3)
+        ]
+        return pod(name, *runs, cpu=9)
+
+    pods = {}
+    for _ in range(200):
+        name = random.choice("abcdef")
+        pods[name] = any_pod(name)
+        if random.random() < 0.2 and len(pods) > 1:
+            del pods[random.choice(list(pods))]
+        plan.run = make_run(request={"cpu": random.randint(7, 9)})
+        expected = random.choice([None, *(timedelta(seconds=seconds) for seconds in (90, 130, 170, 400))])
+        left = plan(*pods.values(), may_hold=frozenset(pods), expected_duration=expected).postfilter.left
+        assert left == {
+            name
+            for name, one in pods.items()
+            if not fits_beside_staying(one, plan.run.request, expected, NOW)
+        }
+
+
+def test_a_plan_costs_the_same_however_many_unchanged_pods_have_staying_runs():
+    def lines_of_a_plan(number):
+        pods = [pod(f"p{index}", active(2, age=100 + index), active(4, left=5)) for index in range(number)]
+        snapshot = make_snapshot(*pods)
+        plugin = fake_plugin(postfilter=lambda: Nomination(expected_duration=MINUTE))
+        runner = Runner(Profile(plugins=(CAPACITY_FILTER, plugin)))
+        view = HoldsView(run=LARGE, group=None, order=(), version=0, held={}, may_hold=None)
+        runner.plan(LARGE, snapshot, holds=view)
+        with counted_lines() as lines:
+            runner.plan(LARGE, snapshot, holds=view)
+        return lines()
+
+    assert lines_of_a_plan(40) == lines_of_a_plan(4)
