@@ -137,6 +137,8 @@ class Decision:
     snapshot: Snapshot | None = None
     turned_down: Mapping[str, PodRejection] = NONE_TURNED_DOWN
     """Pods that refused the reservation in this cycle, were paused, or were held for other Runs, by name."""
+    refusal: PodRejection | None = None
+    """The rejection by a `reserve` that does not take `pod`. It counts for every Pod, even a later one."""
     verdicts: Mapping[str, Verdict] | None = None
     """The filters' results. They are kept only if a plugin is stateful, because they cannot be reproduced."""
     scores: Mapping[str, PodScores] | None = None
@@ -409,19 +411,21 @@ def candidates_document(
 
     Results that the decision did not keep are computed by calling the plugins again, but no stateful plugin
     is called. The list is empty if the decision has no snapshot, or if the filters' results were not kept and
-    cannot be reproduced.
+    cannot be reproduced. A refusal of every Pod then stands for them.
     """
     profile = decision.profile
     snapshot = decision.snapshot
     if profile is None or snapshot is None or (decision.error is not None and decision.error.hook == "admit"):
         return []
-    refusal = decision.not_admitted
-    if refusal is not None:
-        rejection = PodRejection(refusal.plugin, Reject(refusal.reason, refusal.limit or None))
+    message = decision.not_admitted
+    if message is not None:
+        rejection = PodRejection(message.plugin, Reject(message.reason, message.limit or None))
         return [candidate_document(pod, None, rejection, None, profile) for pod in sorted(snapshot.pods)]
     verdicts = decision.verdicts or {}
     scored = decision.scores or {}
-    excluded = decision.turned_down.keys()
+    rejected = dict.fromkeys(snapshot.pods, decision.refusal) if decision.refusal is not None else {}
+    rejected.update(decision.turned_down)
+    excluded = frozenset(rejected)
     with suppress(PluginError):
         if decision.verdicts is None and profile.repeatable:
             verdicts, scored = explainer_of(profile).explain(decision.run, snapshot, excluded)
@@ -429,7 +433,6 @@ def candidates_document(
             scored = explainer_of(profile).scores(decision.run, snapshot, verdicts, excluded)
     chosen = decision.pod.name if decision.pod is not None else None
     filters = profile.implementing("filter")
-    rejected = dict(decision.turned_down)
     for pod, verdict in verdicts.items():
         if verdict:
             filter_index, reject = verdict
@@ -439,7 +442,7 @@ def candidates_document(
         scored = {pod: scores for pod, scores in scored.items() if pod not in rejected}
     return [
         candidate_document(pod, chosen, rejected.get(pod), scored.get(pod), profile)
-        for pod in sorted(verdicts)
+        for pod in sorted(verdicts if decision.refusal is None else snapshot.pods)
     ]
 
 

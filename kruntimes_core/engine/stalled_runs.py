@@ -69,6 +69,8 @@ class StallCheck(NamedTuple):
         decision = member.entry.decision
         if decision is None:  # The Run has stopped waiting since the rows were counted.
             return False
+        if decision.refusal is not None:
+            return decision.refusal.reject.retry_at is None
         rejects = [rejection.reject for rejection in decision.turned_down.values()]
         if any(reject.retry_at for reject in rejects):
             return False

@@ -1,4 +1,4 @@
-"""A `reserve` that cannot tell Pods apart is asked only once if its rejection lasts."""
+"""A `reserve` that cannot tell Pods apart is asked once for a Run, which then waits until its `retry_at`."""
 
 from datetime import timedelta
 from random import Random
@@ -7,11 +7,13 @@ import pytest
 
 from harness import SteppedScheduler
 from kruntimes_core import Reject
+from kruntimes_core.engine.decisions import candidates_document
+from kruntimes_core.framework.runtime import Explainer
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 from tests.engine.reserving_plugin import scheduler_of
 from tests.engine.scheduling_queue.holds_and_shares.schedulers import backfill, holds, scheduler_with, submit
-from tests.explanation.asking import ask
+from tests.explanation.asking import ask, helps
 
 
 def limit(seconds=60, takes_pod=False):
@@ -36,21 +38,23 @@ def with_pods(plugin, pods):
 
 
 @pytest.mark.parametrize(
-    ("plugin", "calls"),
+    ("plugin", "calls", "plans"),
     [
-        (limit(1.001), 1),
-        (limit(1), 5),
-        (limit(-60), 5),
-        (limit(None), 5),
-        (limit(takes_pod=True), 5),
+        (limit(), 1, 1),
+        (limit(1), 1, 1),
+        (limit(-60), 1, 1),
+        (limit(None), 1, 1),
+        (limit(takes_pod=True), 5, 6),
     ],
-    ids=["more than a second", "a second", "in the past", "no retry_at", "takes pod"],
+    ids=["a minute", "a second", "in the past", "no retry_at", "takes pod"],
 )
-def test_only_a_lasting_rejection_that_cannot_depend_on_the_pod_skips_the_other_pods(plugin, calls):
+def test_only_a_rejection_that_cannot_depend_on_the_pod_skips_the_other_pods(plugin, calls, plans):
     scheduler = with_pods(plugin, 5)
     scheduler.run("limited")
     scheduler.settle()
-    assert (scheduler.works["ReserveWork"], scheduler.cycles) == (calls, calls + 1)
+    assert (scheduler.works["ReserveWork"], scheduler.cycles) == (calls, plans)
+    stored = scheduler.engine.find(NAMESPACE, "limited").decision.turned_down
+    assert len(stored) == plans - 1
     assert scheduler.texts("limited") == ["waiting for Limited"]
 
 
@@ -64,27 +68,133 @@ def test_the_work_ahead_of_another_tenant_does_not_grow_with_the_pods():
     assert scheduler.works["ReserveWork"] == 11
 
 
-def test_a_limit_on_binds_in_flight_can_end_while_the_other_pods_are_tried():
-    verdicts = [Reject("Busy"), Reject("Busy"), None]
-    scheduler = with_pods(fake_plugin(reasons=["Busy"], reserve=lambda: verdicts.pop(0)), 5)
-    scheduler.run("r")
+def test_each_bind_that_ends_lets_one_more_run_pass_a_limit_on_binds_in_flight():
+    binding = set()
+
+    def reserve(run):
+        return Reject("Busy") if binding else binding.add(run.name)
+
+    plugin = fake_plugin(reasons=["Busy"], reserve=reserve, unreserve=lambda run: binding.discard(run.name))
+    scheduler = with_pods(plugin, 5)
+    names = [f"r{number}" for number in range(5)]
+    for name in names:
+        scheduler.run(name)
     scheduler.settle()
-    assert (scheduler.pod_of("r"), scheduler.works["ReserveWork"]) == ("py-2", 3)
+    binds = [
+        write.name for write in scheduler.server.accepted if write.body["status"]["phase"] == "Scheduled"
+    ]
+    assert binds == names
+    assert scheduler.works["ReserveWork"] == 5 + 4
 
 
-def test_the_run_backs_off_and_starts_at_the_retry_at():
+def test_the_unreserve_of_a_refused_run_wakes_no_other():
+    scheduler = with_pods(
+        fake_plugin(reasons=["No"], reserve=lambda: Reject("No"), unreserve=lambda: None), 2
+    )
+    scheduler.run("a")
+    scheduler.run("b")
+    for _ in range(100):
+        scheduler.step()
+    assert scheduler.works["ReserveWork"] == 2
+
+
+@pytest.mark.parametrize(
+    ("seconds", "says_when", "hooks", "expected"),
+    [
+        (10, True, {}, [0, 10]),
+        (10, True, {"stateful": True, "prefilter": lambda labels: 0}, [0, 10]),
+        (400, True, {}, [0, 300, 400]),
+        (0.01, True, {}, [0, 0.1]),
+        (10, False, {}, [0, 1, 3, 7, 15]),
+        (10, True, {"prefilter": lambda targets: 0}, [0, 1, 3, 7, 10]),
+    ],
+    ids=["retry_at", "stateful", "far away", "too soon", "no retry_at", "reads other Runs"],
+)
+def test_when_a_refused_run_is_tried_again(seconds, says_when, hooks, expected):
     asked = []
 
     def reserve(now):
         asked.append((now - began).total_seconds())
-        return Reject("Limited", retry_at=began + timedelta(seconds=10)) if asked[-1] < 10 else None
+        retry_at = began + timedelta(seconds=seconds) if says_when else None
+        return Reject("Limited", retry_at=retry_at) if asked[-1] < seconds else None
 
-    scheduler = with_pods(fake_plugin(reasons=["Limited"], reserve=reserve), 5)
+    scheduler = with_pods(fake_plugin(reasons=["Limited"], reserve=reserve, **hooks), 2)
     began = scheduler.now.wall
     scheduler.run("r")
-    scheduler.advance(11)
-    assert asked == [0, 1, 3, 7, 10]
+    scheduler.settle()
+    scheduler.pod("py-new")
+    scheduler.advance(seconds + 6)
+    assert asked == expected
     assert scheduler.pod_of("r") == "py-0"
+
+
+def test_a_reload_ends_the_wait():
+    scheduler = with_pods(limit(), 1)
+    scheduler.run("limited")
+    scheduler.advance(5)
+    scheduler.engine.reload(profiles_of(fake_plugin(filter=lambda: None)), scheduler.now)
+    scheduler.settle()
+    assert scheduler.pod_of("limited") == "py-0"
+
+
+def test_a_change_of_the_run_ends_the_wait():
+    def reserve(run, now):
+        return None if run.labels else Reject("Limited", retry_at=now + timedelta(minutes=1))
+
+    scheduler = with_pods(fake_plugin(reasons=["Limited"], reserve=reserve), 1)
+    scheduler.run("r")
+    scheduler.advance(5)
+    scheduler.change("r", metadata={"labels": {"tenant": "b"}})
+    scheduler.settle()
+    assert scheduler.pod_of("r") == "py-0"
+
+
+def beside_a_full_pod(profiles, plugin):
+    scheduler = SteppedScheduler(profiles_of(*profiles.all[0].plugins, plugin))
+    scheduler.pod("py-0", runs=1)
+    scheduler.pod("py-1", runs=1)
+    scheduler.run("on", pod="py-1", phase="Running")
+    scheduler.run("limited")
+    scheduler.settle()
+    return scheduler
+
+
+@pytest.mark.parametrize("seconds", [60, None])
+@pytest.mark.parametrize("later", ["nothing", "a Pod starts", "the Pods fill up"])
+def test_why_advises_nothing_about_pods(profiles, seconds, later):
+    scheduler = beside_a_full_pod(profiles, limit(seconds))
+    if later == "a Pod starts":
+        scheduler.pod("py-2", runs=1)
+    if later == "the Pods fill up":
+        scheduler.run("other")
+    scheduler.settle()
+    answer = ask(scheduler, "limited")
+    assert (answer["reason"], helps(answer)) == ("Limited", [])
+    assert {candidate["verdict"] for candidate in answer["candidates"]} == {"rejected"}
+    assert answer["missingPods"]["pods"] == 0
+    assert answer["missingPods"]["text"].endswith("does not help the waiting Runs")
+
+
+@pytest.mark.parametrize(
+    ("what_if", "outcome"),
+    [
+        ({"pods": ["like=py-1"]}, "Waiting"),
+        ({"without": ["Limit"]}, "Scheduled"),
+        ({"ifs": ["label.a=b"]}, "Scheduled"),
+    ],
+)
+def test_a_what_if_keeps_the_refusal_unless_it_changes_the_run_or_drops_the_plugin(
+    profiles, what_if, outcome
+):
+    assert ask(beside_a_full_pod(profiles, limit()), "limited", **what_if)["outcome"] == outcome
+
+
+def test_a_new_pod_may_help_if_reserve_takes_pod(profiles):
+    scheduler = beside_a_full_pod(profiles, limit(takes_pod=True))
+    assert "the fleet: one more Pod like py-1 starts" in helps(ask(scheduler, "limited"))
+    scheduler.run("other")
+    scheduler.settle()
+    assert ask(scheduler, "limited")["missingPods"]["notHelped"] == 0
 
 
 def test_a_reload_during_the_cycle_forgets_the_rejection():
@@ -99,6 +209,19 @@ def test_a_reload_during_the_cycle_forgets_the_rejection():
     assert scheduler.pod_of("limited") == "py-0"
 
 
+def candidates(scheduler, name):
+    return candidates_document(scheduler.engine.find(NAMESPACE, name).decision, Explainer)
+
+
+def test_a_stateful_limit_stores_nothing_for_each_pod():
+    hooks = {"prefilter": lambda labels: 0, "reserve": lambda state: Reject("No")}
+    scheduler = with_pods(fake_plugin(reasons=["No"], stateful=True, **hooks), 2)
+    scheduler.run("r")
+    scheduler.settle()
+    assert scheduler.engine.find(NAMESPACE, "r").decision.verdicts is None
+    assert [row["reason"] for row in candidates(scheduler, "r")] == ["No", "No"]
+
+
 def test_a_held_pod_does_not_count_as_refused():
     scheduler = scheduler_with(backfill(), limit(), pods=["py-0", "py-1", "py-2"])
     for number in range(3):
@@ -107,13 +230,12 @@ def test_a_held_pod_does_not_count_as_refused():
     assert holds(scheduler) == {"large": "py-0"}
     submit(scheduler, "limited", 1, timeout=900)
     scheduler.settle()
-    refusals = scheduler.engine.find(NAMESPACE, "limited").decision.turned_down
-    reasons = {pod: refusal.reject.reason for pod, refusal in refusals.items()}
+    reasons = {row["pod"]: row["reason"] for row in candidates(scheduler, "limited")}
     assert reasons == {"py-0": "RoomHeld", "py-1": "Limited", "py-2": "Limited"}
 
 
 def shown(profiles, seed, takes_pod):
-    """Play a seeded scene, and return all that users can see of its limited Runs, and their refusals."""
+    """Play a seeded scene, and return what users can see of its limited Runs, except the advice."""
     random = Random(seed)
     more = [limit(takes_pod=takes_pod)]
     if seed % 2:
@@ -134,13 +256,12 @@ def shown(profiles, seed, takes_pod):
     for name in names:
         scheduler.run(name, requests={"runs": random.randint(1, 2)})
     scheduler.advance(5)
-    decisions = [scheduler.engine.find(NAMESPACE, name).decision for name in names]
+    answers = [ask(scheduler, name) for name in names]
     groups = scheduler.engine.pending.groups(scheduler.now)
     return {
-        "refusals": [dict(decision.turned_down) for decision in decisions],
+        "candidates": [candidates(scheduler, name) for name in names],
         "messages": [scheduler.texts(name) for name in names],
-        # Beside a hold, the replays of `why` take seconds for such a Run.
-        "why": None if seed % 2 else [ask(scheduler, name) for name in names],
+        "why": [(answer["reason"], answer["candidates"], answer["funnel"]) for answer in answers],
         "gauges": [(group.tier, group.reason, group.count, group.stalled) for group in groups],
     }
 

@@ -97,9 +97,13 @@ class DivergentPlacement:
             hints=self.hints,
         )
 
-    def turned_down(self, kind: DifferenceKind) -> Difference | None:
-        """Return the difference if the dry run chose this Pod and `reserve` rejected it, or else None."""
-        rejection = self.decision.turned_down.get(self.pod)
+    def turned_down(self, kind: DifferenceKind, evaluation: Evaluation) -> Difference | None:
+        """Return the difference if `reserve` has rejected this Pod in the dry run, or else None.
+
+        A refusal of every Pod counts only if the Pod passes the filters, because they are called first.
+        """
+        passes = self.pod in evaluation.verdicts and evaluation.verdicts[self.pod] is None
+        rejection = self.decision.turned_down.get(self.pod, self.decision.refusal if passes else None)
         if rejection is None:
             return None
         return self.difference(kind, rejection.plugin or "", rejection.reject.reason, rejection.reject.detail)
@@ -198,7 +202,7 @@ def _conclusion(placed: DivergentPlacement, evaluations: tuple[Evaluation, ...])
 
 def _placed_waiting(placed: DivergentPlacement, seen: Evaluation) -> Difference | NotCompared:
     """Judge a Run that waits in the dry run. It differs if the Pod was still rejected at the placement."""
-    turned_down = placed.turned_down(DifferenceKind.PLACED_WAITING)
+    turned_down = placed.turned_down(DifferenceKind.PLACED_WAITING, seen)
     if turned_down is not None:
         return turned_down
     if seen.invalid is not None:
@@ -230,7 +234,7 @@ def _placed_elsewhere(placed: DivergentPlacement, decided: Evaluation, seen: Eva
     known = decision.snapshot.pods.get(name) if decision.snapshot is not None else None
     if known is None or placed.pod_uid not in (None, known.uid):
         return placed.difference(DifferenceKind.POD_UNKNOWN)
-    turned_down = placed.turned_down(DifferenceKind.POD_REJECTED)
+    turned_down = placed.turned_down(DifferenceKind.POD_REJECTED, decided)
     if turned_down is not None:
         return turned_down
     verdict = decided.verdicts.get(name)

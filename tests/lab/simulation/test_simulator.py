@@ -211,7 +211,7 @@ def test_a_plugin_that_fails_is_named(hook):
 def test_each_reserve_gets_its_unreserve_and_a_refused_run_backs_off():
     calls = []
 
-    def reserve(run):
+    def reserve(pod, run):
         calls.append(run.name)
         return Reject("Later") if calls.count("r0") in (1, 3) and run.name == "r0" else None
 

@@ -14,7 +14,7 @@ from tests.engine.scheduling_queue.holds_and_shares.schedulers import (
 )
 
 REFUSES_TENANT_A = fake_plugin(
-    reasons=["No"], reserve=lambda run: Reject("No") if run.labels["tenant"] == "a" else None
+    reasons=["No"], reserve=lambda pod, run: Reject("No") if run.labels["tenant"] == "a" else None
 )
 
 

@@ -153,7 +153,7 @@ def test_a_reserve_result_from_before_a_reload_is_discarded_and_unreserved(
 
 
 def test_a_pod_that_reserve_rejected_before_a_reload_is_tried_again_at_once() -> None:
-    scheduler = SteppedScheduler(profiles_of(fake_plugin(reserve=lambda: Reject("No"), reasons=["No"])))
+    scheduler = SteppedScheduler(profiles_of(fake_plugin(reserve=lambda pod: Reject("No"), reasons=["No"])))
     scheduler.pod("py-0")
     scheduler.pod("py-1")
     scheduler.run("r")
