@@ -137,13 +137,13 @@ class Counters:
         for key, number in rejections.items():
             self.filter_rejections[key] += number
 
-    def woken(self, source: WakeupSource | None) -> None:
-        """Count a wakeup under its source.
+    def woken(self, source: WakeupSource | None, count: int = 1) -> None:
+        """Count wakeups under their source.
 
         Do nothing if `source` is None, which means that no change caused it.
         """
-        if source is not None:
-            self.wakeups[source] += 1
+        if source is not None and count:
+            self.wakeups[source] += count
 
     def plugin_failed(self, plugin: str, hook: str) -> None:
         """Count a plugin's failure in one of its hooks."""

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from collections import OrderedDict
-from collections.abc import Callable, Iterator, Set
+from collections import OrderedDict, defaultdict
+from collections.abc import Callable, Iterable, Iterator, Set
+from itertools import chain
+from operator import is_not
 from typing import Any, Generic, TypeVar
 
 from kruntimes_core.engine.runs import RunEntry
+from kruntimes_core.framework.profile import Profiles
 
 T = TypeVar("T")
 
@@ -53,10 +56,16 @@ class ProfileQueue(Generic[T]):
                     del self._rows[profile]
                 return
 
-    def items(self) -> list[tuple[str, T]]:
-        """Return each item after the name of its profile, the oldest first."""
-        rows = [(number, name, item) for name, row in self._rows.items() for number, item in row.values()]
-        return [(profile, item) for _, profile, item in sorted(rows)]
+    def items(self) -> list[T]:
+        """Return all items, the oldest first."""
+        return [item for _, item in sorted(chain.from_iterable(row.values() for row in self._rows.values()))]
+
+    def extend(self, profile: str, items: list[tuple[int, T]]) -> None:
+        """Append items that are not queued. Each comes after a serial number, which gives its position."""
+        row = self._rows.setdefault(profile, OrderedDict())
+        for numbered in items:
+            row[id(numbered[1])] = numbered
+        self._number = max(self._number, items[-1][0])
 
     def first(self, profile: str | None = None) -> T | None:
         """Return the oldest item of a profile, or of all profiles. Return None if there is none."""
@@ -110,13 +119,28 @@ class RunLine:
         if not line:
             del self.lines[entry.run.namespace]
 
-    def sort(self, key: Callable[[RunEntry], Any]) -> None:
-        """Put the Runs in the order of their keys. Equal ones keep their order."""
-        items = sorted(self._all.items(), key=lambda item: key(item[1]))
+    def replace(self, entries: Iterable[RunEntry], profiles: Profiles) -> None:
+        """Make these Runs the whole line, in this order."""
+        rows: defaultdict[str, list[tuple[int, RunEntry]]] = defaultdict(list)
+        namespace_rows: defaultdict[tuple[str, str], list[tuple[int, RunEntry]]] = defaultdict(list)
+        for numbered in enumerate(entries):
+            run = numbered[1].run
+            profile = profiles.of(run.runtime).name
+            rows[profile].append(numbered)
+            namespace_rows[run.namespace, profile].append(numbered)
         self._all = ProfileQueue()
         self.lines = {}
-        for profile, entry in items:
-            self.add(profile, entry)
+        for profile, row in rows.items():
+            self._all.extend(profile, row)
+        for (namespace, profile), row in namespace_rows.items():
+            self.lines.setdefault(namespace, ProfileQueue()).extend(profile, row)
+
+    def sort(self, key: Callable[[RunEntry], Any], profiles: Profiles) -> None:
+        """Put the Runs in the order of their keys. Equal ones keep their order."""
+        entries = self._all.items()
+        in_order = sorted(entries, key=key)
+        if any(map(is_not, entries, in_order)):
+            self.replace(in_order, profiles)
 
     def first(self, namespace: str, profile: str | None = None) -> RunEntry | None:
         """Return the oldest Run of a namespace, in one profile or in all. Return None if there is none."""

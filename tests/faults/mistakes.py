@@ -28,7 +28,7 @@ from kruntimes_core.engine.cache import Cache, cache, pods
 from kruntimes_core.engine.current_profiles import CurrentProfiles, ProfileDependencies
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.reserve import AssumedRuns
-from kruntimes_core.engine.runs import Stage
+from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_cycle import SchedulingCycles
 from kruntimes_core.engine.scheduling_queue import SchedulingQueue
 from kruntimes_core.engine.scheduling_queue.groups import Groups
@@ -327,8 +327,11 @@ def paused_runs_queued_again(patch: pytest.MonkeyPatch) -> None:
 
     def polling(self, now):
         tick(self, now)
+        self.queue.active.paused = frozenset()
         for namespace in self.runs.paused:
-            self._schedule_one.resume(self.runs.in_namespace(namespace))
+            if (queued := self.queue.pop(frozenset(), namespace)) is not None:
+                (self.queue.requeue if isinstance(queued, RunEntry) else self.queue.active.push_class)(queued)
+        self.queue.active.paused = self.runs.paused
 
     patch.setattr(Engine, "tick", polling)
 

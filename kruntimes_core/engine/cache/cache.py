@@ -253,17 +253,20 @@ class Cache:
                 self._handler.activate_all(WakeupSource.WATCH)
 
     def count_usage(self, handler: UsageHandler | None, of_cluster: bool = False) -> None:
-        """Count usage again from zero, and report all current Pod capacities and allocations to `handler`.
+        """Count usage, and report all current Pod capacities and allocations to `handler`.
 
         The handler then receives every later change too. None clears the usage and stops counting, which
         saves its cost.
 
         of_cluster: whether to count the usage of the whole cluster too.
         """
+        # The sums do not depend on the plugins, so most reloads can keep them.
+        keeps_sums = handler is self._usage_handler and of_cluster == (self._cluster_total is not None)
         self._usage_handler = handler
-        self._cluster_total = NO_USAGE if of_cluster else None
-        for info in self._namespaces.infos.values():
-            info.usage = NO_USAGE
+        if not keeps_sums:
+            self._cluster_total = NO_USAGE if of_cluster else None
+            for info in self._namespaces.infos.values():
+                info.usage = NO_USAGE
         if handler is None:
             return
         for (namespace, runtime), pods in self.runtimes().items():
@@ -272,7 +275,10 @@ class Cache:
                 if capacity is not None:
                     handler.offered(namespace, runtime, capacity, 1)
         for allocation in self._allocations.all():
-            self._count_allocation(handler, allocation, 1, WakeupSource.RELOAD)
+            if keeps_sums:
+                handler.allocated(allocation, 1)
+            else:
+                self._count_allocation(handler, allocation, 1, WakeupSource.RELOAD)
 
     def _count_allocation(
         self, handler: UsageHandler, allocation: Allocation, sign: int, cause: WakeupSource

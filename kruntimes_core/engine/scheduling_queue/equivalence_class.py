@@ -204,6 +204,17 @@ class EquivalenceClass:
         if self._stale_count > _CLEANED_EVERY + self.size:
             self._drop_stale()
 
+    def remove_all(self) -> list[RunEntry]:
+        """Remove and return all Runs, and set their stage to IDLE. The class must not be used again.
+
+        Its tables are left to be freed with it, one class at a time as the Runs get their next results.
+        """
+        entries = self.members()
+        for entry in entries:
+            entry.stop_waiting()
+        self.size = 0
+        return entries
+
     def members(self) -> list[RunEntry]:
         """Return all Runs of the class, in no particular order."""
         return [

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterator, Set
+from collections.abc import Iterator, Sequence, Set
 from dataclasses import dataclass, field
 
 from kruntimes_core.engine.profile_queue import NO_PROFILES
@@ -66,6 +66,19 @@ class NamespaceQueue:
         if self._number >= self._next_cleanup:
             self.drop_stale()
 
+    def extend(self, profile: str, group: Group | None, runs: Sequence[tuple[Order, RunEntry]]) -> None:
+        """Add an item for each of these Runs, with its order. Call `drop_stale` next, which sorts them in."""
+        items: list[_Item] = [
+            (order, number, entry, entry.token)
+            for number, (order, entry) in enumerate(runs, self._number + 1)
+        ]
+        self._number += len(items)
+        if group is None:
+            self._heaps.setdefault(profile, []).extend(items)
+        else:
+            # The empty order comes before all others, and `_next_of_runtimes` corrects it.
+            self._heap_of(profile, group, ()).extend(items)
+
     def copy(self, profile: str) -> NamespaceQueue:
         """Return a new queue with the items of one profile. The heaps are copied, so nothing is sorted."""
         copy = NamespaceQueue(self._groups)
@@ -85,11 +98,6 @@ class NamespaceQueue:
         """Move a group to the position of its new rank, if it has queued items."""
         if (runtime := self._grouped.get((group.namespace, group.runtime))) is not None:
             runtime.groups.rerank(group)
-
-    def forget_groups(self) -> None:
-        """Drop the queued items of all groups."""
-        self._grouped = {}
-        self._runtime_heaps = {}
 
     def pop(self, without: Set[str] = NO_PROFILES) -> Queued | None:
         """Remove and return the next Run or class, or None. Skip the profiles in `without`."""

@@ -93,6 +93,15 @@ class Paces:
             self._waiting.pop(key, None)
             self._remember(pace)
 
+    def all_classes_dropped(self) -> None:
+        """Record that all classes are gone, as `class_dropped` would for each."""
+        now = self._clock.now.ticks
+        for pace in self._waiting.values():
+            pace.count_until(now)
+            pace.classes = 0
+            self._remember(pace)
+        self._waiting = {}
+
     def placed(self, pace: Pace) -> None:
         """Append the waiting time since the last placement to `gaps`, and reset the stopwatch.
 

@@ -43,16 +43,26 @@ class Splits:
         del by_parts[parts]
         if not by_parts:
             del self._classes[needs]
-        # Their stopwatches ran while the older Runs started, which would count as one very slow placement.
-        for later_parts, classes in by_parts.items():
-            if later_parts > parts:
-                for later in classes:
-                    later.pace.restart(self._clock.now.ticks)
+        self._restart_later(by_parts, parts)
+
+    def clear(self) -> None:
+        """Record that all classes are gone."""
+        for by_parts in self._classes.values():
+            for parts in by_parts:
+                self._restart_later(by_parts, parts)
+        self._classes = {}
 
     def concerns(self, waiting: EquivalenceClass) -> bool:
         """Return whether Runs that are equal to those of a class may wait under a key with other parts."""
         parts = _parts(waiting.key)
         return any(other != parts for other in self._classes.get(_needs(waiting.key), ()))
+
+    def _restart_later(self, by_parts: dict[_Parts, set[EquivalenceClass]], parts: _Parts) -> None:
+        # Their stopwatches ran while the older Runs started, which would count as one very slow placement.
+        for later_parts, classes in by_parts.items():
+            if later_parts > parts:
+                for later in classes:
+                    later.pace.restart(self._clock.now.ticks)
 
 
 def _needs(key: ClassKey) -> Hashable:
