@@ -240,9 +240,8 @@ class Recovery:
     def _remains(self) -> Iterator[str]:
         for replica in self._deployment.living:
             # A standby never looks at its queue, and drops the stale entries only in batches.
-            queue = replica.engine.queue.active
-            queue._without = frozenset()  # a former leader remembers which profiles were busy
-            queue.peek()
+            for queue in replica.engine.queue.active.queues.values():
+                queue.peek()
             replica.engine._timers._drop_void()  # also dropped in batches, and a hold's may be minutes ahead
             sizes = replica.engine.sizes
             sizes["timers"] -= 2  # the sweep and the recheck

@@ -233,8 +233,8 @@ class Replica:
     def _watch_queue(self) -> None:
         pop = self.engine.queue.pop
 
-        def popped(without):
-            first = pop(without)
+        def popped(without, namespace=None):
+            first = pop(without, namespace)
             if isinstance(first, RunEntry):
                 # Each change of a Run queues it again.
                 version = first.observation.version
