@@ -41,8 +41,8 @@ class NamespaceOrder:
             for profile in self._profiles.current.all:
                 self._update(profile.name, namespace)
         best = None
-        for profile in self._heaps:
-            entry = self._first_of(profile, skip) if profile not in without else None
+        for name in self._heaps:
+            entry = self._first_of(name, skip) if name not in without else None
             if entry is not None and (best is None or entry[0][1] < best[0][1]):
                 best = entry
         return best
