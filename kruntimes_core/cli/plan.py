@@ -383,7 +383,7 @@ def _make_plan(
     )
     print_notes(setup.warnings)
     print_notes(f"warning: {note}" for note in planner.skipped_reserves)
-    follow(calls.values(planner.decisions()), "planning", pending)
+    follow(calls.progress(planner.decisions()), "planning", pending)
     return reading, planner, calls, last_words, setup.problem
 
 

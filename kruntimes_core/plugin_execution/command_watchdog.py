@@ -28,6 +28,7 @@ running: a busy machine must not make a sound plugin fail.
 """
 _CHECKS_UNTIL_SLOW_LOAD = 12
 """After this many checks, which take 3 seconds, a plugin that is still loading is reported."""
+_PROGRESS_SECONDS = 0.1
 
 SlowLoad = Callable[[LoadingStep, float], None]
 """Reports a step of loading that takes long, with its limit in seconds."""
@@ -153,6 +154,27 @@ class AttendedCalls:
         while batch := self.call(lambda: tuple(islice(values, 1))):
             yield batch[0]
 
+    def progress(self, counts: Iterator[int]) -> Iterator[int]:
+        """Iterate like `values`, but yield only the latest count, ten times a second, and the last one.
+
+        On a busy machine, each change of threads takes longer than a decision.
+        """
+        return self.values(_now_and_then(counts))
+
     def close(self) -> None:
         """Let the thread end as soon as it can. No call may follow."""
         self._thread.retire()
+
+
+def _now_and_then(counts: Iterator[int]) -> Iterator[int]:
+    """Yield a count whenever `_PROGRESS_SECONDS` have passed, and the last count."""
+    due = time.monotonic() + _PROGRESS_SECONDS
+    skipped = None
+    for count in counts:
+        skipped = count
+        if time.monotonic() >= due:
+            yield count
+            skipped = None
+            due = time.monotonic() + _PROGRESS_SECONDS
+    if skipped is not None:
+        yield skipped

@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing
 from functools import partial, wraps
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -245,3 +246,18 @@ def test_the_plugin_that_hangs_is_identified_although_plugins_share_a_decorator(
         list(attended(planning(under_way, work_of(*plugins)), under_way, limit_seconds=LIMIT))
     release.set()
     assert end_of(planner_threads())
+
+
+def test_progress_changes_threads_by_the_clock_and_not_for_each_count(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    clock = [0.0]
+
+    def counts() -> Iterator[int]:
+        for count in range(1, 11):
+            clock[0] += 0.03
+            yield count
+
+    monkeypatch.setattr(f"{AttendedCalls.__module__}.time", SimpleNamespace(monotonic=lambda: clock[0]))
+    with closing(AttendedCalls(CurrentCall())) as calls:
+        assert list(calls.progress(counts())) == [4, 8, 10]

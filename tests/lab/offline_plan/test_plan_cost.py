@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
+from unittest.mock import patch
 
 from counting.effort import counted_lines
 
 from kruntimes_core import hookimpl
+from kruntimes_core.cli.main import main
 from kruntimes_core.engine.decisions import NeverFits
 from kruntimes_core.framework.configuration import Configuration
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.lab.offline_plan.planner import Planner
+from kruntimes_core.plugin_execution.thread import PluginThread
 from kruntimes_core.testing import make_pod, pod_object, run_object
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_plugins
@@ -70,3 +74,17 @@ def test_a_failure_of_a_plugin_is_not_compared_with_each_earlier_one(monkeypatch
     planner = planned([pod_object(), *runs], active_plugin(Failing, None, None))
     assert len(planner.plugin_errors) == len(runs)
     assert len(reads) <= 5 * len(runs)
+
+
+def test_the_command_does_not_change_threads_for_each_decision(tmp_path, monkeypatch):
+    def jobs_for(runs):
+        objects = [pod_object(), *(run_object(f"run-{number}") for number in range(runs))]
+        (tmp_path / "dump.json").write_text("\n".join(map(json.dumps, objects)))
+        with patch.object(
+            PluginThread, "execute", autospec=True, side_effect=PluginThread.execute
+        ) as execute:
+            assert main(["plan", "-f", str(tmp_path / "dump.json")]) == 1
+        return execute.call_count
+
+    monkeypatch.setattr("kruntimes_core.plugin_execution.command_watchdog._PROGRESS_SECONDS", 3600)
+    assert jobs_for(30) == jobs_for(3)
