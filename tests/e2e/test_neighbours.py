@@ -299,10 +299,10 @@ def test_a_rate_limit_in_reserve(scene):
 
 def test_many_busy_namespaces(scene):
     for _ in range(NAMESPACES):
-        scene.add_busy(pods=3)
+        scene.add_busy(pods=15)
         scene.add_runs(300)
     assert scene.measure_changes(
-        "100 namespaces with 300 Runs each, and a filter that reads run.name", BY_NAME
+        "100 namespaces with 300 Runs each, and a filter that takes snapshot", BY_SNAPSHOT
     )
     scene.check()
 
