@@ -3,7 +3,8 @@
 A full collection over 100,000 Runs stops the whole process for a quarter of a second. So objects are frozen
 every minute, and a collection visits only younger ones. A frozen object is freed as soon as nothing refers to
 it, unless it is part of a reference cycle. The engine makes none, but each broken connection leaves some. So
-now and then a full collection frees these too, so rarely that it takes a ten-thousandth of the time.
+now and then a full collection frees these too, so rarely that it takes a ten-thousandth of the time. A
+waiting Run has many more objects than one that has ended, so that collection waits until a long queue ends.
 """
 
 from __future__ import annotations
@@ -21,6 +22,10 @@ _FULL_SECONDS = 600.0
 """The shortest time between two full collections."""
 _FULL_SHARE = 10_000
 """The next full collection waits this many times as long as the last one took."""
+_LONG_QUEUE = 2_000
+"""So many waiting Runs make a full collection up to a tenth of a second longer."""
+_LONGEST_DELAY_SECONDS = 86_400.0
+"""A long queue delays a full collection by this much at most, or the garbage could grow for ever."""
 
 
 def collect_young_objects() -> None:
@@ -59,7 +64,7 @@ def release_free_memory() -> None:
         trim(ctypes.c_size_t(0))
 
 
-async def freeze_regularly(deciding: Callable[[], bool]) -> None:
+async def freeze_regularly(deciding: Callable[[], bool], waiting_runs: Callable[[], int] = lambda: 0) -> None:
     """Freeze all objects once the first lists are in, and then new objects every minute."""
     import asyncio  # Imported late: `plan` uses this module, and needs no event loop.
 
@@ -69,7 +74,8 @@ async def freeze_regularly(deciding: Callable[[], bool]) -> None:
     loop = asyncio.get_running_loop()
     full_at = loop.time() + _FULL_SECONDS
     while True:
-        if loop.time() < full_at:
+        delay = _LONGEST_DELAY_SECONDS if waiting_runs() > _LONG_QUEUE else 0.0
+        if loop.time() < full_at + delay:
             freeze_objects()
         else:
             full_at = loop.time() + max(_FULL_SECONDS, collect_frozen_objects() * _FULL_SHARE)

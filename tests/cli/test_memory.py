@@ -115,6 +115,28 @@ def test_a_slow_full_collection_is_made_rarely(monkeypatch: pytest.MonkeyPatch) 
     assert min(between) >= 2_500
 
 
+@pytest.mark.parametrize(("queue_seconds", "expected_seconds"), [(3_000, 3_000), (1e9, 600 + 86_400)])
+def test_a_full_collection_waits_for_the_end_of_a_long_queue_but_not_for_ever(
+    collected: list[int], monkeypatch: pytest.MonkeyPatch, queue_seconds: float, expected_seconds: float
+) -> None:
+    """With 30,000 waiting Runs it would pause the process for more than a second."""
+    for name in ("freeze_objects", "release_free_memory"):
+        monkeypatch.setattr(garbage_collection, name, lambda: None)
+
+    async def main() -> float:
+        loop = asyncio.get_running_loop()
+        began, made = loop.time(), asyncio.Event()
+        monkeypatch.setattr(garbage_collection, "collect_frozen_objects", lambda: made.set() or 0.0)
+        resting = asyncio.create_task(
+            freeze_regularly(lambda: True, lambda: 30_000 if loop.time() - began < queue_seconds else 0)
+        )
+        await asyncio.wait_for(made.wait(), 100_000)
+        resting.cancel()
+        return loop.time() - began
+
+    assert run_virtual(main()) == pytest.approx(expected_seconds, abs=61)
+
+
 def test_the_gc_thresholds_keep_the_young_generations_small(collected: list[int]) -> None:
     async def main() -> None:
         resting = asyncio.create_task(freeze_regularly(lambda: False))

@@ -161,7 +161,43 @@ def test_a_pause_during_a_scan_lets_the_scheduler_rest_and_loses_no_run():
     assert "paused" in scheduler.bound_at
 
 
+def test_a_resumed_namespace_takes_turns_at_once():
+    scheduler = BusyScheduler(with_supplied())
+    scheduler.engine.pause("paused", scheduler.now)
+    add_backlog(scheduler, "paused", 1)
+    add_backlog(scheduler, "busy", 30)
+    scheduler.until(0.1)
+    assert scheduler.started("busy")
+    assert not scheduler.started("paused")
+
+    scheduler.engine.resume("paused", scheduler.now)
+    scheduler.advance(3 * PLAN_SECONDS)
+
+    assert scheduler.started("paused")
+
+
 # Seats
+
+
+@pytest.mark.parametrize("ordering", [[], ["PrioritySort"]])
+def test_after_a_reload_a_seat_goes_to_the_older_run_although_that_is_behind_a_long_queue(ordering):
+    def with_seats(count):
+        return with_supplied(pools(), seats(count), *map(active_plugin, ordering))
+
+    scheduler = BusyScheduler(with_seats(0), key_seconds=PLAN_SECONDS)
+    add_stuck_runs(scheduler, 20)
+    scheduler.pool("more")
+    scheduler.pool("n", namespace="quiet")
+    scheduler.submit("older", labels={"pool": "more", **SEAT})
+    scheduler.until_idle()
+    scheduler.submit("younger", namespace="quiet", labels={"pool": "n", **SEAT})
+    scheduler.until_idle()
+
+    scheduler.engine.reload(with_seats(1), scheduler.now)
+    scheduler.until_idle()
+
+    assert "older" in scheduler.bound_at
+    assert "younger" not in scheduler.bound_at
 
 
 def test_a_seat_goes_to_the_older_run_although_that_is_behind_a_backlog():
