@@ -8,6 +8,7 @@ import pytest
 from harness import SteppedScheduler
 from kruntimes_core import Reject
 from kruntimes_core.engine.decisions import candidates_document
+from kruntimes_core.explanation import Questions
 from kruntimes_core.framework.runtime import Explainer
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
@@ -194,7 +195,32 @@ def test_a_new_pod_may_help_if_reserve_takes_pod(profiles):
     assert "the fleet: one more Pod like py-1 starts" in helps(ask(scheduler, "limited"))
     scheduler.run("other")
     scheduler.settle()
-    assert ask(scheduler, "limited")["missingPods"]["notHelped"] == 0
+    assert "-1" not in ask(scheduler, "limited")["missingPods"]["text"]
+
+
+def test_a_pod_that_fills_up_after_its_refusal_is_no_reason_to_change_the_run(profiles):
+    scheduler = SteppedScheduler(profiles_of(*profiles.all[0].plugins, limit(takes_pod=True)))
+    scheduler.pod("py-0", runs=1)
+    scheduler.run("limited")
+    scheduler.run("other")
+    scheduler.settle()
+    (action,) = ask(scheduler, "limited")["explanation"]["actions"]
+    assert action["text"].startswith("Wait for the plugin Limit")
+
+
+@pytest.mark.parametrize(
+    ("takes_pod", "text"),
+    [
+        (False, "does not help the waiting Runs"),
+        (True, "whether more Pods help the Runs that the plugin Limit blocks"),
+    ],
+)
+def test_what_the_queue_says_about_more_pods(profiles, takes_pod, text):
+    scheduler = beside_a_full_pod(profiles, limit(takes_pod=takes_pod))
+    counting = Questions(scheduler.engine).missing_pods(NAMESPACE, "py", scheduler.now)
+    count = counting.advance(counting.profile, lambda: False)
+    assert count["pods"] == 0
+    assert count["text"].endswith(text)
 
 
 def test_a_reload_during_the_cycle_forgets_the_rejection():
