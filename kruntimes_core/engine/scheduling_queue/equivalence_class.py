@@ -154,6 +154,8 @@ class EquivalenceClass:
     """Whether its first Run is being scheduled."""
     swept: bool = False
     """Whether the sweep has tried the class since it was last woken."""
+    skipped_sweeps: int = 0
+    """How many sweeps in a row have not tried the class (`sweep.py`)."""
     retry_alone: bool = False
     """Whether to retry the class outside a batch, because a plugin hung in a batch that included it."""
     retry_at: int | None = None

@@ -260,8 +260,8 @@ class Configuration(Section):
 
     # The default is seldom enough to cost nothing, and soon enough to help.
     sweep_interval_seconds: float = Field(default=30.0, ge=1, le=3_600, allow_inf_nan=False)
-    """The time between two sweeps. A sweep tries every class of waiting Runs once more, in case a wakeup was
-    lost.
+    """The time between two sweeps. A sweep tries the waiting Runs that could start once more, in case a
+    wakeup was lost.
     """
 
     allow_no_capacity_filter: bool = False

@@ -1,0 +1,131 @@
+"""Chooses the sleeping classes that a sweep tries.
+
+A plan calls the filters for each Pod that has changed since the last plan of its class. To plan all classes
+of a long queue would therefore cost their number times that of the Pods, in each sweep.
+
+Most of these plans cannot place a Run, whatever wakeup was lost and whatever outside data says: no Pod has
+capacity for the class, or a supplied plugin's limit is as full as it was. Such a class is *blocked*. A sweep
+tries all classes that are not blocked, and only some of the blocked ones, in turn. Their plans keep the
+waiting messages true.
+
+Whether a class is blocked is computed from the cache and the holds alone. It relies on no record of changes
+and on no index, because the sweep must recover from a defect in those.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from datetime import datetime
+from fractions import Fraction
+from operator import attrgetter
+
+from kruntimes_core.engine.cache import Cache
+from kruntimes_core.engine.runs import RunEntry
+from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass, WakesAt
+from kruntimes_core.engine.scheduling_queue.holds import Holds
+from kruntimes_core.framework.runtime import Held
+from kruntimes_core.model.hold import cannot_delay
+from kruntimes_core.model.pod import RuntimePod, offers_capacity
+from kruntimes_core.model.snapshot import Pods
+
+BLOCKED_PER_SWEEP = 500
+"""How many blocked classes of one Runtime a sweep tries."""
+
+_Amounts = Mapping[str, int | Fraction]
+
+
+def classes_to_sweep(
+    sleeping: list[EquivalenceClass], cache: Cache, holds: Holds, now: datetime
+) -> list[EquivalenceClass]:
+    """Return those of the sleeping classes that this sweep tries, and count the sweep in the others."""
+    by_runtime: dict[tuple[str, str], list[EquivalenceClass]] = {}
+    for waiting in sleeping:
+        by_runtime.setdefault(waiting.key.runtime_key, []).append(waiting)
+
+    skipped: set[EquivalenceClass] = set()
+    for runtime, classes in by_runtime.items():
+        if len(classes) > BLOCKED_PER_SWEEP:
+            capacity = _FreeCapacity(cache.pods_of(*runtime), holds.of_runtime(*runtime), now)
+            blocked = [waiting for waiting in classes if _is_blocked(waiting, capacity, cache)]
+            blocked.sort(key=attrgetter("skipped_sweeps"), reverse=True)
+            skipped.update(blocked[BLOCKED_PER_SWEEP:])
+
+    for waiting in sleeping:
+        waiting.skipped_sweeps = waiting.skipped_sweeps + 1 if waiting in skipped else 0
+    return [waiting for waiting in sleeping if waiting not in skipped]
+
+
+def _is_blocked(waiting: EquivalenceClass, capacity: _FreeCapacity, cache: Cache) -> bool:
+    """Return whether a plan of the class could change nothing but its reason for waiting."""
+    first = waiting.first()
+    # A stateful plugin, or one that takes `snapshot`, may declare the Run invalid in any plan.
+    if first is None or waiting.dependencies.read_anything:
+        return False
+    turn = waiting.hold_turn
+    if first.holder or (turn is not None and turn.left is not turn.given):  # it keeps Pods from other Runs
+        return False
+    if first.observation.message != first.waiting_text:  # the write of its message may have failed
+        return False
+    if waiting.wakes_at is WakesAt.POD_ITSELF:
+        # Such a class is offered no capacity. So it needs its plan even if the Pods are full just now.
+        return _is_at_same_limit(waiting, cache)
+    return not capacity.may_serve(waiting, first)
+
+
+def _is_at_same_limit(waiting: EquivalenceClass, cache: Cache) -> bool:
+    """Return whether a supplied plugin's `admit` has rejected the class for a usage that has not changed."""
+    reads = waiting.usage_reads
+    plugin = waiting.message.plugin
+    if reads is None or plugin not in waiting.dependencies.admit_by_usage_alone:
+        return False
+    namespace = waiting.key.namespace
+    if not reads.is_valid_for(namespace, cache.usage(namespace)):
+        return False
+    return all(scope is not None for scope, _, _ in reads) or reads.is_valid_for(None, cache.cluster_usage())
+
+
+class _FreeCapacity:
+    """What is free on the Pods of one Runtime, in a form that is quick to compare with many classes."""
+
+    def __init__(self, pods: Pods, holds: Mapping[str, Held], now: datetime) -> None:
+        self._now = now
+        with_slot = [pod for pod in pods.values() if pod.available and pod.free("runs") >= 1]
+        usable = [pod for pod in with_slot if offers_capacity(pod)]
+        self._for_tied = _largest(with_slot)
+        self._not_held = _largest(pod for pod in usable if pod.name not in holds)
+        self._held = [(_free(pod), holds[pod.name]) for pod in usable if pod.name in holds]
+
+    def may_serve(self, waiting: EquivalenceClass, first: RunEntry) -> bool:
+        """Return False only if capacity and holds keep every Run of the class off every Pod."""
+        need = waiting.need
+        # A Run that is tied to a Pod may use it although it is held or retired.
+        for free in self._for_tied if need.may_be_tied else self._not_held:
+            if _covers(free, need.request):
+                return True
+        for free, held in self._held:
+            if not _covers(free, need.request):
+                continue
+            if cannot_delay(held.hold, need, self._now) or not held.binds(waiting.group, first.order):
+                return True
+        return False
+
+
+def _largest(pods: Iterable[RuntimePod]) -> list[_Amounts]:
+    """Return what is free on these Pods, without the amounts that another Pod's amounts cover."""
+    largest: list[_Amounts] = []
+    for free in map(_free, pods):
+        if not any(_covers(other, free) for other in largest):
+            largest = [other for other in largest if not _covers(free, other)]
+            largest.append(free)
+    return largest
+
+
+def _free(pod: RuntimePod) -> _Amounts:
+    return {resource: pod.free(resource) for resource in pod.capacity}
+
+
+def _covers(free: _Amounts, amounts: _Amounts) -> bool:
+    for resource, amount in amounts.items():  # noqa: SIM110 - faster
+        if amount > free.get(resource, 0):
+            return False
+    return True
