@@ -28,6 +28,7 @@ from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
 from kruntimes_core.model.messages import InputError, counted
 from kruntimes_core.model.run import Phase, Run
 from kruntimes_core.model.status_patches import is_waiting_text
+from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +111,8 @@ class LivePlanner:
         world, words = live_input(access, world, profiles, configuration, registry, kept)
         now = world.time.at(Settings.of(configuration).heartbeat_staleness)
         planner = Planner(world, profiles, configuration, now, namespace, registry.current, live=True)
-        self.calls.call(lambda: list(planner.decisions()))
+        with no_garbage_collection():  # Nearly every object lives as long as the plan.
+            self.calls.call(lambda: list(planner.decisions()))
         return planner, words, setup
 
 

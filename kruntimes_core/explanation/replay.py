@@ -7,9 +7,9 @@ another Runtime starts. Stateful plugins and `reserve` are not called, so a Run 
 keeps waiting. The Runs that a replay ends add no recent durations, so Backfill may hold another Pod here than
 it will in the cluster. No pause ends, and a Pod whose pause is over gets one Run.
 
-Each waiting Run costs about one plan. With holds, each new Pod or ended Run costs another per equivalence
-class. If that exceeds `MOST_PLANS`, a count of missing Pods continues without holds and is an estimate. If
-that is too long as well, it is a lower bound.
+Each waiting Run costs a few plans, up to `MOST_PLANS` in all. With holds, each change can cost another plan
+per equivalence class, and each plan can visit every Pod. `SPARE_PLANS` limits that further work. Beyond it, a
+count of missing Pods continues without holds and is an estimate. If that is too long, it is a lower bound.
 """
 
 from __future__ import annotations
@@ -35,6 +35,10 @@ from kruntimes_core.model.snapshot import Pods, Snapshot
 
 MOST_PLANS = 25_000
 """How many plans one replay may make. Other work is converted into plans by `_VISITS_PER_PLAN`."""
+SPARE_PLANS = 8_000
+"""How many plans the replays with holds may make together, besides `_PLANS_PER_RUN` for each placed Run."""
+_PLANS_PER_RUN = 3
+"""Without holds, placing a Run takes at most about this many plans."""
 _FREE_PLANS = 100
 """A replay may make this many plans even if the budget is used up."""
 _VISITS_PER_PLAN = 50
@@ -50,11 +54,13 @@ class Replays:
     """The plugins and the budget that all replays for one document share.
 
     hurried: returns whether the driver is short of time.
+    spare_plans_left: a replay may use half of these, so that a hopeless one leaves some for the next.
     """
 
     surveyor: Surveyor
     hurried: Callable[[], bool]
     plans_left: int = 3 * MOST_PLANS
+    spare_plans_left: int = SPARE_PLANS
 
 
 class Replay:
@@ -82,6 +88,7 @@ class Replay:
         self._backlog = backlog
         self._own_run = own
         self._plans = 0
+        self._spare_plans = 0
         self._steps = 0
         self._runner = replays.surveyor.runner(without)
         self.snapshot = replace(snapshot, pods=snapshot.pods.detached())
@@ -240,6 +247,11 @@ class Replay:
         self._plans += plans
         self._replays.plans_left -= plans
         spent = self._plans > MOST_PLANS or self._replays.plans_left < 0 or self._replays.hurried()
+        if self._queue.needs.holds:
+            spare = max(self._plans - _PLANS_PER_RUN * len(self.placed), self._spare_plans)
+            self._replays.spare_plans_left -= spare - self._spare_plans
+            self._spare_plans = spare
+            spent = spent or spare > self._replays.spare_plans_left
         self._steps += 1
         if spent and self._steps > _FREE_PLANS:
             raise QueueTooLongError
