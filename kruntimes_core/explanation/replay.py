@@ -15,7 +15,7 @@ count of missing Pods continues without holds and is an estimate. If that is too
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.explanation.backlog import Backlog, Waiter
@@ -60,7 +60,7 @@ class Replays:
     surveyor: Surveyor
     hurried: Callable[[], bool]
     plans_left: int = 3 * MOST_PLANS
-    spare_plans_left: int = SPARE_PLANS
+    spare_plans_left: int = field(default_factory=lambda: SPARE_PLANS)
 
 
 class Replay:
