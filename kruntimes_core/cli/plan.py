@@ -211,7 +211,7 @@ def plan(
         form=form,
         namespace=namespace,
         all_namespaces=all_namespaces,
-        all_pods=question.all_pods,
+        rows=None if question.all_pods else calls.values(planner.candidate_rows()),
     )
     print_notes(differences)
     if not outage:

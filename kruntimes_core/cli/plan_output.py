@@ -11,7 +11,8 @@ from kruntimes_core.cli.competition_output import competition_lines
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.engine.decision_format import DecisionDocument
 from kruntimes_core.engine.decisions import PLUGIN_ERROR
-from kruntimes_core.explanation import alike, group_of
+from kruntimes_core.explanation import group_of
+from kruntimes_core.explanation.answer_format import PodGroupDocument
 from kruntimes_core.explanation.queue_document import outage_of
 from kruntimes_core.explanation.queue_format import StandingsDocument
 from kruntimes_core.explanation.waiting_words import FITS
@@ -52,14 +53,14 @@ def show(
     form: str = "table",
     namespace: str | None = None,
     all_namespaces: bool = False,
-    all_pods: bool = False,
+    rows: Iterator[list[PodGroupDocument]] | None = None,
 ) -> None:
     """Write a plan to standard output.
 
     explained: the decisions with their candidates, computed as they are written, or None to explain nothing.
     namespace: the only namespace whose Runs are shown, or None.
     all_namespaces: whether to show the namespace of every Run.
-    all_pods: whether to explain each Pod in a line of its own.
+    rows: for each decision, the rows that a table shows in place of a line for each candidate.
     """
     document: PlanDocument = {**head, "decisions": explained or decisions}
     if form == "json":
@@ -71,7 +72,9 @@ def show(
     else:
         print_lines(_table(decisions, screen, wide=form == "wide", namespaces=all_namespaces), screen)
         print_lines(competition_lines(_standings(head), screen, namespace, wide=form == "wide"), screen)
-        print_lines(_explanation(explained or (), screen, all_pods=all_pods), screen)
+        if explained is not None:
+            tables = rows or ([group_of([pod]) for pod in decision["candidates"]] for decision in explained)
+            print_lines(_explanation(decisions, tables, screen), screen)
 
 
 def _standings(head: PlanHead) -> StandingsDocument:
@@ -118,18 +121,15 @@ def _cells(decision: DecisionDocument, *, namespace: bool, wide: bool) -> Iterat
     yield decision["message"]
 
 
-def _explanation(decisions: Iterable[ExplainedDecision], screen: Screen, *, all_pods: bool) -> Iterator[str]:
-    """Yield a heading for each Run, and below it the result for each Pod of its Runtime.
-
-    Unless `all_pods` is set, Pods with the same result share the line of the first one.
-    """
-    for decision in decisions:
+def _explanation(
+    decisions: Iterable[DecisionDocument], tables: Iterable[list[PodGroupDocument]], screen: Screen
+) -> Iterator[str]:
+    """Yield a heading for each Run, and below it the rows with the results of its Runtime's Pods."""
+    for decision, rows in zip(decisions, tables, strict=True):
         yield ""
         yield _heading(decision)
-        candidates = decision["candidates"]
-        if candidates:
-            rows = [[candidate] for candidate in candidates] if all_pods else alike(candidates)
-            yield from candidate_table(map(group_of, rows), len(candidates), screen)
+        if rows:
+            yield from candidate_table(rows, sum(row["count"] for row in rows), screen)
         elif decision["reason"] == PLUGIN_ERROR:
             yield f"{_INDENT}no candidates, because a plugin failed"
         else:

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from kruntimes_core.cli import plan_output
+from kruntimes_core.explanation import alike, group_of
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.lab.offline_plan.manifest_reader import Unreadable
 from kruntimes_core.model.decode import Decoder
@@ -46,6 +47,8 @@ def shown(
     **options: Any,
 ) -> list[str]:
     head = {"apiVersion": "kruntimes.io/plan/v1"}
+    if explain:
+        options["rows"] = (list(map(group_of, alike(made["candidates"]))) for made in decisions)
     plan_output.show(head, decisions, iter(decisions) if explain else None, screen or Screen(), **options)
     return capsys.readouterr().out.splitlines()
 

@@ -6,9 +6,12 @@ from collections.abc import Mapping, Set
 from functools import cached_property
 
 from kruntimes_core.framework.profile import Profile
+from kruntimes_core.framework.runtime.filter import DetailedVerdicts
 from kruntimes_core.framework.runtime.plan_results import PodScores, Verdict
+from kruntimes_core.framework.runtime.pod_set import members
 from kruntimes_core.framework.runtime.prefilter import InvalidRunResult
 from kruntimes_core.framework.runtime.runner import Runner
+from kruntimes_core.framework.runtime.tally import Tally
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 
@@ -44,6 +47,25 @@ class Explainer(Runner):
         if not to_score:
             return verdicts, {}
         return verdicts, self._scorers.table(inputs, results.scores, to_score)
+
+    def tally(self, run: Run, snapshot: Snapshot, excluded: Set[str], chosen: str | None) -> Tally:
+        """Return what `explain` does, but with the Pods counted by their results. `chosen` stands alone."""
+        inputs = self._prefilter(run, snapshot) if snapshot.watched.missing is None else None
+        if inputs is None or isinstance(inputs, InvalidRunResult):
+            return Tally({}, (), ())
+        pods = inputs.pods
+        results = self._cache.of(inputs)
+        filtered = self._filters.run(inputs, results.filters, pods.present)
+        filters = self.profile.implementing("filter")
+        rejections = {
+            filters[step.filter_index].name: step.results.tally(pods, step.reached & ~step.results.passed)
+            for step in filtered.rejecting
+            if isinstance(step.results, DetailedVerdicts)
+        }
+        left_out = filtered.feasible & pods.named(excluded)
+        to_score = filtered.feasible & ~left_out
+        scores = self._scorers.table(inputs, results.scores, to_score).tally(chosen) if to_score else []
+        return Tally(rejections, sorted(pods.pod(position).name for position in members(left_out)), scores)
 
     def scores(
         self, run: Run, snapshot: Snapshot, verdicts: Mapping[str, Verdict], excluded: Set[str]

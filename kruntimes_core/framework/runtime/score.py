@@ -17,7 +17,8 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections.abc import Iterator, Mapping, Sequence
-from operator import attrgetter
+from itertools import repeat
+from operator import attrgetter, eq
 from typing import Any
 
 from kruntimes_core.framework.profile import ActivePlugin, InvalidResultError, Profile
@@ -25,6 +26,7 @@ from kruntimes_core.framework.runtime import plugin_calls
 from kruntimes_core.framework.runtime.plan_results import PodScores
 from kruntimes_core.framework.runtime.pod_set import bits_of, members
 from kruntimes_core.framework.runtime.result_cache import HookCache, PlanInputs, PodResults
+from kruntimes_core.framework.runtime.tally import AlikeScores, first_and_count
 
 # The most raw scores of one scorer that are cached, over all states and Pods: about 120 MB if all differ.
 KEPT_RESULTS = 250_000
@@ -218,6 +220,13 @@ class ScoreTable(Mapping[str, PodScores]):
     def best(self) -> str:
         """The name of the Pod with the highest total. A tie goes to the smallest name."""
         return self._names[self._totals.index(max(self._totals))]
+
+    def tally(self, apart: str | None) -> list[AlikeScores]:
+        """Count the Pods that have the same objects as their scores. The Pod `apart` is counted by itself."""
+        is_apart = map(eq, self._names, repeat(apart))
+        keys = list(zip(is_apart, *[map(id, column) for column in self._raw], *self._normalized, strict=True))
+        firsts = [(self._names[row], count) for row, count in first_and_count(keys)]
+        return [AlikeScores(name, count, self[name]) for name, count in firsts]
 
     def __getitem__(self, name: str) -> PodScores:
         row = bisect_left(self._names, name)
