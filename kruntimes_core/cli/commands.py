@@ -102,6 +102,10 @@ class UnlimitedCalls:
         """Return the iterator unchanged, so that it runs on this thread."""
         return values
 
+    def progress(self, counts: Iterator[int]) -> Iterator[int]:
+        """Return the iterator unchanged, because no change of threads has to be saved."""
+        return counts
+
     def close(self) -> None:
         """Do nothing, because there is no thread to end."""
 
