@@ -28,31 +28,47 @@ from kruntimes_core.model.hold import cannot_delay
 from kruntimes_core.model.pod import RuntimePod, offers_capacity
 from kruntimes_core.model.snapshot import Pods
 
-BLOCKED_PER_SWEEP = 500
-"""How many blocked classes of one Runtime a sweep tries."""
+TURNS_PER_SWEEP = 500
+"""How many classes of one Runtime a sweep tries even if they are blocked."""
 
 _Amounts = Mapping[str, int | Fraction]
 
 
-def classes_to_sweep(
-    sleeping: list[EquivalenceClass], cache: Cache, holds: Holds, now: datetime
-) -> list[EquivalenceClass]:
-    """Return those of the sleeping classes that this sweep tries, and count the sweep in the others."""
-    by_runtime: dict[tuple[str, str], list[EquivalenceClass]] = {}
-    for waiting in sleeping:
-        by_runtime.setdefault(waiting.key.runtime_key, []).append(waiting)
+class Sweep:
+    """Orders the classes of each sweep, and says which of them need no plan."""
 
-    skipped: set[EquivalenceClass] = set()
-    for runtime, classes in by_runtime.items():
-        if len(classes) > BLOCKED_PER_SWEEP:
-            capacity = _FreeCapacity(cache.pods_of(*runtime), holds.of_runtime(*runtime), now)
-            blocked = [waiting for waiting in classes if _is_blocked(waiting, capacity, cache)]
-            blocked.sort(key=attrgetter("skipped_sweeps"), reverse=True)
-            skipped.update(blocked[BLOCKED_PER_SWEEP:])
+    def __init__(self) -> None:
+        self._without_turn: dict[EquivalenceClass, _FreeCapacity] = {}
+        """The classes that are skipped if they are blocked, with what was free when their sweep began."""
 
-    for waiting in sleeping:
-        waiting.skipped_sweeps = waiting.skipped_sweeps + 1 if waiting in skipped else 0
-    return [waiting for waiting in sleeping if waiting not in skipped]
+    def begin(
+        self, sleeping: Iterable[EquivalenceClass], cache: Cache, holds: Holds, now: datetime
+    ) -> list[EquivalenceClass]:
+        """Give the turns to the classes that were skipped most often, and return all in the sweep's order."""
+        by_runtime: dict[tuple[str, str], list[EquivalenceClass]] = {}
+        for waiting in sleeping:
+            by_runtime.setdefault(waiting.key.runtime_key, []).append(waiting)
+
+        ordered = []
+        for runtime, classes in by_runtime.items():
+            classes.sort(key=attrgetter("skipped_sweeps"), reverse=True)
+            others = classes[TURNS_PER_SWEEP:]
+            if others:
+                capacity = _FreeCapacity(cache.pods_of(*runtime), holds.of_runtime(*runtime), now)
+                self._without_turn.update(dict.fromkeys(others, capacity))
+            # The turns are spread among the others, so that no long row of skipped classes blocks the engine.
+            for index, waiting in enumerate(classes[:TURNS_PER_SWEEP]):
+                self._without_turn.pop(waiting, None)  # the last sweep may not have reached it
+                ordered.append(waiting)
+                ordered += others[index::TURNS_PER_SWEEP]
+        return ordered
+
+    def skips(self, waiting: EquivalenceClass, cache: Cache) -> bool:
+        """Return whether the sweep skips a class that it has reached, and count that in the class."""
+        capacity = self._without_turn.pop(waiting, None)
+        is_skipped = capacity is not None and _is_blocked(waiting, capacity, cache)
+        waiting.skipped_sweeps = waiting.skipped_sweeps + 1 if is_skipped else 0
+        return is_skipped
 
 
 def _is_blocked(waiting: EquivalenceClass, capacity: _FreeCapacity, cache: Cache) -> bool:

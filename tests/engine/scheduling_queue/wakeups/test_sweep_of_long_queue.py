@@ -22,7 +22,7 @@ QUOTA = {"limits": {"tenant": {"a": {"runs": 2}}}}
 
 @pytest.fixture(autouse=True)
 def few_per_sweep(monkeypatch):
-    monkeypatch.setattr(sweep, "BLOCKED_PER_SWEEP", PER_SWEEP)
+    monkeypatch.setattr(sweep, "TURNS_PER_SWEEP", PER_SWEEP)
 
 
 def settle_messages(crowd):
@@ -69,7 +69,9 @@ def is_always_tried(crowd, name):
     own = engine.find("team-a", name).equivalence_class
     for waiting in classes:
         waiting.skipped_sweeps = int(waiting is not own)
-    return own in sweep.classes_to_sweep(classes, engine.cache, engine.queue.holds, crowd.scheduler.now.wall)
+    choice = sweep.Sweep()
+    choice.begin(classes, engine.cache, engine.queue.holds, crowd.scheduler.now.wall)
+    return not choice.skips(own, engine.cache)
 
 
 @contextmanager
@@ -110,6 +112,19 @@ def test_a_sweep_makes_no_more_plans_in_a_longer_queue(change):
     assert plans[0] == plans[1]
 
 
+def test_the_skipped_classes_are_spread_between_the_plans():
+    crowd = long_queue(shares=LIMIT, labels={"tenant": "a"})
+    for _ in range(4):
+        crowd.beat()
+        crowd.scheduler.pass_time(7)
+    classes = crowd.scheduler.engine.queue.unschedulable.classes()
+    skipped = []
+    while (work := crowd.scheduler.engine.take(crowd.scheduler.now)) is not None:
+        skipped.append(sum(waiting.skipped_sweeps for waiting in classes))
+        crowd.scheduler.finish(work)
+    assert skipped == [0, 5]
+
+
 def test_classes_at_a_limit_take_turns():
     crowd = long_queue(shares=LIMIT, labels={"tenant": "a"})
     assert [swept(crowd) for _ in range(3)] == [PER_SWEEP] * 3
@@ -142,15 +157,16 @@ def test_a_lost_wakeup_for_a_held_pod_is_found_by_the_next_sweep(fields):
     assert is_always_tried(crowd, "late")
 
 
-def test_a_lost_wakeup_for_a_new_pod_is_found_by_the_next_sweep():
+@pytest.mark.parametrize("resource", ["gpu", "disk"])
+def test_a_lost_wakeup_for_a_new_pod_is_found_by_the_next_sweep(resource):
     crowd = long_queue()
-    crowd.see_run("late", request={"gpu": 1})
+    crowd.see_run("late", request={resource: 1})
     settle_messages(crowd)
     with lost_wakeups(crowd):
-        crowd.see_pod("py-00", capacity={"gpu": 1})
-        scattered_capacity(crowd)
+        for name in ("gpu", "disk"):
+            crowd.see_pod(name, capacity={name: 1})
     swept(crowd)
-    assert (crowd.placed("late"), crowd.scheduler.engine.counters.rescues) == ("py-00", 1)
+    assert (crowd.placed("late"), crowd.scheduler.engine.counters.rescues) == (resource, 1)
 
 
 @pytest.mark.parametrize("plugin", ["FairShare", "Quota"])
