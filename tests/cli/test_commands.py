@@ -114,6 +114,7 @@ def test_debug_mode_turns_off_the_time_limit_of_plugin_calls(monkeypatch: pytest
     values = iter([1, 2])
     monkeypatch.setenv("KRUNTIMES_DEBUG", "1")
     assert with_time_limit(CurrentCall()).values(values) is values
+    assert with_time_limit(CurrentCall()).progress(values) is values
     assert with_time_limit(CurrentCall()).call(threading.get_ident) == threading.get_ident()
     monkeypatch.delenv("KRUNTIMES_DEBUG")
     with click.Context(click.Command("plan")):
