@@ -31,7 +31,7 @@ OUTDATED_KEY = ()
 
 
 class Stage(Enum):
-    """Where a Run stands. `docs/design/architecture.md` says when a Run leaves each stage."""
+    """Where a Run stands. A state dump shows these values, so `docs/design/architecture.md` lists them."""
 
     IDLE = "idle"
     """The Run needs no scheduling: it is active, has ended, is being deleted, or was not seen as Pending."""

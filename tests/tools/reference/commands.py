@@ -37,7 +37,7 @@ def contexts(parent: click.Context | None = None) -> Iterator[click.Context]:
 
 
 def command(*words: str) -> str:
-    """The usage, description, options and first example of `kruntimes WORDS`."""
+    """The usage, description and options of `kruntimes WORDS`."""
     context = _context(words)
     found = context.command
     own = _options(context)
@@ -52,7 +52,7 @@ def command(*words: str) -> str:
         _description(found),
         _option_table(own),
         *references,
-        _example(found),
+        _examples(found),
     )
 
 
@@ -72,14 +72,20 @@ def _description(found: click.Command) -> str:
     if found.name == "drain":
         # A page of its own says the rest.
         parts = [parts[0], *(part for part in parts if "exit code" in part.lower())]
-    return _marked(paragraphs(*parts))
+    return _marked(paragraphs(*filter(_is_not_in_the_table, parts)))
 
 
-def _example(found: click.Command) -> str:
+def _is_not_in_the_table(paragraph: str) -> bool:
+    """Whether to keep a paragraph. The page's table explains the codes of a command that never gives 1."""
+    return not paragraph.startswith("Exit codes:") or bool(re.search(r",\s1\s", paragraph))
+
+
+def _examples(found: click.Command) -> str:
+    """The examples of `completion`, whose description refers to them. Others are only in `--help`."""
+    if found.name != "completion":
+        return ""
     examples = inspect.cleandoc((found.epilog or "").partition("Examples:")[2])
-    if found.name == "completion":
-        return paragraphs("Examples:", block("text", examples))  # its description refers to all of them
-    return f"Example: `{examples.splitlines()[0]}`"
+    return paragraphs("Examples:", block("text", examples))
 
 
 def _spellings(option: str) -> str:
