@@ -15,7 +15,10 @@ def have_node_loads(pods: Pods) -> bool:
 
 def carried_on_node(pods: Pods, allocation: Allocation, sign: int) -> Pods:
     """Return the Pods after a Run of any Runtime has started (`sign` 1) or ended (-1) on their Node."""
-    if not have_node_loads(pods):
+    # Iterating sorts all Pods, so ask the Run's own Pod if it is among them.
+    own = pods.get(allocation.pod_name)
+    takes_node = have_node_loads(pods) if own is None else node_load(own) is not None
+    if not takes_node:
         return pods
     beside = _any_pod_beside(pods, allocation)
     load = None if beside is None else node_load(beside)

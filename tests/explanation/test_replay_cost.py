@@ -6,9 +6,10 @@ import pytest
 
 from harness import SteppedScheduler, watched
 from kruntimes_core import Reject
-from kruntimes_core.explanation import replay
+from kruntimes_core.explanation import Questions, replay
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.runtime import HoldsView, Runner
+from kruntimes_core.model.snapshot import Pods
 from kruntimes_core.testing import make_run
 from kruntimes_core.testing.builders import NAMESPACE, NOW
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
@@ -72,3 +73,20 @@ def test_a_plan_counts_the_pods_that_it_examines_for_a_hold() -> None:
     turn = HoldsView(run=run, group=None, order=(), version=0, held={}, may_hold=None)
     runner.plan(run, snapshot, holds=turn)
     assert runner.visits >= len(snapshot.pods)
+
+
+def test_counting_missing_pods_does_not_list_all_pods_for_each_run(
+    profiles: Profiles, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    listed: list[Pods] = []
+    iterate = Pods.__iter__
+    monkeypatch.setattr(Pods, "__iter__", lambda pods: listed.append(pods) or iterate(pods))
+
+    def pods_listed(runs: int) -> int:
+        scheduler = crowded(runs, profiles)
+        count = Questions(scheduler.engine).missing_pods(NAMESPACE, "py", scheduler.now)
+        listed.clear()
+        count.advance(count.profile, lambda: False)
+        return sum(len(pods) > 8 for pods in listed)
+
+    assert pods_listed(20) == pods_listed(5)
