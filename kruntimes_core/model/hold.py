@@ -161,7 +161,7 @@ def needed_holds(candidates: Iterable[Hold]) -> Iterable[Hold]:
     """Return the `candidates` of `postfilter`, without those on which the Run only waits for its turn.
 
     A Run only waits for its turn on a Pod if it lacks a resource whose next release frees all that it lacks.
-    Examples are a Run of one slot, and equal Runs that queue for a GPU. A hold would not help such a Run.
+    A Run of one slot is an example, and a hold would not help it.
     """
     # The scheduler's own candidates register a quicker way, which makes no `Hold` for the other Pods.
     return (hold for hold in candidates if not queued_resources(hold.pod, hold.run.request))
