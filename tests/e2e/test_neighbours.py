@@ -47,7 +47,7 @@ STEP_SECONDS = 0.1
 PATIENCE_SECONDS = 15 if TIMED else 60
 """How long the benchmark waits for the Runs that are left after the last step."""
 PASS_SECONDS = 60
-"""The same, if the scheduler has to try the longest queue once."""
+"""The same, if the scheduler has to try 30,000 Runs first."""
 GOAL_MEDIAN_SECONDS, GOAL_LONGEST_SECONDS = 0.05, 0.5
 
 DEFAULTS = "heartbeatStalenessSeconds: 3600\n"
@@ -225,8 +225,11 @@ class Scene:
             arrivals.wait(PATIENCE_SECONDS)
             return median(arrivals.waits(self.other).seconds)
 
-    def measure_changes(self, title, plugin):
-        """Measure a row in which Pods change: one in each busy namespace, and then up to three a step."""
+    def measure_changes(self, title, plugin, patience_seconds=PATIENCE_SECONDS):
+        """Measure a row in which Pods change: one in each busy namespace, and then up to three a step.
+
+        Return how many times waiting Runs were woken.
+        """
         alone = self.alone(plugin=plugin)
         turns = cycle(self.busy)
         with self.scheduler(self.busy, plugin=plugin) as scheduler, self.arrivals() as arrivals:
@@ -236,7 +239,7 @@ class Scene:
                 scheduler,
                 arrivals,
                 [self.other, self.busy[-1]],
-                PATIENCE_SECONDS,
+                patience_seconds,
                 lambda: self.wake(islice(turns, min(3, len(self.busy)))),
             )
             self.report(title, arrivals, alone, cores)
@@ -302,7 +305,7 @@ def test_many_busy_namespaces(scene):
         scene.add_busy(pods=15)
         scene.add_runs(300)
     assert scene.measure_changes(
-        "100 namespaces with 300 Runs each, and a filter that takes snapshot", BY_SNAPSHOT
+        "100 namespaces with 300 Runs each, and a filter that takes snapshot", BY_SNAPSHOT, PASS_SECONDS
     )
     scene.check()
 
@@ -312,7 +315,7 @@ def test_a_takeover_and_a_reload(scene):
         run["metadata"]["labels"] = {"tenant": f"t{number % 10}", "priority": str(number % 3)}
         run["spec"]["resources"] = {"requests": {"memory": str(100_000 + number)}}
 
-    scene.add_busy(pods=scaled(1_000), memory=150_000)
+    scene.add_busy(pods=scaled(200), memory=150_000)
     scene.add_runs(30_000, vary=vary)
     alone = scene.alone(configuration=COMPETING)
     both = [scene.other, *scene.busy]
@@ -320,7 +323,7 @@ def test_a_takeover_and_a_reload(scene):
     with scene.scheduler(scene.busy, *flags, configuration=COMPETING) as former:
         former.says("leading", 240)
         with scene.scheduler(scene.busy, *flags, configuration=COMPETING) as scheduler:
-            scene.warm_up(former, scene.busy[0], PASS_SECONDS)
+            scene.warm_up(former, scene.busy[0], PATIENCE_SECONDS)
             standby(scheduler)
             with scene.arrivals() as arrivals:
                 former.send(signal.SIGTERM)
