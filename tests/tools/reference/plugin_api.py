@@ -3,7 +3,7 @@
 import inspect
 import re
 import textwrap
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from enum import EnumType
 
 import kruntimes_core
@@ -99,8 +99,6 @@ def _members(kind: type) -> Iterator[tuple[list[str], str]]:
     for name, value in vars(kind).items():
         if name[0] == "_" or not (isinstance(value, property) or inspect.isroutine(value)):
             continue
-        if issubclass(kind, Mapping) and hasattr(Mapping, name):
-            continue  # every mapping has it
         member = getattr(kind, name)
         if getattr(member, "__name__", name)[0] == "_":
             continue  # such as `Targets.get`, which only raises an error
