@@ -5,6 +5,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Iterator, Sequence, Set
 from dataclasses import dataclass, field
+from itertools import accumulate
 
 from kruntimes_core.engine.profile_queue import NO_PROFILES
 from kruntimes_core.engine.runs import Order, RunEntry
@@ -149,6 +150,10 @@ class NamespaceQueue:
         """The number of items, including the stale ones."""
         return sum(map(len, self._all_heaps()))
 
+    def is_longer_than(self, count: int) -> bool:
+        """Return whether `size` is above `count`, without visiting every group of a long queue."""
+        return any(size > count for size in accumulate(map(len, self._all_heaps())))
+
     def _has_first(self, heap: list[_Item]) -> bool:
         """Drop invalid items from the top of a heap, and return whether a valid one remains.
 
@@ -225,9 +230,10 @@ class NamespaceQueue:
             runtime.groups.put(group)
         return runtime.heaps[group]
 
-    def _all_heaps(self) -> list[list[_Item]]:
-        grouped = [heap for runtime in self._grouped.values() for heap in runtime.heaps.values()]
-        return [*self._heaps.values(), *grouped]
+    def _all_heaps(self) -> Iterator[list[_Item]]:
+        yield from self._heaps.values()
+        for runtime in self._grouped.values():
+            yield from runtime.heaps.values()
 
     def drop_stale(self) -> None:
         """Drop the stale items from all heaps, and the groups and Runtimes that this leaves empty."""

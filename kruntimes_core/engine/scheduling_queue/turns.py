@@ -31,8 +31,11 @@ from kruntimes_core.framework.runtime.admission import UsageReads
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 
 _LONGEST_KEEPING_UP = SECOND // 50
-_HEAD_START = SECOND // 200
-"""A namespace that had no work goes first for this long, which is enough to give a Run its key and a Pod."""
+_HEAD_START = SECOND // 40
+"""A namespace that had no work goes first for this long. That must last while all others have one turn."""
+_MOST_FOR_HEAD_START = 16
+"""A namespace with more work than this gets none. Otherwise, if many long queues woke together, a single Run
+would wait for a turn of each."""
 _SHORTEST_LIFE = 1024
 
 
@@ -63,8 +66,8 @@ class _Contest:
         self.by_time.changed[namespace] = None
         self.by_seniority.changed[namespace] = None
 
-    def used(self, namespace: str) -> _Used:
-        least = self.level - _HEAD_START
+    def used(self, namespace: str, head_start: int = _HEAD_START) -> _Used:
+        least = self.level - head_start
         used = self.latest_turns.get(namespace) or _Used(least, 0)
         return used if used.ticks >= least else _Used(least, used.last_turn)
 
@@ -195,7 +198,14 @@ class Turns:
     def _time_position(self, profile: str, namespace: str) -> Position | None:
         if self._contest is None or self._next_run(profile, namespace) is None:
             return None
-        return 0, self._contest.used(namespace)
+        return 0, self._contest.used(namespace, self._head_start(namespace))
+
+    def _head_start(self, namespace: str) -> int:
+        queue = self._active.queues.get(namespace)
+        if queue is not None and queue.is_longer_than(_MOST_FOR_HEAD_START):
+            return 0
+        awaiting_key = self._awaiting_key.lines.get(namespace, ())
+        return 0 if len(awaiting_key) > _MOST_FOR_HEAD_START else _HEAD_START
 
     def _next_run(self, profile: str, namespace: str) -> RunEntry | None:
         """Return the Run that a profile works for in the next turn of a namespace, or None."""

@@ -103,6 +103,24 @@ def test_a_namespace_that_had_no_work_does_not_wait_for_a_turn_of_each_busy_one(
     assert "neighbour" in scheduler.bound_at
 
 
+def test_a_few_runs_do_not_wait_for_a_turn_of_each_long_queue_that_woke_with_them():
+    scheduler = BusyScheduler(with_supplied(pools(BY_NAME)), plan_seconds=0.001)
+    namespaces = [f"busy{number}" for number in range(10)]
+    for namespace in namespaces:
+        scheduler.pool("b", namespace=namespace)
+        for number in range(30):
+            scheduler.submit(f"{namespace}-{number}", namespace=namespace, labels={"pool": "a"})
+    scheduler.pool("n", runs=10, namespace="quiet")
+    scheduler.until_idle()
+
+    for namespace in namespaces:
+        scheduler.pool("c", namespace=namespace)
+    scheduler.stream("neighbour", per_second=50, seconds=0.2, namespace="quiet", labels={"pool": "n"})
+    scheduler.until_idle()
+
+    assert scheduler.longest_wait("neighbour") <= 50 * scheduler.plan_seconds
+
+
 # The order
 
 
