@@ -52,11 +52,14 @@ def _counted_rows(
     turned_down = decision.turned_down
     chosen = decision.pod.name if decision.pod is not None else None
     tally = explainer.tally(decision.run, snapshot, turned_down.keys(), chosen)
-    if any(turned_down[pod].plugin in tally.rejections for pod in tally.excluded):
+    refusal = decision.refusal
+    after_filters = [refusal, *(turned_down[pod] for pod in tally.excluded)]
+    if any(rejection is not None and rejection.plugin in tally.rejections for rejection in after_filters):
         return None
     passed = [(candidate_document(pod, chosen, turned_down[pod], None, profile), 1) for pod in tally.excluded]
     for pod, count, scores in tally.scores:
-        passed.append((candidate_document(pod, chosen, None, scores, profile), count))
+        shown_scores = scores if refusal is None else None
+        passed.append((candidate_document(pod, chosen, refusal, shown_scores, profile), count))
     rows = _rows(passed)
     for plugin, rejections in tally.rejections.items():
         rows += _rejection_rows(plugin, rejections)

@@ -47,6 +47,8 @@ def rejects(*pods: str) -> Any:
         {"filter": rejects("py-1"), "stateful": True},
         {"reserve": rejects("py-0", "py-2")},
         {"filter": rejects("py-1"), "reserve": rejects("py-0")},
+        {"reserve": lambda: Reject("No")},
+        {"filter": rejects("py-1"), "reserve": lambda: Reject("No", "Pod 1")},
         {"filter": lambda pod: 1 / 0 if pod.name == "py-2" else None},
         {"admit": lambda: Reject("No", "not now")},
     ],
