@@ -44,11 +44,13 @@ def count_clauses(
         return
     if starting.runs:
         yield f"{counted(starting.pods, 'starting Pod')} should take {counted(starting.runs, 'waiting Run')}"
-    if to_add.pods or not finished:
+    if to_add.pods:
         runs = counted(to_add.runs, "other Run" if starting.runs else "waiting Run")
         yield f"{counted(to_add.pods, 'more Pod')} like {new.like} would start {runs}{new.with_warm_up}"
-    if not finished:
+    if not finished and to_add.pods:
         yield "this is an estimate, because the queue is very long"
+    elif not finished:
+        yield "the queue is too long to tell whether more Pods help"
     if uncounted:
         yield f"it is unknown whether more Pods help {uncounted}"
     elif unplaced and (to_add.pods or starting.runs):

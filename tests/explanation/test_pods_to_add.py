@@ -105,6 +105,14 @@ def test_starting_pods_are_subtracted_beside_a_queue_that_is_too_long_to_replay(
     assert advised_pods(answer) == counted_pods(answer) == answer["missingPods"]["pods"] - 2 > 0
 
 
+def test_a_count_that_stops_before_any_run_has_a_pod_gives_no_number(monkeypatch):
+    monkeypatch.setattr(replay, "MOST_PLANS", 1)
+    monkeypatch.setattr(replay, "_FREE_PLANS", 2)
+    by_name = fake_plugin("Name", reasons=["No"], filter=lambda run: Reject("No", run.name))
+    missing = ask(full_pods(by_name, pods=1, waiting=6))["missingPods"]
+    assert missing["text"] == "the queue is too long to tell whether more Pods help"
+
+
 def ask_beside_crashed_pods(waiting, age=3600, **requests):
     scheduler = SteppedScheduler(profiles_of(*supplied_plugins()))
     for name in ("py-0", "py-1"):
