@@ -2,8 +2,9 @@
 
 Namespaces share no Pods, so no Run needs to wait for the queue of another one. Planning has *fallen behind*
 if a profile has had work for 20 ms without a break. Until it has none left, the next *turn* goes to the
-namespace that has used the least time. A turn is one piece of work, with the checks and the calls of
-`reserve` that follow from it. Within a namespace, the order stays as it is.
+namespace that has used the least time. A turn lasts for one piece of work, with the checks and the calls of
+`reserve` that follow from it, or for several short ones. A turn that places a Run counts less. Within a
+namespace, the order stays as it is.
 
 Namespaces do share the seats of a limit on `cluster_usage`, which go to the Run that has waited longest. So a
 Run that is about to take a seat *defers* if another namespace has an older Run to try, and if any other has
@@ -31,12 +32,28 @@ from kruntimes_core.framework.runtime.admission import UsageReads
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 
 _LONGEST_KEEPING_UP = SECOND // 50
+_SHORTEST_TURN = SECOND // 500
+"""Choosing a namespace takes a quarter as long as a short plan, so it is not done for each."""
 _HEAD_START = SECOND // 40
 """A namespace that had no work goes first for this long. That must last while all others have one turn."""
 _MOST_FOR_HEAD_START = 16
 """A namespace with more work than this gets none. Otherwise, if many long queues woke together, a single Run
 would wait for a turn of each."""
+_PRICE_OF_PLACING = 1 / 8
+"""How much of a turn counts if it places a Run. At the full price, a namespace beside 99 others that retry in
+vain could place Runs in only a hundredth of the time."""
 _SHORTEST_LIFE = 1024
+
+
+@dataclass(slots=True)
+class _Turn:
+    payer: str
+    namespace: str
+    began: int
+    goes_on_until: int
+    """Until this tick, the namespace also gets the next piece of work."""
+    used_before: int
+    price: float = 1
 
 
 class _Used(NamedTuple):
@@ -66,7 +83,7 @@ class _Contest:
         self.by_time.changed[namespace] = None
         self.by_seniority.changed[namespace] = None
 
-    def used(self, namespace: str, head_start: int = _HEAD_START) -> _Used:
+    def used(self, namespace: str, head_start: int) -> _Used:
         least = self.level - head_start
         used = self.latest_turns.get(namespace) or _Used(least, 0)
         return used if used.ticks >= least else _Used(least, used.last_turn)
@@ -96,16 +113,17 @@ class Turns:
         """Forget all measurements. Call this when the profiles change, or the Lease is lost."""
         self.busy_since: dict[str, int] = {}
         """For each profile that has had work without a break: the tick at which that began."""
-        self._turns: dict[str, tuple[str, int]] = {}
-        """The namespace and the first tick of each profile's current turn."""
+        self._turns: dict[str, _Turn] = {}
+        """The current turn of each profile."""
         self._contest: _Contest | None = None
         self._active.listener = None
 
     def are_due(self, without: Set[str]) -> bool:
-        """End the turns of the profiles that are not in `without`, and return whether any is behind."""
+        """End the turns that are over, and return whether a profile that is not in `without` is behind."""
         now = self._clock.now.ticks
-        if self._contest is not None:
-            self._end_turns(self._contest, without)
+        for profile, turn in list(self._turns.items()):
+            if now >= turn.goes_on_until and profile not in without:
+                self._end_turn(profile)
         for profile, since in self.busy_since.items():
             if now - since >= _LONGEST_KEEPING_UP and profile not in without:
                 return True
@@ -122,6 +140,10 @@ class Turns:
         Each comes after the namespace that pays for the turn, which is another one if that has deferred.
         """
         contest = self._contest or self._begin_contest()
+        for profile, turn in list(self._turns.items()):
+            if profile not in without:
+                yield turn.payer, turn.namespace
+                self._end_turn(profile)
         tried: set[str] = set()
         while (first := contest.by_time.first(without, skip=tried)) is not None:
             _, payer = first
@@ -137,13 +159,23 @@ class Turns:
             contest.changed(payer)
             yield payer, payer
 
-    def began(self, profile: str, payer: str) -> None:
-        """Record that a profile has got a piece of work in the turn of the namespace `payer`."""
+    def began(self, profile: str, payer: str, namespace: str) -> None:
+        """Record that a profile has got a piece of work for a pair that `candidates` has yielded."""
         now = self._clock.now.ticks
         self.busy_since.setdefault(profile, now)
-        if self._contest is not None:
-            self._turns[profile] = (payer, now)
-            self._contest.level = max(self._contest.level, self._contest.used(payer).ticks)
+        contest = self._contest
+        if contest is None or profile in self._turns:
+            return
+        used = contest.used(payer, self._head_start(payer))
+        contest.level = max(contest.level, used.ticks)
+        self._turns[profile] = _Turn(payer, namespace, now, now + _SHORTEST_TURN, used.ticks)
+
+    def placed(self, profile: str) -> None:
+        """Record that the current turn of a profile has placed a Run."""
+        turn = self._turns.get(profile)
+        if turn is not None:
+            turn.price = _PRICE_OF_PLACING
+            turn.goes_on_until = turn.began
 
     def caught_up(self, without: Set[str]) -> None:
         """Record that the profiles that are not in `without` have no work."""
@@ -175,6 +207,8 @@ class Turns:
         if self._older_namespace(contest, entry, NO_PROFILES, set()) is None:
             return False
         contest.deferring[namespace] = entry
+        for turn in self._turns.values():
+            turn.goes_on_until = turn.began
         return True
 
     # Time
@@ -188,12 +222,16 @@ class Turns:
         self._active.listener = self.got_work
         return contest
 
-    def _end_turns(self, contest: _Contest, without: Set[str]) -> None:
+    def _end_turn(self, profile: str) -> None:
+        turn = self._turns.pop(profile)
+        contest = self._contest or self._begin_contest()
         now = self._clock.now.ticks
-        for profile in self._turns.keys() - without:
-            payer, began = self._turns.pop(profile)
-            ticks = contest.used(payer).ticks + now - began
-            contest.latest_turns.keep(payer, _Used(ticks, now), KIB)
+        cost = round((now - turn.began) * turn.price)
+        # Another profile may have ended a turn of this namespace meanwhile.
+        latest = contest.latest_turns.get(turn.payer) or _Used(turn.used_before, now)
+        ticks = max(latest.ticks, turn.used_before) + cost
+        contest.latest_turns.keep(turn.payer, _Used(ticks, now), KIB)
+        contest.changed(turn.namespace)
 
     def _time_position(self, profile: str, namespace: str) -> Position | None:
         if self._contest is None or self._next_run(profile, namespace) is None:

@@ -150,6 +150,17 @@ def test_namespaces_get_equal_time_and_not_equally_many_turns():
     assert scheduler.started("quick") == [f"quick-{number}" for number in range(bound["quick"])]
 
 
+def test_placements_get_most_of_the_time_beside_retries_in_vain_but_not_all():
+    scheduler = BusyScheduler(with_supplied(pools("snapshot")))
+    add_changing_pool(scheduler, seconds=1)
+    add_stuck_runs(scheduler)
+    add_backlog(scheduler, "other", 100, labels={"pool": "other"})
+
+    scheduler.until(1)
+
+    assert 75 <= len(scheduler.bound_at) <= 92
+
+
 def test_a_namespace_saves_up_no_time_while_it_has_no_work():
     scheduler = BusyScheduler(with_supplied())
     add_backlog(scheduler, "first", 60)
@@ -218,12 +229,13 @@ def test_after_a_reload_a_seat_goes_to_the_older_run_although_that_is_behind_a_l
     assert "younger" not in scheduler.bound_at
 
 
-def test_a_seat_goes_to_the_older_run_although_that_is_behind_a_backlog():
-    scheduler = BusyScheduler(with_supplied(seats(1)))
-    add_backlog(scheduler, "busy", 20)
+@pytest.mark.parametrize("plan_seconds", [PLAN_SECONDS, 0.0005])
+def test_a_seat_goes_to_the_older_run_although_that_is_behind_a_backlog(plan_seconds):
+    scheduler = BusyScheduler(with_supplied(seats(1)), plan_seconds=plan_seconds)
+    add_backlog(scheduler, "busy", 70)
     scheduler.pool("more", namespace="busy")
     scheduler.submit("older", namespace="busy", labels=SEAT)
-    scheduler.until(0.05)
+    scheduler.until(0.025)
     scheduler.pool("n", namespace="quiet")
     scheduler.submit("younger", namespace="quiet", labels=SEAT)
 
