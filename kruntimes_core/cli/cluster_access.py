@@ -36,12 +36,12 @@ from kruntimes_core.cluster.leader_election.leader_lookup import (
 from kruntimes_core.cluster.observability.endpoints import ERROR_CODE_HEADER, NO_SUCH_PAGE, PageError
 from kruntimes_core.engine.events import ObjectsListed, ObjectsUnavailable
 from kruntimes_core.framework.profile import Profiles
-from kruntimes_core.lab.offline_plan.live_events import RunEvent, read_events
-from kruntimes_core.lab.offline_plan.live_objects import list_runs, needed_sources, read_live, read_watched
-from kruntimes_core.lab.offline_plan.manifest_reader import Reading
-from kruntimes_core.lab.offline_plan.planner import PlanInput
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.watch import Source
+from kruntimes_core.planner.live_events import RunEvent, read_events
+from kruntimes_core.planner.live_objects import list_runs, needed_sources, read_live, read_watched
+from kruntimes_core.planner.manifest_reader import Reading
+from kruntimes_core.planner.planner import PlanInput
 
 __all__ = ["ClusterAccess", "PageError", "SchedulerUnreachableError", "both_failed"]
 

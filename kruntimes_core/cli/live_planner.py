@@ -21,13 +21,13 @@ from kruntimes_core.framework.configuration.models import configured_profiles
 from kruntimes_core.framework.configuration.selection import configured_plugins
 from kruntimes_core.framework.plugin_registry import LoadedPlugin, PluginFile, PluginRegistry
 from kruntimes_core.framework.profile import Profiles
-from kruntimes_core.lab.offline_plan.last_word_documents import with_last_word
-from kruntimes_core.lab.offline_plan.last_words import ReportedRun, last_words
-from kruntimes_core.lab.offline_plan.live_events import RunEvent
-from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
 from kruntimes_core.model.messages import InputError, counted
 from kruntimes_core.model.run import Phase, Run
 from kruntimes_core.model.status_patches import is_waiting_text
+from kruntimes_core.planner.last_word_documents import with_last_word
+from kruntimes_core.planner.last_words import ReportedRun, last_words
+from kruntimes_core.planner.live_events import RunEvent
+from kruntimes_core.planner.planner import PlanInput, Planner
 from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 
 

@@ -7,9 +7,9 @@ from dataclasses import replace
 
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
 from kruntimes_core.framework.profile import Profiles
-from kruntimes_core.lab.offline_plan.partial_usage import cluster_usage_takers
-from kruntimes_core.lab.offline_plan.planner import PlanInput
 from kruntimes_core.model.messages import InputError, wrong_format
+from kruntimes_core.planner.partial_usage import cluster_usage_takers
+from kruntimes_core.planner.planner import PlanInput
 from kruntimes_core.server.options import NAMESPACES_API_VERSION
 
 

@@ -44,9 +44,9 @@ if TYPE_CHECKING:
     from kruntimes_core.engine.decision_format import DecisionDocument
     from kruntimes_core.explanation import AnswerDocument, AnswerOptions, WhatIf
     from kruntimes_core.framework.plugin_registry import PluginFile
-    from kruntimes_core.lab.offline_plan.manifest_reader import Reader, Reading
-    from kruntimes_core.lab.offline_plan.plan_format import PlanHead
-    from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
+    from kruntimes_core.planner.manifest_reader import Reader, Reading
+    from kruntimes_core.planner.plan_format import PlanHead
+    from kruntimes_core.planner.planner import PlanInput, Planner
     from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
 
 _NEGATIVE_OUTCOMES = frozenset({"Waiting", "Failed"})
@@ -162,7 +162,7 @@ def plan(
     # Imported late, as below: help needs neither YAML nor the engine.
     from kruntimes_core.cli import plan_output
     from kruntimes_core.cli.printed_commands import answer_on_cluster, replacement_notes
-    from kruntimes_core.lab.offline_plan.unstartable_runs import UnstartableRuns
+    from kruntimes_core.planner.unstartable_runs import UnstartableRuns
     from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 
     options = question.parsed()
@@ -262,7 +262,7 @@ def _difference_notes(
     last_words: LastWords, decisions: Sequence[DecisionDocument], trial: bool
 ) -> Iterator[str]:
     """Yield the notes about the Runs for which the cluster's scheduler decides otherwise than this plan."""
-    from kruntimes_core.lab.offline_plan.last_word_documents import last_word_notes
+    from kruntimes_core.planner.last_word_documents import last_word_notes
 
     placed = () if trial else {decision["uid"] for decision in decisions if decision["pod"]}
     differing = last_words.differing(placed)
@@ -328,8 +328,8 @@ def _make_plan(
     from kruntimes_core.cli.plan_setup import SetupChoice, defaults_warning, usage_warning
     from kruntimes_core.engine.engine import Settings
     from kruntimes_core.framework.configuration import configuration_from, effective_document
-    from kruntimes_core.lab.offline_plan.changed_input import changed_objects, changed_profiles
-    from kruntimes_core.lab.offline_plan.planner import Planner
+    from kruntimes_core.planner.changed_input import changed_objects, changed_profiles
+    from kruntimes_core.planner.planner import Planner
 
     given_time = _given_time(now)
     given = None if config is None else configuration_from(config)
@@ -410,8 +410,8 @@ def _read_live(access: ClusterAccess, all_namespaces: bool, namespace: str | Non
 
 
 def _read_files(filenames: Sequence[str], recursive: bool, namespace: str | None) -> Reading:
-    from kruntimes_core.lab.offline_plan.manifest_reader import Reader
     from kruntimes_core.model.decode import Decoder
+    from kruntimes_core.planner.manifest_reader import Reader
 
     reader = Reader(Decoder(keeps_specs=True), namespace or "default")
     follow(_read_all(reader, filenames, recursive), "reading")
@@ -422,7 +422,7 @@ def _read_files(filenames: Sequence[str], recursive: bool, namespace: str | None
 
 
 def _read_all(reader: Reader, filenames: Sequence[str], recursive: bool) -> Iterator[int]:
-    from kruntimes_core.lab.offline_plan.sources import STANDARD_INPUT, read_sources
+    from kruntimes_core.planner.sources import STANDARD_INPUT, read_sources
 
     if STANDARD_INPUT in filenames:
         note_waiting("manifests")
@@ -432,7 +432,7 @@ def _read_all(reader: Reader, filenames: Sequence[str], recursive: bool) -> Iter
 
 def _check_has_relevant_objects(reading: Reading) -> None:
     """Raise `InputError` if the input has only irrelevant objects, since success would be misleading."""
-    from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND
+    from kruntimes_core.planner.sources import DUMP_COMMAND
 
     world = reading.world
     if reading.skipped and not (world.runs or world.pods or world.workspaces):

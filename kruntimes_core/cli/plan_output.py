@@ -17,17 +17,17 @@ from kruntimes_core.explanation.queue_document import outage_of
 from kruntimes_core.explanation.queue_format import StandingsDocument
 from kruntimes_core.explanation.waiting_words import FITS
 from kruntimes_core.framework.profile import PluginError
-from kruntimes_core.lab.offline_plan.dump_time import DumpTime, PodStates
-from kruntimes_core.lab.offline_plan.manifest_reader import Reading, Unreadable
-from kruntimes_core.lab.offline_plan.plan_format import ExplainedDecision, PlanDocument, PlanHead
-from kruntimes_core.lab.offline_plan.planner import PlanInput
-from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import Unavailability
 from kruntimes_core.output.documents import stream_json, stream_yaml
 from kruntimes_core.output.screen import Screen, print_lines
 from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable
+from kruntimes_core.planner.dump_time import DumpTime, PodStates
+from kruntimes_core.planner.manifest_reader import Reading, Unreadable
+from kruntimes_core.planner.plan_format import ExplainedDecision, PlanDocument, PlanHead
+from kruntimes_core.planner.planner import PlanInput
+from kruntimes_core.planner.sources import DUMP_COMMAND
 
 # The kind of the decided Runs as kubectl prints it.
 _RESOURCE = "run.kruntimes.io"

@@ -21,7 +21,7 @@ from kruntimes_core.cli.short_options import KubectlStyleCommand
 from kruntimes_core.model.messages import InputError, counted, quoted
 
 if TYPE_CHECKING:
-    from kruntimes_core.lab.simulation.traces.run_history import RecordedRun
+    from kruntimes_core.simulation.traces.run_history import RecordedRun
 
 _EXAMPLES = examples(
     "kruntimes trace -A > runs.csv",
@@ -65,8 +65,8 @@ def trace(
     if filenames and cluster != ClusterOptions():
         raise click.UsageError("-f reads no cluster: remove -f, or --kubeconfig and --context")
     # Imported late: help needs neither the API client nor YAML.
-    from kruntimes_core.lab.simulation.traces.run_history import write_history
     from kruntimes_core.output.screen import print_notes, write_output
+    from kruntimes_core.simulation.traces.run_history import write_history
 
     runs = (
         _read_saved_runs(filenames, namespace)
@@ -82,9 +82,9 @@ def trace(
 
 
 def _read_saved_runs(filenames: tuple[str, ...], namespace: str | None) -> list[RecordedRun]:
-    from kruntimes_core.lab.offline_plan.sources import read_sources
-    from kruntimes_core.lab.simulation.traces.run_history import recorded_in
     from kruntimes_core.output.screen import print_notes
+    from kruntimes_core.planner.sources import read_sources
+    from kruntimes_core.simulation.traces.run_history import recorded_in
 
     runs, others = recorded_in(read_sources(filenames, sys.stdin.buffer), namespace)
     if runs:
@@ -102,8 +102,8 @@ def _list_live_runs(
     cluster: ClusterOptions, namespace: str | None, all_namespaces: bool
 ) -> list[RecordedRun]:
     from kruntimes_core.cli.cluster_access import ClusterAccess
-    from kruntimes_core.lab.simulation.traces.run_history import RecordedRun
     from kruntimes_core.model.decode import Decoder
+    from kruntimes_core.simulation.traces.run_history import RecordedRun
 
     decoder = Decoder()
     with ClusterAccess(cluster) as access:

@@ -14,9 +14,9 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import TypeVar
 
-from kruntimes_core.lab.apiserver.http.embedded import EmbeddedServer
-from kruntimes_core.lab.dev.kubeconfig import kubeconfig
-from kruntimes_core.lab.object_builders import build_namespace
+from kruntimes_core.dev.kubeconfig import kubeconfig
+from kruntimes_core.fake_cluster.apiserver.http.embedded import EmbeddedServer
+from kruntimes_core.fake_cluster.object_builders import build_namespace
 from kruntimes_core.model.encode import API_VERSION
 from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.testing.builders import NAMESPACE

@@ -12,7 +12,7 @@ from datetime import datetime
 from operator import index
 from typing import Any
 
-from kruntimes_core.lab.object_builders import (
+from kruntimes_core.fake_cluster.object_builders import (
     build_custom_resource,
     build_pod,
     build_task_spec,

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections import defaultdict
 from functools import partial
 
-from kruntimes_core.lab.apiserver.requests import AcceptedWrite
-from kruntimes_core.lab.runtimes import run_life
+from kruntimes_core.fake_cluster.apiserver.requests import AcceptedWrite
+from kruntimes_core.fake_cluster.runtimes import run_life
 from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.run import TERMINAL_PHASES
 from kruntimes_core.testing.harness import PODS, RUNS, VirtualScheduler

@@ -11,10 +11,10 @@ import pytest
 from embedded.api import new_api
 from embedded.place import serving
 from kruntimes_core.cluster.scaling import effects, emptying, rollouts
-from kruntimes_core.lab.apiserver.kinds.strategy import MERGE
-from kruntimes_core.lab.apiserver.requests import Patch
-from kruntimes_core.lab.apiserver.server import ApiServer
-from kruntimes_core.lab.dev import workload
+from kruntimes_core.dev import workload
+from kruntimes_core.fake_cluster.apiserver.kinds.strategy import MERGE
+from kruntimes_core.fake_cluster.apiserver.requests import Patch
+from kruntimes_core.fake_cluster.apiserver.server import ApiServer
 from tests.cli.replicas import replica
 
 READY = {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}

@@ -33,10 +33,10 @@ _IMPORTED = (
     "engine.engine",
     "explanation",
     "framework.configuration",
-    "lab.offline_plan.changed_input",
-    "lab.offline_plan.manifest_reader",
-    "lab.offline_plan.planner",
-    "lab.offline_plan.sources",
+    "planner.changed_input",
+    "planner.manifest_reader",
+    "planner.planner",
+    "planner.sources",
 )
 _SENDING = threading.Lock()
 

@@ -12,7 +12,7 @@ import yaml
 from kruntimes_core.testing import affinity_object, pod_object, run_object, term_object
 from tests.cli.conftest import Command, Configure, Write
 from tests.cli.plugin_folder import run_command
-from tests.lab.offline_plan.planning import Object
+from tests.planner.planning import Object
 
 UNREADABLE: dict[str, tuple[Object, str, tuple[str, ...]]] = {
     "an exponent without end": (

@@ -27,8 +27,8 @@ from kruntimes_core.cluster.client.resources import LEASE
 from kruntimes_core.cluster.client.transport import Call, ConnectionLostError, Response
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.leader_election.leader_lookup import debug_port
+from kruntimes_core.dev.kubeconfig import kubeconfig
 from kruntimes_core.engine.clock import Now
-from kruntimes_core.lab.dev.kubeconfig import kubeconfig
 from realcluster.scheduler import COMMAND
 from tests.cli.workstation import STAY, SYSTEM, Workstation, here
 

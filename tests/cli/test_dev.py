@@ -17,8 +17,8 @@ from rich.console import Console
 from kruntimes_core.cli.dev.screen import Lines, Notices, Picture
 from kruntimes_core.cli.dev.session import summary_line
 from kruntimes_core.cluster.clock import SystemClock
-from kruntimes_core.lab.dev.overview import Overview, PastDecision, PhaseCounts
-from kruntimes_core.lab.dev.workload import demo
+from kruntimes_core.dev.overview import Overview, PastDecision, PhaseCounts
+from kruntimes_core.dev.workload import demo
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability
 

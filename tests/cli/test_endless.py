@@ -51,7 +51,7 @@ def test_a_file_without_end_is_refused(
 def test_standard_input_without_end_is_refused(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr("kruntimes_core.lab.offline_plan.sources.MANIFEST_BYTES", 1 << 20)
+    monkeypatch.setattr("kruntimes_core.planner.sources.MANIFEST_BYTES", 1 << 20)
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(b"\n" * (2 << 20))))
     assert main(["plan", "-f", "-"]) == 2
     assert capsys.readouterr() == ("", "error: <stdin> has more than 1 MiB: name a smaller file\n")

@@ -16,13 +16,13 @@ from virtual.time import run_virtual
 
 import needs
 from harness import installed_profiles
+from kruntimes_core.bench.engine.driver import EngineSetup, Stopwatch, prepared
+from kruntimes_core.bench.engine.shape import Shape
+from kruntimes_core.bench.engine.workloads import WORKLOADS, Timed
 from kruntimes_core.cluster import garbage_collection
 from kruntimes_core.cluster.garbage_collection import freeze_regularly
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.events import PodsListed, RunsListed
-from kruntimes_core.lab.bench.engine.driver import EngineSetup, Stopwatch, prepared
-from kruntimes_core.lab.bench.engine.shape import Shape
-from kruntimes_core.lab.bench.engine.workloads import WORKLOADS, Timed
 
 FULL = 2
 

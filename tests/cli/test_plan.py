@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from kruntimes_core.cli.main import main
-from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND
+from kruntimes_core.planner.sources import DUMP_COMMAND
 from kruntimes_core.testing import affinity_object, pod_object, run_object, term_object, workspace_object
 from kruntimes_core.testing.builders import NOW
 

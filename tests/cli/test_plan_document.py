@@ -16,8 +16,8 @@ from kruntimes_core.model.yaml_files import load_documents
 from kruntimes_core.testing import affinity_object, pod_object, run_object, term_object
 from tests.cli.conftest import Command, Write
 from tests.cli.plugin_folder import run_command
-from tests.lab.offline_plan.clusters import RandomObjects
-from tests.lab.offline_plan.planning import Object, document_of
+from tests.planner.clusters import RandomObjects
+from tests.planner.planning import Object, document_of
 
 NOW = ("--now", "2026-01-02T03:04:05Z")
 EXAMPLES = Path(__file__).parents[2] / "docs" / "examples"

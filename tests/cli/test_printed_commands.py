@@ -12,9 +12,9 @@ from embedded.place import serving
 from kruntimes_core.cli.main import main
 from kruntimes_core.cli.options import ClusterOptions
 from kruntimes_core.cli.printed_commands import on_cluster
-from kruntimes_core.lab.apiserver.kinds.strategy import MERGE
-from kruntimes_core.lab.apiserver.requests import Patch
-from kruntimes_core.lab.dev import workload
+from kruntimes_core.dev import workload
+from kruntimes_core.fake_cluster.apiserver.kinds.strategy import MERGE
+from kruntimes_core.fake_cluster.apiserver.requests import Patch
 from tests.cli.replicas import replica
 
 ASKED = ClusterOptions("my config", "prod", "ops", "127.0.0.1:8082")

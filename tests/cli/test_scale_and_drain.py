@@ -14,7 +14,7 @@ import pytest
 
 from kruntimes_core.cli import interruptible
 from kruntimes_core.cli.main import main
-from kruntimes_core.lab.apiserver.server import ApiServer
+from kruntimes_core.fake_cluster.apiserver.server import ApiServer
 from tests.cli.busy_runtime import busy_runtime
 from tests.cli.replicas import replica
 

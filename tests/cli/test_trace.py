@@ -14,8 +14,8 @@ from embedded.api import ResourceClient, new_api
 from embedded.bodies import run_body
 from embedded.place import serving
 from kruntimes_core.cli.main import main
-from kruntimes_core.lab.simulation.traces import read_trace
 from kruntimes_core.model.decode import Decoder
+from kruntimes_core.simulation.traces import read_trace
 from kruntimes_core.testing import run_object
 from lines import examples
 

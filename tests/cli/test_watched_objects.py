@@ -360,7 +360,7 @@ def test_watches_see_only_the_runs_and_pods_that_are_simulated(command, watch, a
 
 def test_a_simulation_builds_no_object_that_nobody_watches(command, monkeypatch):
     for name in ("encode_run", "encode_pod"):
-        monkeypatch.setattr(f"kruntimes_core.lab.simulation.own_objects.{name}", None)
+        monkeypatch.setattr(f"kruntimes_core.simulation.own_objects.{name}", None)
     assert command("simulate s.yaml")[0] == 0
 
 

@@ -9,7 +9,7 @@ from contextlib import closing, contextmanager
 from itertools import count
 
 from embedded.bodies import RUNS_API, pod_body, run_body
-from kruntimes_core.lab.invariants import Invariant, InvariantChecker
+from kruntimes_core.fake_cluster.invariants import Invariant, InvariantChecker
 from kruntimes_core.model.metadata import RETIRED
 from realcluster.client import PODS, RUNS, RUNTIMES, Answer, Client, KeptClient, Object
 from realcluster.ledger import Ledger

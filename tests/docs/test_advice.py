@@ -2,7 +2,7 @@
 
 import re
 
-from kruntimes_core.lab.offline_plan.sources import DUMP_COMMAND
+from kruntimes_core.planner.sources import DUMP_COMMAND
 from tests.docs.pages import ROOT, all_pages
 
 TEXTS = [

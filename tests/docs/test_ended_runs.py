@@ -12,12 +12,12 @@ from kruntimes_core import Watch
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.event_recorder.recorder import EventSettings
 from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.dev import workload
+from kruntimes_core.dev.cluster import DevScheduling, DevSettings, dev_cluster
 from kruntimes_core.engine.engine import Settings
+from kruntimes_core.fake_cluster.runtimes.behaviour import Behaviour
 from kruntimes_core.framework.configuration import Configuration, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
-from kruntimes_core.lab.dev import workload
-from kruntimes_core.lab.dev.cluster import DevScheduling, DevSettings, dev_cluster
-from kruntimes_core.lab.runtimes.behaviour import Behaviour
 from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
 from kruntimes_core.testing import Cluster
 from tests.docs.pages import ROOT

@@ -5,9 +5,9 @@ import figures
 import pytest
 from parsing import context_of
 
+from kruntimes_core.bench.engine.workloads import WORKLOADS
 from kruntimes_core.cli.bench.command import bench
 from kruntimes_core.cli.bench.report import settings_of
-from kruntimes_core.lab.bench.engine.workloads import WORKLOADS
 from tests.docs.pages import page, rows
 
 PAGE = page("docs/performance.md").text

@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
+from kruntimes_core.bench.live.load import BenchLoad
+from kruntimes_core.bench.live.results import Results, RoundResult
+from kruntimes_core.bench.live.scheduler import PLACEHOLDERS
 from kruntimes_core.cli.bench.report import ROWS
-from kruntimes_core.lab.bench.live.load import BenchLoad
-from kruntimes_core.lab.bench.live.results import Results, RoundResult
-from kruntimes_core.lab.bench.live.scheduler import PLACEHOLDERS
-from kruntimes_core.lab.invariants import Invariant
+from kruntimes_core.fake_cluster.invariants import Invariant
 from tests.docs.pages import first_column, page
 
 DOCUMENT = page("docs/reference/formats.md")

@@ -7,7 +7,7 @@ from kruntimes_core.explanation.advice import FOR_OPERATOR
 from kruntimes_core.explanation.question import QUEUED
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.framework.runtime import ROOM_HELD
-from kruntimes_core.lab.offline_plan.last_words import UNKNOWN_REASON
+from kruntimes_core.planner.last_words import UNKNOWN_REASON
 from kruntimes_core.server.error_codes import NAMESPACE_NOT_SERVED, NAMESPACE_PAUSED
 from tests.docs.pages import ROOT, page, rows
 

@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
+from kruntimes_core.bench.live.bench import measure
+from kruntimes_core.bench.live.load import BenchLoad, BenchSettings, Patience
+from kruntimes_core.bench.live.results import Results
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Level, Log
-from kruntimes_core.lab.bench.live.bench import measure
-from kruntimes_core.lab.bench.live.load import BenchLoad, BenchSettings, Patience
-from kruntimes_core.lab.bench.live.results import Results
 from realcluster.servers import Cluster
 
 __all__ = ["Bench", "bench"]

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 from badscheduler import bad_scheduler
 
-from kruntimes_core.lab.bench.live.load import BenchLoad, Mode
-from kruntimes_core.lab.bench.objects import BENCH_LABEL
+from kruntimes_core.bench.live.load import BenchLoad, Mode
+from kruntimes_core.bench.objects import BENCH_LABEL
 from realcluster.client import NAMESPACES, PODS, RUNS
 from realcluster.scheduler import COMMAND
 from realcluster.servers import Cluster

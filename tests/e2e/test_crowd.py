@@ -29,19 +29,19 @@ from random import Random
 
 import pytest
 
+from kruntimes_core.bench.figures import Latency, latency
+from kruntimes_core.bench.live.api import Api, beside
+from kruntimes_core.bench.live.cluster import HOPELESS, PROBE, LoadedCluster, add_background
+from kruntimes_core.bench.live.load import BenchLoad, Mode
+from kruntimes_core.bench.live.round import LoadRound
+from kruntimes_core.bench.live.watch import BenchWatch
+from kruntimes_core.bench.objects import ROLE_LABEL
 from kruntimes_core.cluster.client.connection import connect
 from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Level, Log
 from kruntimes_core.crds import crds
-from kruntimes_core.lab.bench.figures import Latency, latency
-from kruntimes_core.lab.bench.live.api import Api, beside
-from kruntimes_core.lab.bench.live.cluster import HOPELESS, PROBE, LoadedCluster, add_background
-from kruntimes_core.lab.bench.live.load import BenchLoad, Mode
-from kruntimes_core.lab.bench.live.round import LoadRound
-from kruntimes_core.lab.bench.live.watch import BenchWatch
-from kruntimes_core.lab.bench.objects import ROLE_LABEL
-from kruntimes_core.lab.invariants import ENDED, RunVersion
+from kruntimes_core.fake_cluster.invariants import ENDED, RunVersion
 from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 from realcluster.access import install_crds
 from realcluster.assets import ETCD, KUBE_APISERVER

@@ -8,10 +8,10 @@ import pytest
 
 from contrast import CREATIONS
 from contrast.cases import Create, named, run_spec
-from kruntimes_core.lab.offline_plan.manifest_reader import Reader
-from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.workspace import WorkspacePhase
+from kruntimes_core.planner.manifest_reader import Reader
+from kruntimes_core.planner.sources import InputSource
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.objects import pod_object, workspace_object
 from realcluster.client import PODS, RUNS, WORKSPACES, Client

@@ -10,7 +10,7 @@ import pytest
 
 from kruntimes_core.model.yaml_files import load_documents
 from realcluster.client import RUNS, WORKSPACES, Client, Object
-from tests.lab.offline_plan.busy_cluster import write_dump
+from tests.planner.busy_cluster import write_dump
 
 ROOT = Path(__file__).parents[2]
 RESOURCES = {"Run": RUNS, "PersistentWorkspace": WORKSPACES}

@@ -11,7 +11,7 @@ import pytest
 
 from embedded.bodies import event_body
 from embedded.place import serving
-from kruntimes_core.lab.apiserver.http.embedded import new_server
+from kruntimes_core.fake_cluster.apiserver.http.embedded import new_server
 from kruntimes_core.testing import condition_object
 from realcluster.client import EVENTS, RUNS, Client
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kruntimes_core.lab.bench.live.load import BenchLoad, Mode
+from kruntimes_core.bench.live.load import BenchLoad, Mode
 from tests.e2e.bench import Bench
 from timed import TIMED
 

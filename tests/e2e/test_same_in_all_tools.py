@@ -16,15 +16,15 @@ from kruntimes_core.cli.main import main
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.event_recorder.recorder import EventSettings
 from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.dev import workload
+from kruntimes_core.dev.cluster import DevScheduling, DevSettings, dev_cluster
 from kruntimes_core.engine.engine import Settings
+from kruntimes_core.fake_cluster.runtimes.behaviour import Behaviour
 from kruntimes_core.framework.configuration import build_profiles, configuration_from
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
-from kruntimes_core.lab.dev import workload
-from kruntimes_core.lab.dev.cluster import DevScheduling, DevSettings, dev_cluster
-from kruntimes_core.lab.runtimes.behaviour import Behaviour
-from kruntimes_core.lab.simulation.scenario_reader import read_scenario
-from kruntimes_core.lab.simulation.simulator import Simulator
 from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
+from kruntimes_core.simulation.scenario_reader import read_scenario
+from kruntimes_core.simulation.simulator import Simulator
 from kruntimes_core.testing import Cluster, pod_object, run_object
 from realcluster.access import CRDS, RULES, install_crds
 from realcluster.client import Resource

@@ -8,8 +8,8 @@ from harness import SteppedScheduler, lose_request, lose_response
 from kruntimes_core import Reject
 from kruntimes_core.engine.events import RunsListed
 from kruntimes_core.framework.configuration import Configuration
-from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
 from kruntimes_core.model.usage import UNKNOWN_USAGE
+from kruntimes_core.planner.planner import PlanInput, Planner
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
 from tests.explanation.asking import ask, helps, run_for
 

@@ -13,8 +13,8 @@ from harness import SteppedScheduler, defer_request
 from kruntimes_core import Reject
 from kruntimes_core.engine.cache import outliers
 from kruntimes_core.engine.engine import Settings
+from kruntimes_core.fake_cluster.runtimes import run_life
 from kruntimes_core.framework.configuration import Configuration
-from kruntimes_core.lab.runtimes import run_life
 from kruntimes_core.model.pod import failures_of, offers_capacity
 from kruntimes_core.testing import affinity_object, term_object
 from kruntimes_core.testing.builders import NAMESPACE

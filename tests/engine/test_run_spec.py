@@ -11,10 +11,10 @@ from kruntimes_core.cli.main import main
 from kruntimes_core.cluster.dry_run.comparer import DryRunSettings
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime.prefilter import PreFilters
-from kruntimes_core.lab.offline_plan.live_objects import read_live
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.encode import encode_run
 from kruntimes_core.model.run import run_size, with_spec
+from kruntimes_core.planner.live_objects import read_live
 from kruntimes_core.testing import Cluster, make_run, make_snapshot, pod_object, run_object
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.harness.scheduler import VirtualScheduler

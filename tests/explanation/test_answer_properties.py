@@ -20,7 +20,7 @@ from harness import SteppedScheduler
 from kruntimes_core import Reject
 from kruntimes_core.explanation import AnswerDocument, AnswerOptions, BasisSource
 from kruntimes_core.framework.configuration import Configuration, Profiles
-from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
+from kruntimes_core.planner.planner import PlanInput, Planner
 from kruntimes_core.testing import affinity_object, term_object
 from kruntimes_core.testing.harness import PODS, RUNS, WORKSPACES
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of

@@ -10,8 +10,8 @@ import pytest
 from kruntimes_core.explanation.question import BasisSource, Questions
 from kruntimes_core.framework.configuration import build_profiles, load_configuration
 from kruntimes_core.framework.plugin_registry import PluginRegistry
-from kruntimes_core.lab.simulation.scenario_reader import read_scenario
-from kruntimes_core.lab.simulation.simulator import Simulator
+from kruntimes_core.simulation.scenario_reader import read_scenario
+from kruntimes_core.simulation.simulator import Simulator
 
 LONG_WAIT = 5
 AIM = 0.6

@@ -9,11 +9,11 @@ import pytest
 from counting.effort import counted_lines
 
 from harness import installed_profiles
+from kruntimes_core.bench.engine.crowd import FAIR_SHARE, Crowd, Distinction
+from kruntimes_core.bench.engine.driver import EngineDriver, EngineSetup, Stopwatch
+from kruntimes_core.bench.engine.variety import free_slots
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.explanation import BasisSource, Competition, Questions
-from kruntimes_core.lab.bench.engine.crowd import FAIR_SHARE, Crowd, Distinction
-from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup, Stopwatch
-from kruntimes_core.lab.bench.engine.variety import free_slots
 from kruntimes_core.model.pausing import finished
 
 POOL = ("bench-0", "bench")

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import datetime
 
-from kruntimes_core.lab.apiserver.requests import AcceptedWrite
-from kruntimes_core.lab.invariants import READERS, Invariant, PodVersion, RunVersion
+from kruntimes_core.fake_cluster.apiserver.requests import AcceptedWrite
+from kruntimes_core.fake_cluster.invariants import READERS, Invariant, PodVersion, RunVersion
 from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.testing.harness import RUNS
 from tests.faults.cluster import FaultCluster

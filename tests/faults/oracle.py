@@ -10,7 +10,7 @@ from kruntimes_core import Hold
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.state_dump import RunProgress
-from kruntimes_core.lab.invariants import pod_version
+from kruntimes_core.fake_cluster.invariants import pod_version
 from kruntimes_core.model.hold import DelayedHold
 from kruntimes_core.model.usage import UNKNOWN_USAGE
 from kruntimes_core.testing.harness import PODS, RUNS

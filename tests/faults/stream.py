@@ -7,7 +7,7 @@ from dataclasses import astuple, replace
 from itertools import count
 from math import inf
 
-from kruntimes_core.lab.invariants import PodVersion, pod_version
+from kruntimes_core.fake_cluster.invariants import PodVersion, pod_version
 from kruntimes_core.testing.harness import PODS, RUNS
 from tests.faults.cluster import FaultCluster
 from tests.faults.loop import now

@@ -7,8 +7,8 @@ from contextlib import suppress
 
 from kruntimes_core.engine import events
 from kruntimes_core.engine.engine import Engine
-from kruntimes_core.lab.apiserver.errors import ApiError
-from kruntimes_core.lab.apiserver.server import ApiServer
+from kruntimes_core.fake_cluster.apiserver.errors import ApiError
+from kruntimes_core.fake_cluster.apiserver.server import ApiServer
 from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.kept_values import KeepFailure
 from tests.faults.record import Record

@@ -15,8 +15,8 @@ MAY_KNOW = (
     "framework/supplied_plugins.py",
     # These use the host, as a user does.
     "cli/dev/",
-    "lab/bench/",
-    "lab/dev/",
+    "bench/",
+    "dev/",
     "testing/",
 )
 ONLY_PRINTED = {

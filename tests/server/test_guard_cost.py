@@ -11,7 +11,7 @@ from kruntimes_core.cluster.client.transport import Response
 from kruntimes_core.testing import run_object
 from tests.cluster.guard.scene import Replica
 from tests.cluster.scaling.scene import on_four_pods, place
-from tests.lab.runtimes.scene import NAMESPACE, passes
+from tests.fake_cluster.runtimes.scene import NAMESPACE, passes
 from timed import TIMED
 
 

@@ -12,9 +12,9 @@ import yaml
 
 from kruntimes_core.cli.main import main
 from kruntimes_core.framework.configuration import load_configuration
-from kruntimes_core.lab.offline_plan.manifest_reader import Reader
-from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.decode import Decoder
+from kruntimes_core.planner.manifest_reader import Reader
+from kruntimes_core.planner.sources import InputSource
 
 HERE = Path(__file__).parent
 GOLDEN = HERE / "golden"

@@ -11,7 +11,7 @@ from typing import Any
 from harness import SteppedScheduler, installed_profiles
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.lab.runtimes import run_life
+from kruntimes_core.fake_cluster.runtimes import run_life
 from kruntimes_core.model.pod import failures_of
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import RUNS

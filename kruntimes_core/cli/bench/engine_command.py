@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from kruntimes_core.bench.engine.shape import DIMENSIONS, Shape
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import (
     CONFIG,
@@ -21,7 +22,6 @@ from kruntimes_core.cli.options import (
     output_option,
 )
 from kruntimes_core.cli.plugin_command import PluginCommand
-from kruntimes_core.lab.bench.engine.shape import DIMENSIONS, Shape
 
 if TYPE_CHECKING:
     from kruntimes_core.framework.plugin_registry import PluginFile

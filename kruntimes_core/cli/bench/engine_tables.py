@@ -5,21 +5,21 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import asdict
 
+from kruntimes_core.bench.engine.driver import EngineSetup, fine_clock, processor_clock
+from kruntimes_core.bench.engine.measurement import Document, EngineBench
+from kruntimes_core.bench.engine.shape import Shape
+from kruntimes_core.bench.engine.workloads import WHOLE, WORKLOADS, Timed
+from kruntimes_core.bench.figures import MICROSECONDS
 from kruntimes_core.cli.commands import Exit, with_time_limit
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.framework.configuration import build_profiles, configuration_from
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
-from kruntimes_core.lab.bench.engine.driver import EngineSetup, fine_clock, processor_clock
-from kruntimes_core.lab.bench.engine.measurement import Document, EngineBench
-from kruntimes_core.lab.bench.engine.shape import Shape
-from kruntimes_core.lab.bench.engine.workloads import WHOLE, WORKLOADS, Timed
-from kruntimes_core.lab.bench.figures import MICROSECONDS
-from kruntimes_core.lab.offline_plan.watched_input import declared_watches
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.watch import source_of
 from kruntimes_core.output.documents import write_json
 from kruntimes_core.output.screen import Screen, follow, print_lines, print_notes, standard_output
 from kruntimes_core.output.table import table
+from kruntimes_core.planner.watched_input import declared_watches
 
 _MICROSECONDS_PER_SECOND = 1_000_000
 # A rate per second means little for anything that takes fewer microseconds than this.

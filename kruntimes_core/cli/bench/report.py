@@ -14,14 +14,14 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from kruntimes_core import __version__
+from kruntimes_core.bench.live.bench import measure
+from kruntimes_core.bench.live.load import BenchLoad, BenchSettings, Mode
+from kruntimes_core.bench.live.results import Results, RoundResult
+from kruntimes_core.bench.live.scheduler import SchedulerEndedError
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Level, Log
-from kruntimes_core.lab.bench.live.bench import measure
-from kruntimes_core.lab.bench.live.load import BenchLoad, BenchSettings, Mode
-from kruntimes_core.lab.bench.live.results import Results, RoundResult
-from kruntimes_core.lab.bench.live.scheduler import SchedulerEndedError
-from kruntimes_core.lab.invariants import Invariant
+from kruntimes_core.fake_cluster.invariants import Invariant
 from kruntimes_core.model.messages import InputError, counted, plural
 from kruntimes_core.output.documents import write_json
 from kruntimes_core.output.screen import Screen, print_lines, print_note, print_notes, standard_output

@@ -19,7 +19,7 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
-from kruntimes_core.lab.dev.overview import Overview, PastDecision, short_name
+from kruntimes_core.dev.overview import Overview, PastDecision, short_name
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.output.screen import has_no_reader
 from kruntimes_core.output.text import printable, shortened

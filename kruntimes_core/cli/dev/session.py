@@ -32,16 +32,10 @@ from kruntimes_core.cluster.clock import Clock, SystemClock
 from kruntimes_core.cluster.event_recorder.recorder import EventSettings
 from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddress
 from kruntimes_core.cluster.observability.log import Level, Log
-from kruntimes_core.engine.clock import SECOND
-from kruntimes_core.engine.decisions import Outcome, plugin_document
-from kruntimes_core.engine.engine import Settings
-from kruntimes_core.framework.configuration import Configuration, Profiles, configuration_from
-from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
-from kruntimes_core.lab.apiserver.validation import can_check_rules
-from kruntimes_core.lab.dev.cluster import DevCluster, DevScheduling, DevSettings, dev_cluster
-from kruntimes_core.lab.dev.kubeconfig import default_path, kubeconfig
-from kruntimes_core.lab.dev.overview import ClusterObserver, PhaseCounts
-from kruntimes_core.lab.dev.workload import (
+from kruntimes_core.dev.cluster import DevCluster, DevScheduling, DevSettings, dev_cluster
+from kruntimes_core.dev.kubeconfig import default_path, kubeconfig
+from kruntimes_core.dev.overview import ClusterObserver, PhaseCounts
+from kruntimes_core.dev.workload import (
     DEMO_RUNTIMES,
     NAMESPACE,
     SCENES,
@@ -52,7 +46,13 @@ from kruntimes_core.lab.dev.workload import (
     plain_runs,
     too_large,
 )
-from kruntimes_core.lab.runtimes.behaviour import Behaviour
+from kruntimes_core.engine.clock import SECOND
+from kruntimes_core.engine.decisions import Outcome, plugin_document
+from kruntimes_core.engine.engine import Settings
+from kruntimes_core.fake_cluster.apiserver.validation import can_check_rules
+from kruntimes_core.fake_cluster.runtimes.behaviour import Behaviour
+from kruntimes_core.framework.configuration import Configuration, Profiles, configuration_from
+from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import capacity_amount
 from kruntimes_core.model.run import TERMINAL_PHASES, Phase

@@ -13,9 +13,9 @@ from kruntimes_core.cli.scheduler_configuration import unasked_error
 from kruntimes_core.engine.pending_runs import PendingState
 from kruntimes_core.explanation.queue_document import QUEUE_API_VERSION
 from kruntimes_core.explanation.queue_format import GroupDocument, QueueDocument, QueuedRunDocument
-from kruntimes_core.lab.offline_plan.last_word_documents import last_word_notes, reported_groups
 from kruntimes_core.model.messages import InputError, wrong_format
 from kruntimes_core.output.screen import has_no_reader, own_output, print_note
+from kruntimes_core.planner.last_word_documents import last_word_notes, reported_groups
 
 _POLL_SECONDS = 2.0
 # Poll less often when it is costly: a plan lists all Runs and Pods, and listing Runs visits each one.

@@ -21,15 +21,15 @@ from kruntimes_core.output.screen import print_lines, print_note, print_notes, s
 if TYPE_CHECKING:
     from kruntimes_core.cli.plan_setup import Setup
     from kruntimes_core.framework.plugin_registry import PluginFile
-    from kruntimes_core.lab.simulation.simulation_format import Simulation
-    from kruntimes_core.lab.simulation.workloads import Workloads
+    from kruntimes_core.simulation.simulation_format import Simulation
+    from kruntimes_core.simulation.workloads import Workloads
 
 
 def _print_schema(ctx: click.Context, _: click.Parameter, asked: bool) -> None:
     if asked and not ctx.resilient_parsing:
         from kruntimes_core.framework.configuration.schema import section_schema
-        from kruntimes_core.lab.simulation.scenario import Scenario
         from kruntimes_core.output.documents import write_json
+        from kruntimes_core.simulation.scenario import Scenario
 
         write_json(section_schema(Scenario))
         ctx.exit()
@@ -106,11 +106,11 @@ def simulate(
     from kruntimes_core.cli.simulate.plugin_notes import plugin_lines
     from kruntimes_core.cli.simulate.running import SimulationRunner
     from kruntimes_core.framework.configuration import configuration_from
-    from kruntimes_core.lab.simulation.cluster_objects import lacking_resources
-    from kruntimes_core.lab.simulation.fingerprint import fingerprint
-    from kruntimes_core.lab.simulation.results import result_of, tenant_label_of
-    from kruntimes_core.lab.simulation.sizing import parse_target, size_runtimes
-    from kruntimes_core.lab.simulation.traces import write_runs
+    from kruntimes_core.simulation.cluster_objects import lacking_resources
+    from kruntimes_core.simulation.fingerprint import fingerprint
+    from kruntimes_core.simulation.results import result_of, tenant_label_of
+    from kruntimes_core.simulation.sizing import parse_target, size_runtimes
+    from kruntimes_core.simulation.traces import write_runs
 
     targets = [parse_target(text) for text in pods_for]
     configuration = configuration_from(config)

@@ -22,10 +22,10 @@ from kruntimes_core.output.screen import follow, print_lines, print_note, print_
 if TYPE_CHECKING:
     from kruntimes_core.framework.configuration import Configuration
     from kruntimes_core.framework.plugin_registry import PluginFile
-    from kruntimes_core.lab.simulation.comparison_format import Comparison
-    from kruntimes_core.lab.simulation.conditions import Condition
-    from kruntimes_core.lab.simulation.simulation_format import Simulation
-    from kruntimes_core.lab.simulation.workloads import Workloads
+    from kruntimes_core.simulation.comparison_format import Comparison
+    from kruntimes_core.simulation.conditions import Condition
+    from kruntimes_core.simulation.simulation_format import Simulation
+    from kruntimes_core.simulation.workloads import Workloads
 
 _DEFAULT_SEEDS = 10
 _MOST_SEEDS = 1_000
@@ -97,8 +97,8 @@ def compare(
     cannot be read.
     """
     # Imported late: help needs neither YAML nor the engine.
-    from kruntimes_core.lab.simulation.comparison import Side, comparison_document
-    from kruntimes_core.lab.simulation.conditions import parse_condition
+    from kruntimes_core.simulation.comparison import Side, comparison_document
+    from kruntimes_core.simulation.conditions import parse_condition
 
     conditions = [parse_condition(text) for text in fail_if]
     _check_arguments(arguments, config, live=live is not None)
@@ -169,7 +169,7 @@ def _check_arguments(arguments: Sequence[str], config: str | None, *, live: bool
 def _read_files(file_a: str, file_b: str) -> _Configurations | _Results:
     """Read A and B. Raise `InputError` unless both are configurations or both are results."""
     from kruntimes_core.framework.configuration import Configuration
-    from kruntimes_core.lab.simulation.compared_files import read_compared
+    from kruntimes_core.simulation.compared_files import read_compared
 
     a = read_compared(file_a)
     b = read_compared(file_b)
@@ -191,7 +191,7 @@ def _mixed_kinds(*, result_file: str, configuration_file: str) -> InputError:
 def _read_new_configuration(file: str) -> Configuration:
     """Read B for `--live`. Raise `InputError` if it is a result."""
     from kruntimes_core.framework.configuration import Configuration
-    from kruntimes_core.lab.simulation.compared_files import read_compared
+    from kruntimes_core.simulation.compared_files import read_compared
 
     content = read_compared(file)
     if not isinstance(content, Configuration):
@@ -220,10 +220,10 @@ def _simulate(
 ) -> _Results:
     """Simulate both configurations with each seed, while showing the progress."""
     from kruntimes_core.cli.simulate.running import SimulationRunner
-    from kruntimes_core.lab.simulation.cluster_objects import lacking_resources
-    from kruntimes_core.lab.simulation.conditions import check_rows
-    from kruntimes_core.lab.simulation.figures import figures_to_expect
-    from kruntimes_core.lab.simulation.results import result_of, tenant_label_of
+    from kruntimes_core.simulation.cluster_objects import lacking_resources
+    from kruntimes_core.simulation.conditions import check_rows
+    from kruntimes_core.simulation.figures import figures_to_expect
+    from kruntimes_core.simulation.results import result_of, tenant_label_of
 
     runners = [SimulationRunner(configuration, plugin_files) for configuration in configurations]
     first_workload = workloads.of(seeds[0])

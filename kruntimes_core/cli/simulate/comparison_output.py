@@ -6,8 +6,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from kruntimes_core.cli.simulate.limit_table import limit_lines
 from kruntimes_core.cli.simulate.result_table import seconds_text
-from kruntimes_core.lab.simulation.comparison_format import ComparedFigure, Comparison
-from kruntimes_core.lab.simulation.figures import (
+from kruntimes_core.model.messages import counted
+from kruntimes_core.output.screen import Screen
+from kruntimes_core.output.table import table
+from kruntimes_core.output.text import printable
+from kruntimes_core.simulation.comparison_format import ComparedFigure, Comparison
+from kruntimes_core.simulation.figures import (
     BREAKDOWNS,
     OF_PLACED_RUNS,
     SECONDS,
@@ -16,11 +20,7 @@ from kruntimes_core.lab.simulation.figures import (
     UTILIZATION,
     is_time,
 )
-from kruntimes_core.lab.simulation.simulation_format import RealWaits
-from kruntimes_core.model.messages import counted
-from kruntimes_core.output.screen import Screen
-from kruntimes_core.output.table import table
-from kruntimes_core.output.text import printable
+from kruntimes_core.simulation.simulation_format import RealWaits
 
 _ROW_FIGURES = (UNPLACED, "waitSeconds.mean", "waitSeconds.p99", SLOT_SHARE)
 _MOST_ROWS = 12

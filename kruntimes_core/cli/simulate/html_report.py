@@ -8,13 +8,13 @@ from pathlib import Path
 from kruntimes_core import __version__
 from kruntimes_core.cli.simulate.limit_table import limit_rows
 from kruntimes_core.cli.simulate.result_table import seconds_text
-from kruntimes_core.lab.simulation import series
-from kruntimes_core.lab.simulation.simulation_format import Simulation, Utilization
-from kruntimes_core.lab.simulation.simulator import CapacityChange, SimulatedRun, Simulator
-from kruntimes_core.lab.simulation.workloads import Workloads
 from kruntimes_core.model.messages import InputError, counted
 from kruntimes_core.model.resources import marked_name
 from kruntimes_core.server.web.rendering import render
+from kruntimes_core.simulation import series
+from kruntimes_core.simulation.simulation_format import Simulation, Utilization
+from kruntimes_core.simulation.simulator import CapacityChange, SimulatedRun, Simulator
+from kruntimes_core.simulation.workloads import Workloads
 
 MOST_USE_CHARTS = 12
 MOST_ROWS = 500

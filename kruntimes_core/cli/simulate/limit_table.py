@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from kruntimes_core.lab.simulation.simulation_format import LimitUse
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.output.table import table
+from kruntimes_core.simulation.simulation_format import LimitUse
 
 _SHOWN_ROWS = 20
 

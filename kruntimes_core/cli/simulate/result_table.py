@@ -5,9 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from kruntimes_core.cli.simulate.limit_table import limit_lines
-from kruntimes_core.lab.simulation.figures import BREAKDOWNS, rows_of
-from kruntimes_core.lab.simulation.results import real_waits_by_tenant
-from kruntimes_core.lab.simulation.simulation_format import (
+from kruntimes_core.model.messages import counted
+from kruntimes_core.output.screen import Screen
+from kruntimes_core.output.table import NONE, table
+from kruntimes_core.output.text import printable
+from kruntimes_core.simulation.figures import BREAKDOWNS, rows_of
+from kruntimes_core.simulation.results import real_waits_by_tenant
+from kruntimes_core.simulation.simulation_format import (
     WAIT_FIGURES,
     RealWaits,
     RunFigures,
@@ -15,11 +19,7 @@ from kruntimes_core.lab.simulation.simulation_format import (
     UnplacedRuns,
     Waits,
 )
-from kruntimes_core.lab.simulation.workload import TENANT_LABEL
-from kruntimes_core.model.messages import counted
-from kruntimes_core.output.screen import Screen
-from kruntimes_core.output.table import NONE, table
-from kruntimes_core.output.text import printable
+from kruntimes_core.simulation.workload import TENANT_LABEL
 
 _SHOWN_ROWS = 20
 _EXACT_SECONDS = 120

@@ -11,13 +11,13 @@ import click
 from kruntimes_core.cli.commands import UnlimitedCalls, with_time_limit
 from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles, effective_document
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
-from kruntimes_core.lab.offline_plan.watched_input import declared_watches
-from kruntimes_core.lab.simulation.own_objects import supplies
-from kruntimes_core.lab.simulation.simulator import Simulator
-from kruntimes_core.lab.simulation.start_time import exact_time
-from kruntimes_core.lab.simulation.workload import Workload
 from kruntimes_core.output.screen import follow, print_notes
+from kruntimes_core.planner.watched_input import declared_watches
 from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
+from kruntimes_core.simulation.own_objects import supplies
+from kruntimes_core.simulation.simulator import Simulator
+from kruntimes_core.simulation.start_time import exact_time
+from kruntimes_core.simulation.workload import Workload
 
 _HOOKS_THAT_REJECT = frozenset({"admit", "reserve"})
 """The other hooks use `now` to measure waits and durations, for which the start time does not matter."""

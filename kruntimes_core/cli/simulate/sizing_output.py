@@ -6,11 +6,11 @@ from collections.abc import Iterator, Sequence
 from itertools import starmap
 
 from kruntimes_core.cli.simulate.comparison_output import meanings, shown_figure
-from kruntimes_core.lab.simulation.simulation_format import Sizing
 from kruntimes_core.model.messages import counted
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable
+from kruntimes_core.simulation.simulation_format import Sizing
 
 _MOST_REASONS = 3
 

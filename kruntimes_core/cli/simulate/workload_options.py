@@ -15,8 +15,8 @@ from kruntimes_core.model.times import parse_duration
 from kruntimes_core.output.screen import note_waiting, print_note
 
 if TYPE_CHECKING:
-    from kruntimes_core.lab.simulation.start_time import StartTime
-    from kruntimes_core.lab.simulation.workloads import Workloads
+    from kruntimes_core.simulation.start_time import StartTime
+    from kruntimes_core.simulation.workloads import Workloads
 
 _LONGEST_LATENCY = 86_400
 
@@ -47,9 +47,9 @@ class WorkloadOptions(NamedTuple):
         """
         self._check(scenario)
         # Imported late: help needs neither YAML nor the engine.
-        from kruntimes_core.lab.simulation import cluster_objects, streams
-        from kruntimes_core.lab.simulation.scenario_reader import EXAMPLE, read_scenario
-        from kruntimes_core.lab.simulation.workloads import Workloads
+        from kruntimes_core.simulation import cluster_objects, streams
+        from kruntimes_core.simulation.scenario_reader import EXAMPLE, read_scenario
+        from kruntimes_core.simulation.workloads import Workloads
 
         if "-" in self.filenames:
             note_waiting("manifests")
@@ -126,8 +126,8 @@ def _parse_start_time(ctx: click.Context, param: click.Parameter, given: str | N
     if given is None:
         return None
     # Imported late: help does not need the simulation's package.
-    from kruntimes_core.lab.simulation.start_time import START_TIME_ADVICE
-    from kruntimes_core.lab.simulation.traces.given_start import parse_start_time
+    from kruntimes_core.simulation.start_time import START_TIME_ADVICE
+    from kruntimes_core.simulation.traces.given_start import parse_start_time
 
     moment = parse_start_time(given)
     if moment is None:

@@ -7,8 +7,16 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
 
-from kruntimes_core.lab.runtimes import pod_life
-from kruntimes_core.lab.runtimes.run_life import begin_retry, cancel, fail, lose_pod, start, succeed, time_out
+from kruntimes_core.fake_cluster.runtimes import pod_life
+from kruntimes_core.fake_cluster.runtimes.run_life import (
+    begin_retry,
+    cancel,
+    fail,
+    lose_pod,
+    start,
+    succeed,
+    time_out,
+)
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.run import Phase

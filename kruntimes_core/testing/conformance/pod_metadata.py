@@ -9,7 +9,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import Any
 
-from kruntimes_core.lab.runtimes.pod_life import platform_labels
+from kruntimes_core.fake_cluster.runtimes.pod_life import platform_labels
 from kruntimes_core.model import metadata
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.testing.conformance.cases import Case, MetadataKey

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from kruntimes_core.lab.object_builders import build_task_spec
+from kruntimes_core.fake_cluster.object_builders import build_task_spec
 from kruntimes_core.model.encode import encode_run
 from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.run import Run, RunObservation, with_spec

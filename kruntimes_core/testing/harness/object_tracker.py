@@ -13,15 +13,15 @@ from typing import Any
 
 from kruntimes_core.crds import crds
 from kruntimes_core.engine.api_calls import Applied, Found, NotFound, ReadResponse, Refused, Write
-from kruntimes_core.lab.apiserver.errors import ApiError
-from kruntimes_core.lab.apiserver.kinds.strategy import MERGE
-from kruntimes_core.lab.apiserver.objects import with_metadata
-from kruntimes_core.lab.apiserver.patches import merge_patched
-from kruntimes_core.lab.apiserver.requests import AcceptedWrite, Patch
-from kruntimes_core.lab.apiserver.server import ApiServer
-from kruntimes_core.lab.apiserver.storage import StorageEvent, Table
-from kruntimes_core.lab.invariants import ENDED, READERS, Invariant, InvariantChecker, RunVersion
-from kruntimes_core.lab.object_builders import build_namespace
+from kruntimes_core.fake_cluster.apiserver.errors import ApiError
+from kruntimes_core.fake_cluster.apiserver.kinds.strategy import MERGE
+from kruntimes_core.fake_cluster.apiserver.objects import with_metadata
+from kruntimes_core.fake_cluster.apiserver.patches import merge_patched
+from kruntimes_core.fake_cluster.apiserver.requests import AcceptedWrite, Patch
+from kruntimes_core.fake_cluster.apiserver.server import ApiServer
+from kruntimes_core.fake_cluster.apiserver.storage import StorageEvent, Table
+from kruntimes_core.fake_cluster.invariants import ENDED, READERS, Invariant, InvariantChecker, RunVersion
+from kruntimes_core.fake_cluster.object_builders import build_namespace
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.status_patches import status_conditions

@@ -16,11 +16,11 @@ from kruntimes_core.engine.api_calls import (
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.events import Event
 from kruntimes_core.engine.plugin_work import UnreserveWork, Work, WorkResult
+from kruntimes_core.fake_cluster.apiserver.storage import StorageEvent
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import PluginFailure
-from kruntimes_core.lab.apiserver.storage import StorageEvent
-from kruntimes_core.lab.virtual_time import VirtualTimeDriver
+from kruntimes_core.planner.virtual_time import VirtualTimeDriver
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.harness.cluster import SimulatedCluster
 from kruntimes_core.testing.harness.object_tracker import (

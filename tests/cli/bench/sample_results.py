@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kruntimes_core.lab.bench.live.load import BenchLoad
-from kruntimes_core.lab.bench.live.results import Results, RoundResult
+from kruntimes_core.bench.live.load import BenchLoad
+from kruntimes_core.bench.live.results import Results, RoundResult
 
 MEASURED: dict[str, float | None] = {
     "perSecond": 2 / 11,

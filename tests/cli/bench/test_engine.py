@@ -12,13 +12,13 @@ import pytest
 from counting.effort import Ticks
 
 from harness import installed_profiles
+from kruntimes_core.bench.engine import workloads
+from kruntimes_core.bench.engine.shape import Shape
 from kruntimes_core.cli.bench import engine_tables
 from kruntimes_core.cli.bench.engine_command import WORKLOADS, engine
 from kruntimes_core.cli.bench.engine_tables import FIGURES, GROWTH, HOOKS
 from kruntimes_core.cli.main import main
 from kruntimes_core.framework.profile import ActivePlugin
-from kruntimes_core.lab.bench.engine import workloads
-from kruntimes_core.lab.bench.engine.shape import Shape
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of

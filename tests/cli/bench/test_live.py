@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 
+from kruntimes_core.bench.live.load import BenchLoad, BenchSettings, Mode
+from kruntimes_core.bench.live.results import Results
+from kruntimes_core.bench.live.scheduler import SchedulerEndedError
 from kruntimes_core.cli.bench import report as showing
 from kruntimes_core.cli.bench.report import ROWS, page, report
 from kruntimes_core.cli.main import main
-from kruntimes_core.lab.bench.live.load import BenchLoad, BenchSettings, Mode
-from kruntimes_core.lab.bench.live.results import Results
-from kruntimes_core.lab.bench.live.scheduler import SchedulerEndedError
-from kruntimes_core.lab.invariants import Invariant, Violation
+from kruntimes_core.fake_cluster.invariants import Invariant, Violation
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.server.startup import NO_ELECTION
 from tests.cli.bench.sample_results import MEASURED, RESULTS, ROUND

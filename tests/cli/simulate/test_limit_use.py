@@ -8,7 +8,7 @@ import pytest
 from counting.effort import counted_lines
 
 from kruntimes_core.cli.main import main
-from kruntimes_core.lab.simulation.limit_use import limit_use
+from kruntimes_core.simulation.limit_use import limit_use
 
 TRACE = """\
 arrival,duration,request.gpu,label.tenant,runtime
@@ -144,5 +144,5 @@ def test_finding_the_runs_of_each_limit_costs_no_more_if_there_are_more_tenants(
         return entries
 
     counts = []
-    monkeypatch.setattr("kruntimes_core.lab.simulation.results.limit_use", counted_limit_use)
+    monkeypatch.setattr("kruntimes_core.simulation.results.limit_use", counted_limit_use)
     assert lines_per_tenant(50) <= 1.2 * lines_per_tenant(5)

@@ -11,8 +11,8 @@ from embedded.api import new_api
 from embedded.bodies import namespace_body, pod_body, run_body, workspace_body
 from embedded.place import serving
 from kruntimes_core.cli.main import main
-from kruntimes_core.lab.apiserver.kinds.strategy import MERGE
-from kruntimes_core.lab.apiserver.requests import Patch
+from kruntimes_core.fake_cluster.apiserver.kinds.strategy import MERGE
+from kruntimes_core.fake_cluster.apiserver.requests import Patch
 from kruntimes_core.testing import pod_object
 
 NEIGHBOURS = '''

@@ -6,7 +6,7 @@ import pytest
 
 from embedded.bodies import run_body
 from kruntimes_core.cli.main import main
-from kruntimes_core.lab.object_builders import build_term, build_terms
+from kruntimes_core.fake_cluster.object_builders import build_term, build_terms
 from tests.cli.workstation import here
 
 __all__ = ["here"]

@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from kruntimes_core.cli.main import main
-from kruntimes_core.lab.simulation.scenario_reader import EXAMPLE
+from kruntimes_core.simulation.scenario_reader import EXAMPLE
 
 DUMP = str(Path(__file__).parents[3] / "docs/examples/cluster-dump.yaml")
 HEAD = "apiVersion: kruntimes.io/scenario/v1\n"

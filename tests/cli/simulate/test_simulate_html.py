@@ -8,11 +8,11 @@ import pytest
 
 from kruntimes_core.cli.main import main
 from kruntimes_core.cli.simulate import html_report
-from kruntimes_core.lab.simulation.results import simulation_document
-from kruntimes_core.lab.simulation.simulator import CapacityChange, SimulatedRun, Unplaced
-from kruntimes_core.lab.simulation.workload import Arrival, RunTemplate, equal_pods
 from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
+from kruntimes_core.simulation.results import simulation_document
+from kruntimes_core.simulation.simulator import CapacityChange, SimulatedRun, Unplaced
+from kruntimes_core.simulation.workload import Arrival, RunTemplate, equal_pods
 
 
 def page(runs, runtimes=("py",), resource="memory", described="a workload"):

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from kruntimes_core.cli.main import main
-from kruntimes_core.lab.simulation.workload import equal_pods
 from kruntimes_core.model.encode import encode_pod
 from kruntimes_core.model.pod import PodObservation
+from kruntimes_core.simulation.workload import equal_pods
 
 TRACE = """\
 arrival,duration,request.cpu,label.tenant,label.team,runtime

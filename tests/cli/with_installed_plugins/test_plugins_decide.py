@@ -21,7 +21,7 @@ from kruntimes_core.testing import (
 )
 from tests.cli.conftest import Command, Configure, Write
 from tests.cli.plugin_folder import Completed, PluginFolder, Without
-from tests.lab.offline_plan.planning import Object
+from tests.planner.planning import Object
 
 ZONE = "topology.kubernetes.io/zone"
 SUPPLIED = {
@@ -270,7 +270,7 @@ import sys
 import kruntimes_core, kruntimes_core.testing
 from kruntimes_core.cli.main import main
 main(["--help"]); main(["plan", "--help"]); main(["plugins", "list", "--help"])
-import kruntimes_core.lab.offline_plan.planner, kruntimes_core.framework.configuration
+import kruntimes_core.planner.planner, kruntimes_core.framework.configuration
 print(sorted(name for name in sys.modules if name.startswith("kruntimes_") and "core" not in name))
 """
     result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)

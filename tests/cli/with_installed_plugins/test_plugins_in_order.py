@@ -14,7 +14,7 @@ from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.testing import pod_object, run_object
 from tests.cli.conftest import Configure, Write
 from tests.cli.plugin_folder import PluginFolder
-from tests.lab.offline_plan.planning import Object, document_of
+from tests.planner.planning import Object, document_of
 
 REJECTING = """
 class {name}:

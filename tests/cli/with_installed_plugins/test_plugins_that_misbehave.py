@@ -13,7 +13,7 @@ import pytest
 from kruntimes_core.testing import pod_object, run_object
 from tests.cli.conftest import Write
 from tests.cli.plugin_folder import COMMAND, PluginFolder
-from tests.lab.offline_plan.planning import Decision, Object
+from tests.planner.planning import Decision, Object
 
 # `act` is what each of them does in its filter.
 BAD_FILTER = """

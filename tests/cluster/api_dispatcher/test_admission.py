@@ -14,7 +14,7 @@ from virtual.scheduler_cluster import SchedulerCluster
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.explanation import Answer, AnswerDocument, AnswerOptions, BasisSource, Questions
-from kruntimes_core.lab.invariants import InvariantChecker
+from kruntimes_core.fake_cluster.invariants import InvariantChecker
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import RUNS
 from tests.cluster.event_recorder.scene import EventWay

@@ -18,8 +18,8 @@ from kruntimes_core.cluster.client.transport import Call, MaybeSentError, NotSen
 from kruntimes_core.cluster.event_recorder.recorder import EventRecorder, EventSettings, EventSink, events_to
 from kruntimes_core.engine.clock import ticks
 from kruntimes_core.engine.pending_runs import PendingRuns
+from kruntimes_core.fake_cluster.apiserver.server import ApiServer
 from kruntimes_core.framework.configuration import Profiles
-from kruntimes_core.lab.apiserver.server import ApiServer
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.harness import ObjectTracker
 from kruntimes_core.testing.plugins import profiles_of

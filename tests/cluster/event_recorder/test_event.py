@@ -18,9 +18,9 @@ from kruntimes_core.cluster.event_recorder.event import (
     reference_to_run,
     series,
 )
-from kruntimes_core.lab.apiserver.kinds.strategy import MERGE
-from kruntimes_core.lab.apiserver.requests import Patch
-from kruntimes_core.lab.apiserver.server import ApiServer
+from kruntimes_core.fake_cluster.apiserver.kinds.strategy import MERGE
+from kruntimes_core.fake_cluster.apiserver.requests import Patch
+from kruntimes_core.fake_cluster.apiserver.server import ApiServer
 
 NOW = datetime(2026, 1, 2, 3, 4, 5, 678_900, tzinfo=UTC)
 NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")

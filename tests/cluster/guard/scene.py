@@ -16,7 +16,7 @@ from kruntimes_core.cluster.clock import loop_time
 from kruntimes_core.cluster.guard.guard import Guard
 from kruntimes_core.model.metadata import RETIRED
 from tests.cluster.scaling.scene import on_four_pods, place
-from tests.lab.runtimes.scene import NAMESPACE, passes
+from tests.fake_cluster.runtimes.scene import NAMESPACE, passes
 
 REPLICA_SET = "system:serviceaccount:kube-system:replicaset-controller"
 RUN_SECONDS = 60

@@ -13,7 +13,7 @@ from kruntimes_core.model.metadata import RETIRED, UNSCHEDULABLE
 from kruntimes_core.model.pod import RUNTIMED_READY
 from tests.cluster.guard.scene import REPLICA_SET, Replica, is_alive, make_busy, retired, with_guard
 from tests.cluster.scaling.scene import annotations, place, stranger
-from tests.lab.runtimes.scene import passes
+from tests.fake_cluster.runtimes.scene import passes
 
 
 @pytest.mark.parametrize("verb", ["delete", "evict"])

@@ -5,7 +5,7 @@ import pytest
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from tests.cluster.guard.scene import REPLICA_SET, RUN_SECONDS, with_guard
 from tests.cluster.scaling.scene import Change, Client, Drain, annotations, place
-from tests.lab.runtimes.scene import passes
+from tests.fake_cluster.runtimes.scene import passes
 
 
 @pytest.mark.heavy

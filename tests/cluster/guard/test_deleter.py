@@ -11,7 +11,7 @@ from kruntimes_core.cluster.guard.cache import GuardedPod, PlacedRun
 from kruntimes_core.model.metadata import RETIRED, UNSCHEDULABLE
 from tests.cluster.guard.scene import REPLICA_SET, RUN_SECONDS, Replica, retired, with_guard
 from tests.cluster.scaling.scene import ALL, annotate, annotations, place
-from tests.lab.runtimes.scene import NAMESPACE, passes, phases
+from tests.fake_cluster.runtimes.scene import NAMESPACE, passes, phases
 
 
 def deletions(*replicas):

@@ -9,7 +9,7 @@ from virtual.calls import target
 from kruntimes_core.cluster.guard.namespace_turns import TURNS
 from tests.cluster.guard.scene import REPLICA_SET, retired, with_guard
 from tests.cluster.scaling.scene import place
-from tests.lab.runtimes.scene import NAMESPACE, passes
+from tests.fake_cluster.runtimes.scene import NAMESPACE, passes
 
 
 class Hanging:

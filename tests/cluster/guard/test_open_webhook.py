@@ -6,7 +6,7 @@ import pytest
 from virtual.calls import always, status
 
 from tests.cluster.guard.scene import REPLICA_SET, Replica, make_busy, retired, with_guard
-from tests.lab.runtimes.scene import passes
+from tests.fake_cluster.runtimes.scene import passes
 
 
 @with_guard

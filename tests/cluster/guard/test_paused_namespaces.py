@@ -10,7 +10,7 @@ from virtual.calls import one_by_one, status, target, without_role
 from kruntimes_core.cluster.guard.namespace_turns import TURNS
 from tests.cluster.guard.scene import REPLICA_SET, RUN_SECONDS, Replica, retired, with_guard
 from tests.cluster.scaling.scene import place
-from tests.lab.runtimes.scene import NAMESPACE, passes
+from tests.fake_cluster.runtimes.scene import NAMESPACE, passes
 
 
 def guard_of_two(site, guard):

@@ -10,8 +10,8 @@ from virtual.scheduler_cluster import play
 from kruntimes_core import Reject, Watch
 from kruntimes_core.cluster.client.transport import Response
 from kruntimes_core.cluster.informers.event_handler import watched_object_handler
-from kruntimes_core.lab.offline_plan.live_objects import read_watched
 from kruntimes_core.model.watch import selects, source_of
+from kruntimes_core.planner.live_objects import read_watched
 from kruntimes_core.testing.plugins import fake_plugin
 from tests.cluster.informers.plugin_watches import FOLLOWING, gated, metric, note
 

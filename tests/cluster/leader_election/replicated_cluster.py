@@ -12,10 +12,10 @@ from virtual.scheduler_cluster import VirtualCluster
 
 from kruntimes_core.cluster.client.resources import LEASE
 from kruntimes_core.cluster.leader_election.elector import LeaseDurations
+from kruntimes_core.fake_cluster.apiserver.kinds.strategy import MERGE
+from kruntimes_core.fake_cluster.apiserver.requests import Patch
+from kruntimes_core.fake_cluster.apiserver.server import ApiServer
 from kruntimes_core.framework.configuration import Profiles
-from kruntimes_core.lab.apiserver.kinds.strategy import MERGE
-from kruntimes_core.lab.apiserver.requests import Patch
-from kruntimes_core.lab.apiserver.server import ApiServer
 from tests.cluster.leader_election.replica import Replica
 from tests.cluster.leader_election.wire import LEASE_NAMESPACE, Traffic
 

@@ -12,7 +12,7 @@ from kruntimes_core.cluster.client.transport import Response
 from kruntimes_core.cluster.leader_election.elector import LeaderElector, LeaseDurations, LeaseTerm
 from kruntimes_core.cluster.observability.log import Level, Log
 from kruntimes_core.engine.clock import SECOND
-from kruntimes_core.lab.apiserver.server import ApiServer
+from kruntimes_core.fake_cluster.apiserver.server import ApiServer
 from tests.cluster.leader_election.replicated_cluster import Leases
 from tests.cluster.leader_election.wire import LEASE_NAMESPACE, Traffic, Wire
 

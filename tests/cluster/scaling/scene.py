@@ -21,9 +21,9 @@ from kruntimes_core.cluster.scaling.progress import Progress, StoppedError
 from kruntimes_core.cluster.scaling.runtime_api import RuntimeApi
 from kruntimes_core.cluster.scaling.scaler import Scaler
 from kruntimes_core.cluster.scaling.state import CLAIM, DRAIN_MARK, SCALE_MARK
-from kruntimes_core.lab.runtimes.behaviour import Behaviour
+from kruntimes_core.fake_cluster.runtimes.behaviour import Behaviour
 from kruntimes_core.model.metadata import DELETION_COST, UNSCHEDULABLE
-from tests.lab.runtimes.scene import NAMESPACE, RuntimeCluster, passes, phases, play_runtimes
+from tests.fake_cluster.runtimes.scene import NAMESPACE, RuntimeCluster, passes, phases, play_runtimes
 
 ALL = ["py-0", "py-1", "py-2", "py-3"]
 LAG_SECONDS = 2.5

@@ -17,7 +17,7 @@ from tests.cluster.scaling.scene import (
     under_load,
     with_quota,
 )
-from tests.lab.runtimes.scene import passes
+from tests.fake_cluster.runtimes.scene import passes
 
 NO_NODE = {"conditions": [{"type": "PodScheduled", "status": "False", "message": "no node"}]}
 

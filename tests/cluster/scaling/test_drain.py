@@ -9,7 +9,7 @@ from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.client.transport import MaybeSentError
 from kruntimes_core.cluster.clock import loop_time
 from kruntimes_core.cluster.scaling.progress import StoppedError
-from kruntimes_core.lab.dev import workload
+from kruntimes_core.dev import workload
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from tests.cluster.scaling.scene import (
@@ -29,7 +29,7 @@ from tests.cluster.scaling.scene import (
     stranger,
     under_load,
 )
-from tests.lab.runtimes.scene import NAMESPACE, passes
+from tests.fake_cluster.runtimes.scene import NAMESPACE, passes
 
 
 class Rollout(Change):

@@ -20,7 +20,7 @@ from tests.cluster.scaling.scene import (
     place,
     under_load,
 )
-from tests.lab.runtimes.scene import passes, phases
+from tests.fake_cluster.runtimes.scene import passes, phases
 
 
 async def give_up(site):

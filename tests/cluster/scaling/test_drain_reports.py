@@ -22,7 +22,7 @@ from tests.cluster.scaling.scene import (
     on_four_pods,
     place,
 )
-from tests.lab.runtimes.scene import passes
+from tests.fake_cluster.runtimes.scene import passes
 
 
 async def dry_run(command, *, with_change=False):

@@ -13,7 +13,7 @@ from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError
 from kruntimes_core.cluster.scaling.progress import StoppedError
 from kruntimes_core.cluster.scaling.state import LOWEST_COST, SCALE_MARK
-from kruntimes_core.lab.dev import workload
+from kruntimes_core.dev import workload
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.metadata import DELETION_COST, UNSCHEDULABLE
 from tests.cluster.scaling.scene import (
@@ -32,7 +32,7 @@ from tests.cluster.scaling.scene import (
     under_load,
     with_quota,
 )
-from tests.lab.runtimes.scene import RuntimeCluster, passes, phases
+from tests.fake_cluster.runtimes.scene import RuntimeCluster, passes, phases
 
 WRITES = 7
 """From four Pods to two: the claim, two drains, two costs, `replicas`, and the end of the claim."""

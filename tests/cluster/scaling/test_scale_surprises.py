@@ -24,7 +24,7 @@ from tests.cluster.scaling.scene import (
     place,
     stop_the_controllers,
 )
-from tests.lab.runtimes.scene import passes
+from tests.fake_cluster.runtimes.scene import passes
 
 LOWERING = 4
 """The write that lowers `replicas` by one, after the claim, the drain and the cost."""

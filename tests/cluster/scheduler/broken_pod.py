@@ -4,7 +4,7 @@ from itertools import count
 
 from virtual.scheduler_cluster import SchedulerCluster
 
-from kruntimes_core.lab.runtimes import run_life
+from kruntimes_core.fake_cluster.runtimes import run_life
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import RUNS
 

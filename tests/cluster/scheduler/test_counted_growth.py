@@ -12,7 +12,13 @@ from virtual.scheduler_cluster import SchedulerCluster, play
 from kruntimes_core.framework.configuration import Profiles
 
 SIZE = 150
-_SERVER = ("kruntimes_core.testing", "kruntimes_core.lab", "virtual.direct", "virtual.transport")
+_SERVER = (
+    "kruntimes_core.testing",
+    "kruntimes_core.planner",
+    "kruntimes_core.fake_cluster",
+    "virtual.direct",
+    "virtual.transport",
+)
 Act = Callable[[SchedulerCluster], None]
 
 

@@ -11,11 +11,11 @@ from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
-from kruntimes_core.lab.offline_plan.manifest_reader import Reader
-from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
-from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.planner.manifest_reader import Reader
+from kruntimes_core.planner.planner import PlanInput, Planner
+from kruntimes_core.planner.sources import InputSource
 from kruntimes_core.testing.objects import run_object
 
 Dump = dict[str, Any]

@@ -8,7 +8,7 @@ from virtual.calls import line
 from virtual.direct import DirectTransport
 
 from kruntimes_core.explanation import AnswerOptions
-from kruntimes_core.lab.offline_plan.live_objects import read_live
+from kruntimes_core.planner.live_objects import read_live
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.objects import (
     affinity_object,

@@ -6,8 +6,8 @@ import pytest
 from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.cluster.dry_run.report import DifferenceKind
+from kruntimes_core.fake_cluster.runtimes import run_life
 from kruntimes_core.framework.configuration import Profiles
-from kruntimes_core.lab.runtimes import run_life
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS
 from tests.cluster.dry_run.scene import Beside

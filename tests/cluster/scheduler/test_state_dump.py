@@ -18,16 +18,16 @@ from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.engine import Engine, Settings
 from kruntimes_core.engine.state_dump import StateDump
 from kruntimes_core.framework.configuration import Configuration, Profiles
-from kruntimes_core.lab.offline_plan.manifest_reader import Reader
-from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
-from kruntimes_core.lab.offline_plan.sources import InputSource
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.messages import InputError
+from kruntimes_core.planner.manifest_reader import Reader
+from kruntimes_core.planner.planner import PlanInput, Planner
+from kruntimes_core.planner.sources import InputSource
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.objects import pod_object
 from tests.cluster.played import scheduler_scene
-from tests.lab.offline_plan.clusters import RandomObjects
-from tests.lab.offline_plan.planning import document_of, world_of
+from tests.planner.clusters import RandomObjects
+from tests.planner.planning import document_of, world_of
 
 
 def dump_of(world: PlanInput, profiles: Profiles) -> StateDump:

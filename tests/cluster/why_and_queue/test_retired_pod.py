@@ -7,9 +7,9 @@ import pytest
 from embedded.api import new_api
 from embedded.place import serving
 from kruntimes_core.cli.main import main
-from kruntimes_core.lab.apiserver.kinds.strategy import MERGE
-from kruntimes_core.lab.apiserver.requests import Patch
-from kruntimes_core.lab.dev import workload
+from kruntimes_core.dev import workload
+from kruntimes_core.fake_cluster.apiserver.kinds.strategy import MERGE
+from kruntimes_core.fake_cluster.apiserver.requests import Patch
 from kruntimes_core.testing.objects import pod_object
 from tests.cli.replicas import replica
 from tests.engine.retired_pods import BY_THE_GUARD, SENTENCE

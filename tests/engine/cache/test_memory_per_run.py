@@ -9,13 +9,13 @@ from collections.abc import Callable
 import pytest
 
 from harness import SteppedScheduler
+from kruntimes_core.bench.engine.cluster import on_pod
+from kruntimes_core.bench.engine.driver import EngineDriver, EngineSetup, prepared
+from kruntimes_core.bench.engine.shape import Shape
+from kruntimes_core.bench.engine.workloads import plain
 from kruntimes_core.engine.decisions import Decision, Outcome
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.framework.configuration import Profiles
-from kruntimes_core.lab.bench.engine.cluster import on_pod
-from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup, prepared
-from kruntimes_core.lab.bench.engine.shape import Shape
-from kruntimes_core.lab.bench.engine.workloads import plain
 from kruntimes_core.testing.builders import NAMESPACE
 
 SHAPE = Shape(pods=100, runs=400, known=400, waiting=0, requests=4, cohorts=4)

@@ -10,9 +10,9 @@ from kruntimes_core import Reject, hookimpl
 from kruntimes_core.engine.events import PodsListed, RunsListed
 from kruntimes_core.framework.configuration import Configuration
 from kruntimes_core.framework.profile import Profile, Profiles
-from kruntimes_core.lab.offline_plan.planner import PlanInput, Planner
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import node_load, node_of
+from kruntimes_core.planner.planner import PlanInput, Planner
 from kruntimes_core.testing import Cluster
 from kruntimes_core.testing.harness import PODS
 from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_plugins

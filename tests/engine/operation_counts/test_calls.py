@@ -6,9 +6,9 @@ from dataclasses import replace
 
 from counting.actions import BASE, told
 
+from kruntimes_core.bench.engine.driver import EngineSetup, prepared
+from kruntimes_core.bench.engine.workloads import plain
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.lab.bench.engine.driver import EngineSetup, prepared
-from kruntimes_core.lab.bench.engine.workloads import plain
 from kruntimes_core.model import persistent_map
 
 PACKAGES = tuple(f"kruntimes_core.{name}" for name in ("engine", "framework", "model"))

@@ -22,12 +22,12 @@ from counting.actions import (
 )
 from counting.effort import Effort
 
+from kruntimes_core.bench.engine.driver import EngineSetup
+from kruntimes_core.bench.engine.measurement import EngineBench
+from kruntimes_core.bench.engine.shape import Shape
+from kruntimes_core.bench.engine.workloads import WORKLOADS, Timed
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.framework.configuration import Profiles
-from kruntimes_core.lab.bench.engine.driver import EngineSetup
-from kruntimes_core.lab.bench.engine.measurement import EngineBench
-from kruntimes_core.lab.bench.engine.shape import Shape
-from kruntimes_core.lab.bench.engine.workloads import WORKLOADS, Timed
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 

@@ -11,7 +11,7 @@ from counting.effort import counted_lines
 
 from kruntimes_core import Watch
 from kruntimes_core.engine.events import ObjectsGiven
-from kruntimes_core.lab.watch_feed import WatchFeed
+from kruntimes_core.planner.watch_feed import WatchFeed
 from kruntimes_core.testing import run_object
 from kruntimes_core.testing.harness import VirtualScheduler
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin, profiles_of, supplied_plugins

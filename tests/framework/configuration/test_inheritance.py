@@ -17,7 +17,7 @@ from kruntimes_core.framework.configuration import (
 from kruntimes_core.framework.plugin_registry import LoadError, PluginRegistry
 from kruntimes_core.framework.profile import CurrentCall
 from kruntimes_core.testing.objects import pod_object, run_object
-from tests.lab.offline_plan.planning import Plan, document_of
+from tests.planner.planning import Plan, document_of
 
 CAPACITY = "RuntimePodAvailability"
 CONSTRAINTS = ["RunAffinity", "WorkspacePlacement"]

@@ -14,8 +14,8 @@ from typing import ClassVar
 
 from kruntimes_core import LabelSet, Request
 from kruntimes_core.framework.configuration import Configuration
-from kruntimes_core.lab.simulation.simulator import Simulator
-from kruntimes_core.lab.simulation.workload import Arrival, RunTemplate, Workload, equal_pods
+from kruntimes_core.simulation.simulator import Simulator
+from kruntimes_core.simulation.workload import Arrival, RunTemplate, Workload, equal_pods
 from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_plugins
 
 _ROUNDS = 40

@@ -8,13 +8,13 @@ from functools import partial
 from itertools import count, islice
 
 from counting.effort import Effort, effort
+from kruntimes_core.bench.engine.cluster import BenchRun
+from kruntimes_core.bench.engine.driver import EngineDriver, EngineSetup, prepared
+from kruntimes_core.bench.engine.shape import Shape
+from kruntimes_core.bench.engine.workloads import plain, tied
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.events import Event, PodObserved
 from kruntimes_core.framework.configuration import Profiles
-from kruntimes_core.lab.bench.engine.cluster import BenchRun
-from kruntimes_core.lab.bench.engine.driver import EngineDriver, EngineSetup, prepared
-from kruntimes_core.lab.bench.engine.shape import Shape
-from kruntimes_core.lab.bench.engine.workloads import plain, tied
 
 BASE = Shape(pods=600, runs=10, known=1_000, waiting=600, requests=4, cohorts=10)
 POOLS = Shape(pods=160, runs=10, known=800, waiting=160, requests=4, cohorts=4, namespaces=8)

@@ -18,7 +18,7 @@ from types import FrameType
 from typing import Any
 
 _OURS = "kruntimes_"
-_APART = ("kruntimes_core.testing", "kruntimes_core.lab")
+_APART = ("kruntimes_core.testing", "kruntimes_core.planner", "kruntimes_core.fake_cluster")
 
 
 @dataclass(frozen=True, slots=True)

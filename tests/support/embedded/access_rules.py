@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from kruntimes_core.lab.apiserver.errors import ApiError, forbidden_request
-from kruntimes_core.lab.apiserver.requests import RequestInfo
+from kruntimes_core.fake_cluster.apiserver.errors import ApiError, forbidden_request
+from kruntimes_core.fake_cluster.apiserver.requests import RequestInfo
 
 _EVERYTHING = "*"
 

@@ -12,11 +12,11 @@ from typing import Any
 import pytest
 
 from embedded.bodies import NAMESPACE, Object, namespace_body
-from kruntimes_core.lab.apiserver.errors import ApiError
-from kruntimes_core.lab.apiserver.kinds.strategy import MERGE, Resource
-from kruntimes_core.lab.apiserver.requests import ApiResponse, DeleteOptions, ListOptions, Patch
-from kruntimes_core.lab.apiserver.server import ApiServer
-from kruntimes_core.lab.apiserver.watch_cache import CacheWatcher
+from kruntimes_core.fake_cluster.apiserver.errors import ApiError
+from kruntimes_core.fake_cluster.apiserver.kinds.strategy import MERGE, Resource
+from kruntimes_core.fake_cluster.apiserver.requests import ApiResponse, DeleteOptions, ListOptions, Patch
+from kruntimes_core.fake_cluster.apiserver.server import ApiServer
+from kruntimes_core.fake_cluster.apiserver.watch_cache import CacheWatcher
 
 NOW = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 

@@ -8,8 +8,8 @@ from typing import Any
 
 from embedded.access_rules import AccessRules, PolicyRule
 from embedded.api import new_api
-from kruntimes_core.lab.apiserver.http.embedded import EmbeddedServer, new_server
-from kruntimes_core.lab.apiserver.server import ApiServer
+from kruntimes_core.fake_cluster.apiserver.http.embedded import EmbeddedServer, new_server
+from kruntimes_core.fake_cluster.apiserver.server import ApiServer
 from kruntimes_core.testing.api_server import in_thread
 from realcluster.client import Reachable
 

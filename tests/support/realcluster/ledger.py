@@ -9,7 +9,13 @@ from dataclasses import dataclass
 from http.client import HTTPException
 from typing import Any
 
-from kruntimes_core.lab.invariants import Invariant, InvariantChecker, ObjectVersion, pod_version, run_version
+from kruntimes_core.fake_cluster.invariants import (
+    Invariant,
+    InvariantChecker,
+    ObjectVersion,
+    pod_version,
+    run_version,
+)
 from realcluster.client import PODS, RUNS, Client, Object, Resource, Watch
 
 # What tests let others do to a Run, and write into it, is theirs to judge.

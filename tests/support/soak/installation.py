@@ -14,7 +14,7 @@ from random import Random
 from embedded.bodies import run_body
 from faultproxy.faults import Fault, Match
 from faultproxy.proxy import FaultProxy, Streams, fault_proxy
-from kruntimes_core.lab.bench.objects import near, rather_near
+from kruntimes_core.bench.objects import near, rather_near
 from realcluster.client import RUNS, KeptClient, Object, Reachable
 from realcluster.ledger import Ledger, Statuses
 from realcluster.scheduler import SchedulerProcess, running_scheduler

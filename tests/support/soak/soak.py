@@ -14,7 +14,7 @@ from random import Random
 from statistics import median
 
 from kruntimes_core.crds import crds
-from kruntimes_core.lab.invariants import Invariant, InvariantChecker
+from kruntimes_core.fake_cluster.invariants import Invariant, InvariantChecker
 from realcluster.access import install_crds, make_namespace
 from realcluster.client import RUNS
 from realcluster.ledger import Ledger, Statuses

@@ -7,13 +7,13 @@ import json
 from collections.abc import AsyncGenerator
 
 from kruntimes_core.cluster.client.transport import Call, Response, StreamRefusedError
-from kruntimes_core.lab.apiserver.errors import ApiError
-from kruntimes_core.lab.apiserver.http import discovery
-from kruntimes_core.lab.apiserver.http.negotiation import list_options
-from kruntimes_core.lab.apiserver.http.serving import ReceivedRequest, renderer_of, sent_error, serve
-from kruntimes_core.lab.apiserver.http.watching import WatchHandler
-from kruntimes_core.lab.apiserver.requests import PlainNotFound, RequestInfo, request_info
-from kruntimes_core.lab.apiserver.server import ApiServer
+from kruntimes_core.fake_cluster.apiserver.errors import ApiError
+from kruntimes_core.fake_cluster.apiserver.http import discovery
+from kruntimes_core.fake_cluster.apiserver.http.negotiation import list_options
+from kruntimes_core.fake_cluster.apiserver.http.serving import ReceivedRequest, renderer_of, sent_error, serve
+from kruntimes_core.fake_cluster.apiserver.http.watching import WatchHandler
+from kruntimes_core.fake_cluster.apiserver.requests import PlainNotFound, RequestInfo, request_info
+from kruntimes_core.fake_cluster.apiserver.server import ApiServer
 
 _BOOKMARK_SECONDS = 60.0
 

@@ -9,7 +9,7 @@ from contextlib import aclosing, suppress
 from dataclasses import replace
 
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError, Response, StreamRefusedError
-from kruntimes_core.lab.apiserver.server import ApiServer
+from kruntimes_core.fake_cluster.apiserver.server import ApiServer
 from virtual.calls import Fault, Target, status, target
 from virtual.direct import DirectTransport
 

@@ -10,7 +10,7 @@ from pydantic import BaseModel
 from pydantic.fields import FieldInfo
 
 from kruntimes_core.framework.configuration import Configuration
-from kruntimes_core.lab.simulation.scenario import RunAffinity, Scenario
+from kruntimes_core.simulation.scenario import RunAffinity, Scenario
 from reference.markup import paragraphs, table
 
 FILES = {"configuration": Configuration, "scenario": Scenario}

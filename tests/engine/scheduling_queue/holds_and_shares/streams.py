@@ -8,10 +8,10 @@ from kruntimes_core.engine.engine import Engine, Settings
 from kruntimes_core.engine.events import PodsListed, RunsListed, WorkspacesListed
 from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork
 from kruntimes_core.framework.configuration import Configuration
-from kruntimes_core.lab.simulation.simulator import Simulator
-from kruntimes_core.lab.simulation.workload import Arrival, RunTemplate, Workload, equal_pods
 from kruntimes_core.model.pod import PodObservation
 from kruntimes_core.model.run import RunObservation
+from kruntimes_core.simulation.simulator import Simulator
+from kruntimes_core.simulation.workload import Arrival, RunTemplate, Workload, equal_pods
 from tests.engine.scheduling_queue.holds_and_shares.schedulers import with_plugins
 
 

@@ -5,7 +5,7 @@ from statistics import mean
 import pytest
 
 from kruntimes_core import LabelSet
-from kruntimes_core.lab.simulation.workload import Arrival, RunTemplate
+from kruntimes_core.simulation.workload import Arrival, RunTemplate
 from kruntimes_core.testing.plugins import active_plugin
 from tests.engine.scheduling_queue.holds_and_shares.schedulers import backfill, fair_share
 from tests.engine.scheduling_queue.holds_and_shares.streams import played, runs, steady

@@ -1,1 +1,0 @@
-"""Measures how fast Runs are placed: `live` on an API server, `engine` without one."""

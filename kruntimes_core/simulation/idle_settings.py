@@ -1,0 +1,161 @@
+"""The settings of a configuration that cannot have an effect on a workload, such as a limit for no tenant.
+
+Plugins say what their arguments apply to (see `Subject`), so this module knows none of them.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import cached_property
+
+from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles, Subject
+from kruntimes_core.model.messages import similar_object
+from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.selectors import LabelSelector, Operator
+from kruntimes_core.simulation.simulation_format import SettingWithoutEffect
+from kruntimes_core.simulation.workload import RunTemplate, Workload
+
+_LISTED_NAMES = 8
+_MOST_LINES = 10
+
+
+def settings_without_effect(workload: Workload, profiles: Profiles) -> list[SettingWithoutEffect]:
+    """Return an entry for each profile without Runs, and for each cause of arguments without effect."""
+    templates = workload.templates()
+    everything = _Scope(templates, [workload_pod.pod for workload_pod in workload.pods])
+    if not templates:
+        return []
+    return [entry for profile in profiles.all for entry in _entries(profile, profiles, everything)]
+
+
+def setting_lines(messages: Sequence[str]) -> list[str]:
+    """Return the first few messages, and a line that counts the rest.
+
+    A cluster's configuration may list hundreds of tenants that a trace does not have.
+    """
+    more = len(messages) - _MOST_LINES
+    if more < 2:
+        return list(messages)
+    return [*messages[:_MOST_LINES], f"{more} more settings have no effect on this workload"]
+
+
+def _entries(profile: Profile, profiles: Profiles, everything: _Scope) -> Iterator[SettingWithoutEffect]:
+    """Yield the settings of one profile that have no effect."""
+    own = _Scope(
+        [run for run in everything.runs if profiles.of(run.runtime) is profile],
+        [pod for pod in everything.pods if profiles.of(pod.runtime) is profile],
+    )
+    if not own.runs and profile.runtimes and profile is not profiles.queue_profile:
+        runtimes = sorted(profile.runtimes)
+        hint = _hint(runtimes[0], {run.runtime for run in everything.runs})
+        cause = f"no Run has the Runtime {' or '.join(runtimes)}{hint}"
+        message = f"the profile {profile.name} has no effect, as {cause}"
+        yield {"profile": profile.name, "plugin": None, "arguments": [], "message": message}
+    for plugin in profile.plugins:
+        # There is one queue, and one instance of a plugin orders it for all profiles.
+        scope = everything if plugin is profiles.queue_plugin else own
+        if scope.runs:
+            where = f" in the profile {profile.name}" if len(profiles.all) > 1 else ""
+            for cause, arguments in _by_cause(plugin, scope).items():
+                verb = "has" if len(arguments) == 1 else "have"
+                message = f"{_listed(arguments)} of {plugin.name} {verb} no effect{where}, as {cause}"
+                yield {
+                    "profile": profile.name,
+                    "plugin": plugin.name,
+                    "arguments": arguments,
+                    "message": message,
+                }
+
+
+def _by_cause(plugin: ActivePlugin, scope: _Scope) -> dict[str, list[str]]:
+    """Group the plugin's arguments that have no effect by the cause."""
+    found: defaultdict[str, list[str]] = defaultdict(list)
+    for argument, subject in plugin.applies_to.items():
+        cause = scope.why_absent(subject)
+        if cause:
+            found[cause].append(argument)
+    return found
+
+
+class _Scope:
+    """The Runs and the Pods for which a plugin is called."""
+
+    def __init__(self, runs: Sequence[RunTemplate], pods: Sequence[RuntimePod]) -> None:
+        self.runs = runs
+        self.pods = pods
+
+    def why_absent(self, subject: Subject) -> str | None:
+        """Return why none of these Runs or Pods matches the subject, or None if some do."""
+        selector, request, capacity, _ = subject
+        if next(self._matching(selector), None) is None:
+            return self._unmatched(selector)
+        if request is not None and not any(request in set(run.request) for run in self._matching(selector)):
+            if request not in self._requested:
+                return f"no Run requests {request}{_hint(request, self._requested)}"
+            return f"no Run that matches {selector!s} has a request for {request}"
+        if capacity is not None and capacity not in self._offered:
+            return f"no Pod has the resource {capacity}{_hint(capacity, self._offered)}"
+        return None
+
+    def _matching(self, selector: LabelSelector) -> Iterator[RunTemplate]:
+        return (run for run in self._candidates(selector) if selector.matches(run.labels))
+
+    def _candidates(self, selector: LabelSelector) -> Iterable[RunTemplate]:
+        """Narrow down the Runs that may match a selector, so that checking many tenants stays cheap."""
+        for requirement in selector.requirements:
+            if requirement.operator is Operator.IN:
+                runs_by_value = self._by_label.get(requirement.key, {})
+                return (run for value in requirement.values for run in runs_by_value.get(value, ()))
+        return self.runs
+
+    def _unmatched(self, selector: LabelSelector) -> str:
+        """Explain why no Run matches a selector, by a single requirement if possible."""
+        requirements = sorted(
+            selector.requirements, key=lambda requirement: (requirement.key, sorted(requirement.values))
+        )
+        for requirement in requirements:
+            values = self._by_label.get(requirement.key, {})
+            if requirement.operator in (Operator.IN, Operator.EXISTS) and not values:
+                return f"no Run has the label {requirement.key}{_hint(requirement.key, self._by_label)}"
+            if requirement.operator is Operator.IN and requirement.values.isdisjoint(values):
+                wanted = sorted(requirement.values)
+                return f"no Run has {requirement.key}={' or '.join(wanted)}{_hint(wanted[0], values)}"
+            if requirement.operator is Operator.DOES_NOT_EXIST:
+                runs_with_label = sum(map(len, values.values()))
+                if runs_with_label == len(self.runs):
+                    return f"every Run has the label {requirement.key}"
+        return f"no Run matches {selector!s}"
+
+    @cached_property
+    def _by_label(self) -> dict[str, dict[str, list[RunTemplate]]]:
+        index: dict[str, dict[str, list[RunTemplate]]] = {}
+        for run in self.runs:
+            for key, value in run.labels.items():
+                index.setdefault(key, {}).setdefault(value, []).append(run)
+        return index
+
+    @cached_property
+    def _requested(self) -> set[str]:
+        return {name for run in self.runs for name in run.request}
+
+    @cached_property
+    def _offered(self) -> set[str]:
+        return {name for pod in self.pods for name in pod.capacity}
+
+
+def _hint(name: str, known: Collection[str]) -> str:
+    """Suggest a similar name, or else list the known names if they are few.
+
+    This is only a hint, because the name may be correct and merely absent from this workload.
+    """
+    similar = similar_object(name, known)
+    if similar is not None:
+        return f": did you mean {similar}?"
+    return f" (the workload has {_listed(sorted(known))})" if 0 < len(known) <= _LISTED_NAMES else ""
+
+
+def _listed(names: Sequence[str]) -> str:
+    if len(names) > _LISTED_NAMES:
+        return f"{', '.join(names[: _LISTED_NAMES - 1])} and {len(names) - _LISTED_NAMES + 1} more"
+    return " and ".join(filter(None, (", ".join(names[:-1]), names[-1])))

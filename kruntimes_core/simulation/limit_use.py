@@ -1,0 +1,146 @@
+"""The peak use of each limit that a plugin declares (see `Subject.limit`).
+
+It is computed from the placements and ends of the Runs, and not from what a plugin has counted. So it would
+also show a limit that did not hold.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
+from heapq import heappop, heappush
+from math import inf
+from typing import NamedTuple
+
+from kruntimes_core.framework.profile import ActivePlugin, Profiles
+from kruntimes_core.model.selectors import LabelSelector, Operator
+from kruntimes_core.simulation.simulation_format import LimitUse
+from kruntimes_core.simulation.simulator import SimulatedRun
+
+_RunsByValue = dict[str, dict[str, list[SimulatedRun]]]
+"""The Runs by the name of a label, and then by its value. The value of a Run without the label is empty."""
+
+
+class _Rule(NamedTuple):
+    """One limit for one value of its label. Several profiles may have the same one."""
+
+    plugin: str
+    label: str
+    value: str
+    resource: str
+    amount: int
+    whole_cluster: bool
+
+
+def limit_use(runs: Sequence[SimulatedRun], profiles: Profiles) -> list[LimitUse]:
+    """Return an entry for each limit, value and namespace that applies to some Run."""
+    by_value: _RunsByValue = {}
+    enforced_in: defaultdict[_Rule, set[str]] = defaultdict(set)
+    for profile in profiles.all:
+        for plugin in profile.plugins:
+            for rule in _rules(plugin, runs, by_value):
+                enforced_in[rule].add(profile.name)
+    return [
+        entry
+        for rule, names in sorted(enforced_in.items())
+        for entry in _entries(rule, by_value[rule.label][rule.value], profiles, names)
+    ]
+
+
+def highest(simulations: Sequence[Sequence[LimitUse]]) -> list[LimitUse]:
+    """Return the entry with the highest peak for each limit, because a mean could hide an excess."""
+    found: dict[tuple[object, ...], LimitUse] = {}
+    for entries in simulations:
+        for entry in entries:
+            runs = (entry["label"], entry["value"], entry["namespace"])
+            key = (entry["plugin"], *runs, entry["resource"], entry["limit"])
+            if key not in found or entry["peak"] > found[key]["peak"]:
+                found[key] = entry
+    return list(found.values())
+
+
+def _rules(plugin: ActivePlugin, runs: Sequence[SimulatedRun], by_value: _RunsByValue) -> Iterator[_Rule]:
+    """Yield the plugin's limits for the values that the Runs have, and add their labels to `by_value`."""
+    admit = plugin.hooks.get("admit")
+    if admit is None:
+        return
+    whole_cluster = "cluster_usage" in admit.names
+    for subject in plugin.applies_to.values():
+        if subject.limit is None or subject.request is None:
+            continue
+        label, amount = subject.limit
+        if label not in by_value:
+            by_value[label] = _by_value(runs, label)
+        for value in _selected_values(subject.runs, label, by_value[label]):
+            yield _Rule(plugin.name, label, value, subject.request, amount, whole_cluster)
+
+
+def _selected_values(selector: LabelSelector, label: str, values: Collection[str]) -> Iterator[str]:
+    """Yield the values of a label that a selector matches. An empty value stands for a missing label."""
+    requirements = selector.requirements
+    # There may be a limit for each of thousands of tenants, so a limit that lists values visits only those.
+    candidates = values
+    for requirement in requirements:
+        if requirement.key == label and requirement.operator is Operator.IN:
+            candidates = [value for value in requirement.values if value in values]
+    for value in candidates:
+        labels = {label: value} if value else {}
+        if all(requirement.matches(labels) for requirement in requirements):
+            yield value
+
+
+def _by_value(runs: Sequence[SimulatedRun], label: str) -> dict[str, list[SimulatedRun]]:
+    found: dict[str, list[SimulatedRun]] = {}
+    for run in runs:
+        found.setdefault(run.arrival.template.labels.get(label, ""), []).append(run)
+    return found
+
+
+def _entries(
+    rule: _Rule, runs: Sequence[SimulatedRun], profiles: Profiles, enforced_in: set[str]
+) -> Iterator[LimitUse]:
+    """Yield the use of a limit in the cluster, or in each namespace. The Runs of all profiles count."""
+    by_namespace: defaultdict[str, list[SimulatedRun]] = defaultdict(list)
+    for run in runs:
+        template = run.arrival.template
+        if rule.resource in template.request:
+            by_namespace["" if rule.whole_cluster else template.namespace].append(run)
+    for namespace, members in sorted(by_namespace.items()):
+        runtimes = {run.arrival.template.runtime for run in members}
+        used_in = {profiles.of(runtime).name for runtime in runtimes}
+        if used_in.isdisjoint(enforced_in):
+            continue
+        yield {
+            "plugin": rule.plugin,
+            "label": rule.label,
+            "value": rule.value,
+            "namespace": namespace or None,
+            "resource": rule.resource,
+            "limit": rule.amount,
+            "peak": _peak(members, rule.resource),
+            "notInProfiles": sorted(used_in - enforced_in),
+        }
+
+
+def _peak(runs: Sequence[SimulatedRun], resource: str) -> int:
+    """Return the most that the Runs used at one time. A Run counts from its placement to its end."""
+    uses = sorted(
+        (run.placed, _end(run), run.arrival.template.request[resource])
+        for run in runs
+        if run.placed is not None
+    )
+    active: list[tuple[float, int]] = []
+    used = 0
+    peak = 0
+    for placed, end, amount in uses:
+        while active and active[0][0] <= placed:
+            used -= heappop(active)[1]
+        heappush(active, (end, amount))
+        used += amount
+        peak = max(peak, used)
+    return peak
+
+
+def _end(run: SimulatedRun) -> float:
+    # The `end` of an endless Run is that of the simulation, at which another Run may just be placed.
+    return inf if run.end is None or run.arrival.lasts == inf else run.end
