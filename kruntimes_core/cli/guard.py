@@ -22,6 +22,7 @@ from kruntimes_core.server.options import GuardOptions
 
 @click.command(
     cls=KubectlStyleCommand,
+    last_option_wins=True,
     epilog=examples("kruntimes guard --cert-dir /tls --path-secret-file /tls/path-secret"),
 )
 @click.option("--cert-dir", metavar="FOLDER", required=True, help="Where tls.crt and tls.key are.")

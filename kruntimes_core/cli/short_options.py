@@ -1,26 +1,68 @@
-"""Reads `-o=json` as kubectl does. Click alone takes the equals sign for a part of the value."""
+"""Reads the options of every command, and corrects two habits of click.
+
+Click takes the equals sign of `-o=json` for a part of the value, which kubectl does not. It also keeps only
+the last value of a repeated option, and so would drop a file in silence.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import islice
+from itertools import chain, islice
+from typing import Any
 
 import click
+
+_PATH_METAVARS = ("FILE", "FOLDER")
+"""An option names a file or a folder if its metavar begins with one of these."""
 
 
 class KubectlStyleCommand(click.Command):
     """A command in which an equals sign may stand between a short option and its value."""
 
+    def __init__(
+        self,
+        *arguments: Any,
+        last_option_wins: bool = False,
+        advice_if_repeated: Mapping[str, str] | None = None,
+        **options: Any,
+    ) -> None:
+        """Create the command, and pass all other arguments on to click.
+
+        last_option_wins: whether a later file replaces an earlier one, as the chart's `extraArgs` needs.
+        advice_if_repeated: for the name of an option, what to do instead of giving it two files.
+        """
+        super().__init__(*arguments, **options)
+        self._last_option_wins = last_option_wins
+        self._advice_if_repeated = advice_if_repeated or {}
+
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Rewrite the options into the form that click understands, and parse the arguments."""
-        return super().parse_args(ctx, list(self._rewritten(ctx, args)))
+        groups = list(self._rewritten(ctx, args))
+        rest = super().parse_args(ctx, list(chain.from_iterable(groups)))
+        # This comes second, so that `--help` still works. Completion must go on after any mistake.
+        if not (self._last_option_wins or ctx.resilient_parsing):
+            self._refuse_dropped_files(ctx, groups)
+        return rest
 
     def respelled(self, word: str) -> str:
         """Return the usual spelling of a word that stands for options. Subclasses may accept other ones."""
         return word
 
-    def _rewritten(self, ctx: click.Context, args: Iterable[str]) -> Iterator[str]:
-        """Yield the arguments. Values, and what belongs to another command, stay as they are."""
+    def _refuse_dropped_files(self, ctx: click.Context, groups: Iterable[list[str]]) -> None:
+        """Raise a usage error if an option that takes one file or folder was given two different ones."""
+        single = {name for param in self.params if _takes_one_path(param) for name in param.opts}
+        first_paths: dict[str, str] = {}
+        for group in groups:
+            name, _, path = "=".join(group).partition("=")
+            if name in single and first_paths.setdefault(name, path) != path:
+                problem = f"{name} takes one value, but got {first_paths[name]!r} and {path!r}"
+                raise click.UsageError(f"{problem}: {self._advice_if_repeated.get(name, 'keep one')}", ctx)
+
+    def _rewritten(self, ctx: click.Context, args: Iterable[str]) -> Iterator[list[str]]:
+        """Yield the arguments in groups, so that an option is together with its value.
+
+        Values, and what belongs to another command, stay as they are.
+        """
         options = {
             name: param
             for param in self.get_params(ctx)
@@ -32,15 +74,17 @@ class KubectlStyleCommand(click.Command):
             is_option = word.startswith("-") and word != "-"
             # A group's options end at the name of its command, which reads the rest itself.
             if word == "--" or not (is_option or ctx.allow_interspersed_args):
-                yield word
-                yield from words
+                yield [word, *words]
             elif is_option:
                 rewritten, value_follows = _read_option(ctx, self.respelled(word), options)
-                yield rewritten
-                if value_follows:
-                    yield from islice(words, 1)
+                yield [rewritten, *islice(words, 1)] if value_follows else [rewritten]
             else:
-                yield word
+                yield [word]
+
+
+def _takes_one_path(param: click.Parameter) -> bool:
+    is_path = (param.metavar or "").startswith(_PATH_METAVARS)
+    return isinstance(param, click.Option) and is_path and not param.multiple
 
 
 def _read_option(ctx: click.Context, word: str, options: Mapping[str, click.Option]) -> tuple[str, bool]:

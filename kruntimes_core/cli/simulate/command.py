@@ -37,6 +37,7 @@ def _print_schema(ctx: click.Context, _: click.Parameter, asked: bool) -> None:
 
 @click.command(
     cls=PluginCommand,
+    advice_if_repeated={"--config": "keep one, or use `kruntimes compare` to see how they differ"},
     epilog=examples(
         "kruntimes simulate",
         "kruntimes simulate --live -A --save today",
