@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
-from playwright.sync_api import Browser, expect
+import pytest
+from playwright.sync_api import Browser, Locator, expect
 
 from kruntimes_core.cli.main import main
 from tests.browser.accessibility import check_accessible
@@ -53,3 +55,35 @@ def test_the_charts_are_drawn_from_the_one_file(browser: Browser, tmp_path: Path
         page.wait_for_function("() => [...document.querySelectorAll('canvas')].every(one => one.width < 360)")
         check_accessible(page, "simulation-dark")
     assert (requests, said) == ([report.as_uri()], [])
+
+
+def test_the_report_shows_the_needed_pods_their_capacity_and_the_plugins(
+    browser: Browser, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    trace, report = tmp_path / "runs.csv", tmp_path / "report.html"
+    # Ten Runs arrive together and a Pod takes four, so three Pods are needed. No Pod has room for the last.
+    rows = ["py,0,60,1"] * 10 + ["big,0,60,9"]
+    trace.write_text("\n".join(["runtime,arrival,duration,request.cpu", *rows]))
+    sizing = ["--capacity", "runs=4,cpu=8,memory=16Gi", "--pods-for", "waitSeconds.max<=5"]
+    assert main(["simulate", "--trace", str(trace), *sizing, "--html", str(report)]) == 1
+    plugins = re.search(r"plugins with the default configuration: (\w+, .*)", capsys.readouterr().err)
+    assert plugins
+    with browser.new_context(viewport={"width": 1280, "height": 900}) as context:
+        page = context.new_page()
+        page.goto(report.as_uri())
+
+        def cells(label: str) -> Locator:
+            return page.get_by_role("region", name=label, exact=True).get_by_role("cell")
+
+        expect(
+            page.get_by_text("The Runtime default/py needs 3 Pods for waitSeconds.max<=5")
+        ).to_be_in_viewport()
+        expect(page.get_by_text("No number of Pods is enough for the Runtime default/big")).to_be_visible()
+        expect(cells("Trials for answer 2")).to_have_text(["2", "no", "60s", "0", "3", "yes", "0s", "0"])
+        capacity = "cpu=8, memory=16Gi, runs=4"
+        expect(cells("Pods")).to_have_text(["default/big", capacity, "1", "default/py", capacity, "3"])
+        expect(cells("Plugins")).to_have_text(["default", plugins[1]])
+        check_accessible(page, "simulation-sizing")
+        page.set_viewport_size({"width": 360, "height": 640})
+        page.wait_for_function("() => [...document.querySelectorAll('canvas')].every(one => one.width < 360)")
+        check_accessible(page, "simulation-sizing-narrow")

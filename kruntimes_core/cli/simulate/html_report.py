@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
 from kruntimes_core import __version__
 from kruntimes_core.cli.simulate.limit_table import limit_rows
 from kruntimes_core.cli.simulate.result_table import seconds_text
+from kruntimes_core.cli.simulate.sizing_output import figure_meanings, sizing_answer
+from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.messages import InputError, counted
+from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.resources import marked_name
 from kruntimes_core.server.web.rendering import render
 from kruntimes_core.simulation import series
@@ -32,7 +37,7 @@ def write_page(
     described = f"{_names(workloads.files)} on {counted(len(workloads.cluster.pods), 'Pod')}"
     described += f", with {_names(rules) or 'the default configuration'}"
     described += f"; seed {workloads.seed}" if workloads.random else ""
-    text = page(document, simulator.runs, simulator.capacity_changes, described)
+    text = page(document, simulator.runs, simulator.capacity_changes, described, simulator.profiles.all)
     try:
         path.write_bytes(text.encode())
     except OSError as error:
@@ -44,12 +49,17 @@ def _names(files: Sequence[str | Path]) -> str:
 
 
 def page(
-    document: Simulation, runs: Sequence[SimulatedRun], changes: Sequence[CapacityChange], described: str
+    document: Simulation,
+    runs: Sequence[SimulatedRun],
+    changes: Sequence[CapacityChange],
+    described: str,
+    profiles: Sequence[Profile],
 ) -> str:
     """Render the result of a simulation as a self-contained HTML page.
 
     document: the result that was computed from `runs`.
     described: one line that says what was simulated.
+    profiles: the page names their plugins. It leaves out the arguments, which may be secret.
     """
     buckets = series.buckets_of(runs)
     queue = series.queue_length(runs, buckets)
@@ -61,10 +71,15 @@ def page(
     )
     bins = series.wait_histogram(runs)
     placed = document["runs"]["placed"]
+    findings = document.get("podsFor", [])
     return render(
         "simulation",
         document=document,
         described=described,
+        answers=[sizing_answer(finding) for finding in findings],
+        meanings=list(figure_meanings(findings)),
+        pods=_pod_rows(changes),
+        profiles=[(profile.name, [plugin.name for plugin in profile.plugins]) for profile in profiles],
         version=__version__,
         span=lambda seconds: seconds_text(seconds) or "-",
         most_rows=MOST_ROWS,
@@ -80,6 +95,30 @@ def page(
             "atOnce": placed - sum(wait_bin.runs for wait_bin in bins),
         },
     )
+
+
+class _PodRow(NamedTuple):
+    """The available Pods of one Runtime that have the same capacity."""
+
+    runtime: str
+    capacity: str
+    pods: int
+    most_at_once: int
+
+
+def _pod_rows(changes: Sequence[CapacityChange]) -> list[_PodRow]:
+    """Count the Pods by Runtime and capacity."""
+    joined: Counter[tuple[str, str]] = Counter()
+    present: Counter[tuple[str, str]] = Counter()
+    most: Counter[tuple[str, str]] = Counter()
+    # A Pod that replaces another at the same moment is not there together with it.
+    for _, pod, sign in sorted(changes, key=lambda change: (change.at, change.sign)):
+        amounts = (f"{name}={format_amount(amount)}" for name, amount in sorted(pod.capacity.items()))
+        key = f"{pod.namespace}/{pod.runtime}", ", ".join(amounts)
+        joined[key] += sign > 0
+        present[key] += sign
+        most[key] = max(most[key], present[key])
+    return [_PodRow(*key, joined[key], most[key]) for key in sorted(joined)]
 
 
 def _use_charts(

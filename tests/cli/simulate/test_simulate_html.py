@@ -18,7 +18,7 @@ from kruntimes_core.simulation.workload import Arrival, RunTemplate, equal_pods
 def page(runs, runtimes=("py",), resource="memory", described="a workload"):
     pods = [equal_pods(("default", name), 1, {"runs": 4, resource: 8 << 30})[0].pod for name in runtimes]
     changes = [CapacityChange(0, pod, 1) for pod in pods]
-    return html_report.page(simulation_document(runs, changes), runs, changes, described)
+    return html_report.page(simulation_document(runs, changes), runs, changes, described, [])
 
 
 def placed(at, wait=0, **template):
@@ -81,6 +81,13 @@ def test_user_text_is_escaped_in_the_html_page():
     written = page(runs, [text], text, text).encode()
     assert b"&lt;/script&gt;&lt;b&gt;" in written
     assert (written.count(b"<b>"), written.count(b"</script>")) == (0, 2)
+
+
+def test_pods_that_replace_each_other_are_not_counted_as_there_at_one_time():
+    old, new, late = (one.pod for one in equal_pods(("team", "py"), 3, {"runs": 4}))
+    changes = [CapacityChange(*one) for one in [(0, old, 1), (5, new, 1), (5, old, -1), (6, late, 1)]]
+    text = html_report.page(simulation_document([], changes), [], changes, "", [])
+    assert re.findall(r"<td[^>]*>(.*?)</td>", text)[:4] == ["team/py", "runs=4", "3", "2"]
 
 
 def test_memory_is_drawn_in_its_unit():
