@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from kruntimes_core.cli.commands import Exit, LazyGroup, with_time_limit
-from kruntimes_core.cli.object_names import NAMESPACE_KIND, SERVICE_ACCOUNT
 from kruntimes_core.cli.options import CONFIG, PLUGIN, examples, output_option
 from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.model.messages import counted, quoted
@@ -25,6 +24,7 @@ from kruntimes_core.output.screen import (
 )
 from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable
+from kruntimes_core.server.object_names import NAMESPACE_KIND, SERVICE_ACCOUNT
 
 if TYPE_CHECKING:
     from kruntimes_core.framework.configuration import ActiveEntry, Configuration, Setting

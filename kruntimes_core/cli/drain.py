@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 import click
 
 from kruntimes_core.cli.commands import USER_ENVIRONMENT, Exit
-from kruntimes_core.cli.object_names import NODE, POD
 from kruntimes_core.cli.options import (
     NAMESPACE,
     ClusterOptions,
@@ -21,6 +20,7 @@ from kruntimes_core.cli.options import (
     timeout_option,
 )
 from kruntimes_core.cli.short_options import KubectlStyleCommand
+from kruntimes_core.server.object_names import NODE, POD
 
 if TYPE_CHECKING:
     from kruntimes_core.cluster.scaling.state import Runtime

@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 import click
 
-from kruntimes_core.cli.object_names import NAMESPACE_KIND, RUNTIME
 from kruntimes_core.model.fields import is_dns_label, is_label_value, is_subdomain
 from kruntimes_core.model.messages import cluster_flags
 from kruntimes_core.model.times import parse_duration
+from kruntimes_core.server.object_names import NAMESPACE_KIND, RUNTIME
 
 if TYPE_CHECKING:
     from kruntimes_core.framework.plugin_registry import PluginFile

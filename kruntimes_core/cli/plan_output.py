@@ -298,7 +298,10 @@ def what_waits(decisions: Sequence[DecisionDocument], states: PodStates | None) 
 def _pod_states_line(states: PodStates) -> str:
     """Count the Pods by state, as in `5 Runtime Pods: 4 Available, 1 HeartbeatStale`."""
     named = {state.value if state is not None else _AVAILABLE: n for state, n in states.counts.items()}
-    named |= {_AVAILABLE: states.counts[None] - states.drained, _DRAINED: states.drained}
+    both = states.drained_and_unavailable
+    named |= {_AVAILABLE: states.counts[None] - (states.drained - both), _DRAINED: states.drained}
     order = [_AVAILABLE, _DRAINED, *(state.value for state in reversed(Unavailability))]
     listed = ", ".join(f"{named[state]} {state}" for state in order if named.get(state))
+    if both:
+        listed += f" ({both} both drained and unavailable)"
     return f"{counted(states.counts.total(), 'Runtime Pod')}" + (f": {listed}" if listed else "")

@@ -8,9 +8,9 @@ from typing import Any, TypeVar
 
 import click
 
-from kruntimes_core.cli.object_names import POD, RUN, WORKSPACE
 from kruntimes_core.cli.options import NAMESPACE
 from kruntimes_core.server.answer_query import QuestionOptions
+from kruntimes_core.server.object_names import POD, RUN, WORKSPACE
 
 T = TypeVar("T")
 
@@ -81,5 +81,4 @@ def find_run(text: str, namespace: str | None, look_up: Callable[[str | None, st
             raise click.UsageError(f"{text!r} is not in the namespace {namespace}: leave -n out")
         return look_up(NAMESPACE.convert(named, None, None) if slash else namespace, name)
 
-    # `run/NAME` has never meant a namespace.
-    return split(RUN.without_kind(text)) if text.startswith("run/") else RUN.find(text, split)
+    return RUN.find(text, split)

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 import click
 
 from kruntimes_core.cli.commands import Exit
-from kruntimes_core.cli.object_names import POD
 from kruntimes_core.cli.options import (
     NAMESPACE,
     ClusterOptions,
@@ -18,6 +17,7 @@ from kruntimes_core.cli.options import (
     timeout_option,
 )
 from kruntimes_core.cli.short_options import KubectlStyleCommand
+from kruntimes_core.server.object_names import POD
 
 if TYPE_CHECKING:
     from kruntimes_core.cluster.scaling.progress import Progress

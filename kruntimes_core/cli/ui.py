@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 import click
 
 from kruntimes_core.cli.commands import Exit
-from kruntimes_core.cli.object_names import RUN
 from kruntimes_core.cli.options import (
     NAMESPACE,
     ClusterOptions,
@@ -24,6 +23,7 @@ from kruntimes_core.cli.options import (
 from kruntimes_core.cli.short_options import KubectlStyleCommand
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.output.screen import print_note
+from kruntimes_core.server.object_names import RUN
 
 if TYPE_CHECKING:
     from kruntimes_core.cli.cluster_access import ClusterAccess

@@ -194,7 +194,7 @@ class ClusterObserver:
                 text = str(decision.error)
             run = short_name(decision.run.namespace, decision.run.name)
             error = decision.error.with_place if decision.error is not None else ""
-            yield PastDecision(at or self._clock.now().wall, run, pod, text, error)
+            yield PastDecision(at, run, pod, text, error)
 
 
 def short_name(namespace: str, name: str) -> str:

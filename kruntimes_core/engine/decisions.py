@@ -205,6 +205,8 @@ class Journal:
         self.latest: deque[Decision] = deque()
         self._histories: deque[History] = deque()
         """For each of the latest decisions, the history of its Run up to it."""
+        self._times: deque[datetime] = deque()
+        """The time of each of them. A history lacks it, because it has one entry for all retries."""
         self.most = kept
         self._sizes: deque[int] = deque()
         self._replaced: set[object] = set()
@@ -214,27 +216,28 @@ class Journal:
         self.error_listeners: list[Callable[[PluginError], None]] = []
         """Called with each error of a plugin that is in no decision, because it made no Run wait."""
 
-    def note(self, former: Decision | None, decision: Decision, history: History = ()) -> None:
+    def note(self, former: Decision | None, decision: Decision, history: History, at: datetime) -> None:
         """Append a decision and its history, drop the oldest ones beyond the limits, and call the listeners.
 
         Do none of this if the decision repeats `former`, the previous decision for the same Run. If it
-        repeats a write that was refused, update only the stored history.
+        repeats a write that was refused, update only the stored history and time.
         """
         if former is not None and former.same_result(decision):
             if len(history) > 1:
                 _, _, previous_reason, _, _ = history[-2]
                 _, last_outcome, _, _, _ = history[-1]
                 if previous_reason in _REFUSALS and last_outcome in _WRITTEN:
-                    self.correct(decision.run, history)
+                    self.correct(decision.run, history, at)
             return
         self.latest.append(decision)
         self._histories.append(history)
+        self._times.append(at)
         self._replaced.clear()
         self._sizes.append(run_size(decision.run))
         self._bytes += self._sizes[-1]
         while len(self.latest) > self.most or self._bytes > JOURNAL_BYTES:
             self._bytes -= self._sizes.popleft()
-            del self.latest[0], self._histories[0]
+            del self.latest[0], self._histories[0], self._times[0]
         for listener in self.listeners:
             listener(decision)
 
@@ -249,25 +252,25 @@ class Journal:
             self._sizes[-1] += size
             self._bytes += size
 
-    def correct(self, run: Run, history: History) -> None:
-        """Replace the history that is stored with a Run's last decision; do nothing if the journal has none.
+    def correct(self, run: Run, history: History, at: datetime) -> None:
+        """Replace the history and the time of a Run's last decision; do nothing if the journal has none.
 
         This is needed when the write of that decision was refused or is tried again.
         """
         for from_end, decision in enumerate(reversed(self.latest), 1):
             if decision.run.uid == run.uid and decision.run.namespace == run.namespace:
                 self._histories[-from_end] = history
+                self._times[-from_end] = at
                 return
 
-    def with_times(self) -> list[tuple[Decision, datetime | None]]:
-        """Return the latest decisions, oldest first, each with the time when its Run got that result.
+    def with_times(self) -> list[tuple[Decision, datetime]]:
+        """Return the latest decisions, oldest first, each with its time.
 
-        The time is None for a decision without a history. A decision whose write was refused is returned with
-        the outcome and reason of the refusal.
+        A decision whose write was refused is returned with the outcome, reason and time of the refusal.
         """
         return [
-            (_corrected_for_refusal(decision, history), history[-1][0] if history else None)
-            for decision, history in zip(self.latest, self._histories, strict=True)
+            (_corrected_for_refusal(decision, history), at)
+            for decision, history, at in zip(self.latest, self._histories, self._times, strict=True)
         ]
 
     def last_of(self, run: Run) -> tuple[Decision | None, History]:

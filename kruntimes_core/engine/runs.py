@@ -340,14 +340,14 @@ class RunEntry:
         """Replace the last bind or terminal status in the Run's history and in the journal by its refusal."""
         if self.history:
             self.history = with_refusal(self.history, reason, at)
-            journal.correct(self.run, self.history)
+            journal.correct(self.run, self.history, at)
 
     def decide(self, decision: Decision, journal: Journal, at: datetime) -> None:
         """Store the Run's latest decision. Unless it is a repeat, add it to the history and the journal."""
         former = self.decision
         self.decision = decision
         self.history = with_decision(self.history, decision, at, self.woken_by)
-        journal.note(former, decision, self.history)
+        journal.note(former, decision, self.history, at)
 
     def renew_snapshot(self, snapshot: Snapshot) -> None:
         """Replace the snapshot in a waiting Run's decision, which keeps deleted objects in memory."""

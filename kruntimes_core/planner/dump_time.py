@@ -101,7 +101,8 @@ class PodStates:
 
     counts: Counter[Unavailability | None]
     drained: int
-    """How many of the available Pods are drained."""
+    """How many Pods are drained, whether or not they are available."""
+    drained_and_unavailable: int
     ended: frozenset[tuple[str, str]]
     """The Runtimes of which all Pods have Failed or Succeeded, by namespace and name."""
     at: datetime
@@ -128,12 +129,19 @@ def pod_states(pods: Sequence[PodObservation], now: Now, limit: int) -> PodState
     """Count the Pods by state, judged as in the engine. A heartbeat is fresh for `limit` ticks."""
     states = [(_state(observation, now, limit), observation.pod.drained) for observation in pods]
     counts = Counter(state for state, _ in states)
-    drained = states.count((None, True))
+    drained = sum(observation.pod.drained for observation in pods)
     runtimes = {
         ((observation.pod.namespace, observation.pod.runtime), observation.ended) for observation in pods
     }
     ended = frozenset(runtime for runtime, _ in runtimes if (runtime, False) not in runtimes)
-    return PodStates(counts=counts, drained=drained, ended=ended, at=now.wall, limit_seconds=limit / SECOND)
+    return PodStates(
+        counts=counts,
+        drained=drained,
+        drained_and_unavailable=drained - states.count((None, True)),
+        ended=ended,
+        at=now.wall,
+        limit_seconds=limit / SECOND,
+    )
 
 
 def _state(observation: PodObservation, now: Now, limit: int) -> Unavailability | None:

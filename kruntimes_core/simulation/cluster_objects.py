@@ -169,7 +169,7 @@ def read_dump(filenames: Sequence[str], note: Note) -> ClusterObjects:
         )
     left_out = f", without its {counted(len(world.runs), 'Run')}" if world.runs else ""
     unavailable = sum(not workload_pod.pod.available for workload_pod in pods)
-    drained = sum(workload_pod.pod.available and workload_pod.pod.drained for workload_pod in pods)
+    drained = sum(workload_pod.pod.drained for workload_pod in pods)
     unusable = f"; not available: {unavailable}" if unavailable else ""
     unusable += f"; drained: {drained}" if drained else ""
     note(f"simulating the {counted(len(pods), 'Pod')} of {file_list} as idle{left_out}{unusable}")

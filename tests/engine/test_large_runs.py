@@ -41,12 +41,12 @@ def test_the_journal_keeps_the_latest_decisions_within_its_bound() -> None:
         for number in range(3_000)
     ]
     for run in runs:
-        journal.note(None, Decision(run=run, outcome=Outcome.WAITING, reason="Waiting"))
+        journal.note(None, Decision(run=run, outcome=Outcome.WAITING, reason="Waiting"), (), NOW)
     kept = [decision.run.name for decision in journal.latest]
     assert kept == [run.name for run in runs[-len(kept) :]]
     assert 500 < len(kept) <= 1_000
     large = make_run("large", affinity=make_affinity(required=[matching(app="a" * JOURNAL_BYTES)]))
-    journal.note(None, Decision(run=large, outcome=Outcome.WAITING, reason="Waiting"))
+    journal.note(None, Decision(run=large, outcome=Outcome.WAITING, reason="Waiting"), (), NOW)
     assert not journal.latest
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import click
 
 from kruntimes_core.cli.commands import Exit
-from kruntimes_core.cli.object_names import RUNTIME
 from kruntimes_core.cli.options import (
     CONFIG,
     PLUGIN,
@@ -20,6 +19,7 @@ from kruntimes_core.cli.options import (
     output_option,
 )
 from kruntimes_core.cli.plugin_command import PluginCommand
+from kruntimes_core.server.object_names import RUNTIME
 
 
 class _RuntimeName(NameType):

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from itertools import accumulate
 
+from kruntimes_core.cluster.client.errors import FailureKind
 from kruntimes_core.cluster.client.resources import RUNS
 from kruntimes_core.cluster.informers.pause import Pause
 from kruntimes_core.cluster.informers.paused_namespaces import PausedNamespaces
@@ -59,6 +60,12 @@ class Informers:
             if reflector.status.problem is not None:
                 return reflector.status.problem
         return None
+
+    @property
+    def server_unavailable(self) -> bool:
+        """Whether a needed resource is not followed because the API server is down or has errors."""
+        failures = (reflector.status.failure for reflector in self.needed)
+        return any(failure is not None and failure.kind is FailureKind.UNAVAILABLE for failure in failures)
 
     @property
     def too_large_to_list(self) -> set[Reflector]:

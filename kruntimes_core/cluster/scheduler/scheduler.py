@@ -321,6 +321,11 @@ class Scheduler:
         return self.leadership.deciding
 
     @property
+    def server_unavailable(self) -> bool:
+        """Whether the API server is down or has errors, as the lists and watches show."""
+        return self._informers.server_unavailable
+
+    @property
     def paused(self) -> frozenset[str]:
         """The namespaces in which no Run is placed, because their objects cannot be read."""
         return self._informers.paused

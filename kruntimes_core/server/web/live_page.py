@@ -75,6 +75,7 @@ class LivePage:
             "now": now.wall,
             "version": __version__,
             "deciding": scheduler.deciding,
+            "server_unavailable": scheduler.server_unavailable,
             "pauses": list(map(str, scheduler.pauses.values())),
             "dry_run": scheduler.comparer is not None,
             "failed_checks": [

@@ -10,6 +10,8 @@ from datetime import datetime
 from functools import partial
 from typing import ClassVar, Generic, NamedTuple, TypeVar
 
+import click
+
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.engine.cache.pods import CachedPod
@@ -36,6 +38,7 @@ from kruntimes_core.explanation.queue_format import (
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import RuntimePod, failures_of, is_paused
 from kruntimes_core.model.snapshot import Pods
+from kruntimes_core.server.object_names import POD, RUN, RUNTIME
 
 T = TypeVar("T")
 Values = dict[str, object]
@@ -46,6 +49,9 @@ ROWS = 50
 _REUSE_SECONDS = 5.0
 _REUSE_SECONDS_PER_POD = 0.01
 _URGENCY: Mapping[str, float] = {"unavailable": 3, "paused": 2, "drained": 1}
+_KINDS = {"runtime": RUNTIME, "pod": POD, "run": RUN}
+"""The filters that take the name of an object, with its kind."""
+_FIELDS_WITH_POD = {"namespace": "Namespace", "runtime": "Runtime", "pod": "Pod", "search": "Search"}
 
 
 class Rows(Generic[T]):
@@ -75,6 +81,8 @@ class View(ABC):
         """Read the filters and the page number from a query. Raise `InputError` for an unknown choice."""
         self._scheduler = scheduler
         self.filters = {name: query.get(name, "").strip() for name in (*self.fields, *self.choices)}
+        self._name_problem: str | None = None
+        """Why a filter cannot name an object of its kind, if that is so."""
         self._split_qualified_names()
         for name, values in self.choices.items():
             given = self.filters[name]
@@ -86,11 +94,28 @@ class View(ABC):
     def _split_qualified_names(self) -> None:
         """Let each field for a name take `NAMESPACE/NAME`, which is how the page shows Runtimes and Runs."""
         self.filters["namespace"] = self.filters["namespace"].partition("/")[0].strip()
-        for field in ("runtime", "pod", "run"):
-            namespace, slash, name = self.filters.get(field, "").partition("/")
+        for field in filter(self.filters.get, _KINDS):
+            try:
+                self.filters[field] = self._without_kind(field)
+            except click.BadParameter as error:
+                self._name_problem = error.message
+                continue
+            namespace, slash, name = self.filters[field].partition("/")
             if slash:
                 self.filters["namespace"] = namespace.strip()
                 self.filters[field] = name.strip()
+
+    def _without_kind(self, field: str) -> str:
+        """Return a filter without its `KIND/`, unless that word is the namespace of a known object."""
+        text = self.filters[field]
+        kind = _KINDS[field]
+        if kind.may_begin_with_namespace(text):
+            namespace, _, name = text.partition("/")
+            engine = self._scheduler.engine
+            has_pods = any(known == namespace for known, _ in engine.cache.runtimes())
+            if engine.find(namespace, name) or (kind is not RUN and has_pods):
+                return text
+        return kind.without_kind(text)
 
     @abstractmethod
     async def read(self, now: Now) -> Callable[[], Values]:
@@ -220,6 +245,7 @@ class PodsView(View):
     name = "pods"
     path = "/ui/pods"
     title = "Pods"
+    fields: ClassVar = _FIELDS_WITH_POD
     choices: ClassVar = {
         "state": ("unavailable", "paused", "full", "busy", "idle", "drained"),
         "sort": ("load",),
@@ -237,18 +263,22 @@ class PodsView(View):
         allocations: Sequence[Allocation],
     ) -> Values:
         pods = [pod for key in sorted(runtimes) if self._in_scope(*key) for pod in _by_name(runtimes[key])]
+        if self.filters["pod"]:
+            pods = [pod for pod in pods if pod.name == self.filters["pod"]]
         remaining = _remaining_runs(pods, allocations)
         found = self._search(pods, partial(_texts_of_pod, remaining))
         # These lists have plain values, as an object for each of 5,000 Pods would set off the garbage
         # collector.
         loads = _loads(found)
         states = list(map(_state, found, loads))
-        wanted = [index for index, state in enumerate(states) if self.filters["state"] in ("", state)]
+        by_state = _indexes_by_state(found, states)
+        wanted = by_state.get(self.filters["state"], []) if self.filters["state"] else range(len(found))
+        counts = Counter({state: len(indexes) for state, indexes in by_state.items()})
         urgency = loads if self.filters["sort"] else [_URGENCY.get(state, 0) for state in states]
         rows = Rows(sorted(wanted, key=urgency.__getitem__, reverse=True), self.page)
         page = [(found[index], states[index]) for index in rows.shown]
         shown = [_pod_row(pod, state, cached(pod.namespace, pod.name), remaining) for pod, state in page]
-        return {"counts": Counter(states), "rows": rows, "pods": shown, "about_replacing": ABOUT_REPLACING}
+        return {"counts": counts, "rows": rows, "pods": shown, "about_replacing": ABOUT_REPLACING}
 
 
 def _remaining_runs(pods: Iterable[RuntimePod], allocations: Iterable[Allocation]) -> _RunsByPod:
@@ -317,6 +347,18 @@ def _state(pod: RuntimePod, load: float) -> str:
     return "busy" if load else "idle"
 
 
+def _indexes_by_state(pods: Sequence[RuntimePod], states: Sequence[str]) -> dict[str, list[int]]:
+    """Group the Pods by state. A drained or paused Pod also counts as such while it shows another state."""
+    by_state = {
+        "drained": [index for index, pod in enumerate(pods) if pod.drained],
+        "paused": [index for index, pod in enumerate(pods) if is_paused(pod)],
+    }
+    for index, state in enumerate(states):
+        if state not in ("drained", "paused"):
+            by_state.setdefault(state, []).append(index)
+    return by_state
+
+
 def _resources(pod: RuntimePod) -> list[str]:
     """List the resources that the Pod offers, starting with `runs`, which every Pod has."""
     return sorted(pod.capacity, key=lambda resource: (resource != "runs", resource))
@@ -333,18 +375,20 @@ class DecisionsView(View):
     name = "decisions"
     path = "/ui/decisions"
     title = "Decisions"
+    fields: ClassVar = _FIELDS_WITH_POD
     choices: ClassVar = {"outcome": tuple(Outcome)}
 
     async def read(self, now: Now) -> Callable[[], Values]:
         """Read the decisions of the journal, with their times."""
         return partial(self._values, self._scheduler.engine.journal.with_times())
 
-    def _values(self, journal: Sequence[tuple[Decision, datetime | None]]) -> Values:
+    def _values(self, journal: Sequence[tuple[Decision, datetime]]) -> Values:
         found = self._search(
             (
                 (decision, at)
                 for decision, at in reversed(journal)
                 if self._in_scope(decision.run.namespace, decision.run.runtime)
+                and self._matches_filter("pod", decision.pod.name if decision.pod else None)
             ),
             lambda row: _texts_of_decision(row[0]),
         )
@@ -389,6 +433,8 @@ class RunView(View):
         """
         if not self._scheduler.deciding:
             return lambda: {"answer": None, "problem": "Only the scheduler that decides can explain a Run."}
+        if self._name_problem:
+            return lambda: {"answer": None, "problem": self._name_problem}
         name = self.filters["run"]
         engine = self._scheduler.engine
         searched = [self.filters["namespace"]] if self.filters["namespace"] else await self._namespaces()

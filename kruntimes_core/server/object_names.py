@@ -1,4 +1,4 @@
-"""Names of Kubernetes objects on the command line, with or without the `KIND/` that kubectl prints."""
+"""Names of Kubernetes objects as users write them, with or without the `KIND/` that kubectl prints."""
 
 from __future__ import annotations
 
@@ -54,11 +54,17 @@ class Kind(click.ParamType[str]):
         A namespace can be called like a kind, so `runs/x` first means the object x in the namespace runs.
         look_up: raises `InputError` or `click.UsageError` if there is no such object.
         """
-        word, _, name = text.partition("/")
-        if name and "/" not in name and word.isalpha() and word.islower() and _kind_of(word):
+        if self.may_begin_with_namespace(text):
             with suppress(InputError, click.UsageError):
                 return look_up(text)
         return look_up(self.without_kind(text))
+
+    def may_begin_with_namespace(self, text: str) -> bool:
+        """Return whether a text of the form `KIND/NAME` could also be `NAMESPACE/NAME`."""
+        word, _, name = text.partition("/")
+        if self is RUN and word == "run":
+            return False  # `run/NAME` has never meant a namespace
+        return bool(name and "/" not in name and word.isalpha() and word.islower() and _kind_of(word))
 
 
 _PLATFORM = ("kruntimes.io", "v1alpha1")
