@@ -38,7 +38,8 @@ def test_each_view_shows_the_state_of_the_engine(page: Page, served: Served) -> 
     engine = served.site.scheduler.engine
     page.goto("/")
     groups = served.on_loop(lambda site: engine.pending.groups(site.clock.now()))
-    assert column(page, 1) == [str(group.count) for group in groups] == ["3", "14", "5", "2"]
+    counts = page.locator("td .figure").all_inner_texts()
+    assert counts == [str(group.count) for group in groups] == ["3", "14", "5", "2"]
     for group, text in zip(groups, column(page, 2), strict=True):
         source = group.plugin.replace("host", "the scheduler")
         assert text.endswith(f"{group.reason} from {source} {group.message}")
