@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import html
 import re
-import threading
 
 import pytest
 from virtual.live_page import text_of, view
@@ -12,6 +11,7 @@ from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.engine import pending_runs
 from kruntimes_core.engine.runs import RunEntry
+from kruntimes_core.server.web.views import WaitingView
 from tests.server.test_live_page import in_cluster, names_in
 
 
@@ -64,19 +64,20 @@ def test_a_search_finds_a_run_that_is_newer_than_the_rows(monkeypatch: pytest.Mo
 
 
 def test_a_search_visits_no_run_on_the_event_loop(monkeypatch: pytest.MonkeyPatch) -> None:
-    visits: list[threading.Thread] = []
+    visits: list[RunEntry] = []
 
     def visit(entry: RunEntry) -> object:
         if entry.observation.run.name == "second":
-            visits.append(threading.current_thread())
+            visits.append(entry)
         return entry.observation.run
 
     async def scene(site: SchedulerCluster) -> None:
         site.run("second", requests={"cpu": 9})
         await site.passes(1)
         monkeypatch.setattr(RunEntry, "run", property(visit))
-        assert await runs_at(site, "/?search=secon") == ["second"]
+        on_thread = await WaitingView(site.scheduler, {"search": "secon"}).read(site.clock.now())
+        assert not visits
+        on_thread()
         assert visits
-        assert threading.current_thread() not in visits
 
     in_cluster(scene)

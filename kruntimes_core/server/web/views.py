@@ -255,8 +255,8 @@ class WaitingView(View):
         namespace, slash, name = self.filters["search"].lower().rpartition("/")
         found = [member for member in members if name in member.entry.run.name.lower()]
         if named:
-            uids = {run.uid for run in named}
-            return [member for member in found if member.entry.run.uid in uids]
+            names = {(run.namespace, run.name) for run in named}
+            return [one for one in found if (one.entry.run.namespace, one.entry.run.name) in names]
         if slash:
             qualified = f"{namespace}/{name}"
             found = [one for one in found if qualified in f"{one.entry.run.namespace}/{one.entry.run.name}"]
