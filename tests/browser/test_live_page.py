@@ -60,7 +60,7 @@ def test_each_view_shows_the_state_of_the_engine(page: Page, served: Served) -> 
 
 def test_a_change_arrives_by_itself_and_leaves_the_rest_alone(page: Page, served: Served) -> None:
     open_live(page, "/?runtime=node")
-    unchanged = page.query_selector("td a")
+    unchanged = page.query_selector("td a[href^='/ui/pods']")
     page.get_by_label("Search").fill("half a wo")
     served.on_loop(lambda site: site.pod("node-0", runtime="node"))
     expect(page.locator("table").first.locator("td .figure")).to_have_text(["1"])
