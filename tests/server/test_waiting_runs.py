@@ -11,7 +11,7 @@ from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.engine import pending_runs
 from kruntimes_core.engine.runs import RunEntry
-from kruntimes_core.server.web.views import WaitingView
+from kruntimes_core.server.web.views.waiting import WaitingView
 from tests.server.test_live_page import in_cluster, names_in
 
 

@@ -1,0 +1,235 @@
+"""The view Waiting: why Runs wait, and which Runs each row has."""
+
+from __future__ import annotations
+
+import heapq
+from collections import Counter
+from collections.abc import Callable, Mapping
+from datetime import datetime
+from functools import partial
+from typing import ClassVar
+
+from kruntimes_core.cluster.scheduler.scheduler import Scheduler
+from kruntimes_core.engine.clock import Now
+from kruntimes_core.engine.decisions import Tier
+from kruntimes_core.engine.pending_runs import BucketMember, PendingGroup, row_finder
+from kruntimes_core.explanation.competition import Standings
+from kruntimes_core.explanation.queue_document import (
+    by_reason,
+    group_document,
+    last_expected_start,
+    needs_text,
+    outage_text,
+    row_document,
+)
+from kruntimes_core.explanation.queue_format import (
+    HoldDocument,
+    LimitDocument,
+    MissingPodsDocument,
+    ShareDocument,
+)
+from kruntimes_core.model.run import Run
+from kruntimes_core.server.web.views.view import (
+    ROWS,
+    Rows,
+    Values,
+    View,
+    qualified,
+)
+
+_NEEDS_IN_ADDRESS = 200
+"""How many characters of a row's needs the link to its Runs has, because an address must stay short."""
+
+
+class WaitingView(View):
+    """Why Runs wait: the rows of the queue document, by Runtime and reason or one by one.
+
+    A second table lists Runs: those whose names the search finds, or with the parameter `reason` all Runs of
+    the rows that are shown.
+    """
+
+    name = "waiting"
+    path = "/"
+    title = "Waiting"
+    choices: ClassVar = {"tier": (*Tier, "none"), "sort": ("size", "age"), "rows": ("groups",)}
+
+    def __init__(self, scheduler: Scheduler, query: Mapping[str, str]) -> None:
+        """Read the filters from a query. Only the link of a row sets `reason` and `needs`."""
+        super().__init__(scheduler, query)
+        self.filters.update(reason=query.get("reason", ""), needs=query.get("needs", ""))
+
+    async def read(self, now: Now) -> Callable[[], Values]:
+        """Read the rows of the queue, the missing Pods, and the holds, shares and limits."""
+        namespace = self.filters["namespace"] or None
+        groups = await self._scheduler.read_pending_groups(namespace=namespace) or []
+        missing = [
+            shortage
+            for shortage in self._scheduler.missing_pods.latest(groups)
+            if self._matches_filter("runtime", shortage["runtime"])
+        ]
+        standings = await self._scheduler.read_standings(namespace, self.filters["runtime"] or None)
+        lists_runs = self.filters["search"] or self.filters["reason"]
+        # This only copies references. The rendering thread visits the Runs.
+        members = self._scheduler.engine.pending.members() if lists_runs else []
+        return partial(self._values, groups, members, self._named_runs(groups), missing, standings, now.wall)
+
+    def _named_runs(self, groups: list[PendingGroup]) -> list[Run]:
+        """Return the Runs that have exactly the name in the search, whether they wait or not."""
+        if not self.filters["search"]:
+            return []
+        engine = self._scheduler.engine
+        namespace, _, name = self.filters["search"].rpartition("/")
+        known = {group.namespace for group in groups}.union(key[0] for key in engine.cache.runtimes())
+        entries = [engine.find(searched, name) for searched in ([namespace] if namespace else sorted(known))]
+        runs = [entry.run for entry in entries if entry]
+        return [run for run in runs if self._in_scope(run.namespace, run.runtime)]
+
+    def _values(
+        self,
+        groups: list[PendingGroup],
+        members: list[BucketMember],
+        named: list[Run],
+        missing: list[MissingPodsDocument],
+        standings: Standings,
+        now: datetime,
+    ) -> Values:
+        outage = outage_text(groups)
+        found = self._found_members(members, named)
+        groups = self._found_groups(groups, found, by_name_only=bool(named))
+        counts: Counter[str] = Counter()
+        for group in groups:
+            counts[group.tier or "none"] += group.count
+        wanted = [group for group in groups if self._matches_filter("tier", group.tier or "none")]
+        groups_by_row = [[group] for group in wanted] if self.filters["rows"] else by_reason(wanted)
+        if self.filters["sort"] == "size":
+            groups_by_row.sort(key=lambda row: -sum([group.count for group in row]))
+        elif self.filters["sort"]:
+            groups_by_row.sort(key=lambda row: -row[0].age_seconds(now))
+        rows = Rows(groups_by_row, 1 if self.filters["reason"] else self.page)
+        shown = [
+            row_document(
+                group_document(row[0], now), [group.count for group in row], [*map(last_expected_start, row)]
+            )
+            for row in rows.shown
+        ]
+        most_missing = sorted(self._found_shortages(missing, groups), key=lambda shortage: -shortage["pods"])[
+            :ROWS
+        ]
+        competing = standings.document(now)
+        holds = self._search(competing["holds"], _texts_of_hold)
+        shares = self._search(competing["shares"], _texts_of_share)
+        limits = self._search(competing["limits"], _texts_of_limit)
+        names = {(run.namespace, run.name) for run in named}
+        if names:
+            holds = [hold for hold in holds if (hold["namespace"], hold["run"]) in names]
+            limits = [limit for limit in limits if (limit["namespace"], limit["oldest"]) in names]
+        waiting = {member.entry.run.namespace for member in found} if named else set()
+        return {
+            **self._run_table(members if self.filters["reason"] else found, wanted, now),
+            "not_waiting": [run for run in named if run.namespace not in waiting],
+            "row_filters": [self._filters_of_row(row) for row in rows.shown],
+            "counts": counts,
+            "outage": outage,
+            "paused": competing["pausedPods"],
+            "missing": most_missing,
+            "rows": rows,
+            "groups": shown,
+            "holds": Rows(holds, 1),
+            "shares": Rows(shares, 1),
+            "uses": standings.uses(),
+            "limits": Rows(limits, 1),
+        }
+
+    def _found_members(self, members: list[BucketMember], named: list[Run]) -> list[BucketMember]:
+        """Return the Pending Runs that are among `named`, or without any, whose names contain the search."""
+        if not self.filters["search"]:
+            return []
+        namespace, slash, name = self.filters["search"].lower().rpartition("/")
+        found = [member for member in members if name in member.entry.run.name.lower()]
+        if named:
+            names = {(run.namespace, run.name) for run in named}
+            return [one for one in found if (one.entry.run.namespace, one.entry.run.name) in names]
+        if slash:
+            qualified = f"{namespace}/{name}"
+            found = [one for one in found if qualified in f"{one.entry.run.namespace}/{one.entry.run.name}"]
+        if self.filters["namespace"] or self.filters["runtime"]:
+            found = [one for one in found if self._in_scope(one.entry.run.namespace, one.entry.run.runtime)]
+        return found
+
+    def _found_groups(
+        self, groups: list[PendingGroup], found: list[BucketMember], *, by_name_only: bool
+    ) -> list[PendingGroup]:
+        """Return the groups that pass the filters, and have a found Run or a text that the search finds."""
+        groups = [
+            group
+            for group in groups
+            if self._matches_filter("runtime", group.runtime)
+            and self._matches_filter("reason", group.reason or group.state)
+            and (not self.filters["needs"] or self.filters["needs"] == _short_needs(group))
+        ]
+        if not self.filters["search"]:
+            return groups
+        row_of = row_finder(groups)
+        # Groups are told apart by identity, because a hash would visit all their fields.
+        wanted = {id(row_of(member)) for member in found}
+        if not by_name_only:
+            wanted.update(map(id, self._search(groups, _texts_of_group)))
+        return [group for group in groups if id(group) in wanted]
+
+    def _run_table(self, members: list[BucketMember], groups: list[PendingGroup], now: datetime) -> Values:
+        """Return one page of these Runs, oldest first, each with its group and its age in seconds."""
+        row_of = row_finder(groups if members else ())
+        # Rows may be some seconds old, and a search must also find a Run that has no row yet.
+        if self.filters["reason"] or self.filters["tier"]:
+            members = [member for member in members if row_of(member)]
+        page = self.page if self.filters["reason"] else 1
+        # Other threads cannot run during a sort, so this sorts only as many Runs as it needs.
+        run_rows = Rows(heapq.nsmallest(page * ROWS, members), page, len(members))
+        runs = [
+            (member.entry.run, row_of(member), max((now - member.since).total_seconds(), 0))
+            for member in run_rows.shown
+        ]
+        return {"run_rows": run_rows, "runs": runs}
+
+    def _filters_of_row(self, row: list[PendingGroup]) -> dict[str, str]:
+        """Return the filters that list the Runs of a row."""
+        first = row[0]
+        narrowed = {"search": self.filters["search"]} if row[1:] else {"needs": _short_needs(first)}
+        return {
+            "namespace": first.namespace,
+            "runtime": first.runtime,
+            "tier": first.tier or "none",
+            "reason": first.reason or first.state,
+            **narrowed,
+        }
+
+    def _found_shortages(
+        self, missing: list[MissingPodsDocument], found_groups: list[PendingGroup]
+    ) -> list[MissingPodsDocument]:
+        """Return the counts of missing Pods that the search finds, or in whose Runtime it has found Runs."""
+        runtimes = {(group.namespace, group.runtime) for group in found_groups}
+        for shortage in self._search(missing, lambda shortage: [shortage["text"]]):
+            runtimes.add((shortage["namespace"], shortage["runtime"]))
+        return [shortage for shortage in missing if (shortage["namespace"], shortage["runtime"]) in runtimes]
+
+
+def _short_needs(group: PendingGroup) -> str:
+    return needs_text(group.oldest)[:_NEEDS_IN_ADDRESS]
+
+
+def _texts_of_group(group: PendingGroup) -> list[str | None]:
+    names = qualified(group.namespace, group.runtime)
+    return [*names, group.reason, group.plugin, group.message, needs_text(group.oldest)]
+
+
+def _texts_of_hold(hold: HoldDocument) -> list[str]:
+    return qualified(hold["namespace"], hold["runtime"], hold["run"], hold["pod"])
+
+
+def _texts_of_share(share: ShareDocument) -> list[str | None]:
+    return [*qualified(share["namespace"], share["runtime"]), share["tenant"]]
+
+
+def _texts_of_limit(limit: LimitDocument) -> list[str | None]:
+    names = qualified(limit["namespace"], limit["runtime"], limit["oldest"])
+    return [*names, limit["tenant"], limit["reason"], limit["plugin"], limit["detail"]]
