@@ -13,6 +13,7 @@ from kruntimes_core.cli.bench import report
 from kruntimes_core.explanation import AnswerOptions
 from tests.browser.accessibility import check_accessible
 from tests.browser.conftest import Served, until
+from tests.browser.live_page import column, open_live
 from tests.cli.bench.sample_results import RESULTS
 
 VIEWS = {
@@ -22,16 +23,6 @@ VIEWS = {
     "run": "/ui/run?run=etl-9",
     "placed": "/ui/run?run=data/query-0&pod=sql-1",
 }
-
-
-def column(page: Page, number: int, table: str = "table") -> list[str]:
-    cells = f"[...document.querySelectorAll('{table} td:nth-child({number})')].map(cell => cell.innerText)"
-    return [" ".join(text.split()) for text in page.evaluate(cells)]
-
-
-def open_live(page: Page, path: str) -> None:
-    page.goto(path)
-    expect(page.get_by_role("status")).to_have_text("Live")
 
 
 def test_each_view_shows_the_state_of_the_engine(page: Page, served: Served) -> None:

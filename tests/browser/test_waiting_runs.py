@@ -7,7 +7,7 @@ from playwright.sync_api import Page, expect
 
 from tests.browser.accessibility import check_accessible
 from tests.browser.conftest import Served
-from tests.browser.test_live_page import column, open_live
+from tests.browser.live_page import column, open_live
 
 
 def search(page: Page, text: str) -> None:

@@ -6,8 +6,9 @@ from pathlib import Path
 
 import click
 import pytest
+from parsing import context_of
 
-from kruntimes_core.cli.main import app, main
+from kruntimes_core.cli.main import main
 from tests.cli.all_commands import COMMANDS
 
 LAST_WINS = ("scheduler", "guard")
@@ -33,9 +34,7 @@ OPTIONS = [
 def test_a_second_file_is_refused_except_where_extra_args_must_win(words: str, option: click.Option) -> None:
     def parsed(*given: str, completing: bool = False) -> object:
         arguments = [*REQUIRED.get(words, []), *given]
-        # Click keeps the first help option that it creates, so it must see the real settings.
-        parent = click.Context(app, **app.context_settings)
-        context = COMMANDS[words].make_context(words, arguments, parent, resilient_parsing=completing)
+        context = context_of(COMMANDS[words], arguments, resilient_parsing=completing)
         return context.params[option.name]
 
     for name in option.opts:

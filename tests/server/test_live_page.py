@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import html
 import re
-from collections.abc import AsyncGenerator, Awaitable, Callable
+from collections.abc import AsyncGenerator
 from typing import Any
 
 import pytest
@@ -13,12 +13,11 @@ from virtual.live_page import text_of, view
 from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.explanation import advice
-from kruntimes_core.framework.configuration import Configuration, build_profiles
-from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.server.web import rendering
 from kruntimes_core.server.web.live_page import LivePage
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+from tests.server.small_cluster import in_cluster, names_in
 
 
 def events(live: LivePage, name: str, **query: str) -> AsyncGenerator[str, None]:
@@ -26,31 +25,6 @@ def events(live: LivePage, name: str, **query: str) -> AsyncGenerator[str, None]
     assert isinstance(content, tuple)
     assert not isinstance(content[0], str)
     return content[0]
-
-
-def names_in(page: str) -> list[str]:
-    """The names of Runs and Pods in the first table."""
-    return re.findall(r">([\w-]+)</a>", page.partition("<tbody>")[2].partition("</tbody>")[0])
-
-
-def in_cluster(scene: Callable[[SchedulerCluster], Awaitable[None]]) -> None:
-    async def populated(site: SchedulerCluster) -> None:
-        site.pod("py-10", capacity={"cpu": "1500m"})
-        site.pod("py-2", runs=4, node="Rack-7")
-        site.pod("sql-0", runtime="sql", namespace="other", ready=False)
-        site.run("placed", requests={"cpu": 1})
-        site.start()
-        await site.passes(1)
-        site.run("large", requests={"cpu": 9})
-        site.run(
-            "old", namespace="other", runtime="sql", metadata={"creationTimestamp": "2020-01-01T00:00:00Z"}
-        )
-        for name in ("next", "old"):
-            site.run(name, requests={"cpu": 1})
-        await site.passes(1)
-        await scene(site)
-
-    play(build_profiles(Configuration(), PluginRegistry()), populated)
 
 
 @pytest.mark.slow

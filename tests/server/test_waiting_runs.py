@@ -12,7 +12,7 @@ from virtual.scheduler_cluster import SchedulerCluster
 from kruntimes_core.engine import pending_runs
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.server.web.views.waiting import WaitingView
-from tests.server.test_live_page import in_cluster, names_in
+from tests.server.small_cluster import in_cluster, names_in
 
 
 async def runs_at(site: SchedulerCluster, address: str) -> list[str]:
