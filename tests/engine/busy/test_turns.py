@@ -13,6 +13,7 @@ from tests.engine.busy.scenes import (
     add_changing_pool,
     add_stuck_runs,
     play_with_neighbour,
+    two_profiles,
     until_a_scan_begins,
 )
 
@@ -268,3 +269,19 @@ def test_older_runs_that_never_fit_do_not_keep_a_seat_empty():
     scheduler.until(2.5)
 
     assert "seated" in scheduler.bound_at
+
+
+def test_a_run_that_has_let_older_runs_go_first_gets_past_a_pod_that_reserve_refuses():
+    refusing = fake_plugin(reasons=["No"], reserve=lambda pod: Reject("No") if pod.name == "n-0" else None)
+    slow = fake_plugin("Slow", prefilter=lambda labels: None, admit=lambda state: spend(0.5))
+    scheduler = BusyScheduler(two_profiles([seats(99), refusing], [seats(99), slow]))
+    scheduler.pool("j", runs=9, runtime="js", namespace="busy")
+    for number in range(9):
+        scheduler.submit(f"older-{number}", runtime="js", namespace="busy", labels=SEAT)
+    scheduler.until(0.6)
+    scheduler.pool("n", pods=2, namespace="quiet")
+
+    scheduler.submit("younger", namespace="quiet", labels=SEAT)
+    scheduler.advance(2)
+
+    assert scheduler.pod_of("younger", "quiet") == "n-1"
