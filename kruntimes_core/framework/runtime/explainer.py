@@ -11,7 +11,7 @@ from kruntimes_core.framework.runtime.plan_results import PodScores, Verdict
 from kruntimes_core.framework.runtime.pod_set import members
 from kruntimes_core.framework.runtime.prefilter import InvalidRunResult
 from kruntimes_core.framework.runtime.runner import Runner
-from kruntimes_core.framework.runtime.tally import Tally
+from kruntimes_core.framework.runtime.tally import PodTally
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 
@@ -48,11 +48,11 @@ class Explainer(Runner):
             return verdicts, {}
         return verdicts, self._scorers.table(inputs, results.scores, to_score)
 
-    def tally(self, run: Run, snapshot: Snapshot, excluded: Set[str], chosen: str | None) -> Tally:
+    def tally(self, run: Run, snapshot: Snapshot, excluded: Set[str], chosen: str | None) -> PodTally:
         """Return what `explain` does, but with the Pods counted by their results. `chosen` stands alone."""
         inputs = self._prefilter(run, snapshot) if snapshot.watched.missing is None else None
         if inputs is None or isinstance(inputs, InvalidRunResult):
-            return Tally({}, (), ())
+            return PodTally({}, (), ())
         pods = inputs.pods
         results = self._cache.of(inputs)
         filtered = self._filters.run(inputs, results.filters, pods.present)
@@ -65,7 +65,7 @@ class Explainer(Runner):
         left_out = filtered.feasible & pods.named(excluded)
         to_score = filtered.feasible & ~left_out
         scores = self._scorers.table(inputs, results.scores, to_score).tally(chosen) if to_score else []
-        return Tally(rejections, sorted(pods.pod(position).name for position in members(left_out)), scores)
+        return PodTally(rejections, sorted(pods.pod(position).name for position in members(left_out)), scores)
 
     def scores(
         self, run: Run, snapshot: Snapshot, verdicts: Mapping[str, Verdict], excluded: Set[str]

@@ -26,7 +26,7 @@ class AlikeScores(NamedTuple):
     scores: PodScores
 
 
-class Tally(NamedTuple):
+class PodTally(NamedTuple):
     """The results of all Pods for one Run. Each sequence is in the order of the names."""
 
     rejections: dict[str, tuple[AlikeRejections, ...]]
