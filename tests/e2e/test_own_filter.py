@@ -33,7 +33,7 @@ SECONDS = 20 if TIMED else 1
 SLOTS = 20
 ENDS_PER_SECOND = 10
 PATIENCE_SECONDS = 120
-MOST_PASSES = 4
+GOAL_LONGEST_SECONDS = 0.5
 
 
 class Figures(NamedTuple):
@@ -158,6 +158,4 @@ def test_no_way_to_write_a_filter_delays_another_namespace(cluster, server, work
         assert median(by_run.waits) <= 2 * median(by_state.waits)
         assert by_run.cores <= 2 * by_state.cores
         for row in with_own_classes:
-            # A starved Run is placed too, but only once the streams have ended.
-            pass_seconds = WAITING * SECONDS / row.cycles_without_pod
-            assert max(row.waits) < min(MOST_PASSES * pass_seconds, SECONDS / 2)
+            assert max(row.waits) <= GOAL_LONGEST_SECONDS
