@@ -112,9 +112,8 @@ class WaitingView(View):
             )
             for row in rows.shown
         ]
-        most_missing = sorted(self._found_shortages(missing, groups), key=lambda shortage: -shortage["pods"])[
-            :ROWS
-        ]
+        shortages = self._found_shortages(missing, groups)
+        shortages.sort(key=lambda shortage: -shortage["pods"])
         competing = standings.document(now)
         holds = self._search(competing["holds"], _texts_of_hold)
         shares = self._search(competing["shares"], _texts_of_share)
@@ -131,7 +130,7 @@ class WaitingView(View):
             "counts": counts,
             "outage": outage,
             "paused": competing["pausedPods"],
-            "missing": most_missing,
+            "missing": shortages[:ROWS],
             "rows": rows,
             "groups": shown,
             "holds": Rows(holds, 1),
@@ -150,8 +149,8 @@ class WaitingView(View):
             names = {(run.namespace, run.name) for run in named}
             return [one for one in found if (one.entry.run.namespace, one.entry.run.name) in names]
         if slash:
-            qualified = f"{namespace}/{name}"
-            found = [one for one in found if qualified in f"{one.entry.run.namespace}/{one.entry.run.name}"]
+            search = f"{namespace}/{name}"
+            found = [one for one in found if search in f"{one.entry.run.namespace}/{one.entry.run.name}"]
         if self.filters["namespace"] or self.filters["runtime"]:
             found = [one for one in found if self._in_scope(one.entry.run.namespace, one.entry.run.runtime)]
         return found
