@@ -7,8 +7,8 @@ from dataclasses import replace
 
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError
 from kruntimes_core.framework.profile import Profiles
+from kruntimes_core.framework.runtime.admission import plugins_counting_all_namespaces
 from kruntimes_core.model.messages import InputError, wrong_format
-from kruntimes_core.planner.partial_usage import cluster_usage_takers
 from kruntimes_core.planner.planner import PlanInput
 from kruntimes_core.server.options import NAMESPACES_API_VERSION
 
@@ -20,12 +20,12 @@ def with_other_namespaces(
 
     reachable: False if asking the scheduler has just failed, which can take long.
     """
-    takers = cluster_usage_takers([profiles])
-    if not takers or not world.runs:
+    counting = plugins_counting_all_namespaces([profiles])
+    if not counting or not world.runs:
         return world
     own = world.only_namespace
-    counts = f"the plugin {' and the plugin '.join(takers)} must count the Runs of all served namespaces"
-    served = _served_namespaces(access) if reachable else None
+    counts = f"the plugin {' and the plugin '.join(counting)} must count the Runs of all served namespaces"
+    served = served_namespaces(access) if reachable else None
     if own is None:
         if served and any(observation.run.namespace not in served for observation in world.runs):
             problem = f"{counts}, but -A also counts those that this scheduler does not serve: give -n"
@@ -42,7 +42,7 @@ def with_other_namespaces(
     return replace(_merged(world, others), usage_problem=unknown if served is None else None)
 
 
-def _served_namespaces(access: ClusterAccess) -> list[str] | None:
+def served_namespaces(access: ClusterAccess) -> list[str] | None:
     """Ask the scheduler for its namespaces. The list is empty if it serves all, and None if it is unknown."""
     try:
         document = access.get("/namespaces")

@@ -46,6 +46,7 @@ from kruntimes_core.fake_cluster.apiserver.patches import merge_patched
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import CurrentCall, PluginError, Profile
 from kruntimes_core.framework.runtime import Explainer
+from kruntimes_core.framework.runtime.admission import plugins_counting_all_namespaces
 from kruntimes_core.model.fields import Object
 from kruntimes_core.model.messages import InputError, object_hint, quoted
 from kruntimes_core.model.pod import PodObservation
@@ -55,7 +56,6 @@ from kruntimes_core.model.watch import PackedObject
 from kruntimes_core.model.workspace import WorkspaceObservation
 from kruntimes_core.planner.dump_time import DumpTime, PodStates, pod_states
 from kruntimes_core.planner.dumped_history import DumpedHistory
-from kruntimes_core.planner.partial_usage import cluster_usage_takers
 from kruntimes_core.planner.plan_format import PLAN_API_VERSION, ExplainedDecision, PlanHead
 from kruntimes_core.planner.sources import DUMP_COMMAND
 from kruntimes_core.planner.virtual_time import VirtualTimeDriver
@@ -322,7 +322,7 @@ class Planner:
     def _initial_events(self) -> tuple[events.Event, ...]:
         """Return the events that give the engine all objects of the plan."""
         world = self._world
-        counts_others = bool(cluster_usage_takers([self._profiles]))
+        counts_others = bool(plugins_counting_all_namespaces([self._profiles]))
 
         def is_planned(namespace: str) -> bool:
             return counts_others or self._in_scope(namespace)

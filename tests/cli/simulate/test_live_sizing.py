@@ -5,6 +5,7 @@ import json
 import pytest
 
 from embedded.bodies import run_body
+from kruntimes_core.cli.cluster_access import ClusterAccess
 from kruntimes_core.cli.main import main
 from kruntimes_core.fake_cluster.object_builders import build_term, build_terms
 from tests.cli.workstation import here
@@ -58,6 +59,24 @@ def test_a_preference_does_not_prevent_a_number(simulate):
 def test_another_runtime_can_be_sized(simulate):
     _, out, _ = simulate(APART | {"runtime": "js"}, "--pods-for=byRuntime[py].waitSeconds.max<=1")
     assert [finding["met"] for finding in json.loads(out)["podsFor"]] == [True]
+
+
+@pytest.mark.parametrize(
+    ("served", "options", "gives_number"),
+    [([], [], False), (["team-a", "other"], [], False), (["team-a"], [], True), ([], ["-A"], True)],
+)
+def test_a_limit_on_all_namespaces_gives_a_number_only_if_all_were_read(
+    simulate, tmp_path, monkeypatch, served, options, gives_number
+):
+    (tmp_path / "defaults.yaml").write_text("plugins: {enabled: [Quota]}")
+    page = {"apiVersion": "kruntimes.io/namespaces/v1", "namespaces": served}
+    monkeypatch.setattr(ClusterAccess, "get", lambda *_: page)
+    code, out, errors = simulate({}, ALL_RUNS, *options)
+    if gives_number:
+        assert (code, json.loads(out)["warnings"]) == (0, [])
+    else:
+        assert (code, out, errors.count("\n")) == (2, "", 1)
+        assert "plugin Quota counts the Runs of all namespaces" in errors
 
 
 def test_a_simulation_without_a_search_still_runs(simulate):
