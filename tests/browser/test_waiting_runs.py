@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from playwright.sync_api import Page, expect
 
@@ -34,6 +36,21 @@ def test_an_exact_name_does_not_find_a_longer_one(page: Page, served: Served) ->
     search(page, "etl-1")
     expect(page.locator("#view")).to_contain_text("The Run etl-1 of the namespace team-a is not waiting.")
     expect(page.locator("table")).to_have_count(0)
+
+
+@pytest.mark.parametrize("text", ["run/etl-8", "run.kruntimes.io/etl-8"])
+def test_a_search_takes_a_name_with_its_kind(page: Page, text: str) -> None:
+    page.goto("/")
+    search(page, text)
+    assert column(page, 1, "#runs") == ["etl-8"]
+
+
+def test_a_search_from_the_list_of_a_row_finds_a_run_of_another_tier(page: Page) -> None:
+    page.goto("/?search=train-2")
+    page.get_by_role("link", name="List the Runs").click()
+    expect(page).to_have_url(re.compile("tier=never"))
+    search(page, "etl-8")
+    assert column(page, 1, "#runs") == ["etl-8"]
 
 
 def test_a_row_lists_its_runs_and_keeps_the_list_current(page: Page, served: Served) -> None:

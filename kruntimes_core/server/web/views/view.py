@@ -11,7 +11,7 @@ import click
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.model.messages import InputError
-from kruntimes_core.server.object_names import POD, RUN, RUNTIME
+from kruntimes_core.server.object_names import POD, RUN, RUNTIME, Kind
 
 T = TypeVar("T")
 Values = dict[str, object]
@@ -65,7 +65,7 @@ class View(ABC):
         self.filters["namespace"] = self.filters["namespace"].partition("/")[0].strip()
         for field in filter(self.filters.get, _KINDS):
             try:
-                self.filters[field] = self._without_kind(field)
+                self.filters[field] = self._without_kind(field, _KINDS[field])
             except click.BadParameter as error:
                 self._name_problem = error.message
                 continue
@@ -74,10 +74,9 @@ class View(ABC):
                 self.filters["namespace"] = namespace.strip()
                 self.filters[field] = name.strip()
 
-    def _without_kind(self, field: str) -> str:
+    def _without_kind(self, field: str, kind: Kind) -> str:
         """Return a filter without its `KIND/`, unless that word is the namespace of a known object."""
         text = self.filters[field]
-        kind = _KINDS[field]
         if kind.may_begin_with_namespace(text):
             namespace, _, name = text.partition("/")
             engine = self._scheduler.engine

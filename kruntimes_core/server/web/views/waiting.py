@@ -5,9 +5,12 @@ from __future__ import annotations
 import heapq
 from collections import Counter
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from datetime import datetime
 from functools import partial
 from typing import ClassVar
+
+import click
 
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.engine.clock import Now
@@ -29,6 +32,7 @@ from kruntimes_core.explanation.queue_format import (
     ShareDocument,
 )
 from kruntimes_core.model.run import Run
+from kruntimes_core.server.object_names import RUN
 from kruntimes_core.server.web.views.view import (
     ROWS,
     Rows,
@@ -57,6 +61,9 @@ class WaitingView(View):
         """Read the filters from a query. Only the link of a row sets `reason` and `needs`."""
         super().__init__(scheduler, query)
         self.filters.update(reason=query.get("reason", ""), needs=query.get("needs", ""))
+        # A search that begins with another kind is an ordinary text.
+        with suppress(click.BadParameter):
+            self.filters["search"] = self._without_kind("search", RUN)
 
     async def read(self, now: Now) -> Callable[[], Values]:
         """Read the rows of the queue, the missing Pods, and the holds, shares and limits."""
