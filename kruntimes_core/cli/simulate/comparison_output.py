@@ -27,7 +27,10 @@ _MOST_ROWS = 12
 _HOUR = 3600
 _MEANINGS = {
     "waitSeconds.p": "p50, p95, p99: 50%, 95% or 99% of the placed Runs started within this time.",
-    "boundedSlowdown.": "boundedSlowdown: how many times as long a Run takes because it waits; 1 is best.",
+    "boundedSlowdown.": (
+        "boundedSlowdown: how many times as long a Run takes because it waits, if it counts as at least 10 s;"
+        " 1 is best."
+    ),
     SECONDS: "seconds: how long the whole workload takes.",
     f"{UTILIZATION}[": "utilization: the share of the Pods' capacity that is in use, from 0 to 1.",
     SLOT_SHARE: f"{SLOT_SHARE}: the tenant's share of the slots while several tenants wait, from 0 to 1.",
