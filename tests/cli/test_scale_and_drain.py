@@ -259,7 +259,9 @@ while signals in select.select([signals, end], [], [])[0]:
 )
 def test_on_a_terminal_each_signal_reaches_the_command_once(group, sent):
     (terminal, inside), (end, ending) = os.openpty(), os.pipe()
-    words = ["setsid", "--ctty", *DRAIN, sys.executable, "-c", COUNTER, group, str(end)]
+    # `drain` keeps ignoring what its caller ignores, and the tests may run under `nohup`.
+    start = ["env", "--default-signal", "setsid", "--ctty"]
+    words = [*start, *DRAIN, sys.executable, "-c", COUNTER, group, str(end)]
     drain = subprocess.Popen(words, stdin=inside, stdout=inside, stderr=inside, pass_fds=[end])
     os.close(inside)
     os.close(end)
