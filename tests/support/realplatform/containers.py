@@ -5,8 +5,8 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from realplatform.isolation import WORKSPACE
@@ -43,6 +43,16 @@ class Container:
         with suppress(FileNotFoundError, ProcessLookupError):
             for child in self._children():
                 os.kill(int(child), signal.SIGTERM)
+
+    @contextmanager
+    def frozen(self) -> Iterator[None]:
+        """The program keeps its sockets and answers nothing until the block ends."""
+        (program,) = self._children()
+        os.kill(int(program), signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            os.kill(int(program), signal.SIGCONT)
 
     def mount(self, *arguments: str) -> None:
         """Call `mount` in the container. No other container sees the change, and a restart undoes it."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import AbstractContextManager, closing, suppress
 from pathlib import Path
 
 from realcluster.client import PODS, Answer, KeptClient, Object, Resource
@@ -49,6 +49,10 @@ class Kubelet:
     def terminate(self, pod_uid: str, container: str) -> None:
         """Do what `kill 1` does in a container."""
         self._running[pod_uid].containers[container].terminate()
+
+    def frozen(self, pod_uid: str, container: str) -> AbstractContextManager[None]:
+        """A container hangs until the block ends. Its Pod stays ready."""
+        return self._running[pod_uid].containers[container].frozen()
 
     def mount(self, pod: Object, *arguments: str) -> None:
         """Call `mount` in each container of a Pod."""
