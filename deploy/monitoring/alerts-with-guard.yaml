@@ -147,19 +147,13 @@ groups:
       severity: warning
   - alert: KruntimesSchedulerPodPaused
     annotations:
-      description: The Pod looks ready, but it fails the one Run that it gets after each pause. The runbook shows how to replace
-        it without ending a Run.
+      description: The Pod looks ready, but it fails far more Runs than the other Pods. The runbook shows how to replace it
+        without ending a Run.
       runbook: docs/runbooks.md#podpaused
-      summary: A Runtime Pod is paused, because its Runs fail at once.
-    expr: |-
-      max by (cluster, job, namespace) (kruntimes_scheduler_paused_pods{job="kruntimes-scheduler-host",namespace="kruntimes-system"}) > 0
-      or max by (cluster, job, namespace) (max_over_time(kruntimes_scheduler_paused_pods{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[2m])) > 0
-      unless on (cluster, job, namespace) (
-        kruntimes_scheduler_deciding{job="kruntimes-scheduler-host",namespace="kruntimes-system"} == 1
-        and kruntimes_scheduler_deciding{job="kruntimes-scheduler-host",namespace="kruntimes-system"} offset 1m == 1
-        unless process_start_time_seconds{job="kruntimes-scheduler-host",namespace="kruntimes-system"} != process_start_time_seconds{job="kruntimes-scheduler-host",namespace="kruntimes-system"} offset 1m
-      )
-    for: 5m
+      summary: A Runtime Pod is paused again and again, because it fails its Runs.
+    expr: max by (cluster, job, namespace) (max_over_time(kruntimes_scheduler_paused_pods{job="kruntimes-scheduler-host",namespace="kruntimes-system"}[5m]))
+      > 0
+    for: 25m
     labels:
       severity: warning
   - alert: KruntimesSchedulerPluginErrors

@@ -20,7 +20,7 @@ from kruntimes_core.explanation.answer_format import (
 )
 from kruntimes_core.explanation.answer_reading import action_sentences
 from kruntimes_core.explanation.competition import competition_sentences
-from kruntimes_core.framework.runtime import POD_PAUSED, ROOM_HELD
+from kruntimes_core.framework.runtime import POD_PAUSED, POD_RESTING, ROOM_HELD
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.times import format_duration
 from kruntimes_core.output.screen import Screen
@@ -214,6 +214,8 @@ def _verdict_text(candidate: CandidateDocument, best: PodGroupDocument) -> str:
     if candidate["reason"] == POD_PAUSED and candidate["plugin"] in (None, HOST):
         # No row of the filters' table shows this cause.
         return f"is rejected because it is paused ({candidate['detail']})"
+    if candidate["reason"] == POD_RESTING and candidate["plugin"] in (None, HOST):
+        return f"rests, so it is only the last choice ({candidate['detail']})"
     if candidate["reason"]:
         return f"is rejected by {candidate['plugin'] or HOST} ({candidate['reason']})"
     total = candidate["total"]

@@ -162,7 +162,7 @@ class BindingCycle:
         now = self.clock.now.wall
         if isinstance(pending, PendingBind):
             pod = pending.assumption.pod
-            return bind_patch(observation, pod.name, pod.uid, now)
+            return bind_patch(observation, pod.name, pod.uid, now, pending.assumption.confined)
         if isinstance(pending, PendingTerminal):
             return terminal_patch(observation, pending.phase, pending.reason, pending.message, now)
         if isinstance(pending, PendingTakeBack):

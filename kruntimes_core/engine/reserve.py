@@ -22,6 +22,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Set
 
 from kruntimes_core.engine.cache import Allocation, Cache
+from kruntimes_core.engine.cache.pauses import PodRun
 from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.dry_run import DryRun
@@ -31,7 +32,6 @@ from kruntimes_core.engine.runs import Assumption, RunEntry
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import ScheduleResult
 from kruntimes_core.model.active_runs import Stay
-from kruntimes_core.model.pod import is_paused
 
 
 class AssumedRuns:
@@ -64,12 +64,15 @@ class AssumedRuns:
                 return None
         if not current.fits(entry.run.request):
             return None
-        assumption = Assumption(entry.run, current, pod_alone, profile, chosen.prefilter_state, self._dry_run)
+        assumption = Assumption(
+            entry.run, current, pod_alone, profile, chosen.prefilter_state, self._dry_run, chosen.confined
+        )
         entry.assume(assumption)
         self.allocate(entry, WakeupSource.TARGET)
-        entry.speak_for_pod(not chosen.confined)
-        if is_paused(current) and not chosen.confined:
-            self._cache.pauses.begin_trial((pod.namespace, pod.name), entry.key)
+        if current._failures is not None and not chosen.confined:
+            # A suspect Pod must rest before the next plan, and not only once the bind is seen.
+            second = self._clock.now.wall.replace(microsecond=0)
+            self._cache.pauses.put_run(entry.key, (pod.namespace, pod.name), PodRun(second, second))
         return assumption
 
     def allocate(self, entry: RunEntry, cause: WakeupSource) -> None:
@@ -118,6 +121,8 @@ class AssumedRuns:
             return
         entry.assume(None)
         self.allocate(entry, cause)
+        if not entry.observation.active:
+            self._cache.pauses.put_run(entry.key, None, None)
         self.give_back(assumption, bound)
 
     def release(self, entry: RunEntry) -> None:

@@ -164,8 +164,7 @@ class RunEventHandlers:
         """
         observation = entry.observation
         was_active = before is not None and before.active
-        if before is not None:
-            self.outcomes.run_changed(entry, before)
+        self.outcomes.run_changed(entry, before)
         if observation.active:
             self._handle_active(entry)
         elif observation.phase is not Phase.PENDING:
@@ -344,6 +343,7 @@ class RunEventHandlers:
         self.calls.forget(entry)
         self.assumed.end(entry, bound=False, cause=cause)
         self.cache.allocate(entry.key, None, cause)
+        self.outcomes.run_gone(entry)
         self.runs.remove(entry)
         self.stranded.run_changed(entry)
         entry.forget()

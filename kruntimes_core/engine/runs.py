@@ -76,6 +76,8 @@ class Assumption:
     profile: Profile
     prefilter_state: PreFilterState
     dry_run: DryRun = DryRun.OFF
+    confined: bool = False
+    """See `ScheduleResult.confined`. The bind records it."""
     guard: str = ""
     """The version of the Run that the bind requires; empty until the bind is sent."""
     bound_version: str = ""
@@ -160,8 +162,6 @@ class RunEntry:
     """Whether the Run has a hold. It then waits in a class of its own."""
     level_at_arrival: float = 0.0
     """The Runtime's `level` when the Run began to wait; `scheduling_queue/shares.py` defines that term."""
-    speaks_for_pod: bool = True
-    """Whether it counts against the Run's Pod if the Run fails at once (`run_outcomes.py`)."""
     assumption: Assumption | None = None
     failed_version: str = ""
     """The version for which a write last failed. A second failure on it is not a race, and backs off.
@@ -322,10 +322,6 @@ class RunEntry:
     def assume(self, assumption: Assumption | None) -> None:
         """Store the Run's reservation, or None. This does not change the cache."""
         self.assumption = assumption
-
-    def speak_for_pod(self, speaks: bool) -> None:
-        """Store whether it counts against the Run's Pod if the Run fails at once."""
-        self.speaks_for_pod = speaks
 
     def note_failed_version(self, version: str) -> None:
         """Store the version on which a write failed, so that a second failure on it leads to a backoff."""

@@ -237,6 +237,8 @@ class AnswerDocument(DecisionDocument):
     """[How many more Pods](#missing-pods) the Runtime needs."""
     pausedPods: list[PausedPodDocument]
     """The [paused Pods](#a-paused-pod) of the Run's Runtime, as they are now."""
+    restingPods: list[PausedPodDocument]
+    """Its Pods that only rest, with the same keys."""
     holds: list[RunHoldDocument]
     """The Runtime's [holds](#a-hold), the Run's own first; empty for a what-if."""
     share: ShareDocument | None

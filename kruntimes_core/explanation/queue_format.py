@@ -94,16 +94,16 @@ class LimitDocument(InRuntime):
 
 
 class PausedPodDocument(InRuntime):
-    """A Pod that is [paused](../design/scheduling.md#pauses) because it fails its Runs."""
+    """A Pod that [rests or is paused](../design/scheduling.md#pauses) because it fails its Runs."""
 
     pod: str
     """The Pod."""
     failures: int
-    """How many Runs in a row have failed on it at once."""
+    """How many of its latest Runs have failed."""
     until: str
-    """The end of its latest pause, after which it gets one Run. This time may have passed."""
+    """The end of the pause or the rest."""
     text: str
-    """The pause in words."""
+    """The pause or the rest in words."""
 
 
 class StandingsDocument(TypedDict):

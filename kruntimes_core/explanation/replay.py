@@ -5,7 +5,7 @@ The first Run that passes is placed, and a change wakes the Runs that it may hel
 A replay shows one Runtime at one moment. No Run arrives, no delay before a hold runs out, and no Run of
 another Runtime starts. Stateful plugins and `reserve` are not called, so a Run that a stateful plugin rejects
 keeps waiting. The Runs that a replay ends add no recent durations, so Backfill may hold another Pod here than
-it will in the cluster. No pause ends, and a Pod whose pause is over gets one Run.
+it will in the cluster. No rest or pause ends, and a suspect Pod rests once it has got a Run.
 
 Each waiting Run costs a few plans, up to `MOST_PLANS` in all. With holds, each change can cost another plan
 per equivalence class, and each plan can visit every Pod. `SPARE_PLANS` limits that further work. Beyond it, a
@@ -29,9 +29,10 @@ from kruntimes_core.framework.runtime.plan_results import HoldResult
 from kruntimes_core.model.active_runs import Stay
 from kruntimes_core.model.metadata import is_retired
 from kruntimes_core.model.pausing import Pausing
-from kruntimes_core.model.pod import RuntimePod, failures_of, is_paused, offers_capacity
+from kruntimes_core.model.pod import RuntimePod, failures_of, is_suspect, offers_capacity
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.snapshot import Pods, Snapshot
+from kruntimes_core.model.times import END_OF_TIME
 
 MOST_PLANS = 25_000
 """How many plans one replay may make. Other work is converted into plans by `_VISITS_PER_PLAN`."""
@@ -107,7 +108,7 @@ class Replay:
         hooks = (hook for plugin in self._runner.profile.plugins for hook in plugin.hooks.values())
         self._sees_all = self._queue.needs.holds or any("snapshot" in hook.names for hook in hooks)
         # A pause keeps a Run off a Pod only if the plan sees another Pod for it, which may be full.
-        self._sees_all |= any(map(is_paused, snapshot.pods.values()))
+        self._sees_all |= any(map(is_suspect, snapshot.pods.values()))
         # A Run changes all Pods of its Node, and `_open_pods` follows only the Run's own Pod.
         self._takes_node = self._runner.profile.takes_node
         self._sees_all |= self._takes_node
@@ -152,8 +153,8 @@ class Replay:
             elif turn.entry.run is self._own_run:
                 self.own_pod = result.pod.name
             else:
-                if is_paused(result.pod) and not result.confined:
-                    self._close(result.pod)
+                if is_suspect(result.pod) and not result.confined:
+                    self._rest(result.pod)
                 self._place(turn.entry.run, result.pod)
                 queue.leave(turn, result.pod)
             yield
@@ -203,11 +204,11 @@ class Replay:
                 return result
             excluded |= {name for name, pod in snapshot.pods.items() if not pod.fits(run.request)}
 
-    def _close(self, pod: RuntimePod) -> None:
-        """Close a paused Pod, because it gets its one Run."""
+    def _rest(self, pod: RuntimePod) -> None:
+        """Let a suspect Pod rest, because a Run starts there."""
         failures = failures_of(pod)
-        closed = replace(pod, _failures=failures and failures._replace(closed=True))
-        pods = self.snapshot.pods.replacing(pod.name, closed)
+        resting = replace(pod, _failures=failures and failures._replace(rests_until=END_OF_TIME))
+        pods = self.snapshot.pods.replacing(pod.name, resting)
         self._update_snapshot(replace(self.snapshot, pods=pods), pod.name)
 
     def _place(self, run: Run, pod: RuntimePod) -> None:

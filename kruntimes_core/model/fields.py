@@ -87,11 +87,18 @@ def optional_list(value: object, path: str) -> list[object]:
 
 def condition(conditions: object, kind: str) -> Mapping[str, object]:
     """Return the first condition of a type in `status.conditions`, or an empty mapping if there is none."""
+    return conditions_by_type(conditions).get(kind, NOTHING)
+
+
+def conditions_by_type(conditions: object) -> dict[str, Mapping[str, object]]:
+    """Return the first condition of each type in `status.conditions`."""
+    by_type: dict[str, Mapping[str, object]] = {}
     if isinstance(conditions, list | tuple):
         for entry in conditions:
-            if isinstance(entry, _OBJECT) and entry.get("type") == kind:
-                return entry
-    return NOTHING
+            kind = entry.get("type") if isinstance(entry, _OBJECT) else None
+            if type(kind) is str and kind not in by_type:
+                by_type[kind] = entry
+    return by_type
 
 
 def marked_for_deletion(metadata: Mapping[str, object]) -> bool:

@@ -14,7 +14,7 @@ from datetime import datetime
 from typing import Any
 
 from kruntimes_core.model.fields import members
-from kruntimes_core.model.run import Phase, RunObservation
+from kruntimes_core.model.run import CONFINED, Phase, RunObservation
 from kruntimes_core.model.times import format_time
 
 WAITING_PREFIX = "waiting for"
@@ -44,9 +44,16 @@ def status_message(text: str) -> str:
     return _cut(text, _MAX_MESSAGE)
 
 
-def bind_patch(observation: RunObservation, pod_name: str, pod_uid: str, now: datetime) -> dict[str, Any]:
+def assignment(pod_name: str, confined: bool) -> str:
+    """Return the message of the condition `Scheduled` in a bind. `RunObservation.confined` reads it."""
+    return f"assigned to runtime pod {pod_name}{CONFINED if confined else ''}"
+
+
+def bind_patch(
+    observation: RunObservation, pod_name: str, pod_uid: str, now: datetime, confined: bool = False
+) -> dict[str, Any]:
     """Return the patch that binds a Run: it sets phase, Pod and `Scheduled`, and clears a waiting message."""
-    scheduled = condition("Scheduled", "True", "Assigned", f"assigned to runtime pod {pod_name}", now)
+    scheduled = condition("Scheduled", "True", "Assigned", assignment(pod_name, confined), now)
     status: dict[str, Any] = {
         "phase": Phase.SCHEDULED.value,
         "assignedPod": pod_name,

@@ -17,15 +17,14 @@ from pydantic.alias_generators import to_camel
 
 from kruntimes_core.engine import events
 from kruntimes_core.engine.cache import PodKey
-from kruntimes_core.engine.cache.outliers import Tally
-from kruntimes_core.engine.cache.pauses import LONGEST_PAUSE, PodRecord
+from kruntimes_core.engine.cache.pauses import PodRun
 from kruntimes_core.engine.dump_format import DumpDocument, RunNotes
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import Stage
 from kruntimes_core.engine.scheduling_queue.shares import GroupRecord, SharesRecord
 from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.messages import InputError, dotted
-from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.pod import Failures, RuntimePod
 from kruntimes_core.model.run import Phase, Run, RunObservation
 from kruntimes_core.model.times import END_OF_TIME, parse_time
 from kruntimes_core.planner.field_lines import Location, name_location
@@ -89,13 +88,20 @@ class _Head(_Part):
     runtimes: list[_Runtime] = []
 
 
+class _Outcome(_Part):
+    started: _Time
+    ended: _Time
+    failed: bool = False
+    blames_pod: bool = False
+    works: bool = False
+
+
 class _PodFailures(_Part):
-    runs: _Count = 0
-    failed: _Count = 0
+    outcomes: list[_Outcome] = []
+    # Before 0.17.0 a dump had no outcomes, and only these say what became of a Pod.
     streak: _Count = 0
-    pause_seconds: float | None = Field(default=None, gt=0, le=LONGEST_PAUSE.total_seconds())
+    paused: bool = False
     paused_until: _Time | None = None
-    trial: str | None = None
 
 
 class _PodNotes(_Part):
@@ -170,15 +176,13 @@ class DumpedHistory:
             engine.cache.durations.restore(namespace, runtime, dumped.durations)
 
     def restore_pauses(self, engine: Engine) -> None:
-        """Give the engine the failures that the scheduler had counted. Call it after the Runs are listed."""
-        for (namespace, name), dumped in self._pods.items():
-            tally = Tally(max(dumped.runs, dumped.failed), dumped.failed, dumped.streak)
-            pause = timedelta(seconds=dumped.pause_seconds) if dumped.pause_seconds else None
-            trial = (namespace, dumped.trial) if dumped.trial else None
-            if trial is not None and engine.cache.allocation(trial) is None:
-                trial = None  # The user has removed the Run from the dump.
-            record = PodRecord(tally, pause, dumped.paused_until, trial)
-            engine.cache.pauses.restore((namespace, name), record)
+        """Give the engine the outcomes that the scheduler had kept. Call it after the Runs are listed."""
+        for key, dumped in self._pods.items():
+            if dumped.outcomes:
+                engine.cache.pauses.restore(key, [PodRun(**dict(outcome)) for outcome in dumped.outcomes])
+            elif dumped.paused:
+                pause = Failures(dumped.streak, dumped.streak, dumped.paused_until, dumped.paused_until)
+                engine.cache.pauses.keep_paused(key, pause)
 
     def restore_queue(self, engine: Engine) -> None:
         """Give the engine the charges and holds that the scheduler had.

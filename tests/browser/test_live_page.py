@@ -10,6 +10,7 @@ from playwright.sync_api import Browser, Page, expect
 from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cli.bench import report
+from kruntimes_core.engine.cache.pauses import PodRun
 from kruntimes_core.explanation import AnswerOptions
 from tests.browser.accessibility import check_accessible
 from tests.browser.conftest import Served, until
@@ -177,15 +178,16 @@ def test_each_view_and_the_report_are_accessible(
 
 def test_a_paused_pod_is_shown_with_the_command_that_replaces_it(page: Page, served: Served) -> None:
     def fail_runs(site: SchedulerCluster) -> None:
-        for _ in range(20):
-            site.scheduler.engine.cache.pauses.failed(("data", "sql-1"))
+        now = site.clock.now().wall
+        failure = PodRun(now, now, failed=True, blames_pod=True)
+        site.scheduler.engine.cache.pauses.restore(("data", "sql-1"), [failure] * 20)
 
     open_live(page, "/")
     served.on_loop(fail_runs)
-    expect(page.locator(".notice.paused")).to_contain_text("data/sql-1 is paused, because its last 20 Runs")
+    expect(page.locator(".notice.paused")).to_contain_text("data/sql-1 is paused, because 20 of its last")
     page.get_by_role("link", name="See how to replace it.").click()
     expect(page.locator("tbody tr")).to_have_count(1)
-    expect(page.locator("tbody tr")).to_contain_text("Its last 20 Runs failed at once")
+    expect(page.locator("tbody tr")).to_contain_text("20 of its last 20 Runs failed")
     expect(page.locator("tbody code")).to_have_text(
         "kruntimes drain --pod sql-1 -n data -- kubectl delete pod sql-1 -n data"
     )

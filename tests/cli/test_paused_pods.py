@@ -10,12 +10,13 @@ from embedded.api import ResourceClient
 from embedded.bodies import pod_body, run_body
 from kruntimes_core.cli.main import main
 from kruntimes_core.framework.runtime.waiting_message import PAUSED_COMPLETION, waiting_text
+from kruntimes_core.model.status_patches import condition
 from kruntimes_core.model.times import format_time
 from kruntimes_core.testing import pod_object
 from tests.cli.workstation import here
 
 __all__ = ["here"]
-PAUSED = "py-0 is paused, because its last 17 Runs failed at once"
+PAUSED = "py-0 is paused, because 17 of its last 17 Runs failed"
 
 
 def replace_command():
@@ -31,9 +32,10 @@ def command(here, capsys):
     here.create("pods", "team-a", pod_body("py-1"))
     ResourceClient(here.api, "pods").merge("py-1", {"status": pod_object(probed_at=now)["status"]}, "status")
     times = {"startTime": format_time(now), "completionTime": format_time(now)}
+    lost = condition("Completed", "False", "ExecutionLost", "runtime execution not found", now)
     for number in range(17):
         here.create("runs", "team-a", run_body(f"old-{number}"))
-        status = {"phase": "Failed", "assignedPod": "py-0", **times}
+        status = {"phase": "Failed", "assignedPod": "py-0", "conditions": [lost], **times}
         ResourceClient(here.api, "runs").merge(f"old-{number}", {"status": status}, "status")
 
     def printed(*arguments):
@@ -62,15 +64,14 @@ def test_why_says_why_a_pod_that_passes_every_filter_is_rejected(here, command):
     for number in range(6):
         here.create("runs", "team-a", run_body(f"new-{number}"))
     shown = command("why", "new-5", "--live", "--pod", "py-0").out
-    assert "py-0 is rejected because it is paused (its last 17 Runs failed at once):" in shown
+    assert "py-0 is rejected because it is paused (17 of its last 17 Runs failed):" in shown
 
 
 def test_a_plan_explains_each_decision_with_the_pause(here, command):
     for number in range(6):
         here.create("runs", "team-a", run_body(f"new-{number}"))
     decisions = json.loads(command("plan", "--live", "--explain", "-o", "json").out)["decisions"]
-    # On a slow machine the first pause is over, and then the Pod gets one Run.
-    assert [decision["pod"] for decision in decisions].count("py-0") <= 1
+    assert "py-0" not in [decision["pod"] for decision in decisions]
     assert decisions[-1]["reason"] == "PodPaused"
     assert [candidate["reason"] for candidate in decisions[-1]["candidates"]] == [
         "PodPaused",

@@ -1,45 +1,44 @@
-"""A Pod that fails its Runs at once is paused, and a Pod that only gets bad Runs is not."""
+"""When a Pod that fails its Runs is suspect, rests and is paused. See also `test_pause_scenes.py`."""
 
 from __future__ import annotations
 
 from datetime import timedelta
 from itertools import pairwise
-from random import Random
 
 import pytest
 
-from failing_pods import FailingRuntime, Job, stream
+from failing_pods import AVOIDING, GPU, LONG, FailingRuntime, Job
 from harness import SteppedScheduler, defer_request
 from kruntimes_core import Reject
-from kruntimes_core.engine.cache import outliers
+from kruntimes_core.engine.cache import pauses
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.fake_cluster.runtimes import run_life
 from kruntimes_core.framework.configuration import Configuration
-from kruntimes_core.model.pod import failures_of, offers_capacity
-from kruntimes_core.testing import affinity_object, term_object
+from kruntimes_core.model.pod import failures_of, is_suspect
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS, RUNS
 from kruntimes_core.testing.plugins import fake_plugin
-from tests.engine.random_histories.checked import IdleCheckedScheduler
 from tests.engine.random_histories.plugins import backfill, with_plugin
 
-GPU = {"requests": {"gpu": 1}}
-TIED = {"affinity": affinity_object(required=[term_object({"app": "box"})])}
-AVOIDING = {"affinity": affinity_object(required_anti=[term_object({"app": "box"})])}
-LONG = Job(seconds=10_000)
-heavy = pytest.mark.heavy
+READ_ONLY = ("PrepareSource", "prepare source: mkdir /workspace/uid: read-only file system")
 
 
 def with_paused_pod(*, fill=True, **options):
-    """Return a Runtime in which py-0 has just been paused. With `fill`, its other Pods are full."""
+    """Return a Runtime in which py-0 has just been paused for 3 s. With `fill`, its other Pods are full."""
     runtime = FailingRuntime(broken={"py-0"}, **options)
-    for _ in range(30):
-        if not runtime.paused():
-            runtime.submit([Job()])
-            runtime.scheduler.advance(0.5)
+    fail_on(runtime, "py-1", 1, run_life.succeed)
+    fail_on(runtime, "py-0", 8)
     assert runtime.paused() == ["py-0"]
     runtime.submit([LONG] * 12 if fill else [])
     return runtime
+
+
+def suspects(runtime):
+    return sorted(name for name, pod in runtime.scheduler.pods().items() if is_suspect(pod))
+
+
+def failing(reason, message="", after=0):
+    return lambda run, now: run_life.fail(run, now + timedelta(seconds=after), reason, message)
 
 
 def reason_of(runtime, name):
@@ -59,23 +58,7 @@ def fail_on(runtime, pod, number, step=run_life.fail, **fields):
     return name
 
 
-# Broken Pods
-
-
-@pytest.mark.parametrize(
-    ("broken", "jobs", "most"),
-    [
-        pytest.param(1, [Job()] * 60, 12, id="60 together"),
-        pytest.param(1, [Job(0.4 * n) for n in range(60)], 12, id="60 from a slow loop"),
-        pytest.param(1, [Job()] * 600, 20, id="600 together", marks=heavy),
-        pytest.param(1, stream(1, 2_000, seconds=10, load=0.4), 30, id="a stream", marks=heavy),
-        pytest.param(2, stream(1, 2_000, seconds=10, load=0.4), 60, id="two broken", marks=heavy),
-        pytest.param(1, [Job(10 * n) for n in range(200)], 30, id="one at a time", marks=heavy),
-    ],
-)
-def test_a_broken_pod_fails_few_sound_runs(broken, jobs, most):
-    runtime = FailingRuntime(broken=["py-0", "py-1"][:broken]).play(jobs)
-    assert 0 < len(runtime.lost) <= most
+# Rests and pauses
 
 
 def test_one_setting_turns_pauses_off():
@@ -83,26 +66,120 @@ def test_one_setting_turns_pauses_off():
     assert len(FailingRuntime(broken={"py-0"}, pauses=False).play([Job()] * 60).lost) > 40
 
 
-def test_the_pod_gets_one_run_after_each_pause_and_the_pause_doubles_up_to_five_minutes():
-    runtime = with_paused_pod()
-    last = len(runtime.lost) - 1
+def test_the_rest_doubles_with_each_failure_up_to_five_minutes():
+    runtime = with_paused_pod().over(fault=READ_ONLY, breaks_after=0)
     runtime.submit([Job()] * 12)
     runtime.scheduler.advance(1_000)
-    pauses = [round(later - earlier) for earlier, later in pairwise(runtime.lost[last:])]
-    assert pauses == [5, 10, 20, 40, 80, 160, 300, 300]
+    rests = [round(later - earlier) for earlier, later in pairwise([0, *runtime.lost])]
+    assert rests == [3, 6, 12, 24, 48, 96, 192, 300, 300]
 
 
-@pytest.mark.parametrize(("seconds", "over_after"), [(1, 1), (1_000, 5)], ids=["succeeds", "lasts"])
-def test_a_run_that_succeeds_or_lasts_ends_the_pause(seconds, over_after):
+def test_a_suspect_pod_gets_a_run_every_three_seconds_after_a_success():
     runtime = with_paused_pod()
     runtime.broken.clear()
-    names = runtime.submit([Job(seconds=seconds), LONG, LONG, LONG])
-    runtime.scheduler.advance(4.8 + over_after - 0.1)
-    assert [runtime.scheduler.pod_of(name) for name in names] == ["py-0", None, None, None]
-    assert reason_of(runtime, names[1]) == "PodPaused"
-    runtime.scheduler.advance(0.2)
-    assert {runtime.scheduler.pod_of(name) for name in names} == {"py-0"}
-    assert runtime.failures() is None
+    names = runtime.submit([Job(seconds=1), LONG, LONG, LONG])
+    runtime.scheduler.advance(20)
+    assert [runtime.waits[name] for name in names] == [3, 4, 7, 10]
+
+
+def test_a_resting_pod_is_the_last_choice_but_no_run_waits_for_it():
+    runtime = FailingRuntime(pods=2, slots=2)
+    fail_on(runtime, "py-0", 8)
+    assert (runtime.resting(), runtime.paused()) == (["py-0"], [])
+    runtime.scheduler.jump(-1)  # the Runs start before those that failed, so they confirm nothing
+    runtime.submit([LONG] * 4)
+    assert [pod for _, pod in runtime.placed] == ["py-1", "py-1", "py-0", "py-0"]
+
+
+def test_a_resting_pod_gets_a_run_if_the_other_pod_is_held(profiles):
+    runtime = FailingRuntime(0, profiles=with_plugin(profiles, backfill()))
+    runtime.scheduler.pod("py-0", runs=1)
+    runtime.scheduler.pod("py-1", runs=2)
+    runtime.scheduler.run("busy", pod="py-1", spec={"timeout": "900s"})
+    runtime.submit([Job(fields={"requests": {"runs": 2}})])
+    runtime.scheduler.advance(10)
+    fail_on(runtime, "py-0", 8)
+    [name] = runtime.submit([Job(fields={"spec": {"timeout": "10000s"}})])
+    assert [hold.pod.name for hold in runtime.scheduler.engine.holds.all()] == ["py-1"]
+    assert runtime.scheduler.pod_of(name) == "py-0"
+
+
+@pytest.mark.parametrize(("failures", "elsewhere", "expected"), [(8, 1, []), (9, 1, ["py-0"]), (11, 4, [])])
+def test_a_pod_is_suspect_with_eight_failures_more_than_the_median(failures, elsewhere, expected):
+    runtime = FailingRuntime(pods=3)
+    fail_on(runtime, "py-0", failures)
+    fail_on(runtime, "py-1", elsewhere)
+    assert suspects(runtime) == expected
+
+
+@pytest.mark.parametrize(("successes", "paused"), [(8, ["py-0"]), (9, [])])
+def test_a_pause_needs_a_share_of_failures_that_is_fifty_points_above_the_others(successes, paused):
+    runtime = FailingRuntime(pods=2)
+    fail_on(runtime, "py-0", successes, run_life.succeed)
+    runtime.scheduler.advance(1)
+    fail_on(runtime, "py-0", 8, failing(*READ_ONLY))
+    assert (runtime.resting(), runtime.paused()) == (["py-0"], paused)
+
+
+def test_a_confirmed_failure_keeps_runs_waiting_for_fifteen_minutes():
+    runtime = with_paused_pod()
+    runtime.scheduler.advance(1)
+    names = runtime.submit([Job()] * 30)
+    runtime.scheduler.advance(1_000)
+    assert max(runtime.waits[name] for name in names) == pytest.approx(900, abs=3)
+
+
+@pytest.mark.parametrize(
+    ("reason", "message", "confirms"),
+    [
+        (*READ_ONLY, True),
+        ("PrepareSource", "mkdir: mkdir /workspace/uid: read-only file system", True),
+        ("PrepareSource", "prepare source: write inline: write /workspace/uid/script: no space left", True),
+        ("PrepareSource", "prepare source: write inline: open /workspace/uid/xx: file name too long", False),
+        ("PrepareSource", "prepare source: mkdir inline source parent: file name too long", False),
+        ("PrepareSource", "prepare source: git clone: exit status 128", False),
+        ("RuntimeExecute", "runtime Execute: rpc error: code = Unavailable desc = EOF", True),
+        ("RuntimeExecute", "runtime Execute: rpc error: code = AlreadyExists desc = task exists", False),
+        ("RuntimeExecute", "runtime Execute: reset outputs file: directory not empty", False),
+        ("ExecutionLost", "runtime execution not found", True),
+        ("PodUnhealthy", "assigned pod is not ready", False),
+        ("RuntimeError", "mkdir: cannot create directory", False),
+    ],
+)
+def test_only_a_reason_that_no_user_can_cause_confirms_itself(reason, message, confirms):
+    runtime = FailingRuntime()
+    fail_on(runtime, "py-0", 8, failing(reason, message))
+    assert (runtime.resting(), bool(runtime.paused())) == (["py-0"], confirms)
+
+
+@pytest.mark.parametrize(
+    ("steps", "confirms"),
+    [
+        ([], False),
+        ([run_life.start], True),
+        ([run_life.start, run_life.succeed], True),
+        ([run_life.start, run_life.cancel], False),
+        ([run_life.start, run_life.fail], False),
+        ([run_life.start, run_life.fail, run_life.begin_retry], False),
+        ([run_life.start, run_life.fail, run_life.begin_retry, run_life.succeed], False),
+    ],
+)
+def test_a_run_elsewhere_confirms_failures_unless_one_of_its_attempts_has_failed(steps, confirms):
+    runtime = FailingRuntime()
+    fail_on(runtime, "py-0", 8)
+    runtime.scheduler.run("other", pod="py-1", phase="Scheduled", spec={"retryPolicy": {"maxAttempts": 3}})
+    for step in steps:
+        runtime.step("other", step)
+    runtime.scheduler.settle()
+    assert bool(runtime.paused()) == confirms
+
+
+def test_a_node_whose_clock_is_ahead_does_not_lengthen_a_rest():
+    runtime = FailingRuntime()
+    fail_on(runtime, "py-0", 8, failing(*READ_ONLY, after=3_600))
+    assert runtime.paused() == ["py-0"]
+    runtime.scheduler.advance(3)
+    assert runtime.resting() == []
 
 
 def test_a_paused_pod_stays_available_and_the_waiting_run_says_why():
@@ -112,7 +189,7 @@ def test_a_paused_pod_stays_available_and_the_waiting_run_says_why():
     assert runtime.scheduler.status(name)["message"].endswith("is on a pod that fails its runs")
 
 
-def test_the_pod_gets_another_run_if_its_one_run_is_deleted_before_its_bind():
+def test_the_pod_rests_from_the_reservation_of_a_run_until_that_is_deleted():
     runtime = with_paused_pod()
     runtime.scheduler.disturb("first", *[defer_request] * 2)
     runtime.scheduler.advance(10)
@@ -125,9 +202,9 @@ def test_the_pod_gets_another_run_if_its_one_run_is_deleted_before_its_bind():
     assert runtime.scheduler.pod_of("second") == "py-0"
 
 
-def test_a_pod_that_is_paused_during_a_plan_does_not_get_the_run():
+def test_a_pod_that_begins_to_rest_during_a_plan_does_not_get_the_run():
     runtime = FailingRuntime()
-    fail_on(runtime, "py-0", 8)
+    fail_on(runtime, "py-0", 7)
     runtime.scheduler.run("late", pod="py-0")
     runtime.scheduler.run("planned")
     for pod in ("py-1", "py-2", "py-3"):
@@ -162,77 +239,68 @@ def test_a_pod_that_replaces_a_paused_one_is_not_paused():
         (run_life.time_out, {"timeout": "1ms"}),
     ],
 )
-def test_a_cancelled_or_timed_out_run_neither_lengthens_nor_ends_a_streak(step, spec):
+def test_a_cancelled_or_timed_out_run_does_not_count(step, spec):
     runtime = FailingRuntime()
-    fail_on(runtime, "py-0", 2)
+    fail_on(runtime, "py-0", 8)
     fail_on(runtime, "py-0", 2, step, **spec)
-    assert runtime.failures().streak == 2
+    assert runtime.failures().text == "8 of its last 8 Runs failed"
 
 
-def test_a_run_that_is_retried_on_its_pod_counts_once_and_its_delays_do_not_count_as_lasting():
+@pytest.mark.parametrize("reason", ["ExecutionLost", "PodUnhealthy"])
+@pytest.mark.parametrize(("seconds", "counts"), [(4, True), (5, False)])
+def test_a_run_that_a_crash_has_ended_counts_only_if_it_was_short(reason, seconds, counts):
     runtime = FailingRuntime()
+    fail_on(runtime, "py-0", 8, failing(reason, after=seconds))
+    assert bool(suspects(runtime)) == counts
+
+
+def test_a_run_that_is_retried_counts_once_when_it_has_ended():
+    runtime = FailingRuntime()
+    fail_on(runtime, "py-0", 7)
     name = fail_on(runtime, "py-0", 1, retryPolicy={"maxAttempts": 3})
-    for delay in (1, 20):
-        runtime.scheduler.advance(delay)
+    for _ in range(2):
+        runtime.scheduler.advance(20)
+        assert suspects(runtime) == []
         runtime.step(name, run_life.begin_retry)
         runtime.step(name, run_life.fail)
-    runtime.scheduler.advance(20)
-    assert runtime.scheduler.status(name)["phase"] == "Failed"
-    assert runtime.failures().streak == 1
-
-
-def test_an_attempt_that_times_out_and_is_retried_does_not_count():
-    runtime = FailingRuntime()
-
-    def time_out_a_second_later(run, now):
-        return run_life.time_out(run, now + timedelta(seconds=1))
-
-    fail_on(runtime, "py-0", 1, time_out_a_second_later, timeout="1s", retryPolicy={"maxAttempts": 2})
-    assert runtime.failures() is None
-
-
-def test_a_run_that_has_lost_one_pod_counts_again_on_the_next():
-    runtime = FailingRuntime()
-    name = fail_on(runtime, "py-0", 1, retryPolicy={"maxAttempts": 4})
-    runtime.scheduler.change(name, status={"phase": "Pending", "assignedPod": None, "assignedPodUID": None})
-    runtime.scheduler.change(
-        name, status={"phase": "Scheduled", "assignedPod": "py-1", "assignedPodUID": "uid-py-1"}
-    )
-    runtime.step(name, run_life.start)
-    runtime.step(name, run_life.fail)
+    runtime.scheduler.change(name, metadata={"labels": {"seen": "again"}})
     runtime.scheduler.settle()
-    assert runtime.failures("py-1").streak == 1
+    assert runtime.failures().text == "8 of its last 8 Runs failed"
 
 
-def test_no_pod_stays_paused_once_runs_fail_on_all_of_them():
-    runtime = FailingRuntime().play([Job(seconds=1)] * 100)
-    fail_on(runtime, "py-0", 6)
-    assert runtime.paused() == ["py-0"]
+def test_only_the_latest_twenty_runs_count_even_if_they_are_deleted():
+    runtime = FailingRuntime()
+    for _ in range(9):
+        runtime.scheduler.delete(fail_on(runtime, "py-0", 1))
+    runtime.scheduler.advance(1)
+    fail_on(runtime, "py-0", 12, run_life.succeed)
+    assert runtime.failures().text == "8 of its last 20 Runs failed"
+    fail_on(runtime, "py-0", 1, run_life.succeed)
+    assert suspects(runtime) == []
+
+
+def test_no_pod_stays_suspect_once_runs_fail_on_all_of_them():
+    runtime = with_paused_pod(fill=False)
     for pod in ("py-1", "py-2", "py-3"):
-        fail_on(runtime, pod, 5)
-    fail_on(runtime, "py-0", 3)
-    assert runtime.paused() == []
+        fail_on(runtime, pod, 1)
+    assert suspects(runtime) == []
 
 
-def test_at_most_half_of_the_pods_that_take_runs_are_paused():
+def test_only_the_pods_that_take_runs_are_compared():
     runtime = FailingRuntime()
-    fail_on(runtime, "py-0", 25)
-    fail_on(runtime, "py-1", 20)
-    assert runtime.paused() == ["py-0", "py-1"]
-    runtime.scheduler.ready("py-3", False)
-    runtime.scheduler.settle()
-    assert len(runtime.paused()) <= 1
-    runtime.scheduler.ready("py-3", True)
-    runtime.scheduler.settle()
-    assert runtime.paused() == ["py-0", "py-1"]
-    fail_on(runtime, "py-2", 25)
-    assert len(runtime.paused()) <= 2
+    fail_on(runtime, "py-0", 20)
+    fail_on(runtime, "py-1", 15)
+    assert suspects(runtime) == ["py-0", "py-1"]
+    for ready, expected in ((False, []), (True, ["py-0", "py-1"])):
+        runtime.scheduler.ready("py-3", ready)
+        runtime.scheduler.settle()
+        assert suspects(runtime) == expected
 
 
 def test_the_only_pod_is_never_paused():
     runtime = FailingRuntime(pods=1)
-    fail_on(runtime, "py-0", 40)
-    assert runtime.paused() == []
+    fail_on(runtime, "py-0", 20, failing(*READ_ONLY))
+    assert runtime.resting() == []
 
 
 # A Run's only Pods
@@ -244,9 +312,26 @@ def test_a_run_goes_to_a_paused_pod_if_the_others_are_too_small_and_its_failure_
     runtime.scheduler.server.change(PODS, NAMESPACE, "py-0", gpus)
     before = runtime.failures()
     names = runtime.submit([Job(fails=True, fields=GPU)] * 20)
-    runtime.scheduler.advance(3)
+    runtime.scheduler.advance(2)
     assert {runtime.scheduler.status(name)["phase"] for name in names} == {"Failed"}
     assert runtime.failures() == before
+    scheduled = runtime.scheduler.status(names[0])["conditions"][0]
+    assert scheduled["reason"] == "Assigned"
+    assert (
+        scheduled["message"] == "assigned to runtime pod py-0, which is one of the few that the run can use"
+    )
+
+
+def test_a_waiting_run_gets_a_paused_pod_when_its_other_pod_begins_to_rest():
+    runtime = FailingRuntime(0)
+    for number in range(5):
+        runtime.scheduler.pod(f"py-{number}", capacity={"gpu": "1"} if number < 2 else {})
+    fail_on(runtime, "py-0", 15, failing(*READ_ONLY))
+    runtime.scheduler.run("busy", pod="py-1")
+    [name] = runtime.submit([Job(fields=GPU)])
+    assert reason_of(runtime, name) == "PodPaused"
+    fail_on(runtime, "py-1", 8)
+    assert runtime.scheduler.pod_of(name) == "py-0"
 
 
 def test_a_filter_after_the_check_of_capacity_is_asked_about_the_full_pods(profiles):
@@ -262,7 +347,7 @@ def test_a_filter_after_the_check_of_capacity_is_asked_about_the_full_pods(profi
 def test_a_pod_that_a_rule_rejects_only_while_it_is_busy_counts_as_full(profiles):
     rule = fake_plugin(reasons=["Busy"], filter=lambda pod: Reject("Busy") if pod.usage else None)
     runtime = FailingRuntime(broken={"py-0"}, profiles=with_plugin(profiles, rule)).play([Job()] * 60)
-    assert len(runtime.lost) <= 12
+    assert len(runtime.lost) <= 15
 
 
 def test_a_run_goes_to_a_paused_pod_if_reserve_refuses_the_others(profiles):
@@ -291,143 +376,51 @@ def test_backfill_holds_no_paused_pod(profiles):
     runtime.submit([Job(fields={"requests": {"runs": 4}})])
     runtime.scheduler.advance(100)
     assert [hold.pod.name for hold in runtime.scheduler.engine.holds.all()] == ["py-0"]
-    fail_on(runtime, "py-0", 20)
+    fail_on(runtime, "py-0", 20, failing(*READ_ONLY))
     assert [hold.pod.name for hold in runtime.scheduler.engine.holds.all()] == ["py-1"]
-
-
-# Sound Pods
-
-
-def assert_as_quick(wait):
-    """`wait` returns the mean wait with or without pauses."""
-    without = wait(False)
-    assert wait(True) <= max(1.1 * without, without + 0.2)
-
-
-@pytest.mark.parametrize(
-    ("pods", "failing", "count"),
-    [
-        (4, 0.5, 100),
-        *(pytest.param(pods, share, 600, marks=heavy) for pods in (2, 4, 20) for share in (0.1, 0.5, 0.9)),
-    ],
-)
-def test_runs_that_fail_by_themselves_hardly_lengthen_the_wait(pods, failing, count):
-    jobs = stream(1, count, seconds=10, failing=failing, slots=4 * pods)
-    assert_as_quick(lambda pauses: FailingRuntime(pods, pauses=pauses).play(jobs).mean_wait())
-
-
-@heavy
-def test_a_flood_of_bad_runs_after_many_good_ones_hardly_lengthens_the_wait():
-    jobs = [Job(0, 1)] * 200 + [Job(20, fails=True)] * 300 + [Job(21, 10)] * 64
-    assert_as_quick(lambda pauses: FailingRuntime(pauses=pauses).play(jobs).mean_wait())
-
-
-@pytest.mark.parametrize("count", [30, pytest.param(200, marks=heavy)])
-@pytest.mark.parametrize("fields", [GPU, TIED], ids=["fit one Pod", "tied to two"])
-def test_bad_runs_that_have_few_pods_hardly_lengthen_the_wait_of_the_others(fields, count):
-    sound = stream(1, count, seconds=10, load=0.7)
-    bad = [Job(number / 2, fails=True, fields=fields) for number in range(int(2 * sound[-1].arrival))]
-
-    def wait(pauses):
-        runtime = FailingRuntime(0, pauses=pauses)
-        for number in range(4):
-            runtime.scheduler.pod(f"py-{number}", runs=4, capacity={"gpu": "4"} if number == 0 else {})
-        for pod in ("py-0", "py-1"):
-            runtime.scheduler.run(f"box-{pod}", pod=pod, labels={"app": "box"})
-        runtime.play(sound + bad)
-        assert runtime.paused() == []
-        return runtime.mean_wait(sound_only=True)
-
-    assert_as_quick(wait)
-
-
-def test_without_failures_the_decisions_are_those_without_pauses():
-    jobs = stream(2, 80, seconds=10)
-    assert FailingRuntime().play(jobs).placed == FailingRuntime(pauses=False).play(jobs).placed
 
 
 # Other schedulers
 
 
-def test_a_standby_knows_the_pause_and_its_length(profiles):
-    runtime = FailingRuntime(broken={"py-0"})
-    standby = SteppedScheduler(profiles, server=runtime.scheduler.server, leading=False)
-    runtime.scheduler.server.invariants.now = lambda: runtime.scheduler.now.wall
-    standby.relist(PODS, RUNS)
-    runtime.submit([LONG] * 30)
-    for _ in range(400):
-        runtime.scheduler.advance(0.1)
-        standby.pass_time(0.1)
-        standby.observe()
-    known = failures_of(standby.pods()["py-0"])
-    assert (known.streak, known.closed) == (runtime.failures().streak, True)
-    assert abs(known.paused_until - runtime.failures().paused_until) <= timedelta(seconds=0.1)
-
-
 @pytest.mark.parametrize("lists", [(PODS, RUNS), (RUNS, PODS)])
-def test_a_new_scheduler_finds_the_pause_in_the_stored_runs(profiles, lists):
-    runtime = with_paused_pod()
-    runtime.submit([Job()] * 12)
-    runtime.scheduler.advance(100)
+def test_a_new_scheduler_finds_the_pause_in_stored_runs_that_had_three_attempts(profiles, lists):
+    runtime = FailingRuntime(slots=12, broken={"py-0"})
+    retries = {"spec": {"retryPolicy": {"maxAttempts": 3, "backoff": "5s"}}}
+    runtime.play([Job(seconds=1, fields=retries)] * 48)
     new = SteppedScheduler(profiles, server=runtime.scheduler.server, leading=False)
     new.pass_time(runtime.seconds)
     new.relist(*lists)
-    known = failures_of(new.pods()["py-0"])
-    assert (known.streak, known.closed) == (runtime.failures().streak, True)
-    assert runtime.paused(new) == ["py-0"]
+    assert failures_of(new.pods()["py-0"]) == runtime.failures()
+    assert (runtime.paused(new), runtime.failures().failed) == (["py-0"], 12)
 
 
-def test_a_new_scheduler_does_not_pause_a_pod_that_has_recovered(profiles):
-    runtime = with_paused_pod()
-    runtime.broken.clear()
-    runtime.submit([LONG])
-    runtime.scheduler.advance(20)
-    new = SteppedScheduler(profiles, server=runtime.scheduler.server, leading=False)
-    new.pass_time(runtime.seconds)
-    new.relist(PODS, RUNS)
-    assert failures_of(new.pods()["py-0"]) is None
+def test_runs_that_were_seen_before_their_pod_count_and_are_not_kept_for_a_pod_that_never_comes():
+    runtime = FailingRuntime()
+    runtime.scheduler.watches.pause(PODS)
+    runtime.scheduler.pod("py-4", runs=4)
+    names = [fail_on(runtime, "py-4", 1) for _ in range(9)]
+    runtime.scheduler.delete(names[0])
+    runtime.scheduler.settle()
+    runtime.scheduler.watches.resume(PODS)
+    runtime.scheduler.settle()
+    assert runtime.failures("py-4").failed == 8
+    assert not runtime.scheduler.engine._outcomes._awaiting_pod
 
 
-# Cost, and seeded scenes
+# Cost
 
 
-def test_a_failure_costs_no_step_for_each_pod(monkeypatch):
+def test_a_run_that_ends_costs_no_step_for_each_pod(monkeypatch):
     runtime = FailingRuntime(pods=100)
-    fail_on(runtime, "py-0", 1)
-    looked_at = []
-    contains = outliers.Outliers.__contains__
+    for number in range(100):
+        fail_on(runtime, f"py-{number}", 1, run_life.succeed)
+    judged = []
+    state = pauses.Pauses._state
     monkeypatch.setattr(
-        outliers.Outliers, "__contains__", lambda self, pod: looked_at.append(pod.key) or contains(self, pod)
+        pauses.Pauses, "_state", lambda self, pod, lead: judged.append(pod.key) or state(self, pod, lead)
     )
     fail_on(runtime, "py-0", 20)
+    fail_on(runtime, "py-1", 5, run_life.succeed)
     assert runtime.paused() == ["py-0"]
-    assert set(looked_at) == {(NAMESPACE, "py-0")}
-
-
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=heavy) for seed in range(1, 12))])
-def test_no_wakeup_is_missed_and_at_most_half_are_paused_while_pods_break_and_recover(profiles, seed):
-    random = Random(seed)
-    chosen = with_plugin(profiles, backfill()) if seed % 2 else profiles
-    runtime = FailingRuntime(
-        0, profiles=chosen, kind=lambda profiles, settings: IdleCheckedScheduler(profiles)
-    )
-    scheduler = runtime.scheduler
-    names = [f"py-{number}" for number in range(4)]
-    for name in names:
-        scheduler.pod(name, runs=2, capacity={"gpu": "1"} if name < "py-2" else {})
-    kinds = [{}, {}, {}, {}, GPU, TIED, AVOIDING, {"labels": {"app": "box"}}, {"requests": {"runs": 2}}]
-    runtime.play([Job(seconds=1)] * 40)
-    were_paused = set()
-    for step in range(20 if seed == 0 else 60):
-        if step % 20 == 0:
-            runtime.broken = set(random.sample(names, random.choice([1, 1, 2, 3])))
-        if random.random() < 0.2:
-            scheduler.ready(random.choice(names), random.random() < 0.7)
-        runtime.submit(
-            Job(random.random(), random.choice([1, 3, 8]), random.random() < 0.05, random.choice(kinds))
-            for _ in range(random.randrange(5))
-        )
-        scheduler.advance(2)
-        assert 2 * len(runtime.paused()) <= sum(map(offers_capacity, scheduler.pods().values()))
-        were_paused.update(runtime.paused())
-    assert were_paused
+    assert set(judged) == {(NAMESPACE, "py-0")}

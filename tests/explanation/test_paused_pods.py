@@ -13,10 +13,11 @@ from tests.explanation.asking import ask, helps
 REPLACE = "kruntimes drain --pod py-0 -n team-a -- kubectl delete pod py-0 -n team-a"
 
 
-def with_paused_pod(*plugins) -> FailingRuntime:
-    """Return two idle Pods of four slots. The first was paused a moment ago, after 9 failures."""
-    runtime = FailingRuntime(pods=2, broken=["py-0"], profiles=profiles_of(*supplied_plugins(), *plugins))
-    while not runtime.paused():
+def with_paused_pod(*plugins, fault=("ExecutionLost", "")) -> FailingRuntime:
+    """Return two idle Pods of four slots. The first was paused a moment ago, after 8 failures."""
+    profiles = profiles_of(*supplied_plugins(), *plugins)
+    runtime = FailingRuntime(pods=2, broken=["py-0"], profiles=profiles).over(fault=fault, breaks_after=0)
+    while not runtime.resting():
         runtime.play([Job()])
     return runtime
 
@@ -33,7 +34,7 @@ def test_a_waiting_run_is_told_about_the_paused_pod_and_how_to_replace_it():
     answer = ask(runtime.scheduler, last)
     assert (answer["reason"], answer["plugin"], answer["tier"]) == ("PodPaused", "host", "now")
     assert answer["explanation"]["sentences"][1] == (
-        "The Pod py-0 is paused, because its last 9 Runs failed at once."
+        "The Pod py-0 is paused, because 8 of its last 8 Runs failed."
     )
     replace, wait = answer["explanation"]["actions"]
     assert replace["command"] == REPLACE
@@ -63,6 +64,33 @@ def test_a_run_that_failed_on_the_paused_pod_is_told_so():
     assert [action["command"] for action in answer["explanation"]["actions"]] == [REPLACE]
 
 
+def test_a_pod_that_only_rests_is_reported_without_advice_to_replace_it():
+    answer = ask(with_paused_pod(fault=()).scheduler, "run-00000")
+    assert answer["explanation"]["sentences"][1] == (
+        "The Pod py-0 rests, because 8 of its last 8 Runs failed, so it gets only Runs for which no other Pod"
+        " has capacity."
+    )
+    assert (answer["pausedPods"], [one["pod"] for one in answer["restingPods"]]) == ([], ["py-0"])
+    assert answer["explanation"]["actions"] == []
+
+
+def test_a_run_is_told_that_it_did_not_get_a_pod_because_that_rested():
+    runtime = with_paused_pod(fault=())
+    [name] = runtime.submit([Job(seconds=60)])
+    answer = ask(runtime.scheduler, name)
+    assert [(one["pod"], one["reason"]) for one in answer["candidates"]] == [
+        ("py-1", None),
+        ("py-0", "PodResting"),
+    ]
+
+
+def test_a_what_if_chooses_a_resting_pod_last():
+    runtime = with_paused_pod(fault=())
+    affinity = {"affinity": affinity_object(required=[term_object({"app": "absent"})])}
+    [name] = runtime.submit([Job(fields=affinity)])
+    assert ask(runtime.scheduler, name, without=["RunAffinity"])["pod"] == "py-1"
+
+
 def test_the_paused_pod_takes_no_run_of_a_replayed_queue():
     runtime = with_paused_pod()
     runtime.submit([Job(seconds=60)] * 12)
@@ -74,13 +102,13 @@ def test_a_pod_whose_pause_is_over_takes_one_run_of_a_replayed_queue():
     runtime = with_paused_pod()
     scheduler = runtime.scheduler
     scheduler.advance(6)
-    assert not runtime.failures().closed
+    assert not runtime.resting()
     # These Runs reach no Pod until the what-if takes the affinity's plugin away.
     affinity = {"affinity": affinity_object(required=[term_object({"app": "absent"})])}
     *_, last = runtime.submit([Job(fields=affinity)] * 6)
     answer = ask(scheduler, last, without=["RunAffinity"])
     assert (answer["outcome"], answer["reason"]) == ("Waiting", "PodPaused")
-    assert "run-00009 and 4 other Runs would start before it" in answer["help"]["notes"]
+    assert "run-00008 and 4 other Runs would start before it" in answer["help"]["notes"]
 
 
 def test_a_copy_of_a_paused_pod_is_not_paused():
@@ -112,7 +140,7 @@ def test_the_standings_have_the_paused_pod_although_no_run_waits():
     scheduler = with_paused_pod().scheduler
     competition = Competition(scheduler.engine)
     (paused,) = competition.standings().document(scheduler.now.wall)["pausedPods"]
-    assert (paused["pod"], paused["failures"]) == ("py-0", 9)
+    assert (paused["pod"], paused["failures"]) == ("py-0", 8)
     assert competition.standings("other").paused == []
 
 

@@ -107,6 +107,12 @@ def test_the_pause_of_a_dump_is_restored_although_the_failed_runs_are_gone(file,
     assert [one["reason"] for one in plan["decisions"]] == ["PodPaused"]
 
 
+def test_the_pause_of_a_dump_without_outcomes_ends_at_its_recorded_time(document_of):
+    dump = HERE / "dumps/paused/0.15.7.json"
+    plans = [document_of("plan", "-f", dump, "--now", f"2026-01-02T03:04:{second}Z") for second in (12, 13)]
+    assert [plan["decisions"][0]["pod"] for plan in plans] == [None, "py-0"]
+
+
 def test_the_holds_of_a_dump_are_restored(document_of):
     dump = HERE / "dumps/0.3.0.json"
     plan = document_of("plan", "-f", dump, "--config", HERE / "configurations/0.3.0-supplied.yaml")

@@ -49,7 +49,7 @@ class EventReason(StrEnum):
     RUNTIME_POD_OVERSOLD = "RuntimePodOversold"
     """A Pod's usage was seen to exceed its capacity."""
     RUNTIME_POD_PAUSED = "RuntimePodPaused"
-    """A Pod is paused, because its Runs fail at once."""
+    """A Pod is paused, because it fails its Runs."""
     STRANDED_RUN = "StrandedRun"
     """The Run's Pod went away before the Run started, and the Run was made Pending again."""
     SCHEDULED = "Scheduled"

@@ -123,7 +123,7 @@ class EventSources:
 
     def paused(self, pod: RuntimePod) -> None:
         """Queue the Event for a paused Pod. The note has no count, so that repetitions form one series."""
-        note = "runs fail on it at once, far more often than on the other pods: drain it and replace it"
+        note = "runs fail on it far more often than on the other pods: drain it and replace it"
         self._add(Lane.AT_ONCE, EventContent(EventReason.RUNTIME_POD_PAUSED, pod_reference(pod), note))
 
     def taken_back(self, write: Write) -> None:

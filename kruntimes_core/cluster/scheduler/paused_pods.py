@@ -11,7 +11,7 @@ import asyncio
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.event_recorder.recorder import EventRecorder
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.engine.cache.pauses import FIRST_PAUSE
+from kruntimes_core.engine.cache.pauses import SHORTEST_REST
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.model.pod import failures_of
 
@@ -26,7 +26,7 @@ async def report_paused_pods(
     """
     quiet_until: dict[str, int] = {}
     while True:
-        await asyncio.sleep(FIRST_PAUSE.total_seconds())
+        await asyncio.sleep(SHORTEST_REST.total_seconds())
         now = clock.now().ticks
         quiet_until = {uid: until for uid, until in quiet_until.items() if until > now}
         for namespace, name in engine.cache.pauses.paused:
@@ -36,10 +36,10 @@ async def report_paused_pods(
             quiet_until[pod.uid] = now + repeat
             failures = failures_of(pod)
             log.warning(
-                "a runtime pod is paused, because its runs fail at once",
+                "a runtime pod is paused, because it fails its runs",
                 pod=f"{namespace}/{name}",
                 runtime=pod.runtime,
-                failed_in_a_row=failures.streak if failures else None,
+                failed_runs=failures.failed if failures else None,
             )
             if recorder is not None:
                 recorder.sources.paused(pod)

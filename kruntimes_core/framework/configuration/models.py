@@ -276,7 +276,7 @@ class Configuration(Section):
     """
 
     pause_failing_pods: bool = True
-    """Whether a Pod is paused if Runs fail on it at once, and far more often than on the other Pods of its
+    """Whether a Pod is paused if Runs fail on it far more often than on the other Pods of its
     Runtime. With `false`, a Pod with a full disk can fail most of the queue.
     """
 

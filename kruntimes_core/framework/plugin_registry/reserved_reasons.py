@@ -19,6 +19,7 @@ OF_THE_SCHEDULER = frozenset(
         "PluginError",
         "PodGone",
         "PodPaused",
+        "PodResting",
         "Queued",
         "RetryDelay",
         "RoomHeld",

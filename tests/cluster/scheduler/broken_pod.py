@@ -8,11 +8,15 @@ from kruntimes_core.fake_cluster.runtimes import run_life
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import RUNS
 
-STREAK = 20
+FAILURES = 20
 NUMBERS = count()
 
 
-def end_on_first_pod(site: SchedulerCluster, runs: int, end=run_life.fail) -> None:
+def lose_execution(run, now):
+    return run_life.fail(run, now, "ExecutionLost", "runtime execution not found")
+
+
+def end_on_first_pod(site: SchedulerCluster, runs: int, end=lose_execution) -> None:
     """Let this many Runs start on py-0, and end at once."""
     for _ in range(runs):
         name = f"ended-{next(NUMBERS)}"
@@ -27,5 +31,5 @@ async def break_first_pod(site: SchedulerCluster) -> None:
     site.pod("py-1", runs=1)
     site.start()
     await site.passes(1)
-    end_on_first_pod(site, STREAK)
+    end_on_first_pod(site, FAILURES)
     await site.passes(1)

@@ -14,7 +14,7 @@ from tests.cluster.dry_run.scene import Beside
 from tests.cluster.event_recorder.scene import EventWay
 from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster
 from tests.cluster.played import dry_run_scene, election_scene, event_scene
-from tests.cluster.scheduler.broken_pod import STREAK, break_first_pod, end_on_first_pod
+from tests.cluster.scheduler.broken_pod import FAILURES, break_first_pod, end_on_first_pod
 from tests.cluster.scheduler.scrapes import shown
 
 LINE = "a runtime pod is paused"
@@ -43,10 +43,10 @@ async def test_a_pause_that_ends_and_begins_is_reported_once_until_the_event_is_
         end_on_first_pod(site, 1, run_life.succeed)
         await site.passes(1)
         assert shown(site, "paused_pods") == {"": 0}
-        end_on_first_pod(site, STREAK)
+        end_on_first_pod(site, FAILURES)
     await site.passes(6)
     assert site.log.count(LINE) == 1
-    assert f"pod={NAMESPACE}/py-0 runtime=py failed_in_a_row={STREAK}" in site.log
+    assert f"pod={NAMESPACE}/py-0 runtime=py failed_runs={FAILURES}" in site.log
     (event,) = way.events
     assert (event["reason"], event["type"], event["action"]) == ("RuntimePodPaused", "Warning", "Pausing")
     assert (event["regarding"]["kind"], event["regarding"]["name"]) == ("Pod", "py-0")
@@ -65,7 +65,7 @@ async def test_a_standby_reports_a_paused_pod_only_once_it_leads(site: Replicate
     way = EventWay()
     second = site.replica("second", events=way.sink())
     await site.passes(1)
-    end_on_first_pod(site, STREAK)
+    end_on_first_pod(site, FAILURES)
     await site.passes(10)
     assert (first.log.count(LINE), second.log.count(LINE), way.calls) == (1, 0, [])
     assert shown(second, "paused_pods") == {}
@@ -82,9 +82,6 @@ async def test_a_run_that_waits_for_a_pause_has_its_reason_everywhere(
 ) -> None:
     site.run("long", pod="py-1")
     await break_first_pod(site)
-    # The first Run becomes the trial. It never starts, so the Pod stays closed.
-    site.run("trial")
-    await site.passes(6)
     site.run("waits")
     await site.passes(60)
     assert {key: value for key, value in shown(site, "waiting_runs").items() if value} == {
@@ -112,6 +109,6 @@ async def test_a_dry_run_gives_the_pause_as_the_cause_of_a_difference(
     other.binds("r", "py-0")
     found = await other.sees()
     assert (found.kind, found.plugin, found.reason, found.hints) == (kind, "", "PodPaused", ())
-    assert found.detail == f"its last {STREAK} Runs failed at once"
+    assert found.detail == f"{FAILURES} of its last {FAILURES} Runs failed"
     await site.passes(6)
     assert LINE not in site.log
