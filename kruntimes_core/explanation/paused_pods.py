@@ -11,7 +11,8 @@ from kruntimes_core.model.pod import RuntimePod, failures_of, is_paused, is_rest
 from kruntimes_core.model.times import format_time
 
 ABOUT_REPLACING = (
-    "The command waits until the Pod's Runs have ended, but the files of a workspace on it are lost"
+    "First read the status.message of its failed Runs, because Runs with a typo can pause a sound Pod for a"
+    " while. The command waits until the Pod's Runs have ended, but the files of a workspace on it are lost"
 )
 
 

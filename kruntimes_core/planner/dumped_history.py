@@ -97,7 +97,7 @@ class _Outcome(_Part):
 
 
 class _PodFailures(_Part):
-    outcomes: list[_Outcome] = []
+    outcomes: list[_Outcome] | None = None
     # Before 0.17.0 a dump had no outcomes, and only these say what became of a Pod.
     streak: _Count = 0
     paused: bool = False
@@ -178,7 +178,7 @@ class DumpedHistory:
     def restore_pauses(self, engine: Engine) -> None:
         """Give the engine the outcomes that the scheduler had kept. Call it after the Runs are listed."""
         for key, dumped in self._pods.items():
-            if dumped.outcomes:
+            if dumped.outcomes is not None:
                 engine.cache.pauses.restore(key, [PodRun(**dict(outcome)) for outcome in dumped.outcomes])
             elif dumped.paused:
                 pause = Failures(dumped.streak, dumped.streak, dumped.paused_until, dumped.paused_until)

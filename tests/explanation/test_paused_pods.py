@@ -6,6 +6,7 @@ from failing_pods import FailingRuntime, Job
 from kruntimes_core import Reject
 from kruntimes_core.explanation import Competition, Questions
 from kruntimes_core.testing.builders import NAMESPACE
+from kruntimes_core.testing.harness import PODS
 from kruntimes_core.testing.objects import affinity_object, term_object
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
 from tests.explanation.asking import ask, helps
@@ -109,6 +110,13 @@ def test_a_pod_whose_pause_is_over_takes_one_run_of_a_replayed_queue():
     answer = ask(scheduler, last, without=["RunAffinity"])
     assert (answer["outcome"], answer["reason"]) == ("Waiting", "PodPaused")
     assert "run-00008 and 4 other Runs would start before it" in answer["help"]["notes"]
+
+
+def test_a_paused_pod_is_no_model_for_missing_pods_although_the_pods_differ():
+    runtime = with_paused_pod()
+    runtime.scheduler.server.change(PODS, NAMESPACE, "py-1", {"metadata": {"labels": {"zone": "b"}}})
+    runtime.submit([Job(seconds=60)] * 12)
+    assert missing_pods(runtime)["like"] == "py-1"
 
 
 def test_a_copy_of_a_paused_pod_is_not_paused():

@@ -194,7 +194,8 @@ class Pauses:
         runtime = pod.runtime
         if runtime is not None:
             self._leave(pod, runtime)
-        pod.outcomes = sorted(outcomes)[-KEPT_OUTCOMES:]
+        now = self._clock.now.wall
+        pod.outcomes = sorted(run._replace(ended=min(run.ended, now)) for run in outcomes)[-KEPT_OUTCOMES:]
         pod.failed = sum(run.failed for run in pod.outcomes)
         if runtime is not None:
             self._join(pod, runtime.key)
