@@ -59,11 +59,13 @@ class InstalledGuard:
     client: Client
     count: int = 0
 
-    def pod(self, prefix: str = "runtime-py", namespace: str = SERVED, labels: Object = LABELS) -> str:
-        """Create a Pod on a node, and return its path."""
+    def pod(
+        self, prefix: str = "runtime-py", namespace: str = SERVED, labels: Object = LABELS, **fields: object
+    ) -> str:
+        """Create a Pod on a node, and return its path. fields: of its spec."""
         self.count += 1
         name = f"{prefix}-{self.count}"
-        spec = {"nodeName": "node", "containers": [{"name": "main", "image": "none"}]}
+        spec = {"nodeName": "node", "containers": [{"name": "main", "image": "none"}], **fields}
         made = self.client.create(
             PODS, {"metadata": {"name": name, "labels": labels}, "spec": spec}, namespace
         )
@@ -82,10 +84,14 @@ class InstalledGuard:
         return self.client.request("POST", f"{pod}/eviction{query}", body)
 
     def with_condition(self, status: str, kind: str = "DisruptionTarget", pod: str = "") -> str:
-        pod = pod or self.pod()
-        body = {"status": {"conditions": [{"type": kind, "status": status}]}}
+        return self.with_status(pod or self.pod(), conditions=[{"type": kind, "status": status}])
+
+    def without_grace(self, phase: str = "Running", **fields: object) -> str:
+        return self.with_status(self.pod(terminationGracePeriodSeconds=0, **fields), phase=phase)
+
+    def with_status(self, pod: str, **status: object) -> str:
         patched = self.client.request(
-            "PATCH", f"{pod}/status", body, content_type="application/merge-patch+json"
+            "PATCH", f"{pod}/status", {"status": status}, content_type="application/merge-patch+json"
         )
         assert patched.status == 200
         return pod
@@ -135,10 +141,14 @@ def guarded(
 
 
 SYSTEM = "system:serviceaccount:kube-system"
+REPLICA_SET, ALL_CONTROLLERS = f"{SYSTEM}:replicaset-controller", "system:kube-controller-manager"
 ASKED: dict[str, Callable[[InstalledGuard], Answer]] = {
     "a deletion": lambda s: s.delete(s.pod()),
     "a short grace period": lambda s: s.delete(s.pod(), gracePeriodSeconds=1),
-    "the ReplicaSet controller": lambda s: s.delete(s.pod(), f"{SYSTEM}:replicaset-controller"),
+    "the ReplicaSet controller": lambda s: s.delete(s.pod(), REPLICA_SET),
+    "a rollout without grace": lambda s: s.delete(s.without_grace(), REPLICA_SET),
+    "the same, if controllers share a user": lambda s: s.delete(s.without_grace(), ALL_CONTROLLERS),
+    "an eviction of a Pod without grace": lambda s: s.evict(s.without_grace()),
     "a disruption that was called off": lambda s: s.delete(s.with_condition("False")),
     "a Pod without app": lambda s: s.delete(s.with_heartbeat("runtime-py", {"runtime": "py"})),
     "a Pod with another app, whose runtimed is not ready": lambda s: s.delete(
@@ -155,6 +165,12 @@ ASKED: dict[str, Callable[[InstalledGuard], Answer]] = {
 }
 SKIPPED: dict[str, Callable[[InstalledGuard], Answer]] = {
     "force": lambda s: s.delete(s.pod(), gracePeriodSeconds=0),
+    "force on a Pod without grace": lambda s: s.delete(s.without_grace(), gracePeriodSeconds=0),
+    "a plain deletion of it, which looks the same": lambda s: s.delete(s.without_grace()),
+    "force by a controller": lambda s: s.delete(s.pod(), ALL_CONTROLLERS, gracePeriodSeconds=0),
+    "a rollout without grace or a node": lambda s: s.delete(s.without_grace(nodeName=""), REPLICA_SET),
+    "a failed Pod without grace": lambda s: s.delete(s.without_grace("Failed"), ALL_CONTROLLERS),
+    "a finished Pod without grace": lambda s: s.delete(s.without_grace("Succeeded"), ALL_CONTROLLERS),
     "a dry run": lambda s: s.delete(s.pod(), dryRun=["All"]),
     "a terminating Pod": lambda s: s.delete(s.terminating()),
     "a disruption": lambda s: s.delete(s.with_condition("True")),

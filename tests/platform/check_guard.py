@@ -80,3 +80,20 @@ def test_every_run_succeeds_and_starts_soon_during_10_rollouts(platform, runtime
     print(f"{dict(outcomes)}; {longest} waited longest, {waits[longest]:.1f} s")  # noqa: T201 - `-rP` shows it
     assert outcomes == {"Succeeded": len(waits)}
     assert waits[longest] < LONGEST_WAIT_SECONDS
+
+
+@pytest.mark.timeout(300)
+def test_a_rollout_ends_no_run_of_a_runtime_whose_grace_period_is_0(platform, runtime, tmp_path):
+    with guarded(platform):
+        roll_out(platform, runtime, {"template": {"spec": {"terminationGracePeriodSeconds": 0}}}, 4)
+        wait_for_retired(platform, runtime, set())
+        home = start_sandbox(runtime, "long", tmp_path)
+        assert runtime.pods()[home]["spec"]["terminationGracePeriodSeconds"] == 0
+
+        roll_out(platform, runtime, change(0), 4)
+
+        assert home in runtime.pods()
+        wait_for_retired(platform, runtime, {home})
+        call_sandbox(runtime, "long", tmp_path)
+        assert runtime.outcomes() == {"Succeeded": 2}
+        wait_for_retired(platform, runtime, set())

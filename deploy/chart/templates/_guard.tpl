@@ -114,9 +114,13 @@ matchConditions:
   - name: not-terminating
     expression: '!(request.operation == "DELETE" && has(oldObject.metadata.deletionTimestamp))'
   # `kubectl delete --force`, the kubelet and the garbage collector of Pods give no grace period.
+  # The API server fills in the Pod's own before it asks, so each deletion looks forced if that is 0. But a ReplicaSet never forces one.
   - name: not-forced
     expression: >-
-      !(request.operation == "DELETE" && has(request.options.gracePeriodSeconds) && request.options.gracePeriodSeconds == 0)
+      !(request.operation == "DELETE" && has(request.options.gracePeriodSeconds) && request.options.gracePeriodSeconds == 0) ||
+      (request.userInfo.username in ["system:serviceaccount:kube-system:replicaset-controller", "system:kube-controller-manager"] &&
+      has(oldObject.spec.terminationGracePeriodSeconds) && oldObject.spec.terminationGracePeriodSeconds == 0 &&
+      has(oldObject.spec.nodeName) && !(has(oldObject.status.phase) && oldObject.status.phase in ["Succeeded", "Failed"]))
   # Preemption and the eviction for a taint set this condition first, and must not wait for a Run.
   - name: not-disrupted
     expression: >-

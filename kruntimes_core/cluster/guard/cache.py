@@ -9,7 +9,6 @@ from typing import NamedTuple
 
 from kruntimes_core.cluster.drains import Key, is_guarded
 from kruntimes_core.cluster.informers.pause import Pause
-from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.fields import Object, condition, marked_for_deletion, members, text, texts
 from kruntimes_core.model.metadata import RETIRED_AT, is_drained, is_retired
@@ -32,7 +31,6 @@ class GuardedPod:
     retired_at: datetime | None
     fully_retired: bool
     """Whether it has both, and is drained. Without them it would stay for ever, outside its ReplicaSet."""
-    has_grace_period: bool
 
     @property
     def title(self) -> str:
@@ -90,7 +88,6 @@ def decode_pod(obj: Object) -> GuardedPod | None:
         retired=is_retired(labels) or retired_at is not None,
         retired_at=retired_at,
         fully_retired=is_retired(labels) and retired_at is not None and is_drained(annotations),
-        has_grace_period=members(obj.get("spec")).get("terminationGracePeriodSeconds") != 0,
     )
 
 
@@ -115,8 +112,7 @@ def decode_run(decoder: Decoder, obj: Object) -> PlacedRun | None:
 class GuardCache:
     """The Pods and the active Runs of the namespaces that the guard covers. Ended Runs take no memory."""
 
-    def __init__(self, log: Log) -> None:
-        self._log = log
+    def __init__(self) -> None:
         self.pods: dict[Key, GuardedPod] = {}
         self.retirements: dict[Key, Retirement] = {}
         self.paused: Mapping[str, Pause] = {}
@@ -129,16 +125,10 @@ class GuardCache:
         return sorted(run.key[1] for run in self._runs_by_pod.get(pod.key, {}).values() if run.keeps(pod))
 
     def put_pod(self, pod: GuardedPod) -> None:
-        """Store a version of a Pod and track its retirement. Warn if a new Pod cannot be guarded."""
+        """Store a version of a Pod and track its retirement."""
         before = self.pods.get(pod.key)
         self.pods[pod.key] = pod
         is_new = before is None or before.uid != pod.uid
-        if is_new and not pod.has_grace_period:
-            self._log.warning(
-                "this Pod is not guarded, because each deletion of it looks forced:"
-                " remove terminationGracePeriodSeconds: 0 from its Runtime, under kruntimes drain",
-                pod=pod.title,
-            )
         if is_new or not pod.fully_retired:
             self.retirements.pop(pod.key, None)
         if pod.retired:

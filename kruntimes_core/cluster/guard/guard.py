@@ -49,7 +49,7 @@ class Guard(Collector):
         limit_seconds: how long a retired Pod may keep its Runs, or 0 for no limit.
         """
         api = PodApi(transport, clock)
-        cache = GuardCache(log)
+        cache = GuardCache()
         self._api = api
         self._cache = cache
         self.admission = DeletionReviewer(api, cache, log, namespaces)
@@ -115,7 +115,6 @@ class Guard(Collector):
         retired = [
             self._deleter.retired_seconds(retirement.pod) for retirement in self._cache.retirements.values()
         ]
-        unprotected = sum(not pod.has_grace_period for pod in self._cache.pods.values())
         paused = len(self._cache.paused)
         yield _counter(
             "requests",
@@ -142,7 +141,6 @@ class Guard(Collector):
                 max(retired, default=0),
             ),
             ("paused_namespaces", "Namespaces whose Runs or Pods the guard cannot read.", paused),
-            ("unprotected_pods", "Pods that are not guarded, because their grace period is 0.", unprotected),
         ):
             yield GaugeMetricFamily(_PREFIX + name, text, value)
 

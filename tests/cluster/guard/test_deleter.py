@@ -5,12 +5,11 @@ import asyncio
 import pytest
 from virtual.calls import always, status, target
 
-from embedded.bodies import pod_body
 from kruntimes_core.cluster.drains import QUIET_SECONDS
 from kruntimes_core.cluster.guard.cache import GuardedPod, PlacedRun
 from kruntimes_core.model.metadata import RETIRED, UNSCHEDULABLE
 from tests.cluster.guard.scene import REPLICA_SET, RUN_SECONDS, Replica, retired, with_guard
-from tests.cluster.scaling.scene import ALL, annotate, annotations, place
+from tests.cluster.scaling.scene import ALL, annotations, place
 from tests.fake_cluster.runtimes.scene import NAMESPACE, passes, phases
 
 
@@ -137,15 +136,6 @@ async def test_the_time_limit_counts_from_the_first_request(site, guard):
     assert "deleted at the time limit, with its Runs pod=default/py-0 runs=long" in site.lines.getvalue()
 
 
-@with_guard
-async def test_a_pod_without_a_grace_period_is_reported_once(site, guard):
-    labels = {"runtime": "py", "app": "kruntimes-py"}
-    site.create("pods", pod_body("hasty", spec={"terminationGracePeriodSeconds": 0}, labels=labels))
-    annotate(site, "hasty", {"a": "change"})
-    await passes(1)
-    assert guard.metric("unprotected_pods") == site.lines.getvalue().count("this Pod is not guarded") == 1
-
-
 @pytest.mark.parametrize(
     ("uid", "started", "ready", "keeps"),
     [
@@ -158,7 +148,7 @@ async def test_a_pod_without_a_grace_period_is_reported_once(site, guard):
 )
 def test_which_runs_keep_a_pod(uid, started, ready, keeps):
     key, marks = (NAMESPACE, "py-0"), {"retired": True, "retired_at": None, "fully_retired": True}
-    pod = GuardedPod(key=key, uid="u", version="1", runtime="py", ready=ready, has_grace_period=True, **marks)
+    pod = GuardedPod(key=key, uid="u", version="1", runtime="py", ready=ready, **marks)
     assert PlacedRun((NAMESPACE, "run"), key, uid, started).keeps(pod) is keeps
 
 
