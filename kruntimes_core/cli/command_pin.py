@@ -1,8 +1,9 @@
 """Pins the command of `drain` to the drained cluster and namespace, through its `KUBECONFIG`.
 
-The first file of that list wins for the current context, and for a context of the same name. So the pin also
-reaches a kubectl in a script. Helm must not follow it to another namespace, where `helm upgrade --install`
-would install a second release.
+The pin is a kubeconfig at both ends of that list, so it also reaches the clients in a script. For kubectl and
+Helm, the first file wins. The official Python client takes a context from the first file that has it, but
+`current-context` from the last. Helm must not follow the pin to another namespace, where
+`helm upgrade --install` would install a second release.
 """
 
 from __future__ import annotations
@@ -59,7 +60,7 @@ class Pin:
 
     @contextmanager
     def applied(self) -> Iterator[dict[str, str]]:
-        """Yield the environment of the command. Raises `InputError` if the pin cannot be written."""
+        """Yield the environment of the command. Raises `InputError` if the pin cannot be passed to it."""
         with ExitStack() as cleanup:
             try:
                 # It has a folder, because kubectl puts a lock file beside it to store a renewed token.
@@ -70,11 +71,23 @@ class Pin:
                 raise InputError(
                     "cannot write a temporary kubeconfig for the command: set TMPDIR to a writable folder"
                 ) from error
-            context = self.connection.context
-            variables = {"KUBECONFIG": os.pathsep.join([str(file), *(context.paths if context else ())])}
+            variables = {"KUBECONFIG": self._kubeconfig_list(file)}
             if self.moves_helm:
                 variables["HELM_NAMESPACE"] = NO_HELM_NAMESPACE
             yield {**self.environment, **variables}
+
+    def _kubeconfig_list(self, pin: Path) -> str:
+        """Return the value of `KUBECONFIG`. Raises `InputError` for a path that clients would split."""
+        why = "has a colon in its path, so KUBECONFIG cannot pass it to the command"
+        if os.pathsep in str(pin):
+            raise InputError(f"the temporary kubeconfig {pin} {why}: set TMPDIR to a folder without one")
+        context = self.connection.context
+        if context is None:
+            return str(pin)
+        for path in context.paths:
+            if os.pathsep in path:
+                raise InputError(f"the kubeconfig {path} {why}: rename the file or folder")
+        return os.pathsep.join([str(pin), *context.paths, str(pin)])
 
     def _kubeconfig(self) -> dict[str, object]:
         """Return the content of the pin. It only refers to credentials."""

@@ -2,6 +2,7 @@
 
 import json
 import shlex
+import tempfile
 from dataclasses import replace
 from pathlib import Path
 
@@ -123,6 +124,35 @@ def test_a_command_for_another_namespace_is_refused_before_any_write(idle_pod, c
     (line,) = capfd.readouterr().err.splitlines()
     assert line.startswith("error: kubectl uses namespace team, but drain uses namespace default, ")
     assert (idle_pod(), Path("started").exists()) == (before, False)
+
+
+@pytest.mark.parametrize("options", ["", "--dry-run"])
+@pytest.mark.parametrize("where", ["option", "working directory", "TMPDIR"])
+def test_a_path_with_a_colon_is_refused_before_any_write(idle_pod, monkeypatch, capfd, where, options):
+    folder = Path("a:b").absolute()
+    folder.mkdir()
+    (folder / "config").write_text(Path("config").read_text())
+    if where == "option":
+        options += " --kubeconfig=a:b/config"
+    elif where == "TMPDIR":
+        monkeypatch.setattr(tempfile, "tempdir", str(folder))
+    else:
+        monkeypatch.chdir(folder)
+    before = idle_pod()
+
+    assert main(["drain", "--pod=py-1", *options.split(), "--", "touch", "started"]) == 2
+
+    (line,) = capfd.readouterr().err.splitlines()
+    assert f"{folder}" in line
+    assert "has a colon" in line
+    assert ("set TMPDIR" in line) is (where == "TMPDIR")
+    assert (idle_pod(), Path("started").exists()) == (before, False)
+
+
+@pytest.mark.usefixtures("idle_pod")
+def test_a_drain_without_a_command_accepts_a_path_with_a_colon():
+    Path("config").rename("a:b")
+    assert main(["drain", "--pod=py-1", "--kubeconfig=a:b"]) == 0
 
 
 @pytest.mark.usefixtures("idle_pod")

@@ -1,7 +1,8 @@
-"""The real kubectl and Helm follow the pin of `drain`, and Helm installs no second release."""
+"""The real kubectl, Helm and Python client follow the pin of `drain`, and Helm installs no second release."""
 
 import json
 import subprocess
+import sys
 
 import pytest
 import yaml
@@ -16,6 +17,14 @@ from tests.deploy.operator_shell import operator
 __all__ = ["operator"]
 
 PATCH = """kubectl patch runtime py --type merge --patch '{"spec": {"port": 9000}}'"""
+PYTHON_PATCH = """
+from kubernetes import client, config
+
+config.load_kube_config()
+namespace = config.list_kube_config_contexts()[1]["context"]["namespace"]
+patch = client.CustomObjectsApi().patch_namespaced_custom_object
+patch("kruntimes.io", "v1alpha1", namespace, "runtimes", "py", {"spec": {"port": 9000}})
+"""
 
 
 @pytest.fixture
@@ -49,7 +58,10 @@ def test_kubectl_in_a_script_changes_only_the_drained_namespace(operator, namesp
     assert operator.kubeconfig.read_text() == before
 
 
-def test_kubectl_gets_the_drained_context(operator, namespace, staging):
+@pytest.mark.parametrize(
+    "script", [["sh", "-c", PATCH], [sys.executable, "-c", PYTHON_PATCH]], ids=["kubectl", "Python"]
+)
+def test_a_script_gets_the_drained_context(operator, namespace, staging, script):
     operator.write_manifest()
     operator.run(f"kubectl apply -f runtime.yaml; kubectl apply -f runtime.yaml -n {staging}")
     config = yaml.safe_load(operator.kubeconfig.read_text())
@@ -57,9 +69,21 @@ def test_kubectl_gets_the_drained_context(operator, namespace, staging):
     config["contexts"].append({"name": "staging", "context": other})
     operator.kubeconfig.write_text(json.dumps(config))
 
-    assert main(["drain", "py", "--context=staging", "--", "sh", "-c", PATCH]) == 0
+    assert main(["drain", "py", "--context=staging", "--", *script]) == 0
 
     assert ports(operator, namespace, staging) == [9092, 9000]
+
+
+def test_kubectl_can_write_to_the_kubeconfig_although_the_pin_is_listed_twice(operator, staging):
+    """It locks each file of the list before it stores a renewed token, and fails if a lock exists."""
+    operator.write_manifest()
+    operator.run(f"kubectl apply -f runtime.yaml -n {staging}")
+    (user,) = yaml.safe_load(operator.kubeconfig.read_text())["users"]
+    store = ["kubectl", "config", "set-credentials", user["name"], "--username=renewed"]
+
+    assert main(["drain", "py", "-n", staging, "--", "env", *store]) == 0
+
+    assert "renewed" in operator.kubeconfig.read_text()
 
 
 def test_in_a_pod_kubectl_uses_the_service_account_in_the_drained_namespace(
