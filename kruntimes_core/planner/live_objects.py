@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import replace
-from datetime import UTC, datetime
-from email.utils import parsedate_to_datetime
 from typing import Any, TypeVar
 
 from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind
+from kruntimes_core.cluster.client.requests import server_time
 from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES, ApiResource
-from kruntimes_core.cluster.client.transport import Call, Transport, TransportError
+from kruntimes_core.cluster.client.transport import Transport
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.informers.event_handler import resource_event_handlers, watched_object_handler
 from kruntimes_core.cluster.informers.lister_watcher import ListerWatcher
@@ -27,7 +26,6 @@ from kruntimes_core.planner.planner import PlanInput
 from kruntimes_core.planner.watched_input import WatchedInput, declared_watches
 
 T = TypeVar("T")
-_CALL_SECONDS = 10.0
 
 
 async def read_live(transport: Transport, namespace: str | None, clock: Clock) -> Reading:
@@ -54,7 +52,7 @@ async def read_live(transport: Transport, namespace: str | None, clock: Clock) -
         tolerated.append(FailureKind.FORBIDDEN)
     workspaces = await listed(WORKSPACES, *tolerated)
     # Pods come last, right after the time: their heartbeats must not age while a long list of Runs is read.
-    time = DumpTime(taken=await _server_time(transport) or clock.now().wall)
+    time = DumpTime(taken=await server_time(transport, clock))
     pods = await listed(PODS)
     return Reading(
         world=PlanInput(runs=runs, pods=pods, workspaces=workspaces, time=time, only_namespace=namespace),
@@ -117,15 +115,3 @@ async def list_runs(
     run_handler = next(handler for handler in handlers if handler.resource == RUNS)
     handler = replace(run_handler, decode=decode)
     return list((await ListerWatcher(transport, handler, clock).list()).observations)
-
-
-async def _server_time(transport: Transport) -> datetime | None:
-    """Ask for the API server's time, because a wrong local clock could make every heartbeat stale.
-
-    Return None if the server sends no time.
-    """
-    try:
-        response = await transport.request(Call(method="GET", path="/version", timeout_seconds=_CALL_SECONDS))
-        return parsedate_to_datetime(response.headers.get("date", "")).astimezone(UTC)
-    except (TransportError, ValueError):
-        return None

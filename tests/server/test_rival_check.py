@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -14,6 +15,7 @@ from kruntimes_core.cli.main import main
 from kruntimes_core.cluster.client.errors import unavailable
 from kruntimes_core.cluster.client.resources import LEASE
 from kruntimes_core.cluster.client.transport import Call, TransportError
+from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.leader_election.leader_lookup import LeaderLookup
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.model.times import micro_time
@@ -81,12 +83,23 @@ def test_it_refuses_beside_a_leader_of_the_same_runs(start, capfd, leader, optio
         ({}, f"--leader-elect --lease-namespace={SYSTEM}"),
         ({"arguments": ["--namespaces=a"]}, "--namespaces=b"),
         ({"has_pod": False}, "--namespaces=b"),
-        ({"age": 601}, ""),
+        ({"age": 602}, ""),
         ({"holder": ""}, ""),
     ],
 )
 def test_it_starts_if_it_competes_with_no_leader(start, leader, options):
     assert start(cluster(**leader), options) == 0
+
+
+@pytest.mark.parametrize(("ahead", "age", "code"), [(700, 0, 2), (-700, 602, 0)])
+def test_the_clock_of_the_api_server_decides_whether_a_lease_is_live(start, monkeypatch, ahead, age, code):
+    class WrongClock(SystemClock):
+        def now(self):
+            right = super().now()
+            return replace(right, wall=right.wall + timedelta(seconds=ahead))
+
+    monkeypatch.setattr(assembly, "LeaderLookup", lambda transport, _: LeaderLookup(transport, WrongClock()))
+    assert start(cluster(age=age)) == code
 
 
 def test_a_leader_whose_pod_cannot_be_read_may_serve_any_namespace(start):

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
 
 from kruntimes_core.cluster.client.errors import Status, refused, status_of, unavailable
 from kruntimes_core.cluster.client.json_body import read_json
@@ -50,3 +52,17 @@ async def get_object(
     if not isinstance(body, dict):
         raise unavailable(verb, title, "the response is not an object")
     return body
+
+
+async def server_time(transport: Transport, clock: Clock) -> datetime:
+    """Return the API server's time in whole seconds, or this machine's if the response has none.
+
+    Times in objects come from the cluster, and a laptop's clock may be far from them. Raises `ApiFailure` if
+    no response arrives.
+    """
+    call = Call(method="GET", path="/version", timeout_seconds=CALL_SECONDS)
+    response = await send(transport, call, "get", "the API server's time")
+    try:
+        return parsedate_to_datetime(response.headers.get("date", "")).astimezone(UTC)
+    except ValueError:
+        return clock.now().wall

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from itertools import pairwise
 
 from kruntimes_core.cluster.client.errors import (
@@ -12,7 +13,7 @@ from kruntimes_core.cluster.client.errors import (
     FailureKind,
     in_namespace,
 )
-from kruntimes_core.cluster.client.requests import get_object
+from kruntimes_core.cluster.client.requests import get_object, server_time
 from kruntimes_core.cluster.client.resources import LEASE, LEASES, PODS, ApiResource
 from kruntimes_core.cluster.client.transport import Transport
 from kruntimes_core.cluster.clock import Clock
@@ -109,6 +110,8 @@ class LeaderLookup:
         own_lease_namespace: where it takes part in the election, and so waits for the holder.
         own_namespace: as for `find`.
         """
+        # The time comes first, so that a Lease does not age while a slow response is on its way.
+        now = await server_time(self._transport, self._clock)
         try:
             leases = await self._search(own_namespace)
         except ApiFailure as failure:
@@ -117,16 +120,9 @@ class LeaderLookup:
             return None
         for lease in leases:
             is_other = _namespace(lease) != own_lease_namespace
-            if is_other and self._is_live(lease) and await self._serves_any(lease, namespaces):
+            if is_other and _is_live(lease, now) and await self._serves_any(lease, namespaces):
                 return lease.holder, _namespace(lease)
         return None
-
-    def _is_live(self, lease: Lease) -> bool:
-        """Return whether a Lease has a holder, and has not expired by this machine's clock."""
-        renewed = parse_time(lease.spec.get("renewTime"))
-        if not lease.holder or renewed is None:
-            return False
-        return (self._clock.now().wall - renewed).total_seconds() < (lease.seconds or LEASE_SECONDS)
 
     async def _serves_any(self, lease: Lease, namespaces: Sequence[str]) -> bool:
         """Return whether the holder of a Lease may serve one of these namespaces, or any if empty."""
@@ -209,6 +205,14 @@ def debug_port(pod: Json) -> int:
     words = [word for container in pod["spec"]["containers"] for word in _command_line(container)]
     ports = _DEBUG_PORT.findall(" ".join(words))
     return int(ports[-1] or 0) if ports else 0
+
+
+def _is_live(lease: Lease, now: datetime) -> bool:
+    """Return whether a Lease has a holder, and has not expired."""
+    renewed = parse_time(lease.spec.get("renewTime"))
+    if not lease.holder or renewed is None:
+        return False
+    return (now - renewed).total_seconds() < (lease.seconds or LEASE_SECONDS)
 
 
 def _listed_namespaces(pod: Json) -> frozenset[str]:
