@@ -97,7 +97,7 @@ def usable_configuration(
 
 def unusable_error(error: InputError) -> InputError:
     """Return the error for a configuration that works in the scheduler, but fails here with `error`."""
-    return InputError(f"{SCHEDULERS} cannot be used here, so give it with --config; {error}")
+    return InputError(f"{SCHEDULERS} cannot be used here, so give a corrected one with --config; {error}")
 
 
 def version_warnings(profiles: Profiles, scheduler_versions: Mapping[str, str]) -> Iterator[str]:

@@ -83,6 +83,9 @@ def test_the_quota_of_a_dump_applies_unless_a_configuration_is_given(plan):
         ({"apiVersion": "kruntimes.io/config/v2"}, "config/v2"),
         ({"ofALaterRelease": True}, "ofALaterRelease"),
         (enabling("FairShare", limits=3), "limits"),
+        # A scheduler of 0.16.0 accepted these two.
+        ({"plugins": {"enabled": [{"name": "Quota"}]}}, "limits: is required"),
+        (enabling("FairShare", resources=["nvidia.com/gpu"]), "no Pod can advertise"),
         (enabling("Gpu"), "this machine lacks: Gpu: "),
     ],
 )

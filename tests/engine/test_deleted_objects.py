@@ -84,7 +84,7 @@ def test_no_cache_or_record_keeps_them(name, monkeypatch):
     # The timers and the journal keep a fixed number of old entries.
     monkeypatch.setattr(clock, "_CLEANED_EVERY", 5)
     cluster = Cluster()
-    cluster.enable(plugin_named(name))
+    cluster.enable(plugin_named(name), arguments={"limits": {}} if name == "Quota" else None)
     roots = held_by(cluster)
     roots[0].journal.most = 5
     for number in range(2):

@@ -67,4 +67,5 @@ def test_a_similar_rule_gets_no_note(checked, body):
 def test_a_supplied_plugin_and_its_subclass_get_no_note(name):
     registry = PluginRegistry()
     registry.register("Subclass", type("Subclass", (registry.load(name).value,), {}))
-    assert [check_conformance(registry, plugin).notes for plugin in (name, "Subclass")] == [[], []]
+    arguments = {"limits": {}} if name == "Quota" else None
+    assert [check_conformance(registry, plugin, arguments).notes for plugin in (name, "Subclass")] == [[], []]

@@ -149,16 +149,11 @@ def test_bad_arguments_are_refused(arguments: dict[str, Any]) -> None:
         Cluster().enable("FairShare", arguments=arguments)
 
 
-@pytest.mark.parametrize(
-    ("name", "warns"), [("nvidia.com/gpu", True), ("x" * 55, True), ("x" * 54, False), ("gpu", False)]
-)
-def test_resources_that_no_pod_can_advertise_load_with_a_warning(
-    caplog: pytest.LogCaptureFixture, name: str, warns: bool
-) -> None:
-    cluster = sharing(resources=[name])
-    burst(cluster, "a", 1)
-    assert placed(cluster) == {"a": 1}
-    assert (f"no Pod can advertise {name!r}" in caplog.text) == warns
+@pytest.mark.parametrize("name", ["nvidia.com/gpu", "x" * 55])
+def test_a_share_of_a_resource_that_no_pod_can_advertise_is_refused(name: str) -> None:
+    sharing(resources=["gpu", "x" * 54])
+    with pytest.raises(InputError, match=f"resources: no Pod can advertise '{name}'"):
+        sharing(resources=["runs", name])
 
 
 @pytest.mark.parametrize("name", ["nvidia.com/gpu", "x" * 55])

@@ -1,6 +1,6 @@
 """Which Runs a limit applies to, what a waiting Run is told, and which arguments are refused."""
 
-from typing import Any
+from typing import Any, ClassVar
 
 import pytest
 
@@ -107,7 +107,14 @@ def test_each_limit_declares_the_runs_that_it_applies_to() -> None:
     } == {'limits.tenant."*".gpu': ["web"], "limits.tenant.ml.gpu": ["ml"], 'limits.tenant."".runs': ["none"]}
 
 
+def test_the_limits_are_required_but_may_be_empty() -> None:
+    Cluster().enable("Quota", arguments={"limits": {}})
+    with pytest.raises(InputError, match="limits: is required"):
+        Cluster().enable("Quota")
+
+
 class TestContract(PluginContract):
     plugin = "Quota"
+    arguments: ClassVar = {"limits": {"tenant": {"*": {"runs": 1}}}}
     host_api = "1.7"
     strict = True

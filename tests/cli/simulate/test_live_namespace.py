@@ -108,7 +108,7 @@ def test_other_commands_and_files_still_get_the_saved_pods(command):
 @pytest.mark.heavy
 @pytest.mark.parametrize("line", ["simulate", "compare quota.yaml --seeds 1"])
 def test_the_first_line_and_the_document_say_that_a_limit_is_counted_in_one_namespace(command, line):
-    Path("quota.yaml").write_text("plugins: {enabled: [Quota]}")
+    Path("quota.yaml").write_text("plugins: {enabled: [{name: Quota, arguments: {limits: {}}}]}")
     out, notes = command(f"{line} --live --config quota.yaml -n team-a -o json")
     first = notes.splitlines()[0].removeprefix("warning: ")
     assert "only team-a was read" in first

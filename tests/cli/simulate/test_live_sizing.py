@@ -68,7 +68,7 @@ def test_another_runtime_can_be_sized(simulate):
 def test_a_limit_on_all_namespaces_gives_a_number_only_if_all_were_read(
     simulate, tmp_path, monkeypatch, served, options, gives_number
 ):
-    (tmp_path / "defaults.yaml").write_text("plugins: {enabled: [Quota]}")
+    (tmp_path / "defaults.yaml").write_text("plugins: {enabled: [{name: Quota, arguments: {limits: {}}}]}")
     page = {"apiVersion": "kruntimes.io/namespaces/v1", "namespaces": served}
     monkeypatch.setattr(ClusterAccess, "get", lambda *_: page)
     code, out, errors = simulate({}, ALL_RUNS, *options)

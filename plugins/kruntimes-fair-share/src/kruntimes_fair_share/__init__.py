@@ -5,9 +5,8 @@ resource of the Runtime, or of any that `resources` lists. The scheduler adds th
 the tenant with the smallest sum first.
 """
 
-import logging
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Annotated, ClassVar
 
@@ -25,14 +24,12 @@ from kruntimes_core import (
     Request,
     Requirement,
     Usage,
-    can_be_advertised,
     hookimpl,
 )
 
 _NAME = "[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
 _LABEL = f"^([a-z0-9.-]+/)?{_NAME}$"
 _NO_TENANT = '""'
-_log = logging.getLogger(__name__)
 Weight = Annotated[float, Field(ge=1e-6, le=1e6, strict=True)]
 
 
@@ -66,7 +63,7 @@ class FairShare:
         @field_validator("resources")
         @classmethod
         def _check_counted_resources(cls, given: list[str] | None) -> list[str] | None:
-            for name in filter(can_be_advertised, given or ()):
+            for name in given or ():
                 Limits.check_resource(name)
             return given
 
@@ -85,7 +82,6 @@ class FairShare:
         self._limits = Limits(arguments.tenant_label, arguments.limits)
         self._resources = arguments.resources
         self.applies_to = _subjects(arguments, self._limits)
-        _warn_of_impossible_names(arguments.resources or ())
 
     @hookimpl
     def group_cost(self, group: str, used: Mapping[str, int], capacity: Capacity) -> float:
@@ -103,17 +99,6 @@ class FairShare:
     def admit(self, state: tuple[Claim, ...], namespace_usage: Usage) -> Reject | None:
         """Reject the Run if it would exceed a limit, and permanently if it exceeds one on its own."""
         return Limits.rejection(state, namespace_usage, reached="LimitReached", too_large="LargerThanLimit")
-
-
-def _warn_of_impossible_names(resources: Iterable[str]) -> None:
-    """Warn of each resource that no Pod can advertise. A stored configuration with one must still open."""
-    for name in resources:
-        if not can_be_advertised(name):
-            _log.warning(
-                "no Pod can advertise %r, so it counts for no share: in resources, write the name that the"
-                " Pods advertise, such as 'gpu' for 'nvidia.com/gpu'",
-                name,
-            )
 
 
 def _subjects(arguments: FairShare.Arguments, limits: Limits) -> dict[str, dict[str, object]]:

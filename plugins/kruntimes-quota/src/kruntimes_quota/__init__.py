@@ -17,7 +17,8 @@ class Quota:
 
         model_config = ConfigDict(use_attribute_docstrings=True)
 
-        limits: Limits.TableByLabel = {}
+        # This has no default, because the bare name may be meant for a user's own file that is missing.
+        limits: Limits.TableByLabel
         """By label, value and resource: the most that these Runs may use, over all served namespaces."""
 
     host_api: ClassVar[str] = ">=1.7,<2"
