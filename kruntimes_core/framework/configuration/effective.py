@@ -99,11 +99,11 @@ def effective_document(
     """Return a configuration document that lists every setting and active plugin, with secrets masked.
 
     See `active_entries` for `defaults` and for the errors. The names in `disabled` stay beside `"*"`, which
-    disables no plugin file, inherited rule or constraint. Without `defaults`, only those of supplied or
+    disables no plugin file, inherited plugin or constraint. Without `defaults`, only those of supplied or
     active plugins stay, because a scheduler's document is loaded on other machines, where the name of a
     plugin that is not installed would be refused.
 
-    An inherited rule whose score is off gets no entry in its profile, because an entry turns the score on.
+    An inherited plugin whose score is off gets no entry in its profile, because an entry turns the score on.
     """
     entries = list(active_entries(configuration, registry, defaults=defaults))
     document = _plain(configuration.model_dump(mode="json", by_alias=True))

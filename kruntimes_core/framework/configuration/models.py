@@ -171,13 +171,13 @@ class PluginSet(Section):
 
     disabled: Annotated[tuple[Name, ...], Listed] = ()
     """A list of plugins that are neither called nor imported. `"*"` leaves those in `enabled`, in the order
-    of that list. They are followed by the plugins that only their name disables: plugin files, the rules that
+    of that list. They are followed by the plugins that only their name disables: plugin files, those that
     a profile inherits, RunAffinity and WorkspacePlacement.
     """
 
     enabled: Annotated[tuple[NameOrPlugin, ...], Listed] = ()
     """A list of plugins, by name or with weight and arguments. The five default plugins keep their places.
-    The others follow in the order of this list. Then come the rules that a profile inherits, and then the
+    The others follow in the order of this list. Then come those that a profile inherits, and then the
     rest in the order of their names.
     """
 
@@ -185,7 +185,8 @@ class PluginSet(Section):
 class ProfileSection(Section):
     """A further profile, whose plugins place the Runs of its Runtimes.
 
-    It inherits the rules of the top level. All profiles share one queue and its order.
+    It inherits the rules of the top level, and its plugins for holds and groups. All profiles share one queue
+    and its order.
     """
 
     name: Name
@@ -195,8 +196,9 @@ class ProfileSection(Section):
     """The Runtimes (`spec.runtime`) whose Runs it places, at least one. A Runtime has only one profile."""
 
     plugins: PluginSet = PluginSet()
-    """Its plugins, beside the default ones and the top level's rules: the plugins that filter, admit,
-    validate or reserve. The arguments of an entry replace the inherited ones key by key.
+    """Its plugins, beside the default ones and those that it
+    [inherits](../operate/configure.md#profiles). The arguments of a rule's entry replace the inherited ones
+    key by key.
     """
 
 
@@ -329,7 +331,7 @@ class ConfiguredProfile:
     plugins: PluginSet
     path: Path
     top_level: ConfiguredProfile | None = None
-    """The default profile, whose rules this one inherits. It is None for the default profile itself."""
+    """The default profile, from which this one inherits. It is None for the default profile itself."""
 
 
 def configured_profiles(configuration: Configuration) -> Iterator[ConfiguredProfile]:

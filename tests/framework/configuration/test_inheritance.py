@@ -1,6 +1,7 @@
 """A profile keeps the rules of the top level, and only a rule's name drops it."""
 
 import json
+from pathlib import Path
 
 import pytest
 from jsonschema import Draft202012Validator
@@ -14,7 +15,7 @@ from kruntimes_core.framework.configuration import (
     effective_document,
     load_configuration,
 )
-from kruntimes_core.framework.plugin_registry import LoadError, PluginRegistry
+from kruntimes_core.framework.plugin_registry import LoadError, PluginFile, PluginRegistry
 from kruntimes_core.framework.profile import CurrentCall
 from kruntimes_core.testing.objects import pod_object, run_object
 from tests.planner.planning import Plan, document_of
@@ -118,16 +119,100 @@ def test_a_profile_spreads_although_the_top_level_packs():
         ("filter", True),
         ("admit", True),
         ("prefilter", True),
-        ("reserve", True),
         ("filter queue_key", True),
         ("score", False),
         ("prefilter score reserve", False),
         ("queue_key", False),
-        ("postfilter", False),
+        ("postfilter", True),
     ],
 )
-def test_only_a_plugin_that_refuses_runs_is_inherited(with_rule, hooks, is_inherited):
+def test_only_a_plugin_that_refuses_runs_or_holds_pods_is_inherited(with_rule, hooks, is_inherited):
     assert ("Rule" in batch_of(document([RULE]), with_rule(*hooks.split()))) is is_inherited
+
+
+BACKFILL = {"name": "Backfill", "arguments": {"afterSeconds": 0}}
+NO_HOLDS = """
+class {name}:
+    on_by_default = False
+    @hookimpl
+    def postfilter(self, run): return None
+"""
+GROUPS = """
+class {name}:
+    on_by_default = False
+    group_label = "tenant"
+    @hookimpl
+    def group_cost(self, group): return 1
+"""
+
+
+@pytest.mark.parametrize(
+    ("own", "disabled", "held"),
+    [(["MostLoaded"], [], ["large"]), (["MostLoaded"], ["*"], ["large"]), ([], ["Backfill"], [])],
+)
+def test_a_profile_keeps_the_holds_unless_it_drops_them_by_name(own, disabled, held):
+    busy = run_object("busy", runtime="torch", requests={"gpu": 1}, pod="a")
+    large = run_object("large", runtime="torch", requests={"gpu": 4})
+    profiles = build_profiles(read(document([BACKFILL], own, disabled)), PluginRegistry())
+    assert [hold["run"] for hold in document_of([pod("a"), busy, large], profiles).get("holds", [])] == held
+
+
+def test_a_profile_that_enables_a_plugin_for_holds_inherits_none(environment):
+    environment.supplied()
+    environment.install("Rule", source("postfilter"))
+    environment.install("Own", NO_HOLDS)
+    registry = environment.registry()
+    assert list(batch_of(document([RULE], ["Own"]), registry)) == [*DEFAULTS, "Own"]
+    again = {"name": "Rule", "arguments": {"label": "zone"}}
+    assert batch_of(document([RULE], [again]), registry)["Rule"].arguments == {"label": "zone"}
+    with pytest.raises(ConfigurationError, match="each hold Pods, but only one may"):
+        batch_of(document([RULE], [again, "Own"]), registry)
+
+
+def test_a_profile_keeps_the_plugin_that_orders_groups(environment):
+    environment.supplied()
+    environment.install("Groups", GROUPS)
+    assert batch_of(document(["Groups"]), environment.registry())["Groups"].group_label == "tenant"
+
+
+def test_a_rate_limit_is_not_doubled_unless_the_profile_names_it():
+    file = PluginFile.read(str(Path(__file__).parents[3] / "docs/examples/time/rate_limit.py"))
+    registry = PluginRegistry(files=[file])
+    for top in ([], ["RateLimit"]):
+        with pytest.raises(ConfigurationError) as raised:
+            batch_of(document(top, ["MostLoaded"]), registry)
+        assert str(raised.value) == (
+            "c.json:1: profiles[0].plugins: profile batch cannot inherit RateLimit, because each profile"
+            " would count for itself, so that together they exceed its limit: name it in"
+            " profiles[0].plugins.enabled to give the profile its own count, or in"
+            " profiles[0].plugins.disabled to exempt the profile's Runs"
+        )
+    assert "RateLimit" in batch_of(document([], ["RateLimit"]), registry)
+    assert "RateLimit" not in batch_of(document([], disabled=["RateLimit"]), registry)
+    assert "RateLimit" in batch_of(document([], top_disabled=["RateLimit"]), registry)
+
+
+@pytest.mark.parametrize(
+    ("stateful", "hook", "parameter", "is_refused"),
+    [
+        (True, "admit", "now", True),
+        (False, "reserve", "run", True),
+        (True, "reserve", "pod", False),
+        (True, "filter", "pod", False),
+        (False, "admit", "now", False),
+        (True, "postfilter", "run", False),
+    ],
+)
+def test_only_a_rule_that_counts_and_takes_no_pod_must_be_named(
+    environment, stateful, hook, parameter, is_refused
+):
+    environment.supplied()
+    head = f"class {{name}}:\n    on_by_default = False\n    stateful = {stateful}\n"
+    environment.install("Rule", f"{head}    @hookimpl\n    def {hook}(self, {parameter}): pass\n")
+    states = describe_plugins(read(document(["Rule"])), environment.registry())
+    top_level, batch = (state for state in states if state.name == "Rule")
+    assert (top_level.state, batch.state) == ("active", "broken" if is_refused else "active")
+    assert ("count for itself" in batch.why) is is_refused
 
 
 def test_only_its_name_drops_a_rule_or_a_constraint(with_rule):

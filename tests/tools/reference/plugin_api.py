@@ -33,11 +33,17 @@ def hook_table() -> str:
             (
                 f"[`{hook}`](#{hook})",
                 summary(getattr(SchedulerHooks, hook)),
-                "one" if any(hook in hooks for hooks in SINGLE_HOOKS) else "any number",
+                _how_many(hook),
             )
             for hook in hook_names()
         ),
     )
+
+
+def _how_many(hook: str) -> str:
+    if hook == "postfilter":
+        return "one in each profile"
+    return "one" if any(hook in hooks for hooks in SINGLE_HOOKS) else "any number"
 
 
 def hooks() -> str:
