@@ -53,11 +53,15 @@ def validate(file: str, plugin_files: tuple[PluginFile, ...]) -> Exit:
     It also warns of settings that defeat their own purpose.
 
     FILE may also be the chart's values. Their key config is then checked, and must have no secret argument.
-    Give each of their plugin files with --plugin.
+    Each file in their plugins.files must be given with --plugin.
 
     Exit codes: 0 the scheduler would start with this configuration, 2 it would not, or values have a secret.
     """
-    from kruntimes_core.framework.configuration import build_profiles, configuration_from, load_configuration
+    from kruntimes_core.framework.configuration import (
+        build_profiles,
+        configuration_or_values_from,
+        load_configuration_or_values,
+    )
     from kruntimes_core.framework.plugin_registry import PluginRegistry
     from kruntimes_core.model.yaml_files import SETTINGS_BYTES, read_stream
 
@@ -65,10 +69,10 @@ def validate(file: str, plugin_files: tuple[PluginFile, ...]) -> Exit:
         name = "standard input"
         note_waiting("a configuration")
         text = read_stream(sys.stdin.buffer, name, SETTINGS_BYTES)
-        configuration = load_configuration(text, name, or_values=True)
+        configuration = load_configuration_or_values(text, name, plugin_files)
     else:
         name = file
-        configuration = configuration_from(file, or_values=True)
+        configuration = configuration_or_values_from(file, plugin_files)
     registry = PluginRegistry(files=plugin_files)
     profiles = with_time_limit(registry.current).call(lambda: build_profiles(configuration, registry))
     if configuration.origin.key:
@@ -131,14 +135,14 @@ def show(config: str | None, plugin_files: tuple[PluginFile, ...], form: str) ->
     from kruntimes_core.framework.configuration import (
         active_entries,
         build_profiles,
-        configuration_from,
+        configuration_or_values_from,
         effective_document,
         effective_settings,
     )
     from kruntimes_core.framework.plugin_registry import PluginRegistry
     from kruntimes_core.output.documents import write_json, write_yaml
 
-    configuration = configuration_from(config)
+    configuration = configuration_or_values_from(config, plugin_files)
     registry = PluginRegistry(files=plugin_files)
     with_time_limit(registry.current).call(lambda: build_profiles(configuration, registry))
     entries = list(active_entries(configuration, registry))
@@ -198,13 +202,13 @@ def rbac(
     Exit codes: 0 success, 2 the scheduler would not start with this configuration.
     """
     from kruntimes_core.cluster.plugin_rbac import chart_values, grants_for, manifests
-    from kruntimes_core.framework.configuration import build_profiles, configuration_from
+    from kruntimes_core.framework.configuration import build_profiles, configuration_or_values_from
     from kruntimes_core.framework.plugin_registry import PluginRegistry
     from kruntimes_core.output.documents import write_yaml
 
     if account is not None and form == "values":
         raise click.UsageError("--serviceaccount needs -o manifests: the chart binds its own ServiceAccount")
-    configuration = configuration_from(config)
+    configuration = configuration_or_values_from(config, plugin_files)
     registry = PluginRegistry(files=plugin_files)
     profiles = with_time_limit(registry.current).call(lambda: build_profiles(configuration, registry))
     grants = grants_for(profiles.sources)

@@ -16,7 +16,7 @@ from kruntimes_core.cli.plan_setup import Setup, SetupChoice
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.explanation import AnswerDocument, AnswerOptions
 from kruntimes_core.explanation.survey import unreplayed_plugins
-from kruntimes_core.framework.configuration import Configuration, configuration_from
+from kruntimes_core.framework.configuration import Configuration, configuration_or_values_from
 from kruntimes_core.framework.configuration.models import configured_profiles
 from kruntimes_core.framework.configuration.selection import configured_plugins
 from kruntimes_core.framework.plugin_registry import LoadedPlugin, PluginFile, PluginRegistry
@@ -83,7 +83,9 @@ class LivePlanner:
 
     def __init__(self, config: str | None, files: Sequence[PluginFile]) -> None:
         """Load the configuration from the path `config`. Raise `InputError` if it cannot be used."""
-        self._choice = SetupChoice(None if config is None else configuration_from(config), files)
+        self._choice = SetupChoice(
+            None if config is None else configuration_or_values_from(config, files), files
+        )
         self.calls = self._choice.calls
         self.is_trial = config is not None or bool(files)
         """Whether the user chose the plugins, and so wants to see what those would decide."""

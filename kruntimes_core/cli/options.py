@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 Command = TypeVar("Command", bound=Callable[..., Any])
 
 CONFIG = click.option(
-    "--config", metavar="FILE", help="The configuration of the scheduler. Default: all its defaults."
+    "--config", metavar="FILE", help="The configuration, or the chart's values. Default: all defaults."
 )
 
 
@@ -58,7 +58,9 @@ LIVE = click.option(
 )
 
 LIVE_CONFIG = click.option(
-    "--config", metavar="FILE", help="The configuration to plan with. Default: the scheduler's."
+    "--config",
+    metavar="FILE",
+    help="The configuration or the chart's values to plan with. Default: the scheduler's.",
 )
 
 FORMS = ("table", "wide", "json", "yaml", "name")

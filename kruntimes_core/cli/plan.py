@@ -115,8 +115,8 @@ Each takes a function that looks up a namespace and a name, and returns what tha
 @click.option(
     "--config",
     metavar="FILE",
-    help="The configuration to plan with. Default: the scheduler's with --live or a state dump, else all"
-    " defaults.",
+    help="The configuration or the chart's values to plan with. Default: the scheduler's with --live or a"
+    " state dump, else all defaults.",
 )
 @PLUGIN
 @output_option(
@@ -327,12 +327,12 @@ def _make_plan(
     from kruntimes_core.cli import plan_output
     from kruntimes_core.cli.plan_setup import SetupChoice, defaults_warning, usage_warning
     from kruntimes_core.engine.engine import Settings
-    from kruntimes_core.framework.configuration import configuration_from, effective_document
+    from kruntimes_core.framework.configuration import configuration_or_values_from, effective_document
     from kruntimes_core.planner.changed_input import changed_objects, changed_profiles
     from kruntimes_core.planner.planner import Planner
 
     given_time = _given_time(now)
-    given = None if config is None else configuration_from(config)
+    given = None if config is None else configuration_or_values_from(config, plugin_files)
     # Read all input first: plugins may change the working directory, the recursion limit and more.
     reading = read(namespace)
     reading.refuse_new_unreadable_runs(namespace)

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Annotated, cast
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 from pydantic.alias_generators import to_camel
 
 from kruntimes_core.framework.configuration import Configuration
-from kruntimes_core.framework.configuration.files import load_configuration, worded
+from kruntimes_core.framework.configuration.files import load_configuration_or_values, worded
+from kruntimes_core.framework.plugin_registry import PluginFile
 from kruntimes_core.model.fields import members
 from kruntimes_core.model.messages import InputError, dotted, other_format, quoted
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, load_documents, read_file
@@ -117,9 +119,10 @@ class _Result(_OfRuns):
     settings_without_effect: list[_WithoutEffect] = []
 
 
-def read_compared(path: str) -> Configuration | Simulation:
+def read_compared(path: str, plugin_files: Sequence[PluginFile]) -> Configuration | Simulation:
     """Read a file as a configuration or as the result of a simulation, depending on its `apiVersion`.
 
+    plugin_files: the command's files, which must include those that the chart's values ship.
     Raises: `InputError` if the file is invalid, and `OSError` if it cannot be read.
     """
     if not path:
@@ -142,7 +145,7 @@ def read_compared(path: str) -> Configuration | Simulation:
         raise InputError(
             f"{path} is {quoted(version)}: give a configuration, or what `simulate -o json` has written"
         )
-    return load_configuration(text, path)
+    return load_configuration_or_values(text, path, plugin_files)
 
 
 def _validate_result(document: object, path: str) -> Simulation:

@@ -16,7 +16,7 @@ from kruntimes_core.bench.engine.driver import EngineDriver, EngineSetup
 from kruntimes_core.bench.engine.shape import Shape
 from kruntimes_core.bench.figures import BYTES, MEGABYTES, Quantity, Sample
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.framework.configuration import build_profiles, configuration_from
+from kruntimes_core.framework.configuration import build_profiles, configuration_or_values_from
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
@@ -96,7 +96,7 @@ def _resident_bytes() -> int:
 
 def _main(shape: dict[str, int], config: str | None) -> None:
     """Measure, and print the result. Raise `InputError` for a bad configuration or a plugin that hangs."""
-    configuration = configuration_from(config)
+    configuration = configuration_or_values_from(config, None)
     registry = PluginRegistry()
     calls = AttendedCalls(registry.current)
     profiles = calls.call(lambda: build_profiles(configuration, registry))

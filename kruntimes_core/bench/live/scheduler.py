@@ -20,7 +20,11 @@ from pathlib import Path
 from typing import Any
 
 from kruntimes_core.cluster.client.child_process import killed_if_we_die
-from kruntimes_core.framework.configuration import build_profiles, configuration_from
+from kruntimes_core.framework.configuration import (
+    build_profiles,
+    configuration_or_values_from,
+    configuration_text,
+)
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, load_documents, read_file
@@ -80,7 +84,7 @@ def check_command(text: str) -> None:
 
 def check_configuration(path: str) -> None:
     """Raise the `InputError` that `kruntimes scheduler` would give for this configuration, if any."""
-    configuration = configuration_from(path)
+    configuration = configuration_or_values_from(path, ())
     registry = PluginRegistry()
     with closing(AttendedCalls(registry.current)) as calls:
         calls.call(lambda: build_profiles(configuration, registry))
@@ -91,11 +95,16 @@ def our_command(
 ) -> list[str]:
     """Build the command that runs `kruntimes scheduler` with this Python, for the bench's namespaces only.
 
-    config: the user's configuration file, if any.
+    config: the user's file with a configuration or with the chart's values, if any.
     steady: whether to trust heartbeats for an hour. It applies only without `config`.
     """
-    if config is None and steady:
-        path = folder / "scheduler.yaml"
+    path = folder / "scheduler.yaml"
+    configuration = configuration_or_values_from(config, ())
+    if configuration.origin.key:
+        # The scheduler does not read values.
+        path.write_text(str(configuration_text(configuration)))
+        config = str(path)
+    elif config is None and steady:
         path.write_text(_STEADY_CONFIGURATION)
         config = str(path)
     return [

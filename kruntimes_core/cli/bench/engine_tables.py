@@ -12,7 +12,7 @@ from kruntimes_core.bench.engine.workloads import WHOLE, WORKLOADS, Timed
 from kruntimes_core.bench.figures import MICROSECONDS
 from kruntimes_core.cli.commands import Exit, with_time_limit
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.framework.configuration import build_profiles, configuration_from
+from kruntimes_core.framework.configuration import build_profiles, configuration_or_values_from
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.watch import source_of
@@ -56,7 +56,7 @@ def measure_and_show(
     workloads: the names of the workloads to measure. If it is empty, all are measured.
     Raises: `InputError` for a bad configuration or a broken plugin.
     """
-    configuration = configuration_from(config)
+    configuration = configuration_or_values_from(config, plugin_files)
     registry = PluginRegistry(files=plugin_files)
     calls = with_time_limit(registry.current)
     profiles = calls.call(lambda: build_profiles(configuration, registry))

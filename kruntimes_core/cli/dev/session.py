@@ -51,7 +51,7 @@ from kruntimes_core.engine.decisions import Outcome, plugin_document
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.fake_cluster.apiserver.validation import can_check_rules
 from kruntimes_core.fake_cluster.runtimes.behaviour import Behaviour
-from kruntimes_core.framework.configuration import Configuration, Profiles, configuration_from
+from kruntimes_core.framework.configuration import Configuration, Profiles, configuration_or_values_from
 from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import capacity_amount
@@ -238,7 +238,7 @@ def _configuration(options: DevOptions) -> Configuration:
     A demo without a configuration file enables the plugins that its scenes show, if they are installed.
     """
     if options.config is not None or not options.demo:
-        return configuration_from(options.config)
+        return configuration_or_values_from(options.config, options.plugin_files)
     installed = PluginRegistry().names
     enabled = [name for name in _DEMO_PLUGINS if name in installed]
     return Configuration.model_validate({"plugins": {"enabled": enabled}})

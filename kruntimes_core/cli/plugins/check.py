@@ -62,10 +62,11 @@ def check(
     or a call hangs.
     """
     from kruntimes_core.cli.plugins.selection import select_plugins
-    from kruntimes_core.framework.configuration import configuration_from
+    from kruntimes_core.framework.configuration import configuration_or_values_from
     from kruntimes_core.output.documents import write_json
 
-    configuration = configuration_from(config)
+    # A plugin is checked alone, so one that is named needs none of the other files that values ship.
+    configuration = configuration_or_values_from(config, None if wanted else plugin_files)
     screen = standard_output()
     reports: list[ConformanceReport] = []
     registry, names = select_plugins(wanted, plugin_files)

@@ -61,13 +61,13 @@ def list_plugins(config: str | None, plugin_files: tuple[PluginFile, ...], form:
     Exit codes: 0 the scheduler would start, 1 it would not, 2 the configuration cannot be read, or a plugin
     hangs while it is imported or built.
     """
-    from kruntimes_core.framework.configuration import configuration_from, describe_plugins
+    from kruntimes_core.framework.configuration import configuration_or_values_from, describe_plugins
     from kruntimes_core.framework.plugin_registry import PluginRegistry
 
     registry = PluginRegistry(files=plugin_files)
     calls = with_time_limit(registry.current)
     try:
-        configuration = configuration_from(config)
+        configuration = configuration_or_values_from(config, plugin_files)
     except InputError as error:
         _show(describe_plugins(None, registry), form)
         print_note(f"error: {error}")

@@ -59,8 +59,8 @@ def _print_schema(ctx: click.Context, _: click.Parameter, asked: bool) -> None:
 @click.option(
     "--config",
     metavar="FILE",
-    help="The configuration to simulate. Default: the scheduler's with --live or a state dump, else all"
-    " defaults.",
+    help="The configuration or the chart's values to simulate. Default: the scheduler's with --live or a"
+    " state dump, else all defaults.",
 )
 @PLUGIN
 @output_file_option(
@@ -106,7 +106,7 @@ def simulate(
     from kruntimes_core.cli.scheduler_configuration import SCHEDULERS
     from kruntimes_core.cli.simulate.plugin_notes import plugin_lines
     from kruntimes_core.cli.simulate.running import SimulationRunner
-    from kruntimes_core.framework.configuration import configuration_from
+    from kruntimes_core.framework.configuration import configuration_or_values_from
     from kruntimes_core.simulation.cluster_objects import lacking_resources
     from kruntimes_core.simulation.fingerprint import fingerprint
     from kruntimes_core.simulation.results import result_of, tenant_label_of
@@ -114,7 +114,7 @@ def simulate(
     from kruntimes_core.simulation.traces import write_runs
 
     targets = [parse_target(text) for text in pods_for]
-    configuration = configuration_from(config)
+    configuration = configuration_or_values_from(config, plugin_files)
     if targets and workload.trace is not None and not (workload.pods or workload.filenames):
         # Only a Pod to copy is needed; the note about a default number would mislead.
         workload = workload._replace(pods=1)

@@ -107,17 +107,17 @@ def compare(
     warnings: Sequence[str] = ()
     if live is None:
         name_a, name_b = arguments[:2]
-        compared = _read_files(name_a, name_b)
+        compared = _read_files(name_a, name_b, plugin_files)
     else:
         from kruntimes_core.cli.scheduler_configuration import SCHEDULERS
         from kruntimes_core.cli.simulate.live_input import read_live
-        from kruntimes_core.framework.configuration import configuration_from
+        from kruntimes_core.framework.configuration import configuration_or_values_from
 
         workload.check_for_live(None)
         name_a = config or SCHEDULERS
         name_b = arguments[0]
-        new = _read_new_configuration(name_b)
-        current = None if config is None else configuration_from(config)
+        new = _read_new_configuration(name_b, plugin_files)
+        current = None if config is None else configuration_or_values_from(config, plugin_files)
         live_input = read_live(live, workload, current, plugin_files, new=new)
         live_input.say_how_to_repeat(
             workload, {"--seeds": [seeds] if seeds else [], "--fail-if": fail_if}, plugin_files
@@ -166,13 +166,13 @@ def _check_arguments(arguments: Sequence[str], config: str | None, *, live: bool
         raise click.UsageError(f"unexpected argument {arguments[3]!r}: give A, B and at most one scenario")
 
 
-def _read_files(file_a: str, file_b: str) -> _Configurations | _Results:
+def _read_files(file_a: str, file_b: str, plugin_files: Sequence[PluginFile]) -> _Configurations | _Results:
     """Read A and B. Raise `InputError` unless both are configurations or both are results."""
     from kruntimes_core.framework.configuration import Configuration
     from kruntimes_core.simulation.compared_files import read_compared
 
-    a = read_compared(file_a)
-    b = read_compared(file_b)
+    a = read_compared(file_a, plugin_files)
+    b = read_compared(file_b, plugin_files)
     if isinstance(a, Configuration):
         if isinstance(b, Configuration):
             return _Configurations(a, b)
@@ -188,12 +188,12 @@ def _mixed_kinds(*, result_file: str, configuration_file: str) -> InputError:
     )
 
 
-def _read_new_configuration(file: str) -> Configuration:
+def _read_new_configuration(file: str, plugin_files: Sequence[PluginFile]) -> Configuration:
     """Read B for `--live`. Raise `InputError` if it is a result."""
     from kruntimes_core.framework.configuration import Configuration
     from kruntimes_core.simulation.compared_files import read_compared
 
-    content = read_compared(file)
+    content = read_compared(file, plugin_files)
     if not isinstance(content, Configuration):
         raise InputError(f"{file} is a result: with --live, give a configuration")
     return content

@@ -17,7 +17,13 @@ from kruntimes_core.framework.configuration.effective import (
     effective_document,
     effective_settings,
 )
-from kruntimes_core.framework.configuration.files import configuration_from, load_configuration
+from kruntimes_core.framework.configuration.files import (
+    configuration_from,
+    configuration_or_values_from,
+    configuration_text,
+    load_configuration,
+    load_configuration_or_values,
+)
 from kruntimes_core.framework.configuration.models import Configuration, ConfigurationError
 from kruntimes_core.framework.configuration.schema import configuration_schema
 from kruntimes_core.framework.profile import Profiles
@@ -36,12 +42,15 @@ __all__ = [
     "active_entries",
     "build_profiles",
     "configuration_from",
+    "configuration_or_values_from",
     "configuration_schema",
+    "configuration_text",
     "describe_arguments",
     "describe_plugins",
     "effective_document",
     "effective_settings",
     "load_configuration",
+    "load_configuration_or_values",
     "plugins_document",
     "to_install",
 ]

@@ -3,12 +3,18 @@
 from __future__ import annotations
 
 import typing
-from collections.abc import Iterator
-from typing import Any, TypeVar
+from collections.abc import Iterable, Iterator
+from typing import TYPE_CHECKING, Any, TypeVar
 
+import yaml
 from pydantic import ValidationError
 
 from kruntimes_core.framework.configuration.arguments import unusual_value
+from kruntimes_core.framework.configuration.chart_values import (
+    are_chart_values,
+    check_not_mixed,
+    check_plugin_files,
+)
 from kruntimes_core.framework.configuration.models import (
     DEFAULT_PROFILE,
     EVERY,
@@ -26,53 +32,93 @@ from kruntimes_core.model.fields import members
 from kruntimes_core.model.messages import did_you_mean, dotted, other_format
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, load_documents, read_file
 
+if TYPE_CHECKING:
+    from kruntimes_core.framework.plugin_registry import PluginFile
+
 # The openings of pydantic's messages, and what replaces each after the field path in our errors.
 _OPENINGS = (("Input should ", "must "), ("String should ", "must "), ("Tuple should ", "must "))
 _PLAINER_MESSAGES = {"too_short": "must have at least one entry", "dict_type": "must be a mapping"}
 _VALIDATOR_PREFIX = "Value error, "
 _ADVICE = "name a readable configuration file"
 _ARGUMENTS = "arguments"
-_CHART_KEYS = frozenset({("config",), ("image",), ("replicas",), ("rbac",), ("plugins", "files")})
-"""Keys by which the chart's values are recognised, if they are given in place of a configuration."""
-_CHART_ADVICE = (
-    "these look like the chart's values, so take their key config out into a file of its own, as"
-    " docs/operate/ship-plugins.md#ship-a-plugin-file shows"
-)
 _OWN_ERROR_KINDS = frozenset({"list", "mapping"})
 
 S = TypeVar("S", bound=Section)
 
 
-def configuration_from(path: str | None, *, or_values: bool = False) -> Configuration:
+def configuration_from(path: str | None) -> Configuration:
     """Return the configuration in the file at `path`, or the defaults if `path` is None.
 
     Raises `ConfigurationError` if the file cannot be opened, and passes on the errors of `read_file` and
     `load_configuration`.
     """
-    if path is None:
-        return Configuration()
+    return Configuration() if path is None else load_configuration(_read(path), path)
+
+
+def configuration_or_values_from(
+    path: str | None, plugin_files: Iterable[PluginFile] | None
+) -> Configuration:
+    """Like `configuration_from`, but accept the chart's values, as `load_configuration_or_values` does."""
+    return Configuration() if path is None else load_configuration_or_values(_read(path), path, plugin_files)
+
+
+def _read(path: str) -> bytes:
     if not path:
         raise ConfigurationError(f"the file's name is empty: {_ADVICE}")
     try:
-        text = read_file(path, SETTINGS_BYTES)
+        return read_file(path, SETTINGS_BYTES)
     except OSError as error:
         reason = error.strerror or type(error).__name__
         raise ConfigurationError(f"{path}: {reason.lower()}: {_ADVICE}") from error
-    return load_configuration(text, path, or_values=or_values)
 
 
-def load_configuration(text: str | bytes, source: str, *, or_values: bool = False) -> Configuration:
+def load_configuration(text: str | bytes, source: str) -> Configuration:
     """Parse and check a configuration, and return it. An empty text gives the defaults.
 
     `source` is the file's name in errors. Raises `YamlError` if the text is not YAML, and
     `ConfigurationError` for any other mistake that can be found without the installed plugins.
-
-    or_values: whether the text may instead be the chart's values, whose key `config` is then read.
     """
     origin = Origin(source, text)
-    if or_values and _are_chart_values(_only_document(origin)):
-        origin = Origin(source, text, ("config",))
-    configuration = load_section(Configuration, origin, Configuration().api_version).read_from(origin)
+    document = _only_document(origin)
+    if are_chart_values(document):
+        problem = "these are the chart's values, and not a configuration: give only what is under config"
+        raise origin.error((), problem)
+    return _configuration_in(document, origin)
+
+
+def load_configuration_or_values(
+    text: str | bytes, source: str, plugin_files: Iterable[PluginFile] | None
+) -> Configuration:
+    """Like `load_configuration`, but the text may have the chart's values, whose key `config` is then read.
+
+    plugin_files: the command's files, which must include those that the values ship. None skips that check.
+    """
+    origin = Origin(source, text)
+    document = _only_document(origin)
+    if not are_chart_values(document):
+        return _configuration_in(document, origin)
+    if plugin_files is not None:
+        check_plugin_files(document, origin, plugin_files)
+    return _configuration_in(members(document).get("config"), Origin(source, text, ("config",)))
+
+
+def configuration_text(configuration: Configuration) -> str | bytes:
+    """Return the text from which a configuration was read, but of the chart's values only the key `config`.
+
+    The scheduler does not read values, and their other keys may have secrets.
+    """
+    origin = configuration.origin
+    if not origin.key:
+        return origin.text
+    return yaml.safe_dump(members(_only_document(origin)).get("config") or {}, sort_keys=False)
+
+
+def _configuration_in(value: object, origin: Origin) -> Configuration:
+    """Check the part of a file that is at `origin.key`, and return it as a configuration."""
+    _check_version(value, origin, Configuration().api_version)
+    if not origin.key:
+        check_not_mixed(value, origin)
+    configuration = _validated(Configuration, value, origin).read_from(origin)
     check_consistency(configuration)
     return configuration
 
@@ -83,11 +129,17 @@ def load_section(model: type[S], origin: Origin, api_version: str) -> S:
     Raises `YamlError` or `ConfigurationError`, as `load_configuration` does.
     """
     value = _only_document(origin)
-    for step in origin.key:
-        value = members(value).get(str(step))
+    _check_version(value, origin, api_version)
+    return _validated(model, value, origin)
+
+
+def _check_version(value: object, origin: Origin, api_version: str) -> None:
     version_problem = other_format(members(value).get("apiVersion"), api_version)
     if version_problem:
         raise origin.error(("apiVersion",), version_problem)
+
+
+def _validated(model: type[S], value: object, origin: Origin) -> S:
     try:
         return model.model_validate({} if value is None else value, by_alias=True, by_name=False)
     except ValidationError as error:
@@ -103,16 +155,6 @@ def _only_document(origin: Origin) -> object:
         where = f"{origin.source}:{line_number}"
         raise ConfigurationError(f"{where}: a second document: only one is allowed, so remove it")
     return documents[0][1] if documents else None
-
-
-def _are_chart_values(document: object) -> bool:
-    """Return whether a document has a key of the chart's values, and none that only a configuration has."""
-    top = members(document)
-    paths: set[Path] = {(key,) for key in top if key != "plugins"}
-    paths |= {("plugins", key) for key in members(top.get("plugins"))}
-    own: set[Path] = {(key,) for key in _known_keys(Configuration, ())}
-    own |= {("plugins", key) for key in _known_keys(Configuration, ("plugins",))}
-    return bool(paths & _CHART_KEYS) and not paths & own
 
 
 def check_consistency(configuration: Configuration) -> None:
@@ -139,8 +181,6 @@ def _first_mistake(error: ValidationError, origin: Origin, model: type[Section])
     if details["type"] == "missing":
         return origin.error(path, "is required: add it")
     if details["type"] == "extra_forbidden":
-        if model is Configuration and any(mistake["loc"] in _CHART_KEYS for mistake in (details, *others)):
-            return origin.error(path, f"unknown key: {_CHART_ADVICE}")
         return origin.error(path, f"unknown key{did_you_mean(str(path[-1]), _known_keys(model, path[:-1]))}")
     hidden = _ARGUMENTS in path
     return origin.error(path, worded(details["msg"], details["input"], details["type"], hidden=hidden))

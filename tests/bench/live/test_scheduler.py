@@ -65,7 +65,13 @@ def test_our_scheduler_gets_the_namespaces_and_configuration_of_the_bench(tmp_pa
     assert "--namespaces=a,b" in command
     (config,) = [word.partition("=")[2] for word in command if word.startswith("--config=")]
     assert "heartbeatStalenessSeconds: 3600" in Path(config).read_text()
-    assert "--config=mine" in our_command(*AROUND, "mine", tmp_path, steady=True)
+
+    mine = tmp_path / "mine.yaml"
+    mine.write_text("sweepIntervalSeconds: 9")
+    assert f"--config={mine}" in our_command(*AROUND, str(mine), tmp_path, steady=True)
+    mine.write_text("replicas: 2\nconfig: {sweepIntervalSeconds: 9}")
+    assert f"--config={config}" in our_command(*AROUND, str(mine), tmp_path, steady=True)
+    assert Path(config).read_text() == "sweepIntervalSeconds: 9\n"
 
 
 def test_a_kubeconfig_is_handed_on_as_it_is(tmp_path: Path) -> None:

@@ -14,7 +14,6 @@ from kruntimes_core.framework.configuration import (
     load_configuration,
 )
 from kruntimes_core.model.messages import InputError
-from tests.docs.pages import page
 
 FULL = """\
 apiVersion: kruntimes.io/config/v1
@@ -227,10 +226,8 @@ def test_the_schema_explains_every_field_and_allows_a_bare_name() -> None:
     "text", ["replicas: 2", "config: {}", "log: {}\nconfig: {}", "plugins: {files: {rule: ''}}"]
 )
 def test_the_values_of_the_chart_are_refused_with_the_way_to_their_configuration(text: str) -> None:
-    with pytest.raises(ConfigurationError, match=r"^values\.yaml:1: .* unknown key: .* key config") as raised:
+    with pytest.raises(ConfigurationError, match=r"^values\.yaml:1: these are the chart's .* under config"):
         load_configuration(text, "values.yaml")
-    name, anchor = str(raised.value).split()[-2].split("#")
-    assert anchor in page(name).anchors
 
 
 @pytest.mark.parametrize("text", ["plugin: {}", "backoff: {config: 1}"])
