@@ -82,7 +82,8 @@ plugins:
 
 guard:
   # Whether to install the guard, a webhook that delays the deletion of a Runtime Pod until its Runs have ended. Not with dryRun.
-  # Unset: on, except in a dry run or with `clusterScoped: false`. The upgrade of a release that has no guard fails until you set it.
+  # Unset: on, except in a dry run or with `clusterScoped: false`. You must set it with `rbac.create: false`, to install beside a leader
+  # in the same namespace, and to upgrade a release that has no guard.
   enabled: null
   # How long the guard waits for a Pod's Runs, such as `12h`. It then deletes the Pod, which ends them. Empty: no limit.
   timeLimit: ""
@@ -107,7 +108,7 @@ serviceAccount:
   # Annotations of the ServiceAccount.
   annotations: {}
 rbac:
-  # Whether the chart gives the ServiceAccount its permissions: only those that the scheduler uses.
+  # Whether the chart gives the ServiceAccounts of the scheduler and the guard their permissions: only those that they use.
   create: true
   # Whether two ClusterRoles add rights on Runs, Runtimes and PersistentWorkspaces to Kubernetes' own roles view, edit and admin. Only
   # where the platform's chart does not decide who may create Runs.

@@ -44,8 +44,7 @@ spec:
   values:
     image:
       repository: registry.example.com/kruntimes-scheduler
-    guard:
-      enabled: true
+    # The guard is on by default. Without `guard.enabled`, the installation fails if it finds that the Go scheduler leads.
     ## config:
     ##   plugins:
     ##     enabled: [MyRule]

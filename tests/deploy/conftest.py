@@ -12,6 +12,7 @@ from kruntimes_core.crds import crds
 from programs import HELM
 from realcluster.access import install_crds
 from realcluster.fixtures import cluster, kubectl, namespace
+from realcluster.leases import LEASE
 from realcluster.servers import Cluster, running_cluster
 from tests.deploy.admin_kubectl import AdminKubectl
 from tests.deploy.image import Image
@@ -54,8 +55,10 @@ def site(cluster: Cluster, kubectl: str) -> AdminKubectl:
 
 @pytest.fixture
 def place(site: AdminKubectl, namespace: str) -> str:
-    """A namespace of the test's own, for restricted Pods alone."""
+    """A namespace of the test's own, for restricted Pods alone, in a cluster without a leader."""
     site.have_namespace(namespace, restricted=True)
+    # The Lease that an earlier test has left would make the chart refuse an installation.
+    site.kubectl("delete", "leases", "--all-namespaces", f"--field-selector=metadata.name={LEASE}")
     return namespace
 
 

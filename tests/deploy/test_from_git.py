@@ -52,7 +52,9 @@ def values_of_flux(*, with_rule):
     config_maps = example("flux-kustomization", with_rule=with_rule).get("configMapGenerator", ())
     spec = release["spec"]
     assert (spec["releaseName"], spec["targetNamespace"]) == (RELEASE, NAMESPACE)
-    values = spec["values"]
+    # A stated value would let the installation add the guard beside the Go scheduler.
+    assert "guard" not in spec["values"]
+    values = spec["values"] | {"guard": {}}
     for source, made in zip(spec.get("valuesFrom", ()), config_maps, strict=True):
         assert (made["name"], made["namespace"]) == (source["name"], release["metadata"]["namespace"])
         assert (made["files"], source["literal"]) == ([f"rules/{source['valuesKey']}"], True)

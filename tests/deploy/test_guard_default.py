@@ -56,6 +56,21 @@ def test_values_that_rule_out_the_guard_turn_it_off(program: Program, asked: dic
     assert not render({"guard": {}, **asked}, program=program).of("ValidatingWebhookConfiguration")
 
 
+def test_without_the_charts_roles_the_guard_must_be_stated(program: Program) -> None:
+    def has_guard(**values: object) -> bool:
+        rendered = render({"guard": {}, "rbac": {"create": False}, **values}, program=program)
+        return bool(rendered.of("ValidatingWebhookConfiguration"))
+
+    with pytest.raises(
+        ChartError, match=r"guard\.enabled: with rbac\.create: false.*#permissions-of-the-guard"
+    ):
+        has_guard()
+    assert has_guard(guard={"enabled": True})
+    assert not has_guard(guard={"enabled": False})
+    assert not has_guard(dryRun=True)
+    assert not has_guard(clusterScoped=False)
+
+
 @pytest.mark.parametrize("option", ["--is-upgrade=false", "--is-upgrade=true", "--set=guard=null"])
 def test_a_rendering_without_a_cluster_has_the_guard(program: Program, option: str) -> None:
     printed = helm("template", CHART, SET_IMAGE, option, program=program)

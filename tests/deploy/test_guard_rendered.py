@@ -10,6 +10,7 @@ from typing import Any
 
 import kubernetes_validate
 import pytest
+import yaml
 from parsing import context_of
 
 from deployment.chart import NAMESPACE, Object, Rendered, lint, notes, render, value_sets
@@ -65,6 +66,15 @@ def test_the_oldest_kubernetes_knows_every_field_under_any_name(release: str) ->
     for one in ours.objects:
         if one["kind"] not in ("Issuer", "Certificate", "ServiceMonitor"):
             kubernetes_validate.validate(one, "1.30", strict=True)
+
+
+def test_the_reference_has_the_account_and_the_permissions_of_the_guard() -> None:
+    section = page("docs/reference/scheduler.md").section("Permissions of the guard")
+    (block,) = blocks_of(section)
+    name = "kruntimes-scheduler-host-guard"
+    assert yaml.safe_load(block.text)["rules"] == render({"guard": {}}).find("ClusterRole", name)["rules"]
+    assert f"`{name}`" in section
+    assert render({"guard": {"enabled": True}, "rbac": {"create": False}}).find("ServiceAccount", name)
 
 
 def test_helm_lint_passes_with_the_guard() -> None:

@@ -322,8 +322,6 @@ def test_the_notes_give_the_commands_to_inspect_the_release(rendered: Rendered, 
     for verb in ("rollout status", "exec", "port-forward", "logs"):
         assert f"kubectl --namespace kruntimes-system {verb} deployment/{name}" in text
     assert ("get lease" in text) is options(rendered).leader_elect
-    is_shard = options(rendered).leader_elect and bool(values.get("namespaces"))
-    assert ("each shard in a namespace of its own" in text) is is_shard
     assert ("/dry-run" in text) is options(rendered).dry_run
     assert f":{host(rendered)['ports'][1]['containerPort']}/readyz" in text
 

@@ -13,6 +13,7 @@ from base64 import b64decode
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, contextmanager
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -165,7 +166,8 @@ class Walk:
         assert self.client.delete(PODS, name, NAMESPACE, gracePeriodSeconds=0).status == 200
 
     def go_holds_the_lease(self) -> None:
-        spec = {"holderIdentity": "go", "leaseDurationSeconds": 3600}
+        renewed = datetime.now(UTC).isoformat(timespec="microseconds")
+        spec = {"holderIdentity": "go", "leaseDurationSeconds": 3600, "renewTime": renewed}
         lease = {"metadata": {"name": LEASE, "namespace": NAMESPACE}, "spec": spec}
         self.site.apply([{"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", **lease}])
 
@@ -218,6 +220,8 @@ def test_the_guides_to_switch_monitor_add_a_plugin_upgrade_and_go_back_work_in_o
     with workload_in(walk.client, "team-a") as work:
         uid = start_platform(work)
         walk.go_holds_the_lease()
+        with pytest.raises(AssertionError, match=f"another scheduler, go, .*{GUIDE.name}"):
+            walk.follow("Install with Helm", INSTALL)
         walk.follow("See who leads")
 
         walk.follow("Make a dry run beside it")

@@ -13,15 +13,19 @@ Argo CD and `helm template` have no `lookup`, so they find nothing to compare.
 {{- if and .Values.allNamespaces .Values.namespaces }}
 {{- fail "allNamespaces: not together with namespaces: remove one of the two" }}
 {{- end }}
-{{- /* The selector finds the Deployment even if the upgrade has forgotten fullnameOverride too. */}}
-{{- $selector := include "kruntimes-scheduler.selector" . | fromYaml }}
-{{- $name := include "kruntimes-scheduler.fullname" . }}
 {{- range (lookup "apps/v1" "Deployment" .Release.Namespace "").items }}
-{{- if or (eq .metadata.name $name) (deepEqual .spec.selector.matchLabels $selector) }}
+{{- if include "kruntimes-scheduler.isOwnDeployment" (list $ .) }}
 {{- include "kruntimes-scheduler.checkDroppedFiles" (list $ .spec.template) }}
 {{- include "kruntimes-scheduler.checkDroppedNamespaces" (list $ .spec.template) }}
 {{- end }}
 {{- end }}
+{{- end -}}
+
+{{- /* Takes (list $ a Deployment). The selector finds the scheduler's even if the upgrade has forgotten fullnameOverride too. */ -}}
+{{- define "kruntimes-scheduler.isOwnDeployment" -}}
+{{- $selector := include "kruntimes-scheduler.selector" (first .) | fromYaml }}
+{{- $name := include "kruntimes-scheduler.fullname" (first .) }}
+{{- if or (eq (last .).metadata.name $name) (deepEqual (last .).spec.selector.matchLabels $selector) }}yes{{ end }}
 {{- end -}}
 
 {{- /* Takes (list $ the installed Pod template). */ -}}

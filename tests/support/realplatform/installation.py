@@ -104,6 +104,10 @@ def guarded(platform: Platform) -> Iterator[None]:
     with ExitStack() as undo:
         platform.run(*scale, "--replicas=0")
         undo.callback(platform.run, *scale, "--replicas=2")
+        # The chart refuses to install while one of these Pods has the Lease.
+        platform.run(
+            "kubectl", "wait", "--for=delete", "pods", "--all", "--namespace=kruntimes-system", "--timeout=2m"
+        )
         # The image is the only value, so the guard is on by default.
         options = ["--create-namespace", SET_IMAGE, "--wait"]
         platform.run("helm", "install", "ours", DEPLOY / "chart", where, *options)
