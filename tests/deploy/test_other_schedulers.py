@@ -1,4 +1,4 @@
-"""An installation fails beside a scheduler with which it would overcommit Pods, or which it would not serve."""
+"""An installation fails if it would make a second leader, a harmful guard or a shard that never leads."""
 
 import json
 from collections.abc import Iterator
