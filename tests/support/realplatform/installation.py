@@ -20,6 +20,7 @@ from realcluster.access import install_crds
 from realcluster.assets import KUBECTL, require
 from realcluster.client import Object
 from realcluster.controllers import controller_manager
+from realcluster.leases import LEASE
 from realcluster.servers import Cluster, running_cluster
 from realplatform.isolation import require_loopback_only
 from realplatform.kubelet import Kubelet
@@ -108,6 +109,9 @@ def guarded(platform: Platform) -> Iterator[None]:
         platform.run(
             "kubectl", "wait", "--for=delete", "pods", "--all", "--namespace=kruntimes-system", "--timeout=2m"
         )
+        # An uninstalled leader has no permission to release its Lease. The chart would know it by the name of
+        # its Pod, but these processes have the hostname of the machine.
+        platform.run("kubectl", "delete", "lease", LEASE, where, "--ignore-not-found")
         # The image is the only value, so the guard is on by default.
         options = ["--create-namespace", SET_IMAGE, "--wait"]
         platform.run("helm", "install", "ours", DEPLOY / "chart", where, *options)
