@@ -271,7 +271,7 @@ class BindingCycle:
         if response.may_be_race:
             self._await_newer(entry, write.guard)
         else:
-            self.queue.back_off(entry, WRITE_FAILED, response.retry_after)
+            self.queue.delays.back_off(entry, WRITE_FAILED, response.retry_after)
 
     def _await_newer(self, entry: RunEntry, guard: str) -> None:
         """Queue the Run again if a version other than `guard` is known; otherwise make it wait for a read."""
@@ -292,7 +292,7 @@ class BindingCycle:
         elif response.may_be_race:
             self._await_newer(entry, write.guard)
         else:
-            self.queue.back_off(entry, WRITE_FAILED, response.retry_after)
+            self.queue.delays.back_off(entry, WRITE_FAILED, response.retry_after)
 
     def _message_failed(self, entry: RunEntry, write: Write, response: Refused | OutcomeUnknown) -> None:
         """Read the Run after the write of a message failed, to see whether it must be written again.

@@ -89,7 +89,7 @@ class OutcomeResolver:
         The first retry is immediate. Further retries on the same version wait for a backoff.
         """
         if entry.failed_version == version:
-            self.queue.back_off(entry, WRITE_FAILED)
+            self.queue.delays.back_off(entry, WRITE_FAILED)
         else:
             entry.note_failed_version(version)
             self.queue.requeue(entry)

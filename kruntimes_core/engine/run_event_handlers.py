@@ -234,7 +234,7 @@ class RunEventHandlers:
             failure = entry.write_failure
             if before is not None and was_active and failure and failure.version == before.version:
                 # A webhook moved the bind to a Pod that did not start the Run, and may do so again.
-                self.queue.back_off(entry, WRITE_FAILED)
+                self.queue.delays.back_off(entry, WRITE_FAILED)
         elif entry.stage is Stage.AWAITING_READ:
             self.queue.requeue(entry)
         elif _affects_scheduling(before, entry.observation):

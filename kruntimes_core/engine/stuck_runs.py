@@ -76,7 +76,7 @@ class StuckRuns:
 
     def _waits_for_turn(self, entry: RunEntry) -> bool:
         if entry.stage is Stage.AWAITING_QUEUE_KEY:
-            return self.queue.awaits_key(entry)
+            return entry in self.queue.keys.awaiting
         return self.calls.waits_for_turn(entry) or self.cycles.continues(entry)
 
     def _end_cycles(self, runtimes: set[tuple[str, str]]) -> None:

@@ -191,7 +191,7 @@ class Competition:
     def of_run(self, entry: RunEntry) -> RunStandings:
         """Return the holds, the share and the limit that concern a waiting Run."""
         run = entry.run
-        view = self._queue.holds_view(entry)
+        view = self._queue.holders.view(entry)
         bucket = self._queue.index.bucket_of(entry)
         name = self._profiles.dependencies(self._profiles.of(run)).group_of(run)
         runtime = self._queue.groups.of_runtime(run.namespace, run.runtime)
@@ -235,7 +235,7 @@ class Competition:
             return True  # Outside a class no Run stands for the others, so any of them may be urgent.
         else:
             first = oldest
-        if not held.binds(self._queue.group_name(first), first.order):
+        if not held.binds(self._profiles.group_of(first.run), first.order):
             return True
         snapshot = self._engine.cache.snapshot(run.namespace, run.runtime, self._engine.now.wall)
         is_held = self._holds.of_runtime(run.namespace, run.runtime).__contains__

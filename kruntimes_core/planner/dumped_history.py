@@ -225,7 +225,7 @@ def _give_hold(engine: Engine, dumped_runtime: _Runtime, dumped: _Hold) -> None:
     pod = engine.cache.pods_of(namespace, runtime).get(dumped.pod)
     if entry is None or pod is None or entry.stage is not Stage.QUEUED or entry.run.runtime != runtime:
         return
-    if engine.queue.eligible(entry) and engine.holds.holder_of(namespace, runtime, pod.name) is None:
+    if engine.queue.backoff.eligible(entry) and engine.holds.holder_of(namespace, runtime, pod.name) is None:
         expected = timedelta(seconds=dumped.expected_seconds) if dumped.expected_seconds else None
         hold = Hold(
             run=entry.run,
@@ -235,7 +235,7 @@ def _give_hold(engine: Engine, dumped_runtime: _Runtime, dumped: _Hold) -> None:
             expected_duration=expected,
             renewed=dumped.renewed,
         )
-        engine.queue.give_hold(entry, hold)
+        engine.queue.holders.give(entry, hold)
 
 
 def _validated(model: type[P], content: Mapping[str, object], location: Location) -> P:

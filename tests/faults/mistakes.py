@@ -30,8 +30,9 @@ from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_cycle import SchedulingCycles
-from kruntimes_core.engine.scheduling_queue import SchedulingQueue
+from kruntimes_core.engine.scheduling_queue.delays import Delays
 from kruntimes_core.engine.scheduling_queue.groups import Groups
+from kruntimes_core.engine.scheduling_queue.holders import Holders
 from kruntimes_core.engine.scheduling_queue.holds import Holds
 from kruntimes_core.engine.scheduling_queue.shares import Group
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
@@ -222,7 +223,7 @@ def end_of_a_hold_wakes_nobody(patch: pytest.MonkeyPatch) -> None:
 
 def retry_at_sets_no_timer(patch: pytest.MonkeyPatch) -> None:
     """A Run gets its hold only when something else changes."""
-    patch.setattr(SchedulingQueue, "retry_class_at", lambda self, waiting, moment: None)
+    patch.setattr(Delays, "retry_class_at", lambda self, waiting, moment: None)
 
 
 def staying_runs_set_no_timer(patch: pytest.MonkeyPatch) -> None:
@@ -251,12 +252,16 @@ def refused_holder_holds_for_ever(patch: pytest.MonkeyPatch) -> None:
     """A Run whose binds are always refused keeps all others off its Pod."""
 
     def keeps_hold(self, entry, former):
-        if entry.stage is Stage.BACKOFF and (hold := self.holds.suspended(entry)) and self._present(hold.pod):
-            self.holds.resume(entry, self._present(hold.pod))
-            self._refused_holders.add(entry)  # as in the real code, so that the backoff grows
+        if (
+            entry.stage is Stage.BACKOFF
+            and (hold := self._holds.suspended(entry))
+            and self._present(hold.pod)
+        ):
+            self._holds.resume(entry, self._present(hold.pod))
+            self.refused.add(entry)  # as in the real code, so that the backoff grows
         return entry.stage is Stage.BACKOFF
 
-    patch.setattr(SchedulingQueue, "_keeps_hold", keeps_hold)
+    patch.setattr(Holders, "keeps_hold", keeps_hold)
 
 
 def search_stops_at_the_first_run(patch: pytest.MonkeyPatch) -> None:

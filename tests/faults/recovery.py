@@ -261,7 +261,7 @@ class Recovery:
             "classes that wait for a seat": len(engine.queue.seats.rejected._classes),
             "claims to seats": len(engine.queue.seats.outside) + len(engine.queue.active.giving_way),
             "groups with usage or Runs": sum(len(shares.groups) for shares in engine.groups),
-            "refused holders": len(engine.queue._refused_holders),
+            "refused holders": len(engine.queue.holders.refused),
             "Runs in groups": len(engine.groups._waiting),
             "Runtimes with classes": len(engine.queue.unschedulable._runtimes),
         }

@@ -1,6 +1,7 @@
 """The scheduling queue: which Run is tried next, which wait for what, and what wakes them."""
 
 from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
+from kruntimes_core.engine.scheduling_queue.delays import SMALLEST_PAUSE
 from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
 from kruntimes_core.engine.scheduling_queue.groups import DueGroups, GroupResult, Groups
 from kruntimes_core.engine.scheduling_queue.overload import OverloadCause
@@ -13,7 +14,7 @@ from kruntimes_core.engine.scheduling_queue.pending_index import (
     PendingState,
 )
 from kruntimes_core.engine.scheduling_queue.queue_sort import QueueKey, check_key
-from kruntimes_core.engine.scheduling_queue.scheduling_queue import SMALLEST_PAUSE, SchedulingQueue
+from kruntimes_core.engine.scheduling_queue.scheduling_queue import SchedulingQueue
 from kruntimes_core.engine.scheduling_queue.shares import (
     Group,
     GroupRecord,

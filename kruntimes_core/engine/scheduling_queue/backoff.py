@@ -58,3 +58,13 @@ class RunBackoff:
             left = (observation.stopped_at - now.wall).total_seconds() + delay
             entry.set_retry_delay(attempt_key, now.ticks + ticks(max(0.0, min(left, delay))))
         return entry.retry_delay_until
+
+    def eligible(self, entry: RunEntry) -> bool:
+        """Return whether a Run may be placed now.
+
+        It may not if it is cancelled, is being deleted, is invalid, or is still in its retry delay.
+        """
+        observation = entry.observation
+        if observation.cancel_requested or observation.deleting or observation.invalid is not None:
+            return False
+        return self.retry_due(entry) <= self._clock.now.ticks

@@ -36,7 +36,7 @@ def problems_of_groups(engine: Engine) -> Iterator[str]:
     for entry in engine.runs:
         if entry.stage in (Stage.QUEUED, Stage.UNSCHEDULABLE, Stage.SCHEDULING):
             group = groups.of(entry)
-            if (group and group.name) != engine.queue.group_name(entry):
+            if (group and group.name) != engine.current_profiles.group_of(entry.run):
                 yield f"{entry.run.name} does not wait in the group of its labels"
     counted = {group: group.waiting for shares in groups for group in shares.groups.values() if group.waiting}
     if counted != Counter(groups._waiting.values()):

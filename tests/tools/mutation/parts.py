@@ -10,10 +10,11 @@ PARTS = {
     "binds": "engine/reserve.py engine/binding_cycle.py engine/outcome_resolver.py engine/schedule_one.py"
     " engine/api_calls.py engine/call_line.py",
     "wakeups": f"{_QUEUE}/unschedulable_runs.py {_QUEUE}/dependency_index.py {_QUEUE}/capacity_offer.py"
-    f" {_QUEUE}/need_index.py {_QUEUE}/waiting_classes.py {_QUEUE}/scheduling_queue.py {_QUEUE}/overload.py",
+    f" {_QUEUE}/need_index.py {_QUEUE}/waiting_classes.py {_QUEUE}/scheduling_queue.py {_QUEUE}/overload.py"
+    f" {_QUEUE}/delays.py {_QUEUE}/queue_keys.py",
     "turns": f"{_QUEUE}/turns.py {_QUEUE}/namespace_order.py {_QUEUE}/active_queue.py {_QUEUE}/seats.py",
     "holds": f"{_QUEUE}/holds.py {_QUEUE}/hold_search.py model/hold.py framework/runtime/postfilter.py"
-    f" {_PLUGIN}-backfill/src",
+    f" {_QUEUE}/holders.py {_PLUGIN}-backfill/src",
     "shares": f"{_QUEUE}/shares.py {_QUEUE}/groups.py {_QUEUE}/group_order.py framework/runtime/admission.py"
     f" {_PLUGIN}-fair-share/src {_PLUGIN}-fair-queue/src {_PLUGIN}-priority-sort/src"
     f" framework/limits.py {_PLUGIN}-quota/src",
