@@ -3,8 +3,10 @@
 import pytest
 
 from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue
-from kruntimes_core.engine.scheduling_queue.dependency_index import DependencyIndex, UsageIndex
+from kruntimes_core.engine.scheduling_queue.dependency_index import DependencyIndex
 from kruntimes_core.engine.scheduling_queue.pace import Paces
+from kruntimes_core.engine.scheduling_queue.seat_line import SeatLine
+from kruntimes_core.engine.scheduling_queue.seats import Seats
 from kruntimes_core.engine.scheduling_queue.splits import Splits
 from kruntimes_core.engine.scheduling_queue.waiting_classes import WaitingClasses
 from kruntimes_core.testing import affinity_object, term_object
@@ -34,8 +36,8 @@ def test_the_indexes_are_in_step_in_a_short_history(profiles):
     ("owner", "method"),
     [
         (DependencyIndex, "remove"),
-        (UsageIndex, "add"),
-        (UsageIndex, "remove"),
+        (SeatLine, "remove"),
+        (Seats, "_add"),
         (WaitingClasses, "moved"),
         (WaitingClasses, "remove"),
         (Paces, "class_dropped"),

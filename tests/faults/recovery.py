@@ -258,8 +258,8 @@ class Recovery:
         return {
             "usage": sum(len(engine.cache.usage(namespace)._totals) for namespace in namespaces),
             "readers of usage": len(engine.queue.unschedulable._reading_usage._classes),
-            "classes that wait for a seat": len(engine.queue.seats.rejected._classes),
-            "claims to seats": len(engine.queue.seats.outside) + len(engine.queue.active.giving_way),
+            "lines at limits": len(engine.queue.seats.lines),
+            "claims to seats": len(engine.queue.seats.claims),
             "groups with usage or Runs": sum(len(shares.groups) for shares in engine.groups),
             "refused holders": len(engine.queue.holders.refused),
             "Runs in groups": len(engine.groups._waiting),

@@ -27,14 +27,14 @@ class UsageIndex:
         """The classes by namespace, label and value. The namespace None stands for the whole cluster."""
 
     def add(self, waiting: EquivalenceClass) -> None:
-        """Index a class by its `usage_reads`."""
-        for namespace, label, value in waiting.usage_reads or ():
+        """Index a class by its `waking_sums`."""
+        for namespace, label, value in waiting.waking_sums:
             labels = self._classes.setdefault(namespace, {})
             labels.setdefault(label, {}).setdefault(value, {})[waiting] = None
 
     def remove(self, waiting: EquivalenceClass) -> None:
-        """Remove a class from the index. Call this before its `usage_reads` change."""
-        for namespace, label, value in waiting.usage_reads or ():
+        """Remove a class from the index. Call this before its `waking_sums` change."""
+        for namespace, label, value in waiting.waking_sums:
             values = self._classes.get(namespace, {}).get(label, {})
             discard(values, value, waiting)
             if not values:

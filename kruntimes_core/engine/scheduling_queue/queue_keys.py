@@ -19,10 +19,12 @@ from kruntimes_core.engine.scheduling_queue.queue_sort import (
     QueueKey,
     by_arrival,
     by_key,
+    by_urgency,
     greatest_after,
 )
 from kruntimes_core.engine.watched_values import WatchedValues
 from kruntimes_core.framework.competing_hookspecs import FLOW_ARGUMENTS
+from kruntimes_core.framework.hook_results import Urgent
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 from kruntimes_core.model.kept_values import Watched
@@ -124,13 +126,17 @@ class QueueKeys:
 
         without_last: see `QueueKey`.
         """
+        group = self._profiles.group_of(entry.run)
+        if isinstance(value, Urgent):
+            entry.set_order(by_urgency(value.level, entry.arrival), _keyed_for(entry))
+            self.passing.arrived(entry, group)
+            return
         key = QueueKey(value, entry.run, self.clashes, without_last)
         if self._latest_key is not None:
             # The result is not needed. Comparing records a clash, even if the two Runs never wait together.
             key.less_than(self._latest_key)
         self._latest_key = key
         entry.set_order(by_key(key, entry.arrival), _keyed_for(entry))
-        group = self._profiles.group_of(entry.run)
         self.passing.arrived(entry, group)
         uses_flows = not FLOW_ARGUMENTS.isdisjoint(plugin.hooks["queue_key"].names)
         if uses_flows:

@@ -23,6 +23,7 @@ OF_THE_SCHEDULER = frozenset(
         "Queued",
         "RetryDelay",
         "RoomHeld",
+        "SeatHeld",
         "UsageNotListed",
         "WatchForbidden",
         "WatchNotListed",

@@ -55,6 +55,7 @@ from kruntimes_core.framework.runtime.waiting_message import (
     POD_PAUSED,
     POD_RESTING,
     ROOM_HELD,
+    SEAT_HELD,
     WaitingMessage,
     waiting_text,
 )
@@ -66,6 +67,7 @@ __all__ = [
     "POD_PAUSED",
     "POD_RESTING",
     "ROOM_HELD",
+    "SEAT_HELD",
     "Explainer",
     "Held",
     "HoldsView",

@@ -210,40 +210,63 @@ def test_a_resumed_namespace_takes_turns_at_once():
 
 
 @pytest.mark.parametrize("ordering", [[], ["PrioritySort"]])
-def test_after_a_reload_a_seat_goes_to_the_older_run_although_that_is_behind_a_long_queue(ordering):
-    def with_seats(count):
-        return with_supplied(pools(), seats(count), *map(active_plugin, ordering))
+def test_after_a_reload_a_freed_seat_goes_to_the_claimant_although_that_is_behind_a_long_queue(ordering):
+    def profiles():
+        return with_supplied(pools(), seats(1), *map(active_plugin, ordering))
 
-    scheduler = BusyScheduler(with_seats(0), key_seconds=PLAN_SECONDS)
+    scheduler = BusyScheduler(profiles(), key_seconds=PLAN_SECONDS)
     add_stuck_runs(scheduler, 20)
-    scheduler.pool("more")
+    scheduler.pool("more", runs=2)
     scheduler.pool("n", namespace="quiet")
+    scheduler.run("seated", pod="more-0", labels=SEAT)
     scheduler.submit("older", labels={"pool": "more", **SEAT})
     scheduler.until_idle()
     scheduler.submit("younger", namespace="quiet", labels={"pool": "n", **SEAT})
     scheduler.until_idle()
 
-    scheduler.engine.reload(with_seats(1), scheduler.now)
+    scheduler.engine.reload(profiles(), scheduler.now)
+    scheduler.end("seated")
     scheduler.until_idle()
 
-    assert "older" in scheduler.bound_at
-    assert "younger" not in scheduler.bound_at
+    assert list(scheduler.bound_at) == ["older"]
 
 
-@pytest.mark.parametrize("plan_seconds", [PLAN_SECONDS, 0.0005])
-def test_a_seat_goes_to_the_older_run_although_that_is_behind_a_backlog(plan_seconds):
-    scheduler = BusyScheduler(with_supplied(seats(1)), plan_seconds=plan_seconds)
-    add_backlog(scheduler, "busy", 70)
-    scheduler.pool("more", namespace="busy")
-    scheduler.submit("older", namespace="busy", labels=SEAT)
-    scheduler.until(0.025)
-    scheduler.pool("n", namespace="quiet")
-    scheduler.submit("younger", namespace="quiet", labels=SEAT)
+def test_a_run_that_needs_no_seat_does_not_wait_behind_one_that_has_left_its_seat():
+    slow = fake_plugin("Slow", prefilter=lambda labels: None, admit=lambda state: spend(1))
+    scheduler = BusyScheduler(two_profiles([seats(1)], [seats(1), slow]))
+    scheduler.pool("j", runs=2, runtime="js", namespace="busy")
+    scheduler.pool("n", runs=2, namespace="quiet")
+    scheduler.run("seated", pod="j-0", runtime="js", namespace="busy", labels=SEAT)
+    scheduler.submit("first", runtime="js", namespace="busy", labels=SEAT)
+    scheduler.run("delays", runtime="js", namespace="busy", requests={"runs": 9})
+    scheduler.until(0.5)
 
+    scheduler.end("seated", "busy")
+    scheduler.submit("second", namespace="quiet", labels=SEAT)
+    scheduler.submit("plain", namespace="quiet")
+    scheduler.until(0.5 + 3 * PLAN_SECONDS)
+
+    assert list(scheduler.bound_at) == ["plain"]
+    assert scheduler.engine.find("quiet", "second").decision.reason == "SeatHeld"
     scheduler.until_idle()
+    assert list(scheduler.bound_at) == ["plain", "first"]
+    assert scheduler.engine.find("quiet", "second").decision.reason == "NoSeat"
 
-    assert "older" in scheduler.bound_at
-    assert "younger" not in scheduler.bound_at
+
+def test_a_run_with_a_slow_prefilter_starts_although_the_sum_of_its_limit_keeps_changing():
+    def prefilter(labels):
+        if "slow" in labels:
+            spend(0.3)
+
+    scheduler = BusyScheduler(with_supplied(seats(999), fake_plugin("Slow", prefilter=prefilter)))
+    scheduler.pool("j", runs=99, runtime="js")
+    scheduler.churn("j-0", per_second=20, seconds=4, runtime="js", labels=SEAT)
+    scheduler.pool("a")
+
+    scheduler.submit("slow", labels={"slow": "yes", **SEAT})
+    scheduler.until(1)
+
+    assert (list(scheduler.bound_at), scheduler.plans["slow"]) == (["slow"], 1)
 
 
 def test_a_run_does_not_wait_for_a_backlog_that_needs_none_of_its_seats():

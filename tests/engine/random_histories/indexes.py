@@ -21,6 +21,7 @@ def check_indexes(engine: Engine) -> None:
     _check_dependencies(waiting_runs._dependencies, entries)
     _check_runtimes(waiting_runs, classes)
     _check_wakeups(waiting_runs, classes)
+    _check_seats(engine.queue.seats, classes)
     _check_estimates(waiting_runs, classes)
     queued = {target for queue in engine.queue.active.queues.values() for target in queue}
     assert {one for one in classes if one.awake and not one.in_cycle} <= queued, (
@@ -94,10 +95,34 @@ def _check_wakeups(waiting_runs, classes):
     usage = _usage_rows(waiting_runs._reading_usage)
     for waiting in classes:
         assert not waiting.watch_reads or waiting in waiting_runs._reading_watched[waiting.key.profile]
-        own = {(*key, waiting) for key in waiting.usage_reads or ()}
+        own = {(*key, waiting) for key in waiting.waking_sums}
         assert waiting.awake or own <= usage, "a change of usage would not wake a class"
         usage -= own
     assert not usage, "the index of usage has an outdated row"
+
+
+def _check_seats(seats, classes):
+    for waiting in classes:
+        is_at_a_limit = waiting.message.limit is not None and not waiting.message.permanent
+        if is_at_a_limit and waiting.usage_reads and waiting.usage_reads.full:
+            assert waiting in seats.claims, "a freed seat would not be offered to a class"
+    for target in seats.claims:
+        is_tried = getattr(target, "stage", None) not in (
+            None,
+            Stage.IDLE,
+            Stage.UNSCHEDULABLE,
+            Stage.BACKOFF,
+        )
+        assert target in classes or is_tried, "a claim has outlived its Run or class"
+    in_lines = {
+        (seat, target)
+        for seat, line in seats.lines.items()
+        for rows in line._rows.values()
+        for row in rows.values()
+        for target in row
+    }
+    waiting_at = {(claim.waits_at, target) for target, claim in seats.claims.items() if claim.waits_at}
+    assert in_lines == waiting_at, "a line is out of step"
 
 
 def _usage_rows(index):

@@ -39,7 +39,9 @@ def reachable(root, skip=()):
 def kept_for_wakeups(scheduler):
     queue, engine = scheduler.engine.queue, scheduler.engine
     others = [queue.active, queue.groups, queue.holds, queue.unschedulable.paces, engine.counters]
-    return reachable(queue.unschedulable, skip=[*others, engine.current_profiles, engine.now])
+    return reachable(
+        queue.unschedulable, skip=[*others, engine.cache, engine._timers, engine.current_profiles, engine.now]
+    )
 
 
 def rows(objects):
