@@ -197,7 +197,7 @@ def test_a_supplied_plugin_that_is_missing_is_named_by_its_distribution(environm
             "{label: a, zones: [1, x]}",
             "c.yaml:4: plugins.enabled[0].arguments.zones[1]: must be a valid integer",
         ),
-        ("null", "plugins.enabled[0].arguments.label: is required: add it"),
+        ("null", "plugins.enabled[0].arguments.label: is required: add it for Zones ("),
     ],
 )
 def test_arguments_are_checked_by_the_plugins_model(supplied: Any, arguments: str, words: str | None) -> None:
