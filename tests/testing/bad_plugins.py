@@ -16,7 +16,7 @@ HEAD = """\
 import collections, dataclasses, functools, logging, os, pathlib, random, re, signal, socket, sqlite3
 import subprocess, sys, threading, time, uuid, warnings, zoneinfo
 from datetime import UTC, datetime, timedelta
-from kruntimes_core import InvalidRun, LabelSelector, Nomination, Reject, hookimpl, needed_holds
+from kruntimes_core import InvalidRun, LabelSelector, Nomination, Reject, Urgent, hookimpl, needed_holds
 from tests.testing.bad_plugins import kept_open
 NO, SEEN, LAST, tick = Reject("No"), {}, None, time.time
 class Rule:

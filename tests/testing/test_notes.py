@@ -22,6 +22,9 @@ NOTED = {
     "the attempt in a key": (ATTEMPT, "hook queue_key(self, run): return -run.attempt"),
 }
 QUIET = {
+    "urgent Runs beside keys that grow": (
+        'hook queue_key(self, run, last): return (last or 0) + 1 if run.labels.get("a") == "b" else Urgent()'
+    ),
     "the Nodes of the other Pods, but not their Runs": reject_if(
         'pod.node == "a" and any(p.node == "b" for p in snapshot.pods.values())', "pod, snapshot"
     ),

@@ -10,7 +10,7 @@ from typing import Any
 
 from kruntimes_core.engine.scheduling_queue.queue_sort import greatest
 from kruntimes_core.framework.competing_hookspecs import GROUP_HOOKS
-from kruntimes_core.framework.hook_results import Nomination, Reject
+from kruntimes_core.framework.hook_results import Nomination, Reject, Urgent
 from kruntimes_core.framework.plugin_registry import CAPACITY
 from kruntimes_core.framework.runtime.plugin_calls import describe
 from kruntimes_core.framework.runtime.state_checks import can_be_used_up
@@ -60,7 +60,8 @@ def check_queue_keys(trial: Trial, cases: Sequence[Case]) -> None:
                 situation=about if "durations" in trial.plugin.hooks["queue_key"].names else "",
                 others=keys,
             )
-            if key is not NO_RESULT:
+            # An urgent Run has no key, so the scheduler never passes `Urgent` as `last`.
+            if key is not NO_RESULT and not isinstance(key, Urgent):
                 keys.append(key)
         last = greatest(last, keys[len(keys) // 2]) if keys else None
 

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from itertools import permutations
-from typing import Any
+from typing import Any, ClassVar
 
 import pytest
 from hypothesis import given, settings
@@ -190,8 +190,32 @@ def test_no_flow_gets_further_ahead_of_a_waiting_flow_than_the_fairness_bound(
             waiting[served] -= 1
 
 
+def test_urgent_runs_go_before_an_aged_burst_by_their_priority_whatever_the_maximum_is() -> None:
+    cluster = full(urgentFrom=5, agingSeconds=10, maxPriority=0)
+    burst(cluster, "a", 2)
+    cluster.advance(20)
+    for tenant, priority in {"b": "4", "c": "5", "d": "high", "e": "005", "f": "9" * 63}.items():
+        burst(cluster, tenant, 1, priority)
+    assert turns(cluster, 7) == "fceaabd"
+
+
+def test_an_urgent_run_costs_its_tenant_no_turn() -> None:
+    cluster = full(urgentFrom=5, maxPriority=0)
+    cluster.submit("a-x", "a-y", labels={"tenant": "a", "priority": "5"})
+    burst(cluster, "a", 2)
+    burst(cluster, "b", 2)
+    assert turns(cluster, 6) == "aaabab"
+
+
 @pytest.mark.parametrize(
-    "arguments", [{"shares": {"a": 0}}, {"priorityFactor": 1}, {"agingSeconds": 0}, {"tenantLabel": "a b"}]
+    "arguments",
+    [
+        {"shares": {"a": 0}},
+        {"priorityFactor": 1},
+        {"agingSeconds": 0},
+        {"tenantLabel": "a b"},
+        {"urgentFrom": 0},
+    ],
 )
 def test_the_error_for_a_bad_argument_reports_its_name(arguments: dict[str, Any]) -> None:
     with pytest.raises(InputError, match=next(iter(arguments))):
@@ -200,5 +224,9 @@ def test_the_error_for_a_bad_argument_reports_its_name(arguments: dict[str, Any]
 
 class TestContract(PluginContract):
     plugin = "FairQueue"
-    host_api = "1.7"
+    host_api = "1.8"
     strict = True
+
+
+class TestContractWithUrgentRuns(TestContract):
+    arguments: ClassVar = {"urgentFrom": 1}
