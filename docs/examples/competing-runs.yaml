@@ -22,8 +22,8 @@ streams:
   - {name: controls, namespace: product, labels: {tenant: controls, licence: matlab}, bursts: {runs: 6, every: 10m}, until: 30m, duration: 1m, timeout: 2m}
   - {name: radio, namespace: product, labels: {tenant: radio, licence: matlab}, bursts: {runs: 6, every: 10m}, until: 30m, duration: 1m, timeout: 2m}
 
-  # Four teams want more than eight slots can give, and one Run needs a whole Pod.
+  # Four teams want more than eight slots can give, and one Run needs a whole Pod. The deploys of `web` are urgent.
   - {name: ci, namespace: services, labels: {tenant: ci}, requests: {cpu: 1}, bursts: {runs: 1, every: 4s}, until: 30m, duration: 5s, timeout: 10s}
-  - {name: web, namespace: services, labels: {tenant: web}, requests: {cpu: 1}, bursts: {runs: 1, every: 20s}, until: 30m, duration: 10s, timeout: 20s}
+  - {name: web, namespace: services, labels: {tenant: web, priority: "10"}, requests: {cpu: 1}, bursts: {runs: 1, every: 20s}, until: 30m, duration: 10s, timeout: 20s}
   - {name: data, namespace: services, labels: {tenant: data}, requests: {cpu: 1}, bursts: {runs: 1, every: 5s}, until: 30m, duration: 40s, timeout: 1m}
   - {name: finance, namespace: services, labels: {tenant: finance}, requests: {cpu: 8}, bursts: {runs: 1}, from: 1m, duration: 30s, timeout: 1m}

@@ -1,7 +1,7 @@
 # Only who may `use` a tenant or a priority, by RBAC, may write it into the labels of a Run.
 # The steps of a WorkflowRun and the Runs of `krt run` have no label `tenant`, so this policy refuses them.
 # First bind the role `no-tenant` from docs/operate/competing-runs.md, which lets them through.
-# If you choose other labels with `tenantLabel` or `priorityLabel`, change `variables` too.
+# If you choose other labels with `tenantLabel` or `priorityLabel`, or another `urgentFrom`, change `variables` too.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -15,6 +15,8 @@ spec:
   variables:
   - {name: tenant, expression: "object.metadata.?labels.?tenant.orValue('')"}
   - {name: priority, expression: "object.metadata.?labels.?priority.orValue('')"}
+  - {name: urgentFrom, expression: "10.0"}
+  - {name: urgent, expression: "string(variables.priority).matches('^[0-9]+$') && double(variables.priority) >= variables.urgentFrom"}
   - {name: oldTenant, expression: "oldObject == null ? variables.tenant : oldObject.metadata.?labels.?tenant.orValue('')"}
   - {name: oldPriority, expression: "oldObject == null ? '' : oldObject.metadata.?labels.?priority.orValue('')"}
   validations:
@@ -25,9 +27,11 @@ spec:
       authorizer.group('kruntimes.io').resource('tenants').name(name).check('use').allowed())
     message: the label tenant must name a tenant that you may use, before and after a change of tenant or priority
     reason: Forbidden
+  # An urgent Run goes before the Runs of other namespaces. So the check of its priority names no namespace either.
   - expression: >-
       variables.priority == '' || variables.priority == variables.oldPriority ||
-      authorizer.group('kruntimes.io').resource('priorities').namespace(request.namespace).name(variables.priority).check('use').allowed()
+      authorizer.group('kruntimes.io').resource('priorities').namespace(variables.urgent ? '' : request.namespace)
+      .name(variables.priority).check('use').allowed()
     message: the label priority must name a priority that you may use
     reason: Forbidden
 ---

@@ -72,6 +72,7 @@ def cluster(kubectl, tmp_path_factory):
             "--clusterrole=write",
             *(f"--user={name}" for name in ("user", CONTROLLER)),
         )
+        admin.kubectl("create", "clusterrolebinding", "duty", "--clusterrole=tenant-ml", "--group=on-call")
         path = f"{programs}:{os.environ['PATH']}"
         environment = {**os.environ, "PATH": path, "KUBECONFIG": str(started.kubeconfig), "HOME": str(folder)}
         follow(COMPANY.blocks, environment, folder)
@@ -94,6 +95,7 @@ def user(cluster):
         ({"tenant": "ml"}, None),
         ({"tenant": "ml", "priority": "1"}, None),
         ({"tenant": "ml", "priority": "3"}, "priority"),
+        ({"tenant": "ml", "priority": "10"}, "priority"),
         ({"tenant": "vision"}, "tenant"),
         ({"tenant": ""}, "tenant"),
         ({"job": "nightly"}, "tenant"),
@@ -111,6 +113,7 @@ def test_a_user_creates_runs_only_with_labels_that_it_may_use(user, namespace, l
         ({"tenant": "ml", "priority": "3"}, {"priority": None}, None),
         ({"tenant": "vision", "priority": "3"}, {"job": "nightly"}, None),
         ({"tenant": "ml"}, {"priority": "3"}, "priority"),
+        ({"tenant": "ml", "priority": "1"}, {"priority": "10"}, "priority"),
         ({"tenant": "ml"}, {"tenant": "vision"}, "tenant"),
         ({"tenant": "ml"}, None, "tenant"),
         ({"tenant": "vision"}, {"tenant": "ml"}, "tenant"),
@@ -144,6 +147,27 @@ def test_an_account_that_may_use_every_tenant_may_omit_the_label(cluster, namesp
 def test_the_owner_of_a_namespace_cannot_take_a_tenant(cluster, namespace):
     owner = account(cluster, namespace, [EVERYTHING])
     assert refused_label(create(owner, namespace, {"tenant": "ml"})) == "tenant"
+
+
+def test_who_is_on_call_may_make_a_run_urgent(cluster, namespace):
+    on_call = person(cluster, "user", "on-call")
+    assert refused_label(create(on_call, namespace, {"tenant": "ml", "priority": "10"})) is None
+    assert refused_label(create(on_call, namespace, {"tenant": "ml", "priority": "11"})) == "priority"
+
+
+def test_the_owner_of_a_namespace_can_grant_every_priority_but_the_urgent_ones(cluster, kubectl, namespace):
+    admin = AdminKubectl(cluster, kubectl)
+    admin.kubectl(
+        "create", "rolebinding", "owner", "-n", namespace, "--clusterrole=cluster-admin", "--user=owner"
+    )
+    owner = person(cluster, "owner", "team-ml")
+
+    def is_refused(priority):
+        return create(owner, namespace, {"tenant": "ml", "priority": priority}).status != 201
+
+    cluster.server.wait_until(lambda: not is_refused("2"), 20, "the binding in force")
+    urgent = ["10", "010", "9" * 63]
+    assert list(filter(is_refused, ["9", "09", "high", "1e3", *urgent])) == urgent
 
 
 @pytest.mark.parametrize(("name", "group"), [(CONTROLLER, None), ("user", "krt-users")])
@@ -221,3 +245,63 @@ def test_a_freed_seat_goes_to_the_run_that_waits_in_another_namespace(cluster, c
     assert research.namespace not in why
     research.end(["physics-0"])
     product.wait_for("radio", placed)
+
+
+SEAT = {"tenant": "physics", "licence": "matlab"}
+URGENT = {"priority": "10"}
+
+
+def is_kept_out(status):
+    return "held for another run" in status.get("message", "")
+
+
+def queue_up(work, prefix, count, labels, condition, **spec):
+    """Create Runs, and wait until the status of each meets the condition."""
+    names = [f"{prefix}-{number}" for number in range(count)]
+    for name in names:
+        work.run(name, labels=labels, **spec)
+    for name in names:
+        work.wait_for(name, condition)
+
+
+def test_an_incident_gets_the_next_seat_beside_the_backlog_of_another_namespace(company):
+    _, research, product = company
+    queue_up(research, "running", 5, SEAT, placed)
+    queue_up(research, "backlog", 10, SEAT, limited)
+    queue_up(product, "incident", 2, SEAT | URGENT, limited)
+    # By the turns alone, the first seat and every second one would go to the backlog.
+    for number in range(2):
+        research.end([f"running-{number}"])
+        product.wait_for(f"incident-{number}", placed)
+
+
+def test_an_incident_starts_at_once_on_the_pod_that_is_held_for_another_tenant(company):
+    scheduler, research, _ = company
+    queue_up(research, "running", 2, {"tenant": "data"}, placed, timeout="10m0s")
+    research.run("large", labels={"tenant": "finance"}, resources={"requests": {"runs": "32"}})
+    scheduler.wait_until(lambda: 'scheduler_holds{runtime="py"} 1' in scheduler.get("metrics", "/metrics")[1])
+    research.run("ordinary", labels={"tenant": "web"}, timeout="1h0m0s")
+    research.wait_for("ordinary", is_kept_out)
+    research.run("incident", labels={"tenant": "web"} | URGENT, timeout="1h0m0s")
+    research.wait_for("incident", placed)
+
+
+def test_an_urgent_deploy_gets_the_whole_limit_although_small_runs_keep_coming(company):
+    _, research, product = company
+    team, one_gpu = {"tenant": "vision"}, {"requests": {"gpu": "1"}}
+    queue_up(research, "running", 4, team, placed, resources=one_gpu)
+    queue_up(product, "deploy", 1, team | URGENT, limited, resources={"requests": {"gpu": "4"}})
+    for number in range(3):
+        research.end([f"running-{number}"])
+        queue_up(research, f"small-{number}", 1, team, is_kept_out, resources=one_gpu)
+    research.end(["running-3"])
+    product.wait_for("deploy-0", placed)
+
+
+def test_one_run_gets_the_second_seat_beside_a_hundred_of_another_namespace(company):
+    _, research, product = company
+    queue_up(research, "running", 5, SEAT, placed)
+    queue_up(research, "backlog", 100, SEAT, limited)
+    queue_up(product, "single", 1, SEAT, limited)
+    research.end(["running-0", "running-1"])
+    product.wait_for("single-0", placed)
