@@ -279,7 +279,7 @@ def test_an_incident_starts_at_once_on_the_pod_that_is_held_for_another_tenant(c
     scheduler, research, _ = company
     queue_up(research, "running", 2, {"tenant": "data"}, placed, timeout="10m0s")
     research.run("large", labels={"tenant": "finance"}, resources={"requests": {"runs": "32"}})
-    scheduler.wait_until(lambda: 'scheduler_holds{runtime="py"} 1' in scheduler.get("metrics", "/metrics")[1])
+    scheduler.wait_until(lambda: "scheduler_holds 1" in scheduler.get("metrics", "/metrics")[1])
     research.run("ordinary", labels={"tenant": "web"}, timeout="1h0m0s")
     research.wait_for("ordinary", is_kept_out)
     research.run("incident", labels={"tenant": "web"} | URGENT, timeout="1h0m0s")
