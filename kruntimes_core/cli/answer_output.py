@@ -20,7 +20,7 @@ from kruntimes_core.explanation.answer_format import (
 )
 from kruntimes_core.explanation.answer_reading import action_sentences
 from kruntimes_core.explanation.competition import competition_sentences
-from kruntimes_core.framework.runtime import POD_PAUSED, POD_RESTING, ROOM_HELD
+from kruntimes_core.framework.runtime import POD_PAUSED, POD_RESTING, ROOM_HELD, SEAT_HELD
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.times import format_duration
 from kruntimes_core.output.screen import Screen
@@ -88,7 +88,7 @@ def _pods_tell_the_cause(answer: AnswerDocument) -> bool:
     """Return whether the table of Pods says more than the sentences do."""
     if answer["outcome"] == "Scheduled":
         return answer["pods"] > 1 and not answer["whatIf"] and not answer["tier"]
-    if answer["tier"] not in ("now", "never") or answer["limit"]:
+    if answer["tier"] not in ("now", "never") or answer["limit"] or answer["reason"] == SEAT_HELD:
         return False
     return any(
         candidate["reason"] not in (INSUFFICIENT_CAPACITY, ROOM_HELD) for candidate in answer["candidates"]

@@ -100,22 +100,28 @@ def _table(
     if not decisions:
         return
     show_namespace = namespaces or len({decision["namespace"] for decision in decisions}) > 1
+    urgent = any(decision.get("urgency") for decision in decisions)
     headings = [
         *(["NAMESPACE"] if show_namespace else []),
         *_HEADINGS,
+        *(["URGENCY"] if urgent else []),
         *(_WIDE_HEADINGS if wide else ()),
         "MESSAGE",
     ]
-    rows = (list(_cells(decision, namespace=show_namespace, wide=wide)) for decision in decisions)
+    rows = (
+        list(_cells(decision, namespace=show_namespace, urgent=urgent, wide=wide)) for decision in decisions
+    )
     yield from table(headings, rows, screen, colours={"OUTCOME": OUTCOME_COLOURS})
 
 
-def _cells(decision: DecisionDocument, *, namespace: bool, wide: bool) -> Iterator[object]:
+def _cells(decision: DecisionDocument, *, namespace: bool, urgent: bool, wide: bool) -> Iterator[object]:
     """Yield the cells of a Run's line. A truth value is written as in JSON, as kubectl does."""
     if namespace:
         yield decision["namespace"]
     yield from (decision["run"], decision["runtime"], decision["outcome"])
     yield from (decision["pod"], decision["reason"])
+    if urgent:
+        yield decision["urgency"] or None
     if wide:
         yield from (decision["until"], str(decision["never"]).lower(), decision["uid"])
     yield decision["message"]

@@ -77,5 +77,7 @@ class DecisionDocument(TypedDict):
     """The Run's new `status.message`."""
     never: bool
     """True if the Runtime has Pods, but the waiting Run would fit none of them even if they were idle."""
+    urgency: int
+    """The level of an urgent Run, or 0."""
     until: str | None
     """When a Run in Backoff is tried again, or null."""

@@ -126,12 +126,14 @@ class Decision:
     plugin: str | None = None
     """The plugin whose reason a waiting Run shows, or that failed; else None."""
     pod: RuntimePod | None = None
+    urgency: int = 0
+    """The level of `Urgent`, or 0."""
     furthest: int = -1
     """For a waiting Run: the position of the furthest filter that any Pod reached."""
     permanent: bool = False
     """For a waiting Run: see `Reject.permanent`."""
     not_admitted: WaitingMessage | None = None
-    """For a waiting Run: the rejection by `admit`, if any. A second call might give another result."""
+    """For a waiting Run: the rejection by `admit`, or `SeatHeld`. A second call might not repeat it."""
     until: datetime | None = None
     profile: Profile | None = None
     snapshot: Snapshot | None = None
@@ -403,6 +405,7 @@ def decision_document(decision: Decision, uid: Uid, never: bool) -> DecisionDocu
         "reason": decision.reason,
         "message": decision.message,
         "never": never,
+        "urgency": decision.urgency,
         "until": format_time(until) if until is not None else None,
     }
 

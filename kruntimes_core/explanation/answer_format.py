@@ -223,7 +223,7 @@ class AnswerDocument(DecisionDocument):
     """
     ahead: int | None
     """How many Runs with the same [needs](#a-group) are tried before this one. If a plugin orders tenants,
-    only the same tenant's Runs count. It is null if the number is not known.
+    only urgent Runs and the same tenant's Runs count. It is null if the number is not known.
     """
     expectedStartSeconds: float | None
     """The [estimated seconds](explanations.md#the-expected-start) until the Run starts, or null."""

@@ -11,7 +11,7 @@ from kruntimes_core.explanation.answer_format import AnswerDocument, SuggestionD
 from kruntimes_core.explanation.changes import Job
 from kruntimes_core.explanation.question import POD_GONE, QUEUED, START_DUE_SECONDS, WAITS
 from kruntimes_core.explanation.queue_format import PausedPodDocument
-from kruntimes_core.framework.runtime import POD_PAUSED, ROOM_HELD
+from kruntimes_core.framework.runtime import POD_PAUSED, ROOM_HELD, SEAT_HELD
 from kruntimes_core.model.pod import Unavailability
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.resources import can_be_advertised
@@ -33,7 +33,8 @@ def waiting_helps(answer: AnswerDocument) -> bool:
     if answer["outcome"] not in WAITS or answer["tier"] in (Tier.NEVER, Tier.ERROR):
         return False
     search = answer["help"]
-    if answer["reason"] == QUEUED or answer["plugin"] in search["leftOut"] or waiting_suggestion(answer):
+    waits_for_turn = answer["reason"] in (QUEUED, SEAT_HELD)
+    if waits_for_turn or answer["plugin"] in search["leftOut"] or waiting_suggestion(answer):
         return True
     return bool(search["queueTooLong"] and (lacks_capacity(answer) or answer["limit"]))
 

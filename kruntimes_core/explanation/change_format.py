@@ -63,6 +63,12 @@ class WaitUntilDocument(CommonChangeKeys):
     """When that happens."""
 
 
+class AwaitTurnDocument(CommonChangeKeys):
+    """The Run gets its turn under a limit. It is not known how many Runs must end for that."""
+
+    kind: Literal["AwaitTurn"]
+
+
 class StartTargetsDocument(CommonChangeKeys):
     """Runs that satisfy the required affinity start."""
 
@@ -169,6 +175,7 @@ ChangeDocument = (
     | FreeNodeDocument
     | EndTargetsDocument
     | WaitUntilDocument
+    | AwaitTurnDocument
     | StartTargetsDocument
     | SetRequestDocument
     | WithoutTermDocument

@@ -7,7 +7,7 @@ tenants, because the key `groups` of the queue document has another meaning.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import NamedTuple
 
@@ -41,6 +41,7 @@ from kruntimes_core.model.times import format_time
 _MOST_HOLDS_SHOWN = 5
 _TENANTS_PER_STEP = 20
 _NO_STANDING = "Tenants get free capacity by what they have used, not in order of arrival"
+_URGENT = "That does not delay an urgent Run, but its use is charged to the tenant"
 _STANDINGS: Mapping[str | None, str] = {
     "ahead": "It has had more than its share, so tenants that have had less go first",
     "behind": "It has had less than its share, so it goes before tenants that have had more",
@@ -113,6 +114,13 @@ class RunStandings:
     uid: str = ""
     barred: frozenset[str] = frozenset()
     """The held Pods to which the Run may not go."""
+    alike: Sequence[_LimitedRuns] = ()
+    """The Runs of its bucket with their last message, if they wait in a class."""
+
+    def limited_by(self, message: WaitingMessage) -> RunStandings:
+        """Return a copy with the rejection that `admit` gives now. A sleeping class has an older one."""
+        limited = [runs._replace(message=message) for runs in self.alike]
+        return replace(self, standings=replace(self.standings, limited=limited))
 
     @property
     def limit(self) -> WaitingMessage | None:
@@ -171,10 +179,11 @@ class Competition:
         if not self._profiles.counts_usage:
             return Standings(holds, passable=passable, paused=paused)
         shares = []
-        limited = []
+        limited: list[_LimitedRuns] = []
         for bucket in list(self._queue.index.buckets()):
-            if bucket.size and wanted(bucket.key.namespace, bucket.key.runtime):
-                limited += _limited_runs(bucket)
+            is_wanted = bucket.size and wanted(bucket.key.namespace, bucket.key.runtime)
+            if is_wanted and not self._engine.pending.is_kept_out(bucket):
+                limited += filter(_is_limited, _waiting_runs(bucket))
             yield
         selected = [
             runtime_shares
@@ -200,10 +209,11 @@ class Competition:
         holds = list(view.others)
         if view.own:
             holds.append(view.own)
-        limited = _limited_runs(bucket) if bucket is not None else []
+        alike = _waiting_runs(bucket) if bucket is not None else []
+        limited = list(filter(_is_limited, alike))
         barred = view.barred(self._engine.cache.snapshot(run.namespace, run.runtime, self._engine.now.wall))
         standings = Standings(holds, shares, limited, finished(self._passable(holds)))
-        return RunStandings(standings, run.uid, frozenset(barred))
+        return RunStandings(standings, run.uid, frozenset(barred), alike)
 
     def _passable(self, holds: Sequence[Hold]) -> Pausing[frozenset[tuple[str, str]]]:
         """Return `Standings.passable` for these holds. This visits each bucket, but not each Run."""
@@ -272,7 +282,8 @@ def competition_sentences(answer: AnswerDocument) -> Iterator[tuple[str, str]]:
         subject = tenant if share["tenant"] else f"its tenant, the Runs without the label {share['label']},"
         uses = f"{share['share']:.0%} of the Runtime" + (f" ({share['uses']})" if share["used"] else "")
         sentence = f"{subject} uses {uses} and has {counted(share['waiting'], 'waiting Run')}"
-        yield "Share", f"{sentence}. {_STANDINGS.get(share['standing'], _NO_STANDING)}"
+        rule = _URGENT if answer.get("urgency") else _STANDINGS.get(share["standing"], _NO_STANDING)
+        yield "Share", f"{sentence}. {rule}"
 
 
 def tenant_text(tenant: str | None) -> str:
@@ -280,11 +291,16 @@ def tenant_text(tenant: str | None) -> str:
     return tenant or "<none>"
 
 
-def _limited_runs(bucket: Bucket) -> list[_LimitedRuns]:
-    """Return one entry for the bucket's Runs if `admit` rejects them, and otherwise an empty list."""
+def _is_limited(runs: _LimitedRuns) -> bool:
+    """Return whether `admit` has rejected the Runs. It has accepted those with the reason `SeatHeld`."""
+    return runs.message.limit is not None and runs.message.plugin is not None
+
+
+def _waiting_runs(bucket: Bucket) -> list[_LimitedRuns]:
+    """Return one entry for the bucket's Runs if they wait in a class, and otherwise an empty list."""
     waiting = bucket.key.blocked_by
     oldest = bucket.heap[0]
-    if not isinstance(waiting, EquivalenceClass) or waiting.message.limit is None:
+    if not isinstance(waiting, EquivalenceClass):
         return []
     tenant = (*waiting.key.runtime_key, waiting.group)
     name = oldest.entry.run.name

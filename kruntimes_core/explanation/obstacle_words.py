@@ -81,8 +81,23 @@ def obstacle_sentences(answer: AnswerDocument, obstacles: Obstacles) -> Iterator
         unseen = answer["basis"]["source"] == BasisSource.LIVE and not obstacles.holds_enabled
         later = "Unless the scheduler holds a Pod for it, later" if unseen else "Later"
         yield f"{later}, smaller Runs keep passing it, because they start as soon as {what} for them"
+    if seats := _seat_sentence(obstacles):
+        yield seats
     if missing := obstacles.missing_hold:
         yield _missing_hold_sentence(answer, missing, obstacles.staying)
+
+
+def _seat_sentence(obstacles: Obstacles) -> str | None:
+    """Return the sentence about who keeps what becomes free under the Run's limit, or None."""
+    if obstacles.kept_for is not None:
+        keeper = f"The urgent Run {obstacles.kept_for}"
+        subject = keeper if obstacles.kept_for else "An urgent Run of another namespace"
+        return f"{subject} keeps what becomes free under the limit, so that it can start first"
+    if obstacles.keeps_seats:
+        return "It keeps what it needs under its limit from less urgent Runs, while Runs there keep ending"
+    if obstacles.loses_seats:
+        return "Only an urgent Run keeps what becomes free under a limit, so other Runs can take that first"
+    return None
 
 
 def _staying_sentences(obstacles: Obstacles) -> Iterator[str]:

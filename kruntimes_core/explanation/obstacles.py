@@ -18,6 +18,7 @@ from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY
 from kruntimes_core.explanation.backlog import Backlog
 from kruntimes_core.explanation.changes import FreeLimit, Situation, carried
 from kruntimes_core.explanation.question import DELETION_DUE_SECONDS, Question, age_order, on_pods
+from kruntimes_core.explanation.seats import keeping_out
 from kruntimes_core.explanation.survey import Survey, Surveyor, in_time
 from kruntimes_core.explanation.targets_elsewhere import TargetsElsewhere, awaited, targets_elsewhere
 from kruntimes_core.framework.hook_results import Reject
@@ -101,6 +102,13 @@ class Obstacles:
     """There is no estimate, and the Runs ahead will probably take long."""
     later_first: int = 0
     """How many of the Runs that start before it in a replay are behind it in the queue."""
+    urgent_ahead: int = 0
+    """See `Question`."""
+    kept_for: str | None = None
+    """The name of the urgent Run that keeps seats which it needs, or "" if that is of another namespace."""
+    keeps_seats: bool = False
+    loses_seats: bool = False
+    """It is not urgent, and other Runs can take the seats that it needs while it waits."""
 
     def draining(self, pod: str) -> str | None:
         """Return the name of the command that has drained a Pod, or None."""
@@ -168,6 +176,8 @@ class ObstacleSearch:
         for name in self._survey.results:
             self._examine_pod(self._situation.snapshot.pods[name])
             yield
+        self._examine_seats()
+        yield
         if self._rejected_by_other_rule:
             self._obstacles.elsewhere = yield from targets_elsewhere(self._situation, self._allocations)
         earlier, later = yield from self._split_by_position(set(first or ()))
@@ -187,6 +197,26 @@ class ObstacleSearch:
         except PluginError as error:
             in_time(error)
         return self._obstacles
+
+    def _examine_seats(self) -> None:
+        """Record who keeps seats under the Run's limits, and whether it suffers from keeping none."""
+        question = self._question
+        admission = self._survey.admission
+        reads = admission.reads
+        if reads is None or not reads.demands or (admission.rejection and reads.full is None):
+            return
+        keepers = self._backlog.standing.keepers
+        self._obstacles.keeps_seats = any(keeper.run.uid == self._run.uid for keeper in keepers.values())
+        if keeper := keeping_out(keepers, question.urgency, reads):
+            self._obstacles.kept_for = keeper.run.name if keeper.run.namespace == self._run.namespace else ""
+        elif not question.urgency:
+            # A Run can wait for its Pods whenever a seat is free, and for a seat whenever a Pod is.
+            reasons = {
+                reason for plugin in question.profile.implementing("admit") for reason in plugin.reasons
+            }
+            has_missed_seat = not admission.rejection and any(past[2] in reasons for past in question.history)
+            has_rivals = question.claimants.has_smaller_rivals(reads, self._allocations)
+            self._obstacles.loses_seats = has_missed_seat or has_rivals
 
     def _note_drain(self, pod: RuntimePod) -> None:
         """Record whether a Pod is retired, which command drained it, and whether that can be undone."""
@@ -423,7 +453,7 @@ class ObstacleSearch:
         """Record why a large Run has no hold, and the later Runs that keep passing it for that reason."""
         run = self._run
         at_limit = self._survey.admission.rejection is not None
-        if self._backlog.standing.pod_held_for(run):
+        if self._backlog.standing.pod_held_for(run) or (at_limit and self._obstacles.keeps_seats):
             return
         if not at_limit:
             for pod in self._possible_pods:
@@ -442,8 +472,8 @@ class ObstacleSearch:
             if first.run.request == run.request:
                 oldest = min(oldest, age_order(first.run, first.arrival))
             yield
-        rivals = self._in_own_namespace(self._counting_against_limit()) if at_limit else self._runs_on_pods()
-        passed = [rival for rival in rivals if self._question.age_orders.get(rival.run_name, oldest) > oldest]
+        rivals = self._counting_against_limit() if at_limit else self._runs_on_pods()
+        passed = [rival for rival in rivals if self._is_later(rival, oldest)]
         others: list[Allocation | Run] = [*passed, *later]
         passing = sum(not fits(rival.request, {}, run.request) for rival in others)
         waited = (self._now - oldest[0]).total_seconds()
@@ -451,6 +481,13 @@ class ObstacleSearch:
         most_of_pod = not at_limit and all(self._how_many_fit(pod) == 1 for pod in self._possible_pods)
         if most_of_pod or passing >= _MANY_PASSING or waited >= _PATIENCE_SECONDS:
             self._obstacles.passing = passing
+
+    def _is_later(self, rival: Allocation, age: tuple[datetime, int]) -> bool:
+        """Return whether an active Run is younger. Of a Run of another Runtime, only the start is known."""
+        if (rival.namespace, rival.runtime) == (self._run.namespace, self._run.runtime):
+            return self._question.age_orders.get(rival.run_name, age) > age
+        created, _ = age
+        return rival.stay is not None and rival.stay.started > created
 
     def _runs_on_pods(self) -> list[Allocation]:
         return [allocation for pod in self._possible_pods for allocation in self._runs_on.get(pod.name, ())]

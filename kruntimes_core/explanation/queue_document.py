@@ -50,6 +50,7 @@ class _Traits(NamedTuple):
     outage: bool
     runs: int
     since: datetime
+    urgency: int
 
 
 def queue_document(
@@ -83,9 +84,10 @@ def queue_document(
                 "group": group,
                 "nextTry": format_time(next_try) if next_try else None,
                 "tenant": tenant,
+                "urgency": urgency,
                 "expectedStartSeconds": expected_start(position),
             }
-            for name, group, next_try, tenant, position in runs
+            for name, group, next_try, tenant, position, urgency in runs
         ],
     }
 
@@ -101,6 +103,7 @@ def group_document(group: PendingGroup, now: datetime) -> GroupDocument:
         "namespace": group.namespace,
         "runtime": group.runtime,
         "count": group.count,
+        "urgency": group.urgency,
         "state": group.state.value,
         "tier": group.tier.value if group.tier is not None else None,
         "plugin": group.plugin,
@@ -146,17 +149,16 @@ def outage_of(*, stale: Iterable[tuple[str, str]] = (), ended: Iterable[tuple[st
 
 
 def by_reason(groups: Iterable[AnyGroup]) -> list[list[AnyGroup]]:
-    """Divide the groups into table rows, one for each Runtime, tier and reason.
+    """Divide the groups into table rows, one for each Runtime, tier, reason and urgency.
 
     Outages come first, then the more urgent tiers, then the rows with more Runs. Within a row, the oldest
     group comes first.
     """
-    rows: dict[tuple[str | None, ...], list[tuple[_Traits, AnyGroup]]] = {}
+    rows: dict[tuple[object, ...], list[tuple[_Traits, AnyGroup]]] = {}
     for group in groups:
         traits = _traits(group)
-        rows.setdefault((traits.namespace, traits.runtime, traits.tier, traits.cause), []).append(
-            (traits, group)
-        )
+        key = (traits.namespace, traits.runtime, traits.tier, traits.cause, traits.urgency)
+        rows.setdefault(key, []).append((traits, group))
     ordered = [sorted(row, key=lambda pair: pair[0].since) for row in rows.values()]
     ordered.sort(key=lambda row: _rank([traits for traits, _ in row]))
     return [[group for _, group in row] for row in ordered]
@@ -166,12 +168,26 @@ def _traits(group: PendingGroup | GroupDocument) -> _Traits:
     if isinstance(group, PendingGroup):
         cause: str = group.reason or group.state
         return _Traits(
-            group.namespace, group.runtime, group.tier, cause, group.outage, group.count, group.since
+            group.namespace,
+            group.runtime,
+            group.tier,
+            cause,
+            group.outage,
+            group.count,
+            group.since,
+            group.urgency,
         )
     cause = group["reason"] or group["state"]
     since = datetime.fromisoformat(group["since"])
     return _Traits(
-        group["namespace"], group["runtime"], group["tier"], cause, group["outage"], group["count"], since
+        group["namespace"],
+        group["runtime"],
+        group["tier"],
+        cause,
+        group["outage"],
+        group["count"],
+        since,
+        group.get("urgency", 0),
     )
 
 

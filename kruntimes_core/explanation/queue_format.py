@@ -84,7 +84,7 @@ class LimitDocument(InRuntime):
     reason: str
     """The plugin's reason."""
     detail: str | None
-    """The plugin's details for the oldest Run, or null."""
+    """The plugin's details, or null. In a queue, they are from the last try."""
     count: int
     """The number of blocked Runs."""
     oldest: str
@@ -120,6 +120,8 @@ class GroupDocument(InRuntime):
 
     count: int
     """The number of Runs."""
+    urgency: int
+    """Their level if they are urgent and in the state `waiting`, or else 0."""
     state: str
     """Their [state](metrics-and-events.md#state)."""
     tier: str | None
@@ -161,6 +163,8 @@ class QueuedRunDocument(TypedDict):
     """As in a group."""
     tenant: str | None
     """Null if no plugin orders tenants."""
+    urgency: int
+    """The level of an urgent Run, or 0."""
     expectedStartSeconds: float | None
     """The [estimated seconds](explanations.md#the-expected-start) until the Run starts, from the recent pace
     alone, or null.
@@ -197,7 +201,7 @@ class QueueDocument(TypedDict):
     tiers: dict[str, int]
     """The number of Runs in each [tier](metrics-and-events.md#tier)."""
     groups: list[GroupDocument]
-    """Runs with the same Runtime, reason and needs, the most urgent first."""
+    """Runs with the same Runtime, reason, needs and urgency, the worst tier first."""
     missingPods: list[MissingPodsDocument]
     """[The missing Pods](#missing-pods) of each Runtime; if counting takes more than 3 seconds, an earlier
     count is given, or none.
@@ -211,6 +215,6 @@ class QueueDocument(TypedDict):
     limits: list[LimitDocument]
     """The [limits](#a-limit) that block Runs."""
     runs: list[QueuedRunDocument]
-    """The first Runs in the order of the queue. The list alternates between tenants, and Runs in a backoff
-    come last.
+    """The first Runs in the order of the queue. Urgent Runs come first, then the list alternates between
+    tenants, and Runs in a backoff come last.
     """

@@ -7,6 +7,8 @@ another Runtime starts. Stateful plugins and `reserve` are not called, so a Run 
 keeps waiting. The Runs that a replay ends add no recent durations, so Backfill may hold another Pod here than
 it will in the cluster. No rest or pause ends, and a suspect Pod rests once it has got a Run.
 
+There are no lines at the limits. The seats that an urgent Run keeps now stay kept until the replay places it.
+
 Each waiting Run costs a few plans, up to `MOST_PLANS` in all. With holds, each change can cost another plan
 per equivalence class, and each plan can visit every Pod. `SPARE_PLANS` limits that further work. Beyond it, a
 count of missing Pods continues without holds and is an estimate. If that is too long, it is a lower bound.
@@ -18,14 +20,17 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 
 from kruntimes_core.engine.cache import Allocation
+from kruntimes_core.engine.scheduling_queue.queue_sort import urgency_of
 from kruntimes_core.explanation.backlog import Backlog, Waiter
 from kruntimes_core.explanation.changes import Situation, carried, new_pod_names
 from kruntimes_core.explanation.node_loads import joining_its_node
 from kruntimes_core.explanation.replay_queue import ReplayQueue, Turn
+from kruntimes_core.explanation.seats import keeping_out
 from kruntimes_core.explanation.survey import Surveyor, in_time
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime import ScheduleResult, Unschedulable
 from kruntimes_core.framework.runtime.plan_results import HoldResult
+from kruntimes_core.framework.runtime.waiting_message import seat_held
 from kruntimes_core.model.active_runs import Stay
 from kruntimes_core.model.metadata import is_retired
 from kruntimes_core.model.pausing import Pausing
@@ -96,6 +101,11 @@ class Replay:
         self.placed: list[Allocation] = []
         """The other Runs that got a Pod, in order."""
         self.own_pod: str | None = None
+        self.own_is_kept_out = False
+        """Whether the Run of the question gets `own_pod` only once an urgent Run keeps no seats from it."""
+        self.own_has_rivals = False
+        """Whether Runs that the replay lacks wait at its limit."""
+        self._keepers = backlog.standing.keepers
         self._deferred_lines = [
             line for line in backlog.lines if not _competes(line[0][1], snapshot, without)
         ]
@@ -127,6 +137,9 @@ class Replay:
     def rest(self) -> Backlog:
         """Return the backlog of the Runs that still wait, without the Run of the question."""
         lines, standing = self._queue.rest(self._own_run.uid if self._own_run else "")
+        standing = replace(
+            self._backlog.standing, holds=standing.holds, shares=standing.shares, keepers=self._keepers
+        )
         return replace(self._backlog, lines=[*lines, *self._deferred_lines], standing=standing)
 
     def settle(self) -> Pausing[None]:
@@ -152,6 +165,15 @@ class Replay:
                 queue.leave(turn, None)
             elif turn.entry.run is self._own_run:
                 self.own_pod = result.pod.name
+                self.own_is_kept_out = self._is_kept_out(turn, result)
+                self.own_has_rivals = self._backlog.standing.has_rivals_elsewhere and bool(result.usage_reads)
+            elif self._keepers and self._is_kept_out(turn, result):
+                held = Unschedulable(
+                    prefilter_state=result.prefilter_state,
+                    usage_reads=result.usage_reads,
+                    waiting_message=seat_held(),
+                )
+                queue.sleep(turn, held)
             else:
                 if is_suspect(result.pod) and not result.confined:
                     self._rest(result.pod)
@@ -204,6 +226,9 @@ class Replay:
                 return result
             excluded |= {name for name, pod in snapshot.pods.items() if not pod.fits(run.request)}
 
+    def _is_kept_out(self, turn: Turn, result: ScheduleResult) -> bool:
+        return keeping_out(self._keepers, urgency_of(turn.entry.order), result.usage_reads) is not None
+
     def _rest(self, pod: RuntimePod) -> None:
         """Let a suspect Pod rest, because a Run starts there."""
         failures = failures_of(pod)
@@ -212,6 +237,7 @@ class Replay:
         self._update_snapshot(replace(self.snapshot, pods=pods), pod.name)
 
     def _place(self, run: Run, pod: RuntimePod) -> None:
+        self._keepers = {seat: keeper for seat, keeper in self._keepers.items() if keeper.run.uid != run.uid}
         stay = Stay.of(run, run.request, self.snapshot.now)
         self.placed.append(
             Allocation(run.namespace, pod.name, pod.uid, run.request, run.labels, run.name, run.runtime, stay)

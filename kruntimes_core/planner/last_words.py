@@ -23,12 +23,13 @@ from kruntimes_core.explanation.advice import FOR_OPERATOR, PERMANENT_REASONS
 from kruntimes_core.framework.competing_hookspecs import USAGE_ARGUMENTS
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
 from kruntimes_core.framework.profile import PluginError, Profile, Profiles
-from kruntimes_core.framework.runtime import BASE_COMPLETION, ROOM_HELD, waiting_text
+from kruntimes_core.framework.runtime import BASE_COMPLETION, ROOM_HELD, SEAT_HELD, waiting_text
 from kruntimes_core.framework.runtime.admission import counts_all_namespaces
 from kruntimes_core.framework.runtime.waiting_message import (
     HELD_COMPLETION,
     PAUSED_COMPLETION,
     POD_PAUSED,
+    SEAT_COMPLETION,
     USAGE_NOT_LISTED,
     choose_waiting_message,
     usage_not_listed,
@@ -201,6 +202,7 @@ def _known_words(
     add(BASE_COMPLETION, INSUFFICIENT_CAPACITY, HOST, active=True)
     add(PAUSED_COMPLETION, POD_PAUSED, HOST, active=True)
     add(HELD_COMPLETION, ROOM_HELD, None, active=bool(profile.implementing("postfilter")))
+    add(SEAT_COMPLETION, SEAT_HELD, HOST, active=bool(profile.implementing("admit")) and not lacks_usage)
     not_listed = usage_not_listed(HOST).text
     words[not_listed] = LastWord(message=not_listed, reason=USAGE_NOT_LISTED, plugin=HOST, tier=Tier.ERROR)
     no_pods = choose_waiting_message((), (), runtime)

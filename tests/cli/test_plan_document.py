@@ -74,6 +74,7 @@ class TestShape:
             ("reason", "Assigned"),
             ("message", ""),
             ("never", False),
+            ("urgency", 0),
             ("until", None),
         ]
         assert [list(one) for one in candidates] == [

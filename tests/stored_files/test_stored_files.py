@@ -113,6 +113,15 @@ def test_the_pause_of_a_dump_without_outcomes_ends_at_its_recorded_time(document
     assert [plan["decisions"][0]["pod"] for plan in plans] == [None, "py-0"]
 
 
+@each("dumps/urgent/*.json")
+def test_the_urgent_run_of_a_dump_keeps_its_seats(file, document_of, tmp_path):
+    configuration = tmp_path / "configuration.json"
+    configuration.write_text(json.dumps(json.loads(file.read_text())["configuration"]))
+    plan = document_of("plan", "-f", file, "--config", configuration)
+    results = {one["run"]: (one["reason"], one["urgency"]) for one in plan["decisions"]}
+    assert results == {"deploy": ("LimitReached", 5), "early": ("SeatHeld", 0), "late": ("SeatHeld", 0)}
+
+
 def test_the_holds_of_a_dump_are_restored(document_of):
     dump = HERE / "dumps/0.3.0.json"
     plan = document_of("plan", "-f", dump, "--config", HERE / "configurations/0.3.0-supplied.yaml")

@@ -24,7 +24,7 @@ from kruntimes_core.output.text import printable, wrapped
 
 _Row = dict[str, object]
 """The cells of a row, by heading."""
-_KEPT_COLUMNS = ("RUNTIME", "RUNS", "FITS", "REASON", "AGE", "ALL START IN")
+_KEPT_COLUMNS = ("RUNTIME", "RUNS", "FITS", "REASON", "URGENCY", "AGE", "ALL START IN")
 _COLOURS = {"FITS": {FITS[Tier.NOW]: "yellow", FITS[Tier.NEVER]: "red", FITS[Tier.ERROR]: "magenta"}}
 _LINES_IN_SIGHT = 20
 """This many lines fit even a small terminal, with the notes and the prompt after them."""
@@ -110,9 +110,8 @@ def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wi
         estimates = any(cause["lastExpectedStartSeconds"] is not None for cause in shown)
         timers = any(cause["nextTry"] for cause in shown)
         rows = [_row(cause, namespace, now) for cause in shown]
-        yield from _table(
-            rows, {"ALL START IN": estimates, "NEXT TRY": wide or timers}, screen, _KEPT_COLUMNS
-        )
+        optional = {"ALL START IN": estimates, "NEXT TRY": wide or timers, "URGENCY": _has_urgent(rows)}
+        yield from _table(rows, optional, screen, _KEPT_COLUMNS)
         if estimates:
             yield from _wrap("Start times are estimates, from the recent pace of similar Runs.", screen)
     for missing in document["missingPods"]:
@@ -133,12 +132,17 @@ def _table(
     return table(headings, cells, screen, colours=_COLOURS, keep=keep)
 
 
+def _has_urgent(rows: Sequence[_Row]) -> bool:
+    return any(row["URGENCY"] for row in rows)
+
+
 def _row(cause: GroupDocument, namespace: str | None, now: datetime) -> _Row:
     return {
         "RUNTIME": runtime_text(cause, namespace),
         "RUNS": cause["count"],
         "FITS": FITS.get(cause["tier"] or ""),
         "REASON": _reason(cause),
+        "URGENCY": cause.get("urgency") or None,
         "AGE": format_duration(cause["ageSeconds"]),
         "ALL START IN": _expected_start_text(cause, cause["lastExpectedStartSeconds"]),
         "NEXT TRY": _next_try(cause, cause["nextTry"], now),
@@ -182,7 +186,7 @@ def _source(cause: GroupDocument) -> str:
 def _run_lines(
     document: QueueDocument, screen: Screen, namespace: str | None, now: datetime
 ) -> Iterator[str]:
-    """Yield a table of the Runs in order. Each tenant's Runs of a Runtime are numbered separately."""
+    """Yield a table of the Runs in order. Each tenant of a Runtime, and its urgent Runs, count from 1."""
     runs = document["runs"]
     has_tenants = any(run["tenant"] is not None for run in runs)
     positions: Counter[object] = Counter()
@@ -191,7 +195,8 @@ def _run_lines(
         cause = document["groups"][run["group"]]
         tenant = run["tenant"]
         runtime = runtime_text(cause, namespace)
-        tenant_queue = None if tenant is None else (runtime, tenant)
+        urgency = run.get("urgency") or None
+        tenant_queue = None if tenant is None else (runtime, None if urgency else tenant)
         positions[tenant_queue] += 1
         rows.append(
             {
@@ -199,6 +204,7 @@ def _run_lines(
                 "RUN": run["name"],
                 "RUNTIME": runtime,
                 "TENANT": tenant_text(tenant),
+                "URGENCY": urgency,
                 "REASON": _reason(cause),
                 "STARTS IN": _expected_start_text(cause, run["expectedStartSeconds"]),
                 "NEXT TRY": _next_try(cause, run["nextTry"], now),
@@ -209,10 +215,10 @@ def _run_lines(
         has_estimates = any(run["expectedStartSeconds"] is not None for run in runs)
         yield ""
         if has_tenants:
-            yield from _wrap(
-                "Each tenant has its own queue. The tenant that has had the least goes first.", screen
-            )
-        yield from _table(rows, {"TENANT": has_tenants, "STARTS IN": has_estimates}, screen, ("PLACE", "RUN"))
+            rule = "Each tenant has its own queue. The tenant that has had the least goes first"
+            yield from _wrap(f"{rule}, after the urgent Runs." if _has_urgent(rows) else f"{rule}.", screen)
+        optional = {"TENANT": has_tenants, "URGENCY": _has_urgent(rows), "STARTS IN": has_estimates}
+        yield from _table(rows, optional, screen, ("PLACE", "RUN"))
         omitted = sum(document["states"].values()) - len(rows)
         if omitted:
             yield f"and {omitted} more: raise --max-runs"

@@ -21,7 +21,7 @@ from kruntimes_core.engine.decisions import Decision, Outcome
 from kruntimes_core.engine.plugin_work import EvaluateWork, Evaluation, EvaluationInput
 from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.profile import PluginError, Profile
-from kruntimes_core.framework.runtime import PluginFailure, PodScores
+from kruntimes_core.framework.runtime import SEAT_HELD, PluginFailure, PodScores
 from kruntimes_core.framework.runtime.plugin_calls import shown_score
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
@@ -207,6 +207,11 @@ def _placed_waiting(placed: DivergentPlacement, seen: Evaluation) -> Difference 
         return turned_down
     if seen.invalid is not None:
         return NotCompared.BEFORE
+    refusal = placed.decision.not_admitted
+    # An evaluation has no verdicts if `admit` still rejects the Run, and it does not know the seats.
+    if refusal and placed.pod in placed.snapshot.pods and (refusal.reason == SEAT_HELD or not seen.verdicts):
+        kind = DifferenceKind.PLACED_WAITING
+        return placed.difference(kind, refusal.plugin or "", refusal.reason, refusal.limit)
     if placed.pod not in seen.verdicts:
         return placed.difference(DifferenceKind.POD_UNKNOWN)
     verdict = seen.verdicts[placed.pod]

@@ -9,7 +9,7 @@ from kruntimes_core.cluster.dry_run.report import DifferenceKind, Hint
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.model.pod import RuntimePod
-from kruntimes_core.testing.plugins import fake_plugin, profiles_of
+from kruntimes_core.testing.plugins import active_plugin, fake_plugin, profiles_of, supplied_plugins
 from tests.cluster.dry_run.scene import TWO_PODS, Beside, play_dry_run
 from tests.cluster.played import dry_run_scene
 
@@ -118,6 +118,23 @@ def test_a_bind_to_a_pod_that_reserve_rejects_is_reported_with_the_reason() -> N
         assert (found.detail, found.ours) == ("none left", "py-1")
 
     play_dry_run(profiles_of(refusing), scene)
+
+
+@pytest.mark.parametrize(("slots", "plugin", "reason"), [(1, "", "SeatHeld"), (2, "Quota", "LimitReached")])
+def test_a_bind_of_a_run_that_waits_at_a_limit_is_reported_with_the_reason(slots, plugin, reason) -> None:
+    order = active_plugin("PrioritySort", {"urgentFrom": 5})
+    quota = active_plugin("Quota", {"limits": {"tenant": {"ml": {"runs": 2}}}})
+
+    async def scene(site: SchedulerCluster, other: Beside) -> None:
+        await other.starts_with(pods={"py-0": 9})
+        for name, size, priority in [("old", 1, "0"), ("deploy", 2, "5"), ("r1", slots, "0")]:
+            site.run(name, labels={"tenant": "ml", "priority": priority}, requests={"runs": size})
+            await site.passes(1)
+        other.binds("r1", "py-0")
+        found = await other.sees()
+        assert (found.kind, found.plugin, found.reason) == (DifferenceKind.PLACED_WAITING, plugin, reason)
+
+    play_dry_run(profiles_of(*supplied_plugins(), order, quota), scene)
 
 
 @dry_run_scene()

@@ -84,6 +84,11 @@ def developer(here, capsys):
             "Create the Run again so that it requests less",
         ),
         (f"{FULL}: the free capacity is held for another run", ("RoomHeld", None, "now"), "is held has"),
+        (
+            "waiting for its turn under a limit: what is free there is held for another run",
+            ("SeatHeld", "host", "now"),
+            "Wait for its turn under the limit",
+        ),
         (LICENCE, ("UnknownReason", None, "now"), "kruntimes why r -n team-a"),
         (
             "waiting for the API server to serve budgets.acme.io, for plugin Acme",

@@ -88,3 +88,24 @@ def test_the_scheduler_tells_a_plan_which_namespaces_it_counts(capsys, profiles,
         }
 
     play(profiles, scene, namespaces=namespaces)
+
+
+def test_the_commands_and_the_page_show_urgency_and_a_kept_seat(blocked):
+    async def scene(terminal):
+        site = terminal.site
+        site.run("first", labels={"tenant": "green"}, requests={"gpu": 1})
+        await site.passes(1)
+        urgent = {"tenant": "green", "priority": "7"}
+        site.run("secret-deploy", namespace="secret", labels=urgent, requests={"gpu": 2})
+        site.run("small", labels={"tenant": "green"}, requests={"gpu": 1})
+        await site.passes(1)
+        for line in ("queue -n team-a", "why team-a/small"):
+            _, shown, _ = await terminal.kruntimes(f"{line} -o wide")
+            assert "what is free there is held for another run" in " ".join(shown.split())
+            assert "secret" not in shown
+            assert "None" not in shown
+        page = await terminal.page("/")
+        assert "SeatHeld" in page
+        assert "urgent, level 7" in page
+
+    blocked(scene, QUOTA, {"name": "PrioritySort", "arguments": {"urgentFrom": 5}})
