@@ -64,6 +64,7 @@ class _RealWaits(_Part):
 
 
 class _OfRuntime(_OfRuns):
+    namespace: str = ""
     runtime: str
 
 
@@ -76,7 +77,13 @@ class _OfSize(_OfRuns):
     request: str
 
 
+class _OfLabel(_OfRuns):
+    label: str
+    value: str
+
+
 class _Use(_Mean):
+    namespace: str = ""
     runtime: str
     resource: str
 
@@ -111,6 +118,7 @@ class _Result(_OfRuns):
     by_runtime: list[_OfRuntime] = []
     by_tenant: list[_OfTenant] = []
     by_size: list[_OfSize] = []
+    by_label: list[_OfLabel] = []
     utilization: list[_Use] = []
     limit_use: list[_LimitUse] = []
     unplaced: list[_Unplaced] = []

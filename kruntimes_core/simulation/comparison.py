@@ -7,11 +7,11 @@ of its change comes from the differences between the simulations that share a se
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from statistics import fmean
 
-from kruntimes_core.model.messages import counted
+from kruntimes_core.model.messages import InputError, counted
 from kruntimes_core.simulation.comparison_format import (
     COMPARISON_API_VERSION,
     CheckedCondition,
@@ -27,8 +27,10 @@ from kruntimes_core.simulation.figures import (
     UNPLACED,
     Figure,
     Figures,
+    ambiguous_runtimes,
     figures_of,
     is_time,
+    runtime_entries,
 )
 from kruntimes_core.simulation.idle_settings import setting_lines
 from kruntimes_core.simulation.limit_use import highest
@@ -67,10 +69,13 @@ def comparison_document(
     other_pods: the user has changed the Pods on purpose, so the waits need not agree with the real ones.
     Raises: `InputError` for a condition on an unknown row.
     """
-    figures_a = [figures_of(document) for document in a.documents]
-    figures_b = [figures_of(document) for document in b.documents]
+    # A Runtime must have the same name in all results, even if one of them lacks its namesake.
+    ambiguous = {name for document in (*a.documents, *b.documents) for name in ambiguous_runtimes(document)}
+    figures_a = [figures_of(document, ambiguous) for document in a.documents]
+    figures_b = [figures_of(document, ambiguous) for document in b.documents]
     differences = _differences(figures_a, figures_b)
     check_rows(conditions, differences)
+    joined_warnings = [line for side in (a, b) for line in _check_joined(side, ambiguous, conditions)]
     workload_warnings = _workload_warnings(a.documents[0], b.documents[0])
     # B is the change, so only A can stand for what ran in the cluster.
     real, real_by_tenant = _real_waits(a)
@@ -85,6 +90,7 @@ def comparison_document(
         "realWaits": real,
         "warnings": [
             *workload_warnings,
+            *joined_warnings,
             *_tenant_label_warnings(a.documents[0], b.documents[0]),
             *_unplaced_warnings(a, b),
             *_setting_warnings(a, b),
@@ -164,6 +170,22 @@ def _workload_warnings(a: Simulation, b: Simulation) -> list[str]:
     if start_a and start_b and start_a != start_b:
         return [f"A and B are of different workloads: A starts at {start_a}, and B at {start_b}"]
     return ["A and B are of different workloads: the same Runs, but other Pods"] if other_digest else []
+
+
+def _check_joined(side: Side, ambiguous: Collection[str], conditions: Sequence[Condition]) -> Iterator[str]:
+    """Yield a warning for each Runtime that only the other side divides by namespace.
+
+    Raises: `InputError` for a condition on such a Runtime, whose rows have no counterparts.
+    """
+    joined = {entry["runtime"] for entry in runtime_entries(side.documents[0]) if "namespace" not in entry}
+    checked = {(condition.figure.runtime or "").rpartition("/")[2] for condition in conditions}
+    for runtime in sorted(joined.intersection(ambiguous)):
+        problem = (
+            f"{side.file} joins the Runtimes {runtime} of all namespaces: to compare them, simulate again"
+        )
+        if runtime in checked:
+            raise InputError(problem)
+        yield problem
 
 
 def _tenant_label_warnings(a: Simulation, b: Simulation) -> list[str]:

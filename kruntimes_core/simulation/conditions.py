@@ -8,10 +8,12 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from math import isfinite
 
+from kruntimes_core.model.fields import is_qualified_name
 from kruntimes_core.model.messages import InputError, did_you_mean, quoted
 from kruntimes_core.model.times import parse_duration
 from kruntimes_core.simulation.figures import (
     BREAKDOWNS,
+    BY_LABEL,
     OF_RUNS,
     OF_TENANTS,
     SECONDS,
@@ -89,13 +91,16 @@ def _check_name(figure: Figure) -> None:
         raise InputError(
             f"unknown figure {quoted(figure.breakdown)}{did_you_mean(figure.breakdown, breakdowns)}"
         )
+    if figure.breakdown == BY_LABEL and "=" not in figure.row:
+        raise InputError(f"unknown figure {quoted(str(figure))}: write {BY_LABEL}[LABEL=VALUE]")
     paths_by_breakdown = {"": (*OF_RUNS, SECONDS), UTILIZATION: ("mean",), "byTenant": OF_TENANTS}
     known = paths_by_breakdown.get(figure.breakdown, OF_RUNS)
     if figure.path in known:
         return
     first = figure.path.partition(".")[0]
     if first in breakdowns:
-        example = "[RUNTIME/RESOURCE].mean" if first == UTILIZATION else "[NAME].waitSeconds.p99"
+        examples = {UTILIZATION: "[RUNTIME/RESOURCE].mean", BY_LABEL: "[LABEL=VALUE].waitSeconds.p99"}
+        example = examples.get(first, "[NAME].waitSeconds.p99")
         raise InputError(f"unknown figure {quoted(figure.path)}: write {first}{example}")
     raise InputError(f"unknown figure {quoted(figure.path)}{did_you_mean(figure.path, known)}")
 
@@ -107,6 +112,19 @@ def _number(text: str, *, in_seconds: bool) -> float | None:
     except ValueError:
         return parse_duration(text) if in_seconds else None
     return number if isfinite(number) else None
+
+
+def labels_for(conditions: Iterable[Condition], by: Iterable[str] = ()) -> list[str]:
+    """Return the labels whose values need rows: those of `--by`, and those that the conditions mention.
+
+    Raises: `InputError` for a name that no label can have.
+    """
+    rows = (condition.figure.row for condition in conditions if condition.figure.breakdown == BY_LABEL)
+    labels = list(dict.fromkeys([*by, *(row.partition("=")[0] for row in rows)]))
+    for label in labels:
+        if not is_qualified_name(label):
+            raise InputError(f"{quoted(label)} is no name of a label: write one such as priority")
+    return labels
 
 
 def check_rows(conditions: Iterable[Condition], known: Collection[Figure]) -> None:

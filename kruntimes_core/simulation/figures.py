@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from kruntimes_core.model.pod import offers_capacity
 from kruntimes_core.simulation.results import simulation_document
-from kruntimes_core.simulation.simulation_format import WAIT_FIGURES, Row, RunFigures, Simulation
+from kruntimes_core.simulation.simulation_format import WAIT_FIGURES, OfRuntime, Row, RunFigures, Simulation
 from kruntimes_core.simulation.simulator import CapacityChange, SimulatedRun
-from kruntimes_core.simulation.workload import TENANT_LABEL, Workload
+from kruntimes_core.simulation.workload import Workload
 
 UNPLACED = "runs.unplaced"
 OF_PLACED_RUNS = (*(f"waitSeconds.{key}" for key in WAIT_FIGURES), "boundedSlowdown.mean")
@@ -19,8 +20,9 @@ SLOT_SHARE = "slotShare.contended"
 OF_TENANTS = (*OF_RUNS, SLOT_SHARE)
 SECONDS = "seconds"
 UTILIZATION = "utilization"
-BREAKDOWNS = {"byRuntime": "runtime", "byTenant": "tenant", "bySize": "request"}
-"""The lists of rows in a document, each with the key under which a row has its name."""
+BY_LABEL = "byLabel"
+BREAKDOWNS = {"byRuntime": "runtime", "byTenant": "tenant", "bySize": "request", BY_LABEL: "label"}
+"""The lists of rows in a document, each with the word for what a row is about."""
 
 
 class Figure(NamedTuple):
@@ -33,11 +35,16 @@ class Figure(NamedTuple):
     def __str__(self) -> str:
         return f"{self.breakdown}[{self.row}].{self.path}" if self.breakdown else self.path
 
-    def may_concern(self, runtime: str) -> bool:
-        """Return False if the figure is only about another Runtime."""
+    @property
+    def runtime(self) -> str | None:
+        """The Runtime that the figure is about, as in `py` or `services/py`, or None."""
         if self.breakdown == UTILIZATION:
-            return self.row.startswith(f"{runtime}/")
-        return self.breakdown != "byRuntime" or self.row == runtime
+            return self.row.rpartition("/")[0]
+        return self.row if self.breakdown == "byRuntime" else None
+
+    def may_concern(self, namespace: str, runtime: str) -> bool:
+        """Return False if the figure is only about another Runtime."""
+        return self.runtime in (None, runtime, f"{namespace}/{runtime}")
 
 
 Figures = Mapping[Figure, float | None]
@@ -48,28 +55,48 @@ def is_time(path: str) -> bool:
     return SECONDS in path.lower()
 
 
-def rows_of(document: Simulation) -> dict[str, list[tuple[str | None, Row]]]:
+def runtime_entries(document: Simulation) -> list[OfRuntime]:
+    """Return the entries that have the figures of Runtimes. Up to 0.16.0, they had no namespace."""
+    return [*document.get("byRuntime", ()), *document.get("utilization", ())]
+
+
+def ambiguous_runtimes(document: Simulation) -> set[str]:
+    """Return the names that Runtimes of several namespaces have."""
+    pools = {(entry.get("namespace"), entry["runtime"]) for entry in runtime_entries(document)}
+    namespaces = Counter(runtime for _, runtime in pools)
+    return {runtime for runtime, number in namespaces.items() if number > 1}
+
+
+def runtime_name(entry: OfRuntime, ambiguous: Collection[str]) -> str:
+    """Return the name of an entry's Runtime, with its namespace if the name is among `ambiguous`."""
+    if entry["runtime"] in ambiguous and "namespace" in entry:
+        return f"{entry['namespace']}/{entry['runtime']}"
+    return entry["runtime"]
+
+
+def rows_of(document: Simulation, ambiguous: Collection[str]) -> dict[str, list[tuple[str | None, Row]]]:
     """Return for each of the `BREAKDOWNS` its rows, each with its name."""
     return {
-        "byRuntime": [(row["runtime"], row) for row in document.get("byRuntime", ())],
+        "byRuntime": [(runtime_name(row, ambiguous), row) for row in document.get("byRuntime", ())],
         "byTenant": [(row["tenant"], row) for row in document.get("byTenant", ())],
         "bySize": [(row["request"], row) for row in document.get("bySize", ())],
+        BY_LABEL: [(f"{row['label']}={row['value']}", row) for row in document.get("byLabel", ())],
     }
 
 
-def figures_of(document: Simulation) -> Figures:
-    """Return each figure of the document by its name."""
-    return dict(_figures(document))
+def figures_of(document: Simulation, ambiguous: Collection[str]) -> Figures:
+    """Return each figure of the document by its name, which has the namespace of an `ambiguous` Runtime."""
+    return dict(_figures(document, ambiguous))
 
 
-def _figures(document: Simulation) -> Iterator[tuple[Figure, float | None]]:
+def _figures(document: Simulation, ambiguous: Collection[str]) -> Iterator[tuple[Figure, float | None]]:
     for path, value in _of_runs(document):
         yield Figure(path), value
     if "seconds" in document:
         yield Figure(SECONDS), document["seconds"]
     for use in document.get("utilization", ()):
-        yield Figure("mean", UTILIZATION, f"{use['runtime']}/{use['resource']}"), use["mean"]
-    for breakdown, rows in rows_of(document).items():
+        yield Figure("mean", UTILIZATION, f"{runtime_name(use, ambiguous)}/{use['resource']}"), use["mean"]
+    for breakdown, rows in rows_of(document, ambiguous).items():
         for name, row in rows:
             for path, value in _of_runs(row):
                 yield Figure(path, breakdown, name or ""), value
@@ -85,12 +112,12 @@ def _of_runs(part: RunFigures) -> Iterator[tuple[str, float | None]]:
     return zip(OF_RUNS, values, strict=True)
 
 
-def figures_to_expect(workload: Workload, tenant_label: str = TENANT_LABEL) -> set[Figure]:
-    """Return the names of the figures that a simulation of the workload will have, without running it."""
+def empty_result(workload: Workload, tenant_label: str, by: Sequence[str]) -> Simulation:
+    """Return a document with the rows that a simulation of the workload will have, without running it."""
     runs = [SimulatedRun(arrival, arrival.at) for arrival in workload.arrivals]
     joins = [
         CapacityChange(workload_pod.joins, workload_pod.pod, 1)
         for workload_pod in workload.pods
         if offers_capacity(workload_pod.pod)
     ]
-    return set(figures_of(simulation_document(runs, joins, tenant_label)))
+    return simulation_document(runs, joins, tenant_label, by)

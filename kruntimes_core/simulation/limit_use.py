@@ -6,16 +6,19 @@ also show a limit that did not hold.
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from heapq import heappop, heappush
+from itertools import accumulate
 from math import inf
 from typing import NamedTuple
 
 from kruntimes_core.framework.profile import ActivePlugin, Profiles
 from kruntimes_core.model.selectors import LabelSelector, Operator
-from kruntimes_core.simulation.simulation_format import LimitUse
+from kruntimes_core.simulation.simulation_format import LimitUse, ReachedLimit
 from kruntimes_core.simulation.simulator import SimulatedRun
+from kruntimes_core.simulation.workload import Pool
 
 _RunsByValue = dict[str, dict[str, list[SimulatedRun]]]
 """The Runs by the name of a label, and then by its value. The value of a Run without the label is empty."""
@@ -34,17 +37,42 @@ class _Rule(NamedTuple):
 
 def limit_use(runs: Sequence[SimulatedRun], profiles: Profiles) -> list[LimitUse]:
     """Return an entry for each limit, value and namespace that applies to some Run."""
+    return [entry for entry, _ in _limits(runs, profiles)]
+
+
+def reached_limits(runs: Sequence[SimulatedRun], profiles: Profiles, pool: Pool) -> list[ReachedLimit]:
+    """Return the limits for which Runs of a Runtime waited. The one that stopped the most Runs is first.
+
+    The peak would not show these: a limit can be full while no Run waits, and too small while it is not full.
+    """
+    reached: list[ReachedLimit] = []
+    for entry, members in _limits(runs, profiles):
+        if profiles.of(pool[1]).name in entry["notInProfiles"]:
+            continue
+        resource = entry["resource"]
+        times, levels = _use_over_time(members, resource)
+        waited = (run for run in members if run.arrival.template.pool == pool and run.placed != run.arrived)
+        stopped = sum(
+            levels[bisect_right(times, run.arrived)] + run.arrival.template.request[resource] > entry["limit"]
+            for run in waited
+        )
+        if stopped:
+            reached.append({**entry, "runs": stopped})
+    return sorted(reached, key=lambda entry: -entry["runs"])
+
+
+def _limits(
+    runs: Sequence[SimulatedRun], profiles: Profiles
+) -> Iterator[tuple[LimitUse, list[SimulatedRun]]]:
+    """Yield the entry of each limit, with the Runs that count for it."""
     by_value: _RunsByValue = {}
     enforced_in: defaultdict[_Rule, set[str]] = defaultdict(set)
     for profile in profiles.all:
         for plugin in profile.plugins:
             for rule in _rules(plugin, runs, by_value):
                 enforced_in[rule].add(profile.name)
-    return [
-        entry
-        for rule, names in sorted(enforced_in.items())
-        for entry in _entries(rule, by_value[rule.label][rule.value], profiles, names)
-    ]
+    for rule, names in sorted(enforced_in.items()):
+        yield from _entries(rule, by_value[rule.label][rule.value], profiles, names)
 
 
 def highest(simulations: Sequence[Sequence[LimitUse]]) -> list[LimitUse]:
@@ -98,7 +126,7 @@ def _by_value(runs: Sequence[SimulatedRun], label: str) -> dict[str, list[Simula
 
 def _entries(
     rule: _Rule, runs: Sequence[SimulatedRun], profiles: Profiles, enforced_in: set[str]
-) -> Iterator[LimitUse]:
+) -> Iterator[tuple[LimitUse, list[SimulatedRun]]]:
     """Yield the use of a limit in the cluster, or in each namespace. The Runs of all profiles count."""
     by_namespace: defaultdict[str, list[SimulatedRun]] = defaultdict(list)
     for run in runs:
@@ -110,7 +138,7 @@ def _entries(
         used_in = {profiles.of(runtime).name for runtime in runtimes}
         if used_in.isdisjoint(enforced_in):
             continue
-        yield {
+        entry: LimitUse = {
             "plugin": rule.plugin,
             "label": rule.label,
             "value": rule.value,
@@ -120,6 +148,7 @@ def _entries(
             "peak": _peak(members, rule.resource),
             "notInProfiles": sorted(used_in - enforced_in),
         }
+        yield entry, members
 
 
 def _peak(runs: Sequence[SimulatedRun], resource: str) -> int:
@@ -139,6 +168,17 @@ def _peak(runs: Sequence[SimulatedRun], resource: str) -> int:
         used += amount
         peak = max(peak, used)
     return peak
+
+
+def _use_over_time(runs: Sequence[SimulatedRun], resource: str) -> tuple[list[float], list[int]]:
+    """Return the times at which the use changes, and the use before the first and after each of them."""
+    changes = []
+    for run in runs:
+        if run.placed is not None:
+            amount = run.arrival.template.request[resource]
+            changes += [(run.placed, amount), (_end(run), -amount)]
+    changes.sort()
+    return [at for at, _ in changes], [0, *accumulate(amount for _, amount in changes)]
 
 
 def _end(run: SimulatedRun) -> float:

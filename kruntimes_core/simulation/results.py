@@ -15,6 +15,7 @@ from kruntimes_core.simulation.limit_use import limit_use
 from kruntimes_core.simulation.real_waits import real_wait_warnings
 from kruntimes_core.simulation.simulation_format import (
     SIMULATION_API_VERSION,
+    LabelRow,
     RealWaits,
     RunFigures,
     Simulation,
@@ -26,7 +27,7 @@ from kruntimes_core.simulation.simulation_format import (
 )
 from kruntimes_core.simulation.simulator import CapacityChange, SimulatedRun, Simulator, Unplaced
 from kruntimes_core.simulation.start_time import exact_time
-from kruntimes_core.simulation.workload import TENANT_LABEL, RunTemplate
+from kruntimes_core.simulation.workload import TENANT_LABEL, Pool, RunTemplate
 
 _SHORTEST_SECONDS = 10
 """Bounded slowdown counts a shorter Run as this long, so that tiny Runs do not dominate the mean."""
@@ -37,16 +38,17 @@ _MOST_SIZES = 16
 
 
 def result_of(
-    simulator: Simulator, tenant_label: str | None = None, *, other_pods: bool = False
+    simulator: Simulator, tenant_label: str | None = None, *, by: Sequence[str] = (), other_pods: bool = False
 ) -> Simulation:
     """Build the document of a simulation that has ended, with the warnings about it.
 
     tenant_label: the label that gives a Run's tenant, by default the one that the plugins use. The two sides
     of a comparison need the same label.
+    by: further labels, each of whose values gets a row.
     other_pods: the user has changed the Pods on purpose, so the waits need not agree with the real ones.
     """
     label = tenant_label or tenant_label_of([simulator.profiles])
-    document = simulation_document(simulator.runs, simulator.capacity_changes, label)
+    document = simulation_document(simulator.runs, simulator.capacity_changes, label, by)
     idle = settings_without_effect(simulator.workload, simulator.profiles)
     real = None if other_pods else document["realWaits"]
     document["limitUse"] = limit_use(simulator.runs, simulator.profiles)
@@ -67,7 +69,10 @@ def tenant_label_of(configured: Iterable[Profiles]) -> str:
 
 
 def simulation_document(
-    runs: Sequence[SimulatedRun], changes: Sequence[CapacityChange], tenant_label: str = TENANT_LABEL
+    runs: Sequence[SimulatedRun],
+    changes: Sequence[CapacityChange],
+    tenant_label: str = TENANT_LABEL,
+    by: Sequence[str] = (),
 ) -> Simulation:
     """Compute the figures of a simulation that has ended. Only the placed Runs count for the waits."""
     seconds = duration_of(runs)
@@ -84,10 +89,12 @@ def simulation_document(
         "realWaits": real,
         "tenantLabel": tenant_label,
         "byRuntime": [
-            {"runtime": name, **_run_figures(members)} for name, members in _runs_by_row(runs, _runtime_row)
+            {"namespace": namespace, "runtime": runtime, **_run_figures(members)}
+            for (namespace, runtime), members in _runs_by_row(runs, _runtime_row)
         ],
         "byTenant": _by_tenant(runs, tenant_label, with_real_waits=real is not None),
         "bySize": [{"request": name, **_run_figures(members)} for name, members in _runs_by_row(runs, size)],
+        "byLabel": [row for label in by for row in _by_label(runs, label)],
         "utilization": _utilization(runs, changes, seconds),
         "unplaced": _unplaced(runs),
     }
@@ -194,8 +201,19 @@ def _by_tenant(runs: Sequence[SimulatedRun], label: str, *, with_real_waits: boo
     return rows
 
 
-def _runtime_row(template: RunTemplate) -> _RowKey[str]:
-    return (template.runtime,), template.runtime
+def _by_label(runs: Sequence[SimulatedRun], label: str) -> list[LabelRow]:
+    rows = _runs_by_row(runs, lambda template: _value_row(template.labels.get(label, "")))
+    return [{"label": label, "value": value, **_run_figures(members)} for value, members in rows]
+
+
+def _value_row(value: str) -> _RowKey[str]:
+    # Shorter numbers go first, so that the priority 2 comes before 10.
+    digits = len(value) if value.isdigit() else 0
+    return (not value, digits, value), value
+
+
+def _runtime_row(template: RunTemplate) -> _RowKey[Pool]:
+    return template.pool, template.pool
 
 
 def _tenant_row(tenant: str | None) -> _RowKey[str | None]:
@@ -226,31 +244,37 @@ def _utilization(
     runs: Sequence[SimulatedRun], changes: Sequence[CapacityChange], seconds: float
 ) -> list[Utilization]:
     """Compute for each Runtime and resource which share of the available capacity the Runs used."""
-    offered: defaultdict[tuple[str, str], float] = defaultdict(float)
-    used: defaultdict[tuple[str, str], float] = defaultdict(float)
+    offered: defaultdict[tuple[str, str, str], float] = defaultdict(float)
+    used: defaultdict[tuple[str, str, str], float] = defaultdict(float)
     for at, pod, sign in changes:
         for resource, amount in pod.capacity.items():
-            offered[pod.runtime, resource] += sign * float(amount) * max(seconds - at, 0)
+            offered[pod.namespace, pod.runtime, resource] += sign * float(amount) * max(seconds - at, 0)
     for run in runs:
         if run.end is not None and run.placed is not None:
             template = run.arrival.template
             for resource, requested in template.request.items():
-                used[template.runtime, resource] += requested * (run.end - run.placed)
+                used[template.namespace, template.runtime, resource] += requested * (run.end - run.placed)
     return [
-        {"runtime": key[0], "resource": key[1], "mean": round(used[key] / total, _DIGITS) if total else None}
-        for key, total in sorted(offered.items())
+        {
+            "namespace": namespace,
+            "runtime": runtime,
+            "resource": resource,
+            "mean": round(used[namespace, runtime, resource] / total, _DIGITS) if total else None,
+        }
+        for (namespace, runtime, resource), total in sorted(offered.items())
     ]
 
 
 def _unplaced(runs: Sequence[SimulatedRun]) -> list[UnplacedRuns]:
     """Group the Runs that were never placed by Runtime and reason. The row with the most Runs is first."""
-    names: defaultdict[tuple[str, Unplaced], list[str]] = defaultdict(list)
+    names: defaultdict[tuple[Pool, Unplaced], list[str]] = defaultdict(list)
     for run in runs:
         if run.unplaced is not None:
-            names[run.arrival.template.runtime, run.unplaced].append(run.arrival.name)
+            names[run.arrival.template.pool, run.unplaced].append(run.arrival.name)
     largest_first = sorted(names.items(), key=lambda item: -len(item[1]))
     return [
         {
+            "namespace": namespace,
             "runtime": runtime,
             "plugin": plugin,
             "reason": reason,
@@ -258,5 +282,5 @@ def _unplaced(runs: Sequence[SimulatedRun]) -> list[UnplacedRuns]:
             "runs": len(members),
             "first": members[0],
         }
-        for (runtime, (plugin, reason, message)), members in largest_first
+        for ((namespace, runtime), (plugin, reason, message)), members in largest_first
     ]

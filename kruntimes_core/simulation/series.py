@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from kruntimes_core.simulation.results import duration_of, waits_of
 from kruntimes_core.simulation.simulator import CapacityChange, SimulatedRun
+from kruntimes_core.simulation.workload import Pool
 
 MOST_BUCKETS = 400
 ROUND_SECONDS: tuple[float, ...] = (
@@ -86,27 +87,27 @@ class ResourceUse:
     ) -> None:
         self._changes = changes
         self._buckets = buckets
-        self._placed: defaultdict[str, list[SimulatedRun]] = defaultdict(list)
+        self._placed: defaultdict[Pool, list[SimulatedRun]] = defaultdict(list)
         for run in runs:
             if run.placed is not None:
-                self._placed[run.arrival.template.runtime].append(run)
+                self._placed[run.arrival.template.pool].append(run)
 
-    def used(self, runtime: str, resource: str) -> Series:
+    def used(self, pool: Pool, resource: str) -> Series:
         """Return the use over time. A Run counts from its placement to its end."""
 
         def changes(moment: str, sign: int) -> Iterator[_Change]:
             time = attrgetter(moment)
-            for run in sorted(self._placed[runtime], key=time):
+            for run in sorted(self._placed[pool], key=time):
                 yield time(run), sign * run.arrival.template.request.get(resource, 0)
 
         return _series(self._buckets, changes("placed", 1), changes("end", -1))
 
-    def capacity(self, runtime: str, resource: str) -> Series:
+    def capacity(self, pool: Pool, resource: str) -> Series:
         """Return the capacity over time. A Pod that leaves counts until its last Run has ended."""
         changes = (
             (at, sign * pod.capacity.get(resource, 0))
             for at, pod, sign in self._changes
-            if pod.runtime == runtime and at < self._buckets.seconds
+            if (pod.namespace, pod.runtime) == pool and at < self._buckets.seconds
         )
         return _series(self._buckets, changes)
 

@@ -82,13 +82,19 @@ class SlotShare(TypedDict):
     was no such period. Runs that were never placed do not count."""
 
 
-# The rows are final, so that mypy can tell them apart by a key that only one of them has.
-@final
-class RuntimeRow(RunFigures):
-    """The figures of one Runtime's Runs."""
+class OfRuntime(TypedDict):
+    """The keys that say which Runtime an entry is about."""
 
+    namespace: NotRequired[str]
+    """The Runtime."""
     runtime: str
     """The Runtime."""
+
+
+# The rows are final, so that mypy can tell them apart by a key that only one of them has.
+@final
+class RuntimeRow(OfRuntime, RunFigures):
+    """The figures of one Runtime's Runs."""
 
 
 @final
@@ -112,14 +118,22 @@ class SizeRow(RunFigures):
     `cpu<=8`."""
 
 
-Row = RuntimeRow | TenantRow | SizeRow
+@final
+class LabelRow(RunFigures):
+    """The figures of the Runs with one value of a label."""
+
+    label: str
+    """The label."""
+    value: str
+    """Its value, which is empty for the Runs without the label."""
 
 
-class Utilization(TypedDict):
+Row = RuntimeRow | TenantRow | SizeRow | LabelRow
+
+
+class Utilization(OfRuntime):
     """The use of one resource of one Runtime."""
 
-    runtime: str
-    """The Runtime."""
     resource: str
     """The resource."""
     mean: float | None
@@ -148,11 +162,16 @@ class LimitUse(TypedDict):
     it past the limit."""
 
 
-class UnplacedRuns(TypedDict):
+class ReachedLimit(LimitUse):
+    """A limit for which Runs of one Runtime waited."""
+
+    runs: int
+    """How many of them found too little free under the limit when they arrived."""
+
+
+class UnplacedRuns(OfRuntime):
     """The Runs of one Runtime that were never placed, for the same reason."""
 
-    runtime: str
-    """Their Runtime."""
     plugin: str
     """Why they were not placed."""
     reason: str
@@ -211,9 +230,12 @@ class Sizing(TypedDict):
     """The conditions for which it was sized."""
     pods: int | None
     """The number needed. If no number is enough, this is null, and the rest of the document is the result for
-    the Pods of the input."""
+    the Pods of the last trial."""
     met: bool
     """Whether the conditions are true and every Run is placed when all Runtimes are simulated together."""
+    limits: list[ReachedLimit]
+    """If `met` is false, the entries of `limitUse` for which the Runtime's Runs waited. `runs` counts those
+    that found the limit reached when they arrived."""
     trials: list[SizingTrial]
     """An entry for each number of Pods that was tried."""
 
@@ -240,6 +262,8 @@ class Simulation(_Head, RunFigures):
     """`runs`, `waitSeconds` and `boundedSlowdown` for each tenant."""
     bySize: NotRequired[list[SizeRow]]
     """`runs`, `waitSeconds` and `boundedSlowdown` for each request."""
+    byLabel: NotRequired[list[LabelRow]]
+    """`runs`, `waitSeconds` and `boundedSlowdown` for each value of the labels of `--by`."""
     utilization: NotRequired[list[Utilization]]
     """An entry for each Runtime and resource."""
     limitUse: NotRequired[list[LimitUse]]

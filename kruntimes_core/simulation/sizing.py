@@ -13,18 +13,20 @@ from math import ceil, inf
 
 from kruntimes_core.model.messages import InputError, counted, quoted
 from kruntimes_core.model.pod import RuntimePod, nameless_order, undrained
-from kruntimes_core.simulation.conditions import Condition, check_rows, parse_condition
+from kruntimes_core.simulation.conditions import Condition, check_rows, labels_for, parse_condition
 from kruntimes_core.simulation.figures import (
     SLOT_SHARE,
     UNPLACED,
     UTILIZATION,
     Figure,
+    Figures,
+    empty_result,
     figures_of,
-    figures_to_expect,
 )
+from kruntimes_core.simulation.limit_use import reached_limits
 from kruntimes_core.simulation.model_pods import model_pods
 from kruntimes_core.simulation.results import simulation_document, tenant_label_of
-from kruntimes_core.simulation.simulation_format import Sizing, SizingTrial, UnplacedRuns
+from kruntimes_core.simulation.simulation_format import Simulation, Sizing, SizingTrial, UnplacedRuns
 from kruntimes_core.simulation.simulator import Simulator
 from kruntimes_core.simulation.workload import (
     MOST_PODS,
@@ -65,16 +67,17 @@ def size_runtimes(
 ) -> tuple[Workload, Simulator, list[Sizing]]:
     """Return the workload with the Pods that were found, its simulation, and the finding for each Runtime.
 
-    A Runtime keeps its Pods if no condition concerns it, or no number helps. Raises `InputError`.
+    A Runtime keeps its Pods if no condition concerns it. If no number helps, it gets the most that were
+    tried, because with fewer it would use less of a limit that it shares with others. Raises `InputError`.
 
     takes_node: whether a hook takes `node`, so that Pods on different Nodes are not alike.
     """
     by_node = takes_node or workload.watched.has_nodes
     searches = _searches(workload, conditions, simulate, tenant_label, by_node)
     found = {search.pool: search.fewest() for search in searches}
-    pods = [workload_pod for workload_pod in workload.pods if found.get(_pool(workload_pod.pod)) is None]
+    pods = [workload_pod for workload_pod in workload.pods if _pool(workload_pod.pod) not in found]
     for search in searches:
-        pods += search.pods(found[search.pool] or 0)
+        pods += search.pods(found[search.pool] or search.most_tried)
     sized = replace(workload, pods=pods)
     together = simulate(sized, "simulating")
     return sized, together, [search.finding(found[search.pool], together) for search in searches]
@@ -91,12 +94,12 @@ def _searches(
     for workload_pod in workload.pods:
         pods[_pool(workload_pod.pod)].append(workload_pod.pod)
     searches = []
-    known = set()
+    known: set[Figure] = set()
     for pool in sorted(arrivals):
         models = [WorkloadPod(replace(undrained(pod), unavailable=None)) for pod in model_pods(pods[pool])]
         alone = replace(workload, arrivals=arrivals[pool], pods=models)
-        figures = figures_to_expect(alone, tenant_label)
-        known |= figures
+        figures = _figures(empty_result(alone, tenant_label, labels_for(conditions)), pool)
+        known.update(figures)
         applicable = [condition for condition in conditions if condition.figure in figures]
         if applicable:
             if not alone.pods:
@@ -106,6 +109,12 @@ def _searches(
             searches.append(_Search(pool, alone, applicable, simulate, by_node))
     check_rows(conditions, known)
     return searches
+
+
+def _figures(document: Simulation, pool: Pool) -> Figures:
+    """Return the figures of one Runtime's result. A condition may name it with or without its namespace."""
+    _, runtime = pool
+    return {**figures_of(document, ()), **figures_of(document, {runtime})}
 
 
 def _pool(pod: RuntimePod) -> Pool:
@@ -149,6 +158,11 @@ class _Search:
         self._models, rarest = _interleaved(pods, by_node)
         self._plenty = min(ceil((_peak_runs(workload) + _SPARE_PODS) * len(self._models) / rarest), MOST_PODS)
         """With so many Pods, each Run finds an idle one of each kind."""
+
+    @property
+    def most_tried(self) -> int:
+        """The largest number of Pods that was simulated."""
+        return max(self._trials)
 
     def fewest(self) -> int | None:
         """Find a number of Pods that meets the conditions while one fewer does not, or return None."""
@@ -204,8 +218,9 @@ class _Search:
             [run for run in simulator.runs if run.arrival.template.pool == self.pool],
             [change for change in simulator.capacity_changes if _pool(change.pod) == self.pool],
             tenant_label_of([simulator.profiles]),
+            labels_for(self._conditions),
         )
-        figures = figures_of(document)
+        figures = _figures(document, self.pool)
         unmet = []
         for condition in self._conditions:
             value = figures.get(condition.figure)
@@ -221,12 +236,14 @@ class _Search:
 
         together: the simulation of all Runtimes, in which this one has `number` Pods.
         """
+        met = number is not None and self._evaluate(number, together).met
         return {
             "namespace": self.pool[0],
             "runtime": self.pool[1],
             "conditions": [condition.text for condition in self._conditions],
             "pods": number,
-            "met": number is not None and self._evaluate(number, together).met,
+            "met": met,
+            "limits": [] if met else reached_limits(together.runs, together.profiles, self.pool),
             "trials": [self._trials[pods].document() for pods in sorted(self._trials)],
         }
 

@@ -81,7 +81,7 @@ def test_the_report_shows_the_needed_pods_their_capacity_and_the_plugins(
         expect(page.get_by_text("No number of Pods is enough for the Runtime default/big")).to_be_visible()
         expect(cells("Trials for answer 2")).to_have_text(["2", "no", "60s", "0", "3", "yes", "0s", "0"])
         capacity = "cpu=8, memory=16Gi, runs=4"
-        expect(cells("Pods")).to_have_text(["default/big", capacity, "1", "default/py", capacity, "3"])
+        expect(cells("Pods")).to_have_text(["default/big", capacity, "17", "default/py", capacity, "3"])
         expect(cells("Plugins")).to_have_text(["default", plugins[1]])
         check_accessible(page, "simulation-sizing")
         page.set_viewport_size({"width": 360, "height": 640})

@@ -69,8 +69,8 @@ def test_runs_that_were_never_placed_are_counted_by_reason_and_have_no_wait():
     assert document["runs"] == {"total": 4, "placed": 1, "unplaced": 3}
     assert document["waitSeconds"]["mean"] == 4
     assert document["unplaced"] == [
-        {"runtime": "py", **common._asdict(), "runs": 2, "first": "x"},
-        {"runtime": "py", **rare._asdict(), "runs": 1, "first": "r"},
+        {"namespace": "default", "runtime": "py", **common._asdict(), "runs": 2, "first": "x"},
+        {"namespace": "default", "runtime": "py", **rare._asdict(), "runs": 1, "first": "r"},
     ]
 
 

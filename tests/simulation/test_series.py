@@ -53,7 +53,7 @@ def test_means_and_peaks_match_a_count_made_second_by_second(seed):
 
     waiting = counted(lambda at: sum(one.arrived <= at < one.placed for one in runs))
     assert series.queue_length(runs, buckets) == waiting
-    assert series.ResourceUse(runs, [], buckets).used("py", "cpu") == counted(cpu)
+    assert series.ResourceUse(runs, [], buckets).used(("default", "py"), "cpu") == counted(cpu)
 
 
 def test_a_burst_of_a_millisecond_shows_in_a_year():
@@ -73,7 +73,7 @@ def test_capacity_follows_the_pods_of_the_runtime():
     py, sql = (equal_pods(("default", name), 1, {"cpu": 8})[0].pod for name in ("py", "sql"))
     changes = [(0, py, 1), (0, sql, 1), (1, py, 1), (2, py, -1), (9, py, 1)]
     use = series.ResourceUse([], [CapacityChange(*one) for one in changes], Buckets(1, 3))
-    assert use.capacity("py", "cpu").peak == [8, 16, 8]
+    assert use.capacity(("default", "py"), "cpu").peak == [8, 16, 8]
 
 
 def test_the_histogram_reaches_from_the_shortest_wait_to_the_longest():

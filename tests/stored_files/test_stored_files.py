@@ -147,6 +147,22 @@ def test_a_result_that_fell_back_to_the_defaults_can_be_compared(document_of):
     assert document_of("compare", stored, stored)["figures"]["waitSeconds.mean"]["a"] > 0
 
 
+def test_a_result_that_joined_namespaces_compares_in_all_but_their_runtimes(document_of, capsys):
+    joined, apart = HERE / "results/0.16.0-namespaces.json", HERE / "results/0.16.1.json"
+    comparison = document_of("compare", joined, apart)
+    sides = {name: (one["a"], one["b"]) for name, one in comparison["figures"].items()}
+    assert sides["waitSeconds.max"] == (10, 10)
+    assert sides["utilization[go/runs].mean"] == (0.3, 0.3)
+    assert sides["byRuntime[busy/py].waitSeconds.max"] == (None, 10)
+    assert sides["byLabel[priority=10].waitSeconds.max"] == (None, 10)
+    (warning,) = comparison["warnings"]
+    assert "joins the Runtimes py of all namespaces" in warning
+    for name, code in (("py", 2), ("busy/py", 2), ("go", 0)):
+        condition = f"--fail-if=byRuntime[{name}].waitSeconds.max>+1"
+        assert main(["compare", str(joined), str(apart), condition]) == code
+        assert warning in capsys.readouterr().err
+
+
 @each("traces/*.csv")
 def test_a_trace_waits_the_same_and_its_result_can_be_compared(file, document_of, tmp_path):
     stored, today = HERE / f"results/{file.stem}.json", tmp_path / "today.json"

@@ -15,7 +15,7 @@ from kruntimes_core.cli.options import PLUGIN, examples, html_option, output_fil
 from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.cli.simulate.live_options import LiveOptions, live_options
 from kruntimes_core.cli.simulate.output_files import checked_outputs, is_in
-from kruntimes_core.cli.simulate.workload_options import WorkloadOptions, workload_options
+from kruntimes_core.cli.simulate.workload_options import BY, WorkloadOptions, workload_options
 from kruntimes_core.output.screen import print_lines, print_note, print_notes, standard_output
 
 if TYPE_CHECKING:
@@ -49,6 +49,7 @@ def _print_schema(ctx: click.Context, _: click.Parameter, asked: bool) -> None:
 @click.argument("scenario", required=False, metavar="[SCENARIO]")
 @workload_options
 @live_options
+@BY
 @click.option(
     "--pods-for",
     metavar="CONDITION",
@@ -86,6 +87,7 @@ def simulate(
     scenario: str | None,
     workload: WorkloadOptions,
     live: LiveOptions | None,
+    by: tuple[str, ...],
     pods_for: tuple[str, ...],
     config: str | None,
     plugin_files: tuple[PluginFile, ...],
@@ -106,16 +108,20 @@ def simulate(
     from kruntimes_core.cli.scheduler_configuration import SCHEDULERS
     from kruntimes_core.cli.simulate.plugin_notes import plugin_lines
     from kruntimes_core.cli.simulate.running import SimulationRunner
+    from kruntimes_core.cli.simulate.sizing_output import unsized_note
     from kruntimes_core.framework.configuration import configuration_or_values_from
     from kruntimes_core.simulation.cluster_objects import lacking_resources
+    from kruntimes_core.simulation.conditions import labels_for
     from kruntimes_core.simulation.fingerprint import fingerprint
     from kruntimes_core.simulation.results import result_of, tenant_label_of
     from kruntimes_core.simulation.sizing import parse_target, size_runtimes
     from kruntimes_core.simulation.traces import write_runs
 
     targets = [parse_target(text) for text in pods_for]
+    labels = labels_for(targets, by)
     configuration = configuration_or_values_from(config, plugin_files)
-    if targets and workload.trace is not None and not (workload.pods or workload.filenames):
+    lacks_pods = workload.trace is not None and not (workload.pods or workload.filenames)
+    if targets and lacks_pods:
         # Only a Pod to copy is needed; the note about a default number would mislead.
         workload = workload._replace(pods=1)
     rule_files = [file for file in (config, *(plugin.file for plugin in plugin_files)) if file]
@@ -140,7 +146,7 @@ def simulate(
         live_input = read_live(
             live, workload, configuration if config else None, plugin_files, targets=targets
         )
-        live_input.say_how_to_repeat(workload, {"--pods-for": pods_for}, plugin_files)
+        live_input.say_how_to_repeat(workload, {"--by": by, "--pods-for": pods_for}, plugin_files)
         workloads = live_input.workloads
         warnings = live_input.warnings
         configuration = live_input.configuration
@@ -160,11 +166,12 @@ def simulate(
         takes_node = any(profile.takes_node for profile in profiles.all)
         sample, simulator, findings = size_runtimes(sample, targets, runner.simulate, label, takes_node)
         workloads = replace(workloads, cluster=replace(workloads.cluster, pods=sample.pods))
+        print_notes(unsized_note(workloads.pools, findings) if lacks_pods else ())
     else:
         simulator = runner.simulate(sample, "simulating")
         findings = []
     print_notes(plugin_lines(simulator.engine.profiles, config_source))
-    document = result_of(simulator, other_pods=workloads.other_pods or bool(targets))
+    document = result_of(simulator, by=labels, other_pods=workloads.other_pods or bool(targets))
     if problem:
         document["configurationProblem"] = problem
     document["warnings"] += warnings

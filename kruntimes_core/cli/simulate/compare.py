@@ -15,7 +15,7 @@ from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import PLUGIN, Count, examples, number_option, output_option
 from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.cli.simulate.live_options import LiveOptions, live_options
-from kruntimes_core.cli.simulate.workload_options import WorkloadOptions, workload_options
+from kruntimes_core.cli.simulate.workload_options import BY, WorkloadOptions, workload_options
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.output.screen import follow, print_lines, print_note, print_notes, standard_output
 
@@ -57,6 +57,7 @@ class _Results(NamedTuple):
 @click.argument("arguments", nargs=-1, metavar="(A B [SCENARIO] | --live B)")
 @workload_options
 @live_options
+@BY
 @click.option(
     "--config", metavar="FILE", help="With --live: the configuration A. Default: ask the scheduler."
 )
@@ -80,6 +81,7 @@ def compare(
     arguments: tuple[str, ...],
     workload: WorkloadOptions,
     live: LiveOptions | None,
+    by: tuple[str, ...],
     config: str | None,
     seeds: int | None,
     fail_if: tuple[str, ...],
@@ -98,9 +100,10 @@ def compare(
     """
     # Imported late: help needs neither YAML nor the engine.
     from kruntimes_core.simulation.comparison import Side, comparison_document
-    from kruntimes_core.simulation.conditions import parse_condition
+    from kruntimes_core.simulation.conditions import labels_for, parse_condition
 
     conditions = [parse_condition(text) for text in fail_if]
+    labels = labels_for(conditions, by)
     _check_arguments(arguments, config, live=live is not None)
     scenario = arguments[2] if len(arguments) > 2 else None
     workloads = None
@@ -120,7 +123,7 @@ def compare(
         current = None if config is None else configuration_or_values_from(config, plugin_files)
         live_input = read_live(live, workload, current, plugin_files, new=new)
         live_input.say_how_to_repeat(
-            workload, {"--seeds": [seeds] if seeds else [], "--fail-if": fail_if}, plugin_files
+            workload, {"--seeds": [seeds] if seeds else [], "--by": by, "--fail-if": fail_if}, plugin_files
         )
         compared = _Configurations(live_input.configuration, new)
         workloads = live_input.workloads
@@ -131,6 +134,8 @@ def compare(
     if isinstance(compared, _Results):
         if scenario or seeds or plugin_files or workload.any_given:
             raise click.UsageError("two results are not simulated again: leave out the workload and --plugin")
+        _check_labels(name_a, compared.a[0], labels)
+        _check_labels(name_b, compared.b[0], labels)
         results = compared
     else:
         if workloads is None:
@@ -140,7 +145,9 @@ def compare(
         other_pods = workloads.other_pods
         random_seeds = _random_seeds(workloads, seeds)
         # A workload without randomness is simulated once.
-        results = _simulate(compared, workloads, random_seeds or [workloads.seed], conditions, plugin_files)
+        results = _simulate(
+            compared, workloads, random_seeds or [workloads.seed], conditions, labels, plugin_files
+        )
 
     document = comparison_document(
         Side(name_a, results.a), Side(name_b, results.b), conditions, random_seeds, other_pods=other_pods
@@ -188,6 +195,14 @@ def _mixed_kinds(*, result_file: str, configuration_file: str) -> InputError:
     )
 
 
+def _check_labels(file: str, result: Simulation, labels: Sequence[str]) -> None:
+    """Raise `InputError` unless a saved result has the rows of these labels."""
+    present = {row["label"] for row in result.get("byLabel", ())}
+    for label in labels:
+        if label not in present:
+            raise InputError(f"{file} has no rows for the label {label}: simulate again with --by {label}")
+
+
 def _read_new_configuration(file: str, plugin_files: Sequence[PluginFile]) -> Configuration:
     """Read B for `--live`. Raise `InputError` if it is a result."""
     from kruntimes_core.framework.configuration import Configuration
@@ -216,13 +231,14 @@ def _simulate(
     workloads: Workloads,
     seeds: Sequence[int],
     conditions: Sequence[Condition],
+    labels: Sequence[str],
     plugin_files: Sequence[PluginFile],
 ) -> _Results:
     """Simulate both configurations with each seed, while showing the progress."""
     from kruntimes_core.cli.simulate.running import SimulationRunner
     from kruntimes_core.simulation.cluster_objects import lacking_resources
     from kruntimes_core.simulation.conditions import check_rows
-    from kruntimes_core.simulation.figures import figures_to_expect
+    from kruntimes_core.simulation.figures import ambiguous_runtimes, empty_result, figures_of
     from kruntimes_core.simulation.results import result_of, tenant_label_of
 
     runners = [SimulationRunner(configuration, plugin_files) for configuration in configurations]
@@ -233,7 +249,8 @@ def _simulate(
     # Report a mistyped tenant or Runtime in a condition before a long simulation. With several seeds that is
     # not possible, because the name may occur only in the Runs of a later seed.
     if len(seeds) == 1 and any(condition.figure.breakdown for condition in conditions):
-        check_rows(conditions, figures_to_expect(first_workload, tenant_label))
+        expected = empty_result(first_workload, tenant_label, labels)
+        check_rows(conditions, figures_of(expected, ambiguous_runtimes(expected)))
 
     results = _Results(a=[], b=[])
 
@@ -246,7 +263,7 @@ def _simulate(
                 with runner.started(workload) as (simulator, progress):
                     for placed_runs in progress:
                         yield earlier_runs + placed_runs
-                results_of_side.append(result_of(simulator, tenant_label))
+                results_of_side.append(result_of(simulator, tenant_label, by=labels))
                 earlier_runs += len(workload.arrivals)
                 yield earlier_runs
 

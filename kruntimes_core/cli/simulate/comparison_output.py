@@ -13,6 +13,7 @@ from kruntimes_core.output.text import printable
 from kruntimes_core.simulation.comparison_format import ComparedFigure, Comparison
 from kruntimes_core.simulation.figures import (
     BREAKDOWNS,
+    BY_LABEL,
     OF_PLACED_RUNS,
     SECONDS,
     SLOT_SHARE,
@@ -22,8 +23,10 @@ from kruntimes_core.simulation.figures import (
 )
 from kruntimes_core.simulation.simulation_format import RealWaits
 
-_ROW_FIGURES = (UNPLACED, "waitSeconds.mean", "waitSeconds.p99", SLOT_SHARE)
+_ROW_WAITS = ("waitSeconds.mean", "waitSeconds.p99")
+_ROW_FIGURES = (UNPLACED, *_ROW_WAITS, SLOT_SHARE)
 _MOST_ROWS = 12
+_MOST_LABEL_ROWS = 40
 _HOUR = 3600
 _MEANINGS = {
     "waitSeconds.p": "p50, p95, p99: 50%, 95% or 99% of the placed Runs started within this time.",
@@ -56,13 +59,16 @@ def comparison_lines(document: Comparison, screen: Screen, *, saved: bool) -> It
     listed = [*overall, *utilizations]
     yield from _table("FIGURE", listed, document, screen)
     for breakdown, key in BREAKDOWNS.items():
-        differing = _differing(figures, breakdown)
-        largest = set(sorted(differing, key=lambda name: _rank(name, figures[name]))[:_MOST_ROWS])
-        shown = [name for name in differing if name in largest]
+        if breakdown == BY_LABEL:
+            title, names, most = "BY LABEL", _of_labels(figures), _MOST_LABEL_ROWS
+        else:
+            title, names, most = f"DIFFERENT BY {key.upper()}", _differing(figures, breakdown), _MOST_ROWS
+        largest = set(sorted(names, key=lambda name: _rank(name, figures[name]))[:most])
+        shown = [name for name in names if name in largest]
         listed += shown
         if shown:
-            yield from _table(f"DIFFERENT BY {key.upper()}", shown, document, screen)
-        omitted = len(differing) - len(shown)
+            yield from _table(title, shown, document, screen)
+        omitted = len(names) - len(shown)
         if omitted:
             yield f"... and {counted(omitted, 'smaller difference')}: see -o json"
     yield ""
@@ -128,6 +134,16 @@ def _real_waits_sentence(waits: RealWaits) -> str:
     )
     runs = counted(waits["runs"], "Run")
     return f"The mean wait of {runs} was {real} in the cluster, and is {simulated} in A."
+
+
+def _of_labels(figures: Mapping[str, ComparedFigure]) -> list[str]:
+    """Return the names of the figures to show for `--by`. The user asked for them, so equal ones count."""
+    return [
+        name
+        for name, figure in figures.items()
+        if name.startswith(f"{BY_LABEL}[")
+        and (name.endswith(_ROW_WAITS) or (name.endswith(UNPLACED) and (figure["a"] or figure["b"])))
+    ]
 
 
 def _differing(figures: Mapping[str, ComparedFigure], breakdown: str) -> list[str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -17,6 +18,7 @@ from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.resources import marked_name
 from kruntimes_core.server.web.rendering import render
 from kruntimes_core.simulation import series
+from kruntimes_core.simulation.figures import ambiguous_runtimes, runtime_name
 from kruntimes_core.simulation.simulation_format import Simulation, Utilization
 from kruntimes_core.simulation.simulator import CapacityChange, SimulatedRun, Simulator
 from kruntimes_core.simulation.workloads import Workloads
@@ -76,6 +78,7 @@ def page(
         "simulation",
         document=document,
         described=described,
+        runtime_name=partial(runtime_name, ambiguous=ambiguous_runtimes(document)),
         answers=[sizing_answer(finding) for finding in findings],
         meanings=list(figure_meanings(findings)),
         pods=_pod_rows(changes),
@@ -124,10 +127,11 @@ def _pod_rows(changes: Sequence[CapacityChange]) -> list[_PodRow]:
 def _use_charts(
     entries: Sequence[Utilization], use: series.ResourceUse, buckets: series.Buckets
 ) -> Iterator[tuple[Utilization, dict[str, object]]]:
-    for entry in sorted(entries, key=lambda entry: (entry["runtime"], entry["resource"])):
+    for entry in sorted(entries, key=lambda entry: (entry["namespace"], entry["runtime"], entry["resource"])):
         resource = marked_name(entry["resource"])
-        used = use.used(entry["runtime"], resource)
-        capacity = use.capacity(entry["runtime"], resource).peak
+        pool = entry["namespace"], entry["runtime"]
+        used = use.used(pool, resource)
+        capacity = use.capacity(pool, resource).peak
         unit = next((candidate for candidate in _BINARY_UNITS if max(capacity) >= 4 * candidate[1]), ("", 1))
         yield entry, _time_chart(buckets, {"peak": used.peak, "mean": used.mean, "capacity": capacity}, unit)
 

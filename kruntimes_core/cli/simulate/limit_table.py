@@ -43,12 +43,17 @@ def limit_lines(title: str, entries: Sequence[LimitUse], screen: Screen) -> Iter
         yield f"and {counted(len(rows) - _SHOWN_ROWS, 'more limit')}, no fuller than these: see -o yaml"
 
 
+def limited_runs(entry: LimitUse) -> str:
+    """Say which Runs a limit is for."""
+    return f"{entry['label']}={entry['value']}" if entry["value"] else f"Runs without {entry['label']}"
+
+
 def _row(entry: LimitUse) -> LimitRow:
     plugin = entry["plugin"]
     if entry["notInProfiles"]:
         plugin += f" (not in profile {', '.join(entry['notInProfiles'])})"
     return LimitRow(
-        runs=f"{entry['label']}={entry['value']}" if entry["value"] else f"Runs without {entry['label']}",
+        runs=limited_runs(entry),
         namespace=entry["namespace"] or "(all)",
         plugin=plugin,
         resource=entry["resource"],

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
+from itertools import groupby
 
 from kruntimes_core.cli.simulate.limit_table import limit_lines
 from kruntimes_core.model.messages import counted
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.output.table import NONE, table
 from kruntimes_core.output.text import printable
-from kruntimes_core.simulation.figures import BREAKDOWNS, rows_of
+from kruntimes_core.simulation.figures import BREAKDOWNS, BY_LABEL, ambiguous_runtimes, rows_of, runtime_name
 from kruntimes_core.simulation.results import real_waits_by_tenant
 from kruntimes_core.simulation.simulation_format import (
     WAIT_FIGURES,
     RealWaits,
+    Row,
     RunFigures,
     Simulation,
     UnplacedRuns,
@@ -29,30 +31,34 @@ _HOUR = 3600
 def result_lines(document: Simulation, screen: Screen) -> Iterator[str]:
     """Yield lines that show the waits, the use of each resource and limit, and why Runs were never placed."""
     runs = document["runs"]
+    ambiguous = ambiguous_runtimes(document)
     placed = f"{runs['placed']} of {counted(runs['total'], 'Run')} placed"
     yield f"{placed} in {seconds_text(document['seconds'])} of simulated time, from {document['startTime']}."
     if runs["placed"]:
         yield _wait_sentence(document["waitSeconds"])
     yield ""
-    yield from _wait_table(document, screen)
+    yield from _wait_table(document, ambiguous, screen)
     if real := document["realWaits"]:
         yield ""
         yield from _real_wait_table(real, document, screen)
     if used := document["utilization"]:
         yield ""
-        rows = [(entry["runtime"], entry["resource"], _share(entry["mean"])) for entry in used]
+        rows = [(runtime_name(entry, ambiguous), entry["resource"], _share(entry["mean"])) for entry in used]
         yield from table(("RUNTIME", "RESOURCE", "MEAN USE"), rows, screen)
     yield from limit_lines("LIMIT FOR", document["limitUse"], screen)
     if unplaced := document["unplaced"]:
         yield ""
         headings = ("NEVER PLACED", "RUNTIME", "FIRST", "PLUGIN", "REASON", "MESSAGE")
-        yield from table(headings, map(_unplaced_row, unplaced[:_SHOWN_ROWS]), screen)
+        yield from table(
+            headings, (_unplaced_row(entry, ambiguous) for entry in unplaced[:_SHOWN_ROWS]), screen
+        )
         if len(unplaced) > _SHOWN_ROWS:
             yield f"and {counted(len(unplaced) - _SHOWN_ROWS, 'more reason')}: see -o yaml"
 
 
-def _unplaced_row(entry: UnplacedRuns) -> tuple[object, ...]:
-    return entry["runs"], entry["runtime"], entry["first"], entry["plugin"], entry["reason"], entry["message"]
+def _unplaced_row(entry: UnplacedRuns, ambiguous: Collection[str]) -> tuple[object, ...]:
+    runtime = runtime_name(entry, ambiguous)
+    return entry["runs"], runtime, entry["first"], entry["plugin"], entry["reason"], entry["message"]
 
 
 def _wait_sentence(waits: Waits[float | None]) -> str:
@@ -62,19 +68,30 @@ def _wait_sentence(waits: Waits[float | None]) -> str:
     return f"They waited {mean} on average. 95% started within {p95}, and the longest wait was {longest}."
 
 
-def _wait_table(document: Simulation, screen: Screen) -> Iterator[str]:
+def _row_groups(
+    document: Simulation, ambiguous: Collection[str]
+) -> Iterator[tuple[str, str, list[tuple[str | None, Row]]]]:
+    """Yield the groups of rows to show, each with the word for one of its rows and for several."""
+    for breakdown, entries in rows_of(document, ambiguous).items():
+        key = BREAKDOWNS[breakdown]
+        if breakdown == BY_LABEL:
+            for label, values in groupby(entries, lambda entry: entry[1].get("label")):
+                yield key, f"values of {label}", list(values)
+        # A single entry would only repeat the row of all Runs.
+        elif len(entries) > 1:
+            yield key, f"{key}s", entries
+
+
+def _wait_table(document: Simulation, ambiguous: Collection[str], screen: Screen) -> Iterator[str]:
     rows = [_row("all", document)]
     notes = []
-    for breakdown, entries in rows_of(document).items():
-        key = BREAKDOWNS[breakdown]
+    for key, plural, entries in _row_groups(document, ambiguous):
         if len(entries) > _SHOWN_ROWS:
             notes.append(
-                f"of {len(entries)} {key}s, the {_SHOWN_ROWS} with the most Runs are shown: see -o yaml"
+                f"of {len(entries)} {plural}, the {_SHOWN_ROWS} with the most Runs are shown: see -o yaml"
             )
             entries = sorted(entries, key=lambda item: -item[1]["runs"]["total"])[:_SHOWN_ROWS]
-        # A single entry would only repeat the row of all Runs.
-        if len(entries) > 1:
-            rows += [_row(f"{key} {name or NONE}", figures) for name, figures in entries]
+        rows += [_row(f"{key} {name or NONE}", figures) for name, figures in entries]
     yield from table(("WAITS OF", "RUNS", "PLACED", *(key.upper() for key in WAIT_FIGURES)), rows, screen)
     yield from notes
     if document["tenantLabel"] != TENANT_LABEL and len(document["byTenant"]) > 1:

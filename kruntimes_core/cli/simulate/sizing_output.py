@@ -7,11 +7,14 @@ from itertools import starmap
 from typing import NamedTuple
 
 from kruntimes_core.cli.simulate.comparison_output import meanings, shown_figure
+from kruntimes_core.cli.simulate.limit_table import limited_runs
 from kruntimes_core.model.messages import counted
+from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable
-from kruntimes_core.simulation.simulation_format import Sizing
+from kruntimes_core.simulation.simulation_format import ReachedLimit, Sizing
+from kruntimes_core.simulation.workload import Pool
 
 _MOST_REASONS = 3
 
@@ -24,8 +27,8 @@ class SizingAnswer(NamedTuple):
     figure_names: list[str]
     rows: list[tuple[object, ...]]
     """For each trial: the number of Pods, whether it is enough, and the figures."""
-    never_placed: list[str]
-    """Why the first of these trials left Runs without a Pod."""
+    causes: list[str]
+    """Why the first of these trials left Runs without a Pod, and for which limits Runs waited."""
 
 
 def sizing_lines(findings: Sequence[Sizing], screen: Screen) -> Iterator[str]:
@@ -34,7 +37,7 @@ def sizing_lines(findings: Sequence[Sizing], screen: Screen) -> Iterator[str]:
         yield ""
         yield printable(answer.sentence)
         yield from table(("PODS", "ENOUGH", *answer.figure_names), answer.rows, screen)
-        yield from map(printable, answer.never_placed)
+        yield from map(printable, answer.causes)
     yield from figure_meanings(findings)
 
 
@@ -44,6 +47,11 @@ def sizing_answer(finding: Sizing) -> SizingAnswer:
     trials = finding["trials"]
     shown = trials[-1:] if pods is None else [trial for trial in trials if pods - 1 <= trial["pods"] <= pods]
     first = shown[0]
+    never_placed = [
+        f"With {counted(first['pods'], 'Pod')}, {counted(cause['runs'], 'Run')} never placed:"
+        f" {cause['plugin']}: {cause['message']}"
+        for cause in first["unplaced"][:_MOST_REASONS]
+    ]
     return SizingAnswer(
         sentence=_sentence(finding),
         met=finding["met"],
@@ -52,12 +60,24 @@ def sizing_answer(finding: Sizing) -> SizingAnswer:
             (trial["pods"], "yes" if trial["met"] else "no", *starmap(shown_figure, trial["figures"].items()))
             for trial in shown
         ],
-        never_placed=[
-            f"With {counted(first['pods'], 'Pod')}, {counted(cause['runs'], 'Run')} never placed:"
-            f" {cause['plugin']}: {cause['message']}"
-            for cause in first["unplaced"][:_MOST_REASONS]
-        ],
+        causes=[*never_placed, *map(_limit_sentence, finding["limits"][:_MOST_REASONS])],
     )
+
+
+def unsized_note(pools: Sequence[Pool], findings: Sequence[Sizing]) -> Iterator[str]:
+    """Yield a note if some Runtime of a trace without Pods was not sized, and so has only the Pod to copy."""
+    sized = {(finding["namespace"], finding["runtime"]) for finding in findings}
+    others = ["/".join(pool) for pool in pools if pool not in sized]
+    if others:
+        yield (
+            f"a Runtime that no condition concerns is simulated with 1 Pod (first: {others[0]}):"
+            " choose another number with --pods"
+        )
+
+
+def _limit_sentence(limit: ReachedLimit) -> str:
+    named = f"the limit {format_amount(limit['limit'])} of {limit['resource']} for {limited_runs(limit)}"
+    return f"{counted(limit['runs'], 'Run')} of it waited for {named} ({limit['plugin']})."
 
 
 def figure_meanings(findings: Sequence[Sizing]) -> Iterator[str]:
@@ -69,7 +89,10 @@ def _sentence(finding: Sizing) -> str:
     runtime = f"{finding['namespace']}/{finding['runtime']}"
     wanted = " and ".join(finding["conditions"])
     if finding["pods"] is None:
-        return f"No number of Pods is enough for the Runtime {runtime} to place every Run with {wanted}."
+        return (
+            f"No number of Pods is enough for the Runtime {runtime} to place every Run with {wanted}."
+            f" The result is for the {counted(finding['trials'][-1]['pods'], 'Pod')} of its last trial."
+        )
     needs = f"The Runtime {runtime} needs {counted(finding['pods'], 'Pod')} for {wanted}"
     if finding["met"]:
         return f"{needs}."

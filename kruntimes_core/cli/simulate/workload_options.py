@@ -20,6 +20,13 @@ if TYPE_CHECKING:
 
 _LONGEST_LATENCY = 86_400
 
+BY = click.option(
+    "--by",
+    metavar="LABEL",
+    multiple=True,
+    help="Also show the waits for each value of this label of the Runs. May be given many times.",
+)
+
 
 class WorkloadOptions(NamedTuple):
     """The values of the workload options. An option that was not given is None or empty."""
