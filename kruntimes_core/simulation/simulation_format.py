@@ -82,19 +82,15 @@ class SlotShare(TypedDict):
     was no such period. Runs that were never placed do not count."""
 
 
-class OfRuntime(TypedDict):
-    """The keys that say which Runtime an entry is about."""
+# The rows are final, so that mypy can tell them apart by a key that only one of them has.
+@final
+class RuntimeRow(RunFigures):
+    """The figures of one Runtime's Runs."""
 
     namespace: NotRequired[str]
     """The Runtime."""
     runtime: str
     """The Runtime."""
-
-
-# The rows are final, so that mypy can tell them apart by a key that only one of them has.
-@final
-class RuntimeRow(OfRuntime, RunFigures):
-    """The figures of one Runtime's Runs."""
 
 
 @final
@@ -131,9 +127,13 @@ class LabelRow(RunFigures):
 Row = RuntimeRow | TenantRow | SizeRow | LabelRow
 
 
-class Utilization(OfRuntime):
+class Utilization(TypedDict):
     """The use of one resource of one Runtime."""
 
+    namespace: NotRequired[str]
+    """The Runtime."""
+    runtime: str
+    """The Runtime."""
     resource: str
     """The resource."""
     mean: float | None
@@ -169,9 +169,13 @@ class ReachedLimit(LimitUse):
     """How many of them found too little free under the limit when they arrived."""
 
 
-class UnplacedRuns(OfRuntime):
+class UnplacedRuns(TypedDict):
     """The Runs of one Runtime that were never placed, for the same reason."""
 
+    namespace: NotRequired[str]
+    """Their Runtime."""
+    runtime: str
+    """Their Runtime."""
     plugin: str
     """Why they were not placed."""
     reason: str
@@ -182,6 +186,9 @@ class UnplacedRuns(OfRuntime):
     """How many Runs these are."""
     first: str
     """The name of the first of them."""
+
+
+OfRuntime = RuntimeRow | Utilization | UnplacedRuns
 
 
 class SettingWithoutEffect(TypedDict):
