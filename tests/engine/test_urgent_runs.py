@@ -250,6 +250,34 @@ def test_the_patience_doubles_each_time_and_is_ten_minutes_again_once_the_run_ha
     assert minutes_until_it_starts("small-3") == 10
 
 
+def test_more_urgent_runs_that_come_and_go_do_not_renew_the_patience_of_a_run():
+    site = Site(slots=4)
+    site.submit("parent")
+    site.submit("deploy", slots=4, priority=5)
+    site.submit("child")
+    for number in range(3):
+        assert not site.has_started("child")
+        site.submit(f"in-the-way-{number}", slots=2, tenant="web", namespace="b")
+        site.submit(f"incident-{number}", slots=3, priority=6, namespace="b")
+        site.finish_run(f"in-the-way-{number}")
+        site.finish_run(f"incident-{number}")
+        site.advance(4 * MINUTE)
+    assert site.has_started("child")
+
+
+def test_a_run_does_not_inherit_the_age_of_an_equal_run_that_is_deleted():
+    site = Site(slots=4)
+    site.submit("in-the-way", slots=4, tenant="web")
+    site.submit("deleted", slots=4, priority=5)
+    site.submit("second", slots=2, priority=5)
+    site.submit("third", slots=4, priority=5)
+    site.submit("small", namespace="b")
+    assert not site.has_started("small")
+    site.delete("deleted", "a")
+    site.settle()
+    assert site.has_started("small")
+
+
 def test_seats_are_free_for_others_when_the_urgent_run_is_deleted():
     site = Site()
     site.fill(1)

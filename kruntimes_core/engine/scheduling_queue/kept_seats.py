@@ -33,6 +33,16 @@ class _Keeper(NamedTuple):
     target: Queued
 
 
+class _Wait(NamedTuple):
+    lowest: int
+    """The least that was used of the limit since the Run began to keep seats."""
+    gives_up_at: int
+
+
+_KeptFor = tuple[int, int, Demand]
+"""The negated urgency, the arrival and the demand of a keeper."""
+
+
 class KeptSeats:
     """The urgent Runs that would keep the seats of one limit. It is false if there are none."""
 
@@ -55,10 +65,11 @@ class KeptSeats:
         self._keepers: dict[Queued, _Keeper] = {}
         self._in_order: list[_Keeper] = []
         self._numbers = count()
-        self._kept_for: tuple[int, int, Demand] | None = None
-        """The urgency, arrival and demand of the keeper at the latest review."""
+        self._kept_for: _KeptFor | None = None
+        """The keeper at the latest review."""
+        self._waits: dict[_KeptFor, _Wait] = {}
+        """Its wait, and those of the keepers that it has displaced, whose patience goes on meanwhile."""
         self._used = 0
-        self._lowest = 0
         self._patience = _FIRST_PATIENCE
         self._gives_up_at: int | None = None
         self._staying: list[RunKey] = []
@@ -99,6 +110,13 @@ class KeptSeats:
             return None
         return keeper.target if used_with_it + keeper.demand.amount > keeper.demand.limit else None
 
+    def spare(self) -> tuple[int, int]:
+        """Return the keeper's urgency, and how much the less urgent Runs may use. Without one, both are 0."""
+        keeper = self._first()
+        if keeper is None:
+            return 0, 0
+        return -keeper.negated_urgency, keeper.demand.limit - keeper.demand.amount
+
     def review(self, used: int) -> bool:
         """Follow the usage and the time. Return whether seats are kept for another Run than before."""
         former = self._kept_for
@@ -111,6 +129,7 @@ class KeptSeats:
             self._give_up(keeper)
         if keeper is None:
             self._kept_for = None
+            self._waits = {}
             self._gives_up_at = None
         return self._kept_for != former
 
@@ -126,14 +145,16 @@ class KeptSeats:
         """Return whether the keeper goes on. A new keeper, or a new low, begins a new patience."""
         now = self._clock.now.ticks
         kept_for = (keeper.negated_urgency, keeper.arrival, keeper.demand)
-        if self._gives_up_at is not None and kept_for == self._kept_for and used >= self._lowest:
-            return now < self._gives_up_at
+        anew = _Wait(used, now + self._patience)
+        # Those that were ahead of this keeper have started, have given up or are gone.
+        behind = {other: wait for other, wait in self._waits.items() if other >= kept_for}
+        self._waits = {other: anew if used < wait.lowest else wait for other, wait in behind.items()}
         self._kept_for = kept_for
-        self._lowest = used
-        at = now + self._patience
+        at = self._waits.setdefault(kept_for, anew).gives_up_at
+        if now < at and at != self._gives_up_at:
+            self._timers.at(at, lambda: self._gives_up_at == at, self._patience_ended)
         self._gives_up_at = at
-        self._timers.at(at, lambda: self._gives_up_at == at, self._patience_ended)
-        return True
+        return now < at
 
     def _give_up(self, keeper: _Keeper) -> None:
         namespace, label, value, resource = self._seat

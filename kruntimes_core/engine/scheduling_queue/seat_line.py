@@ -9,22 +9,21 @@ unknown, so such a claimant is ready whenever the sum differs from the one that 
 
 from __future__ import annotations
 
-import heapq
-from bisect import bisect_left, insort
-from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Set
+from collections.abc import Iterator, Mapping, Set
 from dataclasses import dataclass
 from itertools import islice
 from math import inf
-from typing import Any, NamedTuple
 
 from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue.groups import Groups
 from kruntimes_core.engine.scheduling_queue.kept_seats import KeptSeats
 from kruntimes_core.engine.scheduling_queue.namespace_queue import Queued, first_run
+from kruntimes_core.engine.scheduling_queue.need_index import NeedIndex, NeedPredicate
 from kruntimes_core.engine.scheduling_queue.queue_sort import urgency_of
+from kruntimes_core.engine.scheduling_queue.seat_row import SeatRow
 from kruntimes_core.framework.runtime.admission import Demand, Seat, UsageReads
+from kruntimes_core.model.need import Need
 
 
 @dataclass(slots=True)
@@ -50,17 +49,10 @@ class SeatClaim:
         return [seat for seat in dict.fromkeys([self.waits_at, *kept]) if seat is not None]
 
 
-class _Need(NamedTuple):
-    """All that decides whether a claimant is ready. Many claimants share one."""
-
-    urgency: int
-    demand: Demand | None
-    rejected_for: frozenset[tuple[str, int]] | None
-    """Without a demand, the sum for which it was rejected. It is None if it has left a seat."""
-
-
-_Place = tuple[int, float, str]
-"""The negated urgency, the turn and the name of a namespace."""
+_ALWAYS_READY = Need({"seen": -(2**64), "negated seen": -(2**64)})
+"""It is below every fingerprint."""
+_RowKey = tuple[int, str]
+"""The negated urgency, and the name of a namespace."""
 
 
 class SeatLine:
@@ -72,12 +64,13 @@ class SeatLine:
         self._cache = cache
         self._groups = groups
         self._paused = paused
-        self._rows: dict[str, dict[int, dict[Queued, _Need]]] = {}
+        self._rows: dict[str, dict[int, SeatRow]] = {}
         """The claimants by namespace and urgency."""
         self._turns: dict[str, int] = {}
-        self._places: list[_Place] = []
-        """The place of each row, in order."""
-        self._needs: Counter[_Need] = Counter()
+        self._places: NeedIndex[_RowKey] = NeedIndex()
+        """The rows in their order, each with the least that any of its claimants needs."""
+        self._outdated: dict[_RowKey, None] = {}
+        """The rows whose entry in `_places` must be made again before a search."""
         self._have_left: dict[Queued, Demand] = {}
         self._used = 0
         """What was used of the limit when the offer last began."""
@@ -106,15 +99,12 @@ class SeatLine:
             self.kept.add(target, claim.namespace, claim.urgency, claim.arrival, demand)
         if claim.waits_at != self.seat:
             return
-        seen = None if demand or claim.has_left else claim.reads[self.seat.sum]
-        need = _Need(claim.urgency, demand, None if seen is None else frozenset(seen.items()))
         rows = self._rows.setdefault(claim.namespace, {})
         if claim.urgency not in rows:
-            rows[claim.urgency] = {}
-            turn = self._turns.setdefault(claim.namespace, turn)
-            insort(self._places, (-claim.urgency, turn, claim.namespace))
-        rows[claim.urgency][target] = need
-        self._needs[need] += 1
+            rows[claim.urgency] = SeatRow(self._groups)
+        self._turns.setdefault(claim.namespace, turn)
+        rows[claim.urgency].add(target, _need_of(claim, self.seat))
+        self._outdated[-claim.urgency, claim.namespace] = None
         if claim.has_left:
             # What it has left to may be gone before the next offer.
             self._must_begin |= not self._step
@@ -129,28 +119,28 @@ class SeatLine:
         self._woken.pop(target, None)
         self._have_left.pop(target, None)
         rows = self._rows[claim.namespace]
-        need = rows[claim.urgency].pop(target)
-        self._needs[need] -= 1
-        if not self._needs[need]:
-            del self._needs[need]
-        if not rows[claim.urgency]:
-            del rows[claim.urgency]
-            self._remove_place(claim.urgency, claim.namespace)
+        rows[claim.urgency].remove(target)
+        key = (-claim.urgency, claim.namespace)
+        self._outdated[key] = None
+        if not rows[claim.urgency].needs:
+            del rows[claim.urgency], self._outdated[key]
+            self._places.discard(key)
         if not rows:
             del self._rows[claim.namespace], self._turns[claim.namespace]
+
+    def moved(self, target: Queued, claim: SeatClaim) -> None:
+        """Record that a claimant that waits here may get another position in the queue of its namespace."""
+        self._rows[claim.namespace][claim.urgency].moved(target)
+        self._outdated[-claim.urgency, claim.namespace] = None
 
     def taken(self, entry: RunEntry, turn: int) -> None:
         """Record that a Run has got a seat, so that its namespace has this later turn."""
         self.kept.started(entry.arrival)
         namespace = entry.run.namespace
         for urgency in self._rows.get(namespace, ()):
-            self._remove_place(urgency, namespace)
-            insort(self._places, (-urgency, turn, namespace))
+            self._outdated[-urgency, namespace] = None
         if namespace in self._rows:
             self._turns[namespace] = turn
-
-    def _remove_place(self, urgency: int, namespace: str) -> None:
-        del self._places[bisect_left(self._places, (-urgency, self._turns[namespace], namespace))]
 
     # The offer
 
@@ -173,7 +163,7 @@ class SeatLine:
             self._step = 1
         if self._woken or not self._step:
             return outdated
-        self._woken = dict.fromkeys(islice(self._ready_in_order(), self._step))
+        self._woken = dict.fromkeys(islice(self._matching(self._readiness()), self._step))
         self._step = 2 * len(self._woken)
         return [*outdated, *self._woken]
 
@@ -193,66 +183,55 @@ class SeatLine:
         urgency = urgency_of(entry.order)
         own_turn = self._turns.get(namespace, inf if turn is None else turn)
         own_place = (-urgency, -inf if only_more_urgent else own_turn, namespace)
-        for place, ready in self._ready_rows(last=own_place):
-            runs = [other for other in ready.values() if other is not entry]
-            if place == own_place:
-                runs = list(islice(self._in_queue_order([entry, *runs]), 1))
-            if runs and runs[0] is not entry:
-                return runs[0]
+        is_ready = self._readiness()
+        for place, row in self._matching_rows(is_ready):
+            if place > own_place:
+                break
+            is_own_row = place == own_place
+            for _, other in row.matching(place[-1], is_ready, beside=entry if is_own_row else None):
+                if other is not entry:
+                    return other
+                if is_own_row:
+                    return None
         return None
 
     def in_order(self) -> Iterator[Queued]:
         """Yield all claimants in their order, whether they are ready or not."""
-        for level, _, namespace in self._places:
-            yield from self._sorted(_with_runs(self._rows[namespace][-level]))
+        return self._matching(None)
 
-    def _ready_in_order(self) -> Iterator[Queued]:
-        for _, ready in self._ready_rows():
-            yield from self._sorted(ready)
+    def _matching(self, is_ready: NeedPredicate | None) -> Iterator[Queued]:
+        for place, row in self._matching_rows(is_ready):
+            yield from (target for target, _ in row.matching(place[-1], is_ready))
 
-    def _ready_rows(self, last: _Place | None = None) -> Iterator[tuple[_Place, dict[Queued, RunEntry]]]:
-        """Yield the ready claimants of each row in order, with their first Runs, up to the place `last`."""
-        amounts = self._sum()
-        needs = {need for need in self._needs if self._is_ready(need, amounts)}
-        levels = {-need.urgency for need in needs}
-        for level in sorted(levels):
-            first = bisect_left(self._places, (level,))
-            for place in islice(self._places, first, bisect_left(self._places, (level + 1,))):
-                if last is not None and place > last:
-                    return
-                namespace = place[-1]
-                row = self._rows[namespace][-level] if namespace not in self._paused else {}
-                if ready := _with_runs(target for target, need in row.items() if need in needs):
-                    yield place, ready
+    def _matching_rows(
+        self, is_ready: NeedPredicate | None
+    ) -> Iterator[tuple[tuple[int, int, str], SeatRow]]:
+        """Yield the rows that may have a ready claimant, or all for None, in order and with their places."""
+        for level, namespace in self._outdated:
+            need = self._rows[namespace][-level].refresh()
+            if need is None:
+                self._places.discard((level, namespace))
+            else:
+                self._places.put((level, namespace), (level, self._turns[namespace], namespace), need)
+        self._outdated = {}
+        for level, namespace in self._places.matching(is_ready):
+            if is_ready is None or namespace not in self._paused:
+                yield (level, self._turns[namespace], namespace), self._rows[namespace][-level]
 
-    def _is_ready(self, need: _Need, amounts: Mapping[str, int]) -> bool:
-        if need.demand is None:
-            return need.rejected_for != frozenset(amounts.items())
-        with_it = amounts.get(self.seat.resource, 0) + need.demand.amount
-        return with_it <= need.demand.limit and self.kept.keeping_out(need.urgency, with_it) is None
+    def _readiness(self) -> NeedPredicate:
+        """Return the test of whether a claimant with a need from `_need_of` is ready now."""
+        if not self.seat.resource:
+            now = _fingerprint(self._sum())
+            return lambda need: need.request["seen"] < now or need.request["negated seen"] < -now
+        used = self._used_now()
+        urgency, spare = self.kept.spare()
 
-    def _sorted(self, claimants: Mapping[Queued, RunEntry]) -> Iterator[Queued]:
-        targets = {entry: target for target, entry in claimants.items()}
-        return (targets[entry] for entry in self._in_queue_order(targets))
+        def is_ready(need: Need) -> bool:
+            request = need.request
+            is_kept_out = request["negated urgency"] > -urgency and used + request["amount"] > spare
+            return used + request["amount minus limit"] <= 0 and not is_kept_out
 
-    def _in_queue_order(self, entries: Iterable[RunEntry]) -> Iterator[RunEntry]:
-        """Order Runs of one namespace as `NamespaceQueue` does, where charges count only within a Runtime."""
-
-        def in_runtime(entry: RunEntry) -> tuple[Any, ...]:
-            group = self._groups.ranking(entry)
-            return group.rank if group else (), entry.order
-
-        def in_namespace(entry: RunEntry) -> tuple[Any, ...]:
-            group = self._groups.ranking(entry)
-            return group.key if group else 0, entry.order
-
-        by_runtime: dict[tuple[str, str], list[RunEntry]] = {}
-        for entry in entries:
-            by_runtime.setdefault((entry.run.namespace, entry.run.runtime), []).append(entry)
-        for runtime, row in by_runtime.items():
-            self._groups.advance(*runtime)
-            row.sort(key=in_runtime)
-        return heapq.merge(*by_runtime.values(), key=in_namespace)
+        return is_ready
 
     def _used_now(self) -> int:
         return self._sum().get(self.seat.resource, 0) if self.seat.resource else 0
@@ -263,6 +242,19 @@ class SeatLine:
         return usage.of(label, value)
 
 
-def _with_runs(targets: Iterable[Queued]) -> dict[Queued, RunEntry]:
-    """Return the first Run of each claimant. A class has none while its only Run is being tried."""
-    return {target: entry for target in targets if (entry := first_run(target)) is not None}
+def _need_of(claim: SeatClaim, seat: Seat) -> Need:
+    """Return all that decides whether a claimant is ready. For `NeedIndex`, less must always be readier."""
+    if seat.resource:
+        amount, limit = claim.reads.demands[seat]
+        return Need(
+            {"amount": amount, "amount minus limit": amount - limit, "negated urgency": -claim.urgency}
+        )
+    seen = claim.reads[seat.sum]
+    if claim.has_left or seen is None:
+        return _ALWAYS_READY
+    # The least and the greatest of several fingerprints tell a search whether any differs from its own.
+    return Need({"seen": _fingerprint(seen), "negated seen": -_fingerprint(seen)})
+
+
+def _fingerprint(amounts: Mapping[str, int]) -> int:
+    return hash(frozenset(amounts.items()))

@@ -10,6 +10,7 @@ from kruntimes_core.engine.runs import Stage
 from kruntimes_core.engine.scheduling_queue import Splits
 from kruntimes_core.engine.scheduling_queue.dependency_index import DependencyIndex
 from kruntimes_core.engine.scheduling_queue.equivalence_class import WakesAt
+from kruntimes_core.engine.scheduling_queue.namespace_queue import first_run
 
 
 def check_indexes(engine: Engine) -> None:
@@ -119,10 +120,23 @@ def _check_seats(seats, classes):
         for seat, line in seats.lines.items()
         for rows in line._rows.values()
         for row in rows.values()
-        for target in row
+        for target in row.needs
     }
     waiting_at = {(claim.waits_at, target) for target, claim in seats.claims.items() if claim.waits_at}
     assert in_lines == waiting_at, "a line is out of step"
+    for line in seats.lines.values():
+        for row in (row for rows in line._rows.values() for row in rows.values()):
+            _check_row(row, seats._groups)
+
+
+def _check_row(row, groups):
+    with_runs = {target for target in row.needs if first_run(target) is not None}
+    assert with_runs <= {*row._indexed, *row._moved}, "no search would find a claimant"
+    for target, (runtime, group, claimant) in row._indexed.items():
+        block = row._by_runtime[runtime][group]._block_of[claimant]
+        first = first_run(target)
+        position = (claimant.entry, group, block.keys[block.items.index(claimant)])
+        assert position == (first, groups.ranking(first), first.order), "a claimant has an outdated position"
 
 
 def _usage_rows(index):

@@ -13,7 +13,7 @@ PARTS = {
     f" {_QUEUE}/need_index.py {_QUEUE}/waiting_classes.py {_QUEUE}/scheduling_queue.py {_QUEUE}/overload.py"
     f" {_QUEUE}/delays.py {_QUEUE}/queue_keys.py",
     "turns": f"{_QUEUE}/turns.py {_QUEUE}/namespace_order.py {_QUEUE}/active_queue.py",
-    "seats": f"{_QUEUE}/seats.py {_QUEUE}/seat_line.py {_QUEUE}/kept_seats.py",
+    "seats": f"{_QUEUE}/seats.py {_QUEUE}/seat_line.py {_QUEUE}/seat_row.py {_QUEUE}/kept_seats.py",
     "holds": f"{_QUEUE}/holds.py {_QUEUE}/hold_search.py model/hold.py framework/runtime/postfilter.py"
     f" {_QUEUE}/holders.py {_PLUGIN}-backfill/src",
     "shares": f"{_QUEUE}/shares.py {_QUEUE}/groups.py {_QUEUE}/group_order.py framework/runtime/admission.py"
