@@ -90,6 +90,12 @@ class HoldWatch:
             self._specs[uid], pod, lambda other: self._binding(uid, other) is not None
         )
 
+    def leaves_its_seat(self, entry: RunEntry, view: View, rules: Rules) -> bool:
+        """Whether a more urgent Run may keep the Run's seat. It then neither starts nor begins a hold."""
+        pending = (one.run for one in self._engine.runs if one.observation.phase == "Pending")
+        waiting = ((self._specs[run.uid], run.labels) for run in pending)
+        return view.leaves_its_seat(self._specs[entry.run.uid], entry.run.labels, waiting, rules)
+
     def _binding(self, uid: str, pod: Pod) -> Hold | None:
         hold = self.by_pod.get(pod.uid)
         return hold if hold is not None and self._binds(hold, uid) else None
@@ -114,6 +120,7 @@ class HoldWatch:
             before = (run.namespace, self._group(entry)) == (hold.run.namespace, group)
             before = before and entry.order < holder.order
             could = before and view.lacks_only_capacity(spec, run.labels, pod, rules)
+            could = could and not self.leaves_its_seat(entry, view, rules)
             if could and self._surely_waits(spec, pod, view, rules):
                 self._record.broken("turn", f"{self._name}: {hold.run.uid} holds {pod.uid} before {run.uid}")
 
@@ -226,12 +233,15 @@ class HoldWatch:
         return entry.run.labels.get("tenant", "") if profile.implementing("group_cost") else None
 
     def _binds(self, hold: Hold, uid: str) -> bool:
-        """A hold applies to every other Run, except one of the same group with a smaller queue key.
+        """A hold binds each Run that is neither more urgent nor of its group with a smaller key.
 
         The plugin that gives the keys here has no flows, so the rule for the holder's own flow never applies.
         """
         entry, holder = (self._engine.runs.get((hold.run.namespace, one)) for one in (uid, hold.run.uid))
         if entry is None or holder is None:
             return True
-        passes = self._group(entry) == self._group(holder) and entry.order[:-1] < holder.order[:-1]
+        is_urgent = entry.order[0] < 0
+        passes = (is_urgent or self._group(entry) == self._group(holder)) and entry.order[:-1] < holder.order[
+            :-1
+        ]
         return entry is not holder and not passes

@@ -368,8 +368,10 @@ class Injector:
 
     def _reloaded(self, fault: Fault, random: Random) -> None:
         label = random.choice((None, *LABELS)) if self._record.scenario.watching else None
-        quota = self._record.scenario.rules.quota
-        self._reload(replace(draw_rules(Choices(fault.pick)), label=label, quota=quota))
+        first = self._record.scenario.rules
+        self._reload(
+            replace(draw_rules(Choices(fault.pick)), label=label, quota=first.quota, urgent=first.urgent)
+        )
 
     def _reload(self, rules: Rules) -> None:
         self._deployment.rules = rules

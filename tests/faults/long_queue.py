@@ -49,6 +49,7 @@ WORKLOADS: dict[str, Callable[[int, int], dict]] = {
     "one selector": lambda number, active: _with_term({"app": "a"}),
     "a selector for each job": lambda number, active: _with_term({"job": f"j{number % (3 * active)}"}),
     "at a limit": lambda number, active: _own_request(number),
+    "at a limit of its own": lambda number, active: _own_request(number),
     "all rules": lambda number, active: _own_request(number),
     "a watch": lambda number, active: _own_request(number),
 }
@@ -87,9 +88,15 @@ class LongQueueCluster(VirtualCluster):
         def closed(pod, watched):
             return Reject("Closed") if watched["runs"].get(f"{NAMESPACE}/closes-{pod.name}") else None
 
+        def admit(namespace_usage):
+            is_full = namespace_usage.of("tenant", "a").get("runs", 0) >= self.slots * len(PODS)
+            return Reject("Full") if is_full else None
+
         more = []
         if self.workload == "at a limit":
             more = [active_plugin("FairShare", {"limits": {"a": {"runs": self.slots * len(PODS)}}})]
+        elif self.workload == "at a limit of its own":
+            more = [fake_plugin(reasons=["Full"], admit=admit)]
         elif self.workload == "all rules":
             more = [active_plugin("Backfill", {"afterSeconds": 1})]
             more += map(active_plugin, ("FairShare", "PrioritySort"))

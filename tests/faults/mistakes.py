@@ -171,27 +171,26 @@ def any_timeout_passes_a_hold(patch: pytest.MonkeyPatch) -> None:
 
 def usage_unchecked_at_commit(patch: pytest.MonkeyPatch) -> None:
     """Two profiles both give a tenant the last of its limit."""
-    inputs_unchanged = SchedulingCycles.inputs_unchanged
+    is_current = SchedulingCycles._usage_is_current
 
-    def without_usage(self, cycle, outcome):
-        chosen = isinstance(outcome, ScheduleResult)
-        return inputs_unchanged(self, cycle, replace(outcome, usage_reads=None) if chosen else outcome)
+    def unless_chosen(self, cycle, outcome):
+        return isinstance(outcome, ScheduleResult) or is_current(self, cycle, outcome)
 
-    patch.setattr(SchedulingCycles, "inputs_unchanged", without_usage)
+    patch.setattr(SchedulingCycles, "_usage_is_current", unless_chosen)
 
 
 def cluster_usage_unchecked_at_commit(patch: pytest.MonkeyPatch) -> None:
     """In a burst, two profiles both give away the last seat of a limit for all namespaces."""
     is_valid_for = UsageReads.is_valid_for
-    inputs_unchanged = SchedulingCycles.inputs_unchanged
+    is_current = SchedulingCycles._usage_is_current
 
     def only_the_namespace(self, cycle, outcome):
         with pytest.MonkeyPatch.context() as inner:
             if isinstance(outcome, ScheduleResult):
                 inner.setattr(UsageReads, "is_valid_for", lambda *given: not given[1] or is_valid_for(*given))
-            return inputs_unchanged(self, cycle, outcome)
+            return is_current(self, cycle, outcome)
 
-    patch.setattr(SchedulingCycles, "inputs_unchanged", only_the_namespace)
+    patch.setattr(SchedulingCycles, "_usage_is_current", only_the_namespace)
 
 
 def seat_freed_at_a_timeout(patch: pytest.MonkeyPatch) -> None:

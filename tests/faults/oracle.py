@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 
 from kruntimes_core import Hold
@@ -22,6 +22,8 @@ from tests.faults.watched import BAD, Kept, kept_by, seen_key, values_of
 ACTIVE = ("Scheduled", "Running")
 _AT_ONCE = datetime.min.replace(tzinfo=UTC)
 _OVERDUE = timedelta(seconds=60)
+Waiting = tuple[RunSpec, Mapping[str, str]]
+"""A Pending Run with its current labels."""
 
 
 @dataclass(frozen=True)
@@ -109,6 +111,23 @@ class View:
 
     def lacks_only_capacity(self, run: RunSpec, labels: Mapping[str, str], pod: Pod, rules: Rules) -> bool:
         return self.objections(run, labels, pod, rules) == ["capacity"] and _fits(run, pod, [])
+
+    def leaves_its_seat(
+        self, run: RunSpec, labels: Mapping[str, str], waiting: Iterable[Waiting], rules: Rules
+    ) -> bool:
+        """Whether a more urgent Run may keep the seats that this one would take, so that it has `SeatHeld`.
+
+        No simulation lasts long enough for that Run to give up.
+        """
+        for other, other_labels in waiting:
+            if rules.urgency(other_labels) > rules.urgency(labels):
+                kept = [Placed("", other, other_labels, None)]
+                placed = self.placed + kept * (other.namespace == run.namespace)
+                view = replace(self, placed=placed, everywhere=(self.everywhere or []) + kept)
+                within_limits = view._within_limits(run, labels.get("tenant", ""), rules.of(run.runtime))
+                if not (within_limits and view._within_quota(run, labels["app"], rules)):
+                    return True
+        return False
 
     def fits_beside_staying(self, run: RunSpec, pod: Pod, expected: Expectation) -> bool:
         here = (one for one in self.placed if one.pod_uid == pod.uid)
@@ -247,13 +266,14 @@ def duties(
     view = _stored(cluster, namespace, rules, since, sees_all)
     closed = rules.closed_zone if "Ledger" in rules.plugins else None
     pending = {run["metadata"]["uid"]: run["metadata"]["labels"] for run in cluster.pending()}
-
+    claimants = [(cluster.specs[uid], labels) for uid, labels in pending.items()]
     open_pods = [pod for pod in view.pods if pod.zone != closed]
 
     def has_a_place(uid: str, kept_waiting: tuple[str, ...] = ()) -> bool:
         run, waiting = cluster.specs[uid], (*kept_waiting, uid)
         fitting = (pod for pod in open_pods if not view.objections(run, pending[uid], pod, rules))
-        return any(not is_kept(pod, run, waiting) for pod in fitting)
+        has_a_pod = any(not is_kept(pod, run, waiting) for pod in fitting)
+        return has_a_pod and not view.leaves_its_seat(run, pending[uid], claimants, rules)
 
     def is_kept(pod: Pod, run: RunSpec, waiting: tuple[str, ...]) -> bool:
         """A hold counts only if its own Run must wait, so holders may not wait for each other."""

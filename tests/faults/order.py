@@ -6,8 +6,13 @@ import traceback
 
 from harness import installed_profiles
 from tests.engine.random_histories.checked import OrderCheckedScheduler
-from tests.engine.random_histories.crowded import draw_full_history, draw_history, draw_relabelled_history
-from tests.faults.scenario import Choices
+from tests.engine.random_histories.crowded import (
+    draw_full_history,
+    draw_history,
+    draw_relabelled_history,
+    draw_urgent_history,
+)
+from tests.faults.scenario import FIRST_WITH_URGENCY, Choices
 
 
 def wrong_orders(seed: int) -> list[str]:
@@ -15,7 +20,8 @@ def wrong_orders(seed: int) -> list[str]:
     choices = Choices(seed).of("order")
     if not choices.chance("checked", 0.25):
         return []
-    draw = choices.one("history", [draw_full_history, draw_history, draw_relabelled_history])
+    draws = [draw_full_history, draw_history, draw_relabelled_history]
+    draw = choices.one("history", draws + [draw_urgent_history] * (seed >= FIRST_WITH_URGENCY))
     try:
         OrderCheckedScheduler.after(installed_profiles(), draw(seed))
     except Exception:  # noqa: BLE001 - a crash fails this seed, and the search goes on

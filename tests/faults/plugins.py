@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import timedelta
 from functools import cache, lru_cache, partial
 
-from kruntimes_core import LabelSelector, Nomination, Reject, Watch
+from kruntimes_core import LabelSelector, Nomination, Reject, Urgent, Watch
 from kruntimes_core.framework.profile import (
     ActivePlugin,
     CurrentCall,
@@ -88,7 +88,8 @@ class Plugins:
             "Order": {"queue_key": self._queue_key},
             "Embargo": {"filter": self._embargo},
         }
-        active = [name for name in hooks if name == "Zone" or name in self._rules.plugins]
+        always = ("Zone", "Order") if self._rules.urgent else ("Zone",)
+        active = [name for name in hooks if name in always or name in self._rules.plugins]
         if self._record.scenario.odd:
             active = [name for name in active if name != "Order"]
         fakes = [fake_plugin(name, reasons=["No"], **hooks[name]) for name in active]
@@ -200,7 +201,8 @@ class Plugins:
         return Reject("No", retry_at=EMBARGO_ENDS)
 
     def _queue_key(self, run):
-        return self._answer("queue_key", run.labels["app"])
+        urgency = self._rules.urgency(run.labels)
+        return self._answer("queue_key", Urgent(urgency) if urgency else run.labels["app"])
 
 
 def build_profiles(rules: Rules, replica: str, record: Record) -> tuple[Profiles, dict[str, Plugins]]:

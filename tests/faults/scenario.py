@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from random import Random
 from typing import TypeVar
@@ -67,6 +67,8 @@ FIRST_WITH_RELABELLING = 1_000_000_000
 """For the same reason, smaller seeds have no faults of the family `labels`."""
 FIRST_WITH_QUOTA = 2_000_000_000
 """For the same reason, smaller seeds have no limit for all namespaces."""
+FIRST_WITH_URGENCY = 3_000_000_000
+"""For the same reason, smaller seeds have no urgent Runs."""
 
 
 class Choices:
@@ -177,6 +179,14 @@ class Rules:
     """Whether the second profile has none of these three."""
     quota: tuple[tuple[str, str, int], ...] = ()
     """App, resource and amount: the limits of Quota, which every profile has and no reload changes."""
+    urgent: bool = False
+    """Whether Order is active whatever `plugins` says, and makes some Runs urgent. No reload changes that."""
+
+    def urgency(self, labels: Mapping[str, str]) -> int:
+        if not self.urgent:
+            return 0
+        # The Runs of `stream.py` have neither label.
+        return 2 if "zone" in labels else int("after" in labels)
 
     @property
     def timed(self) -> bool:
@@ -241,10 +251,12 @@ def draw(seed: int) -> Scenario:
         *_faults(choices.of("faults"), seed, watching),
         *(_refusals(choices.of("refused")) if refusals else ()),
     ]
+    urgent = seed >= FIRST_WITH_URGENCY and not odd and choices.chance("urgent", 0.6)
+    rules = draw_rules(choices.of("rules"))
     return Scenario(
         seed=seed,
         replicas=choices.one("replicas", (1, 1, 2, 2, 3)),
-        rules=replace(draw_rules(choices.of("rules")), label=LABELS[0] if watching else None, quota=quota),
+        rules=replace(rules, label=LABELS[0] if watching else None, quota=quota, urgent=urgent),
         events=choices.chance("events", 0.25),
         namespaces=namespaces,
         namespaced=refusals or choices.chance("namespaced", 0.3),

@@ -44,7 +44,7 @@ SCENES = {
     calls_queued_twice: ((outage, "equal"), "CallLine._calls grows"),
     all_runs_of_a_selector_visited: ((runs_end_unseen, "one selector"), "the longest step grows"),
     all_selectors_compared: ((runs_end_unseen, "a selector for each job"), "the longest step grows"),
-    woken_classes_checked_again: ((runs_end_unseen, "at a limit"), "the longest step grows"),
+    woken_classes_checked_again: ((runs_end_unseen, "at a limit of its own"), "the longest step grows"),
 }
 
 

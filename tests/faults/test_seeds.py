@@ -75,6 +75,7 @@ COINCIDENCES = (
     "a smaller queue key passes a hold",
     "a tied Run passes a hold",
     "backfill",
+    "an urgent Run keeps a seat",
     "an odd key is the last",
     *(f"odd result: {oddity}" for oddity in ODDITIES),
     "a placement by watched objects",

@@ -22,6 +22,10 @@ PASSES = 5
 """For how many passes over the waiting Runs a Run may wait, although it could be placed."""
 NOTICING_SECONDS = 0.5
 """How long the scheduler may take to notice an overload."""
+FIRST_WITH_SEATS = 1000
+"""Smaller seeds have no limit on `cluster_usage`, because tests rely on their histories."""
+CALLS_OF_A_PLAN = 4000
+"""How many function calls a scene may make for each plan, with those of the cluster and the judge."""
 
 _SLOTS = {"free": 999, "tight": 1, "held": 2, "quota": 9, "slow": 1}
 """Each place has one Pod of each of these pools. The Runs of the pool `quota` may run only one at a time."""
@@ -82,6 +86,10 @@ class BusyWorkload:
     """Whether there is a Run whose filter takes longer than the time between two changes."""
     stream_share: float
     """The share of the time that it takes to plan a steady stream of new Runs in a further namespace."""
+    claimants: int
+    """How many further namespaces have a Run of the pool `seat`. The cluster has one seat for these."""
+    supplied_limit: bool
+    """Whether the supplied Quota limits that pool, and not an `admit` of the user's own."""
 
     @classmethod
     def draw(cls, seed):
@@ -104,6 +112,8 @@ class BusyWorkload:
             plans_per_change=random.uniform(3, 9),
             has_slow_run=random.random() < 0.25,
             stream_share=random.choice([0, 0, 0, 0.25]),
+            claimants=random.choice([20, 100, 200]) if seed >= FIRST_WITH_SEATS else 0,
+            supplied_limit=seed % 2 == 1,
         )
 
     def rules_of(self, place):
@@ -157,9 +167,22 @@ def _quota_signatures(seconds):
     return ways
 
 
+def _one_seat(scene):
+    def admit(state, cluster_usage):
+        return Reject("NoSeat") if state and cluster_usage.of("pool", "seat") else None
+
+    if scene.supplied_limit:
+        return active_plugin("Quota", {"limits": {"pool": {"seat": {"runs": 1}}}})
+    return fake_plugin(
+        "Seat", reasons=["NoSeat"], prefilter=lambda labels: labels.get("pool") == "seat", admit=admit
+    )
+
+
 def _plugins(scene, rules):
-    quota = fake_plugin("Quota", reasons=["QuotaUsed"], **_quota_signatures(scene.hook_seconds)[rules.quota])
+    quota = fake_plugin("OneRun", reasons=["QuotaUsed"], **_quota_signatures(scene.hook_seconds)[rules.quota])
     own = [pools(rules.filter, scene.hook_seconds, scene.slow_seconds), quota]
+    if scene.claimants:
+        own.append(_one_seat(scene))
     if rules.score:
         own.append(scorer(rules.score, scene.hook_seconds))
     if rules.reserve:
@@ -202,11 +225,13 @@ class JudgedScheduler(BusyScheduler):
         self.needless_waits = {}
         self._waiting = {}
         self._running = {}
+        self._seated = False
         self._placeable_since = {}
 
     def play(self):
         """Play for long enough that a starving Run exceeds the bound, and return `needless_waits`."""
         seconds = 2 * self.scene.bound_seconds
+        self._add_claimants()
         for place in (*self.scene.busy, self.scene.quiet):
             self._add_pods(place)
             self._add_arrivals(place)
@@ -219,12 +244,24 @@ class JudgedScheduler(BusyScheduler):
             self._ask("slow", _Wish(self.scene.busy[0], "slow", large=False))
         if self.scene.stream_share:
             self._add_stream(seconds)
-        self.until(seconds)
+        self.advance(seconds)
         self._judge()
         return self.needless_waits
 
-    def _add_pods(self, place):
-        for pool, slots in _SLOTS.items():
+    def _add_claimants(self):
+        """Let them all be tried before the scene begins, since the bound on waits does not count them."""
+        numbers = range(self.scene.claimants)
+        places = [Place(f"claims-{number}", self.random.choice(["py", "js"])) for number in numbers]
+        self.random.shuffle(places)
+        for place in places:
+            self._add_pods(place, {"seat": 1})
+            self._ask("seat", _Wish(place, "seat", large=False))
+        if places:
+            self.until_idle()
+            self.needless_waits.clear()
+
+    def _add_pods(self, place, pools=_SLOTS):
+        for pool, slots in pools.items():
             fields = {"labels": {"pool": pool}, "capacity": {"memory": "9Gi"}, **place._asdict()}
             self.pod(_name(pool, place), runs=slots, beating=False, **fields)
 
@@ -250,7 +287,7 @@ class JudgedScheduler(BusyScheduler):
             "priority": self.random.choice("159"),
         }
         requests = {"memory": "9Gi" if wish.large else "1Mi"}
-        lasts = self.scene.bound_seconds / 3
+        lasts = self.scene.bound_seconds / (10 if wish.pool == "seat" else 3)
         self.submit(name, lasts=lasts, labels=labels, requests=requests, **wish.place._asdict())
         self._waiting[name] = wish
         self._judge()
@@ -262,12 +299,14 @@ class JudgedScheduler(BusyScheduler):
             assert self.pod_of(write.name, write.namespace) == _name(wish.pool, wish.place)
             assert self._fits(wish), f"{write.name} exceeds the capacity of its Pod, or the quota"
             self._running[write.name] = wish
+            self._seated |= wish.pool == "seat"
             self._judge()
         return response
 
     def end(self, name, namespace):
         super().end(name, namespace)
-        if self._running.pop(name, None):
+        if wish := self._running.pop(name, None):
+            self._seated &= wish.pool != "seat"
             self._judge()
 
     def _judge(self):
@@ -281,6 +320,8 @@ class JudgedScheduler(BusyScheduler):
         }
 
     def _fits(self, wish):
+        if wish.pool == "seat":
+            return not self._seated
         if wish.pool not in _SLOTS:
             return False
         in_pool = [other for other in self._running.values() if other.pool == wish.pool]

@@ -1,0 +1,71 @@
+"""In seeded scenes no limit is exceeded, all Runs start, and the rules for seats explain each idle seat."""
+
+from collections import Counter
+
+import pytest
+
+from kruntimes_core.engine.scheduling_cycle import SchedulingCycles
+from kruntimes_core.engine.scheduling_queue.kept_seats import KeptSeats
+from kruntimes_core.engine.scheduling_queue.seat_line import SeatLine
+from kruntimes_core.engine.scheduling_queue.seats import Seats
+from tests.engine.seat_scenes.scenes import SeatScene
+
+SEEDS = range(20)
+JUDGED = {
+    "a seat that two could take",
+    "a bind beside an urgent claimant",
+    "a kept seat",
+    "a held Pod",
+    "a paused Pod",
+    "a child has ended",
+}
+
+
+def test_a_short_scene_breaks_no_rule():
+    reached = SeatScene(38).play(changes=12)
+    assert reached["a kept seat"]
+    assert reached["a seat that two could take"]
+
+
+@pytest.mark.slow
+def test_the_seeds_break_no_rule_and_give_each_rule_something_to_judge():
+    reached = sum((SeatScene(seed).play() for seed in SEEDS), Counter())
+    assert reached.keys() == JUDGED
+
+
+def returning(value):
+    return lambda *arguments, **options: value
+
+
+def wake_all(line):
+    line.restart()
+    return list(line.in_order())
+
+
+FAULTS = {
+    "the usage is not compared again": (
+        SchedulingCycles,
+        "_usage_is_current",
+        returning(True),
+        "exceeded",
+        3,
+    ),
+    "a freed seat is not offered": (Seats, "usage_changed", returning(None), "idle seat", 0),
+    "a pause begins no offer": (Seats, "offer_all", returning(None), "idle seat", 29),
+    "no Run leaves a seat": (Seats, "rival_of", returning(None), "out of turn|kept seat", 3),
+    "a seat does not end a turn": (SeatLine, "taken", returning(None), "out of turn", 7),
+    "no seat is kept": (KeptSeats, "_first", returning(None), "kept seat taken", 3),
+    "a keeper never gives up": (KeptSeats, "_has_patience", returning(True), "patience|deadlock", 3),
+    "an offer never ends": (SeatLine, "offer", wake_all, "livelock", 0),
+}
+"""Each has what is replaced and by what, the rule that it breaks, and a seed that once showed that."""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fault", FAULTS)
+def test_the_seeds_find_a_deliberate_fault(monkeypatch, fault):
+    owner, name, replacement, rule, known = FAULTS[fault]
+    monkeypatch.setattr(owner, name, replacement)
+    with pytest.raises(AssertionError, match=f"^({rule})"):  # noqa: PT012 - any seed may find it
+        for seed in range(known, known + 40):
+            SeatScene(seed).play()
