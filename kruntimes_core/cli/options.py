@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import wraps
 from math import isfinite
@@ -305,30 +305,37 @@ class DurationType(click.ParamType[DurationRange]):
 _LONGEST_RESOURCE = 63 - len("capacity.")
 
 
-class CapacityType(click.ParamType[Mapping[str, str]]):
-    """A list of resources with Kubernetes quantities, such as `runs=4,cpu=8`."""
+def capacity_option(default_in_help: str, default: Sequence[str] = ()) -> Callable[[Command], Command]:
+    """Create `--capacity`. A command gets a quantity for each resource, or None if there is none."""
+    return click.option(
+        "--capacity",
+        metavar="CAPACITY",
+        multiple=True,
+        default=default,
+        callback=_parse_capacity,
+        help=f"What each Pod offers. May be given many times. Default: {default_in_help}.",
+    )
 
-    name = "capacity"
 
-    def convert(
-        self, value: object, param: click.Parameter | None, ctx: click.Context | None
-    ) -> Mapping[str, str]:
-        """Parse the value into a quantity for each resource, or raise a usage error."""
-        # Imported late: help needs no quantities.
-        from kruntimes_core.model.quantity import capacity_amount
+def _parse_capacity(
+    ctx: click.Context, param: click.Parameter, given: Sequence[str]
+) -> dict[str, str] | None:
+    """Join lists of resources with Kubernetes quantities, such as `runs=4,cpu=8`, or raise a usage error."""
+    if not given or ctx.resilient_parsing:
+        return None
+    # Imported late: help needs no quantities.
+    from kruntimes_core.model.quantity import capacity_amount
 
-        if isinstance(value, Mapping):
-            return value
-        capacity: dict[str, str] = {}
-        for part in str(value).split(","):
-            resource, _, amount = (side.strip() for side in part.partition("="))
-            if not resource or not is_label_value(resource) or len(resource) > _LONGEST_RESOURCE:
-                self.fail(f"{part!r} does not name a resource: write it as runs=4,cpu=8", param, ctx)
-            if resource in capacity:
-                self.fail(f"{resource} is given twice: keep one", param, ctx)
-            if capacity_amount(amount) is None:
-                self.fail(
-                    f"{amount!r} is not a valid amount of {resource}: write a positive quantity", param, ctx
-                )
-            capacity[resource] = amount
-        return capacity
+    capacity: dict[str, str] = {}
+    for part in ",".join(given).split(","):
+        resource, _, amount = (side.strip() for side in part.partition("="))
+        if not resource or not is_label_value(resource) or len(resource) > _LONGEST_RESOURCE:
+            raise click.BadParameter(f"{part!r} does not name a resource: write it as runs=4,cpu=8")
+        if resource in capacity:
+            raise click.BadParameter(f"{resource} is given twice: keep one")
+        if capacity_amount(amount) is None:
+            raise click.BadParameter(
+                f"{amount!r} is not a valid amount of {resource}: write a positive quantity"
+            )
+        capacity[resource] = amount
+    return capacity

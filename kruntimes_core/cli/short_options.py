@@ -12,8 +12,8 @@ from typing import Any
 
 import click
 
-_PATH_METAVARS = ("FILE", "FOLDER")
-"""An option names a file or a folder if its metavar begins with one of these."""
+_ITEM_METAVARS = ("FILE", "FOLDER", "POD", "HOOK", "NAMESPACE:NAME")
+"""An option whose metavar begins with one of these names an item. Users who repeat it mean both items."""
 
 
 class KubectlStyleCommand(click.Command):
@@ -41,21 +41,21 @@ class KubectlStyleCommand(click.Command):
         rest = super().parse_args(ctx, list(chain.from_iterable(groups)))
         # This comes second, so that `--help` still works. Completion must go on after any mistake.
         if not (self._last_option_wins or ctx.resilient_parsing):
-            self._refuse_dropped_files(ctx, groups)
+            self._refuse_dropped_items(ctx, groups)
         return rest
 
     def respelled(self, word: str) -> str:
         """Return the usual spelling of a word that stands for options. Subclasses may accept other ones."""
         return word
 
-    def _refuse_dropped_files(self, ctx: click.Context, groups: Iterable[list[str]]) -> None:
-        """Raise a usage error if an option that takes one file or folder was given two different ones."""
-        single = {name for param in self.params if _takes_one_path(param) for name in param.opts}
-        first_paths: dict[str, str] = {}
+    def _refuse_dropped_items(self, ctx: click.Context, groups: Iterable[list[str]]) -> None:
+        """Raise a usage error if an option that takes one item was given two different ones."""
+        single = {name for param in self.params if _takes_one_item(param) for name in param.opts}
+        first_items: dict[str, str] = {}
         for group in groups:
-            name, _, path = "=".join(group).partition("=")
-            if name in single and first_paths.setdefault(name, path) != path:
-                problem = f"{name} takes one value, but got {first_paths[name]!r} and {path!r}"
+            name, _, item = "=".join(group).partition("=")
+            if name in single and first_items.setdefault(name, item) != item:
+                problem = f"{name} takes one value, but got {first_items[name]!r} and {item!r}"
                 raise click.UsageError(f"{problem}: {self._advice_if_repeated.get(name, 'keep one')}", ctx)
 
     def _rewritten(self, ctx: click.Context, args: Iterable[str]) -> Iterator[list[str]]:
@@ -82,9 +82,9 @@ class KubectlStyleCommand(click.Command):
                 yield [word]
 
 
-def _takes_one_path(param: click.Parameter) -> bool:
-    is_path = (param.metavar or "").startswith(_PATH_METAVARS)
-    return isinstance(param, click.Option) and is_path and not param.multiple
+def _takes_one_item(param: click.Parameter) -> bool:
+    is_item = (param.metavar or "").startswith(_ITEM_METAVARS)
+    return isinstance(param, click.Option) and is_item and not param.multiple
 
 
 def _read_option(ctx: click.Context, word: str, options: Mapping[str, click.Option]) -> tuple[str, bool]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TypeVar, cast
 
@@ -49,6 +49,28 @@ Observation = RunObservation | PodObservation | WorkspaceObservation
 
 SIMULATED_NAMESPACE = "simulatedNamespace"
 """A key of the List that `simulate --live -n` saves. Its objects in other namespaces are only for watches."""
+ONLY_SERVED_NAMESPACE = "onlyServedNamespace"
+"""A key of that List, which is true if the scheduler is known to serve no other namespace."""
+CONSTRAINED_RUNS = "constrainedRuns"
+"""A key of a saved List, with `NAMESPACE/NAME` of each Run that has a required affinity or a workspace."""
+
+
+@dataclass(slots=True)
+class ReplayGaps:
+    """What the trace that `--live --save` wrote lacks, according to the List that was saved with it."""
+
+    lone_namespaces: set[str] = field(default_factory=set)
+    """The namespaces that were read alone, although the scheduler may serve others."""
+    constrained_runs: set[str] = field(default_factory=set)
+
+    def note(self, saved: Mapping[str, object]) -> None:
+        """Add what the keys of a document say."""
+        namespace = text(saved.get(SIMULATED_NAMESPACE))
+        if namespace and saved.get(ONLY_SERVED_NAMESPACE) is not True:
+            self.lone_namespaces.add(namespace)
+        runs = saved.get(CONSTRAINED_RUNS)
+        if isinstance(runs, list):
+            self.constrained_runs.update(map(text, runs))
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,6 +161,7 @@ class Reading:
     """Each Run that the platform cannot read, and `FILE:LINE` of the field."""
     dumped_configurations: tuple[object, ...] = ()
     """The unchecked `configuration` of each state dump, or None for a dump without one."""
+    replay_gaps: ReplayGaps = field(default_factory=ReplayGaps)
 
     def refuse_new_unreadable_runs(self, namespace: str | None) -> None:
         """Raise `InputError` for a Run that is in no cluster yet, and that the platform cannot read.
@@ -182,6 +205,7 @@ class Reader:
         self._unlisted: set[str] = set()
         self._dumped_configurations: list[object] = []
         self._history = DumpedHistory()
+        self._replay_gaps = ReplayGaps()
 
     def read(self, source: InputSource) -> Iterator[int]:
         """Read the objects of `source`. After each, yield how many objects the plan has so far.
@@ -197,6 +221,7 @@ class Reader:
             dump = as_dump(content)
             if dump is not None:
                 self._note_dump(dump, location)
+            self._replay_gaps.note(members(content))
             simulated = text(members(content).get(SIMULATED_NAMESPACE)) if self._for_simulation else ""
             for manifest in manifests_in(content, location):
                 self._times.note(manifest.content)
@@ -251,6 +276,7 @@ class Reader:
                 (observation, names[location]) for observation, location in self._platform_problems
             ),
             dumped_configurations=tuple(self._dumped_configurations),
+            replay_gaps=self._replay_gaps,
         )
 
     def _is_only_watched(self, manifest: Manifest, simulated_namespace: str) -> bool:

@@ -15,7 +15,7 @@ from kruntimes_core.model.messages import InputError, counted, plural, similar_o
 from kruntimes_core.model.pod import DEFAULT_RUNS, RuntimePod
 from kruntimes_core.model.quantity import capacity_amount
 from kruntimes_core.model.workspace import Workspace
-from kruntimes_core.planner.manifest_reader import Reader
+from kruntimes_core.planner.manifest_reader import Reader, ReplayGaps
 from kruntimes_core.planner.sources import DUMP_COMMAND, read_sources
 from kruntimes_core.planner.watched_input import WatchedInput
 from kruntimes_core.simulation.model_pods import model_pods
@@ -48,6 +48,7 @@ class ClusterObjects:
     watched: WatchedInput = field(default_factory=lambda: WatchedInput(follows_dump=False))
     dumped_configurations: tuple[object, ...] = ()
     """The unchecked `configuration` of each state dump among the files."""
+    replay_gaps: ReplayGaps = field(default_factory=ReplayGaps)
 
     @property
     def pods_created(self) -> dict[str, datetime]:
@@ -183,4 +184,6 @@ def read_dump(filenames: Sequence[str], note: Note) -> ClusterObjects:
         left_out_runs=[f"{observation.run.namespace}/{observation.run.name}" for observation in world.runs],
     )
     workspaces = [observation.workspace for observation in world.workspaces]
-    return ClusterObjects(pods, workspaces, files, watched, reading.dumped_configurations)
+    return ClusterObjects(
+        pods, workspaces, files, watched, reading.dumped_configurations, reading.replay_gaps
+    )

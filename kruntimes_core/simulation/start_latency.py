@@ -60,6 +60,7 @@ def _delays(rows: Sequence[Arrival]) -> Iterable[float]:
     """Return how long each Run still waited after it had arrived and capacity was free."""
     delays: dict[int, float] = {}
     shared: defaultdict[Hashable, list[_Use]] = defaultdict(list)
+    several_namespaces = len({row.template.namespace for row in rows}) > 1
     for run, row in enumerate(rows):
         if row.real_wait is None or isnan(row.duration):
             continue
@@ -71,6 +72,10 @@ def _delays(rows: Sequence[Arrival]) -> Iterable[float]:
             # Runs share the Pods of their Runtime. Those with a common label may share a tenant's limit too.
             for shared_by in (template.runtime, *template.labels.items()):
                 shared[template.namespace, shared_by, resource].append(use)
+            # A quota for a label may count the Runs of all namespaces.
+            if several_namespaces:
+                for label in template.labels.items():
+                    shared[label, resource].append(use)
     for uses in shared.values():
         for use, freed in _freed(uses):
             delays[use.run] = min(delays[use.run], use.start - freed)

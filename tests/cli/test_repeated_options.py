@@ -1,4 +1,4 @@
-"""No command drops a file in silence when its option is repeated."""
+"""No command drops a file, a Pod or a resource in silence when its option is repeated."""
 
 from __future__ import annotations
 
@@ -59,3 +59,27 @@ def test_two_configurations_to_simulate_lead_to_compare(
     (line,) = shown.err.splitlines()
     assert "'a.yaml' and 'b.yaml': keep one, or use `kruntimes compare`" in line
     assert shown.out == ""
+
+
+@pytest.mark.parametrize("words", ["simulate", "compare", "dev"])
+def test_each_capacity_counts(words: str) -> None:
+    def parsed(*values: str) -> object:
+        return context_of(COMMANDS[words], [f"--capacity={value}" for value in values]).params["capacity"]
+
+    assert parsed("runs=1", "gpu=8,cpu=2") == {"runs": "1", "gpu": "8", "cpu": "2"}
+    with pytest.raises(click.UsageError, match="runs is given twice"):
+        parsed("runs=1", "runs=2")
+
+
+@pytest.mark.parametrize(
+    ("words", "given"),
+    [
+        ("why", "build --pod py-0 --pod py-1"),
+        ("plan", "--pod py-0 --pod py-1"),
+        ("plugins new", "mine --hook filter --hook score"),
+        ("config rbac", "--serviceaccount a:one --serviceaccount a:two"),
+    ],
+)
+def test_an_option_that_looks_like_a_list_refuses_a_second_value(words: str, given: str) -> None:
+    with pytest.raises(click.UsageError, match="takes one value"):
+        context_of(COMMANDS[words], given.split())

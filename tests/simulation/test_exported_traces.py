@@ -280,3 +280,30 @@ def test_runtimes_that_differ_only_in_case_get_a_warning(read, cells, names):
 def test_the_warning_about_case_counts_further_pairs(read):
     (note,) = read("arrival,duration,runtime\n0,1,py\n0,1,Py\n0,1,go\n0,1,Go\n").notes
     assert "'Go' and 'go' differ only in case, like 1 more pair" in note
+
+
+@pytest.mark.parametrize("cells", [("0.25", "1.5"), ("2", "1.5", ""), ('"0,25"', "3.1e-05")])
+def test_seconds_in_a_column_runtime_are_refused_until_the_user_says_what_they_are(read, cells):
+    text = "arrival,runtime\n" + "".join(f"0,{cell}\n" for cell in cells)
+    with pytest.raises(InputError, match=r"--column duration=runtime.*--column runtime=runtime"):
+        read(text)
+    assert len(read(text, runtime="runtime").pools) == len(cells)
+
+
+def test_seconds_in_a_column_runtime_can_be_the_durations(read):
+    trace = read("arrival,runtime\n0,0.25\n1,1.5\n", duration="runtime")
+    assert ([run.duration for run in trace.arrivals(None)], len(trace.pools)) == ([0.25, 1.5], 1)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "arrival,runtime\n0,3.11\n0,node\n",
+        "arrival,runtime\n0,20\n0,22\n",
+        "arrival,runtime\n0,3.11.2\n0,3.12.1\n",
+        "name,arrival,estimated,duration,timeout,namespace,runtime\na,0,,1,,,3.11\nb,0,,1,,,3.12\n",
+        "name,arrival,start,end,pod,wait,reason,runtime\na,0,,,,,,3.11\nb,0,,,,,,3.12\n",
+    ],
+)
+def test_runtimes_may_be_named_after_versions(read, text):
+    assert len(read(text).pools) == 2

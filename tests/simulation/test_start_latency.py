@@ -125,6 +125,16 @@ def test_runs_of_another_runtime_free_no_capacity(read):
     assert latency(read(rows.replace("go", "py")))[0] == 0
 
 
+def test_the_wait_for_a_seat_that_namespaces_share_is_no_latency(read):
+    # Twelve Runs take turns on one seat, and each starts 1 s after the seat is free.
+    rows = "".join(f"0,9,{10 * number + 1},team-{number},matlab\n" for number in range(12))
+    assert latency(read("arrival,duration,real_wait,namespace,label.licence\n" + rows))[0] == 1
+
+
+def test_a_runtime_of_the_same_name_in_another_namespace_frees_no_capacity(read):
+    assert latency(read("arrival,duration,real_wait,namespace\n0,5,0,a\n4,5,1,b\n"))[0] == 0.5
+
+
 @pytest.mark.parametrize(
     ("line", "given", "expected"),
     [

@@ -30,6 +30,8 @@ SIMULATED = {
 }
 """For each scenario, its configuration and the number of placed Runs."""
 
+QUOTA = "plugins: {enabled: [{name: Quota, arguments: {limits: {}}}]}"
+
 ANY_ARGUMENTS = """
 from pydantic import BaseModel
 from kruntimes_core import hookimpl
@@ -178,6 +180,25 @@ def test_a_trace_waits_the_same_and_its_result_can_be_compared(file, document_of
     assert figures["waitSeconds.mean"]["a"] == then["waitSeconds"]["mean"]
     assert figures["byTenant[ci].waitSeconds.max"]["a"] == then["byTenant"][0]["waitSeconds"]["max"]
     assert {name: one for name, one in figures.items() if one["a"] not in (None, one["b"])} == {}
+
+
+@pytest.mark.parametrize(
+    ("configuration", "refusal"), [("", "first: team-a/web"), (QUOTA, "only team-a was read")]
+)
+def test_saved_input_opens_and_tells_what_its_replay_lacks(
+    configuration, refusal, document_of, tmp_path, capsys
+):
+    saved = HERE / "saved/0.16.1"
+    (tmp_path / "c.yaml").write_text(configuration)
+    words = [
+        "simulate",
+        f"--trace={saved}/runs.csv",
+        f"-f={saved}/objects.json",
+        f"--config={tmp_path}/c.yaml",
+    ]
+    assert document_of(*words)["runs"]["placed"] == 2
+    assert main([*words, "--pods-for=waitSeconds.max<=1"]) == 2
+    assert refusal in capsys.readouterr().err
 
 
 def key_paths(value, above=""):

@@ -9,11 +9,11 @@ from kruntimes_core.cli.options import (
     CONFIG,
     PLUGIN,
     TABLE_OR_DOCUMENT,
-    CapacityType,
     Count,
     DurationType,
     FiniteRange,
     NameType,
+    capacity_option,
     examples,
     number_option,
     output_option,
@@ -66,13 +66,7 @@ def _refuse_duplicates(ctx: click.Context, param: click.Parameter, names: tuple[
     help="Create this Runtime. May be given many times. Default: py; with --demo py, node and sql.",
 )
 @number_option("--pods", kind=Count(1, 1_000), default=3, about="Pods of each Runtime.")
-@click.option(
-    "--capacity",
-    type=CapacityType(),
-    default="runs=4,cpu=8",
-    metavar="CAPACITY",
-    help="What each Pod offers. Default: runs=4,cpu=8.",
-)
+@capacity_option("runs=4,cpu=8", default=["runs=4,cpu=8"])
 @click.option(
     "--duration",
     type=DurationType(),

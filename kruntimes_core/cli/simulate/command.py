@@ -16,7 +16,7 @@ from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.cli.simulate.live_options import LiveOptions, live_options
 from kruntimes_core.cli.simulate.output_files import checked_outputs, is_in
 from kruntimes_core.cli.simulate.workload_options import BY, WorkloadOptions, workload_options
-from kruntimes_core.output.screen import print_lines, print_note, print_notes, standard_output
+from kruntimes_core.output.screen import print_lines, print_notes, standard_output
 
 if TYPE_CHECKING:
     from kruntimes_core.cli.plan_setup import Setup
@@ -106,6 +106,7 @@ def simulate(
     """
     # Imported late: help needs neither YAML nor the engine.
     from kruntimes_core.cli.scheduler_configuration import SCHEDULERS
+    from kruntimes_core.cli.simulate.input_checks import check_arrivals, check_saved_input
     from kruntimes_core.cli.simulate.plugin_notes import plugin_lines
     from kruntimes_core.cli.simulate.running import SimulationRunner
     from kruntimes_core.cli.simulate.sizing_output import unsized_note
@@ -129,8 +130,9 @@ def simulate(
     config_source = config or "the default configuration"
     problem = None
     warnings: Sequence[str] = ()
+    notes = _InputNotes()
     if live is None:
-        workloads, setup = _read_files(workload, scenario, plugin_files, has_config=config is not None)
+        workloads, setup = _read_files(workload, scenario, plugin_files, notes, has_config=config is not None)
         if setup is not None:
             configuration = setup.configuration
             problem = setup.problem
@@ -144,7 +146,7 @@ def simulate(
             {key: name for key, name in output_names.items() if not is_in(name, live.save)}, rule_files
         )
         live_input = read_live(
-            live, workload, configuration if config else None, plugin_files, targets=targets
+            live, workload, configuration if config else None, plugin_files, targets=targets, note=notes.say
         )
         live_input.say_how_to_repeat(workload, {"--by": by, "--pods-for": pods_for}, plugin_files)
         workloads = live_input.workloads
@@ -156,11 +158,13 @@ def simulate(
         rule_files = [SCHEDULERS, *rule_files]
     outputs = checked_outputs(output_names, [*workloads.files, *rule_files])
     if scenario is None and not targets:
-        workloads = workloads.with_pod_history(print_note)
+        workloads = workloads.with_pod_history(notes.say)
     sample = workloads.of(workloads.seed)
-    print_notes(lacking_resources(sample))
+    notes.say(*lacking_resources(sample))
     runner = SimulationRunner(configuration, plugin_files)
+    warnings = warnings or check_saved_input(workload.trace, workloads, runner.next_profiles, targets)
     if targets:
+        check_arrivals(workloads)
         profiles = runner.next_profiles()
         label = tenant_label_of([profiles])
         takes_node = any(profile.takes_node for profile in profiles.all)
@@ -183,22 +187,46 @@ def simulate(
     if html is not None:
         from kruntimes_core.cli.simulate.html_report import write_page
 
-        write_page(outputs["--html"], document, simulator, workloads, rule_files)
+        said = notes.without_folders([*workloads.files, *workload.filenames])
+        write_page(outputs["--html"], document, simulator, workloads, rule_files, said)
     _show(document, form)
     met = all(finding["met"] for finding in findings)
     return Exit.DONE if met and not document["runs"]["unplaced"] else Exit.NEGATIVE_RESULT
 
 
+class _InputNotes:
+    """Prints the notes about the input, and keeps them for the report."""
+
+    def __init__(self) -> None:
+        self._lines: list[str] = []
+
+    def say(self, *lines: str) -> None:
+        self._lines += lines
+        print_notes(lines)
+
+    def without_folders(self, files: Sequence[str]) -> list[str]:
+        """Return the notes with only the names of these files, because a report is passed on."""
+        lines = self._lines
+        for file in files:
+            lines = [line.replace(file, Path(file).name or file) for line in lines]
+        return lines
+
+
 def _read_files(
-    workload: WorkloadOptions, scenario: str | None, plugin_files: tuple[PluginFile, ...], *, has_config: bool
+    workload: WorkloadOptions,
+    scenario: str | None,
+    plugin_files: tuple[PluginFile, ...],
+    notes: _InputNotes,
+    *,
+    has_config: bool,
 ) -> tuple[Workloads, Setup | None]:
     """Read the workloads. Also return the setup for their state dumps, unless `--config` replaces it."""
     from kruntimes_core.cli.plan_setup import SetupChoice, defaults_warning
 
     # The notes wait, because a warning about the configuration must be the first line.
-    notes: list[str] = []
+    waiting: list[str] = []
     try:
-        workloads = workload.read(scenario, notes.append)
+        workloads = workload.read(scenario, waiting.append)
         dumped = workloads.cluster.dumped_configurations
         if has_config or not dumped:
             return workloads, None
@@ -209,7 +237,7 @@ def _read_files(
         print_notes(defaults_warning(setup.problem, "simulation"))
         return workloads, setup
     finally:
-        print_notes(notes)
+        notes.say(*waiting)
 
 
 def _show(document: Simulation, form: str) -> None:

@@ -29,17 +29,25 @@ _BINARY_UNITS = (("Ti", 2**40), ("Gi", 2**30), ("Mi", 2**20))
 
 
 def write_page(
-    path: Path, document: Simulation, simulator: Simulator, workloads: Workloads, rules: Sequence[str | Path]
+    path: Path,
+    document: Simulation,
+    simulator: Simulator,
+    workloads: Workloads,
+    rules: Sequence[str | Path],
+    notes: Sequence[str],
 ) -> None:
     """Write the HTML report of a simulation. Raise `InputError` if the write fails.
 
     rules: the configuration file and the plugin files, which the report mentions.
+    notes: what standard error has said about the input.
     """
     # Leave out the folders, because a report is passed on and should not depend on where it was made.
     described = f"{_names(workloads.files)} on {counted(len(workloads.cluster.pods), 'Pod')}"
     described += f", with {_names(rules) or 'the default configuration'}"
     described += f"; seed {workloads.seed}" if workloads.random else ""
-    text = page(document, simulator.runs, simulator.capacity_changes, described, simulator.profiles.all)
+    text = page(
+        document, simulator.runs, simulator.capacity_changes, described, simulator.profiles.all, notes
+    )
     try:
         path.write_bytes(text.encode())
     except OSError as error:
@@ -56,6 +64,7 @@ def page(
     changes: Sequence[CapacityChange],
     described: str,
     profiles: Sequence[Profile],
+    notes: Sequence[str] = (),
 ) -> str:
     """Render the result of a simulation as a self-contained HTML page.
 
@@ -79,6 +88,7 @@ def page(
         document=document,
         described=described,
         runtime_name=partial(runtime_name, ambiguous=ambiguous_runtimes(document)),
+        notes=notes,
         answers=[sizing_answer(finding) for finding in findings],
         meanings=list(figure_meanings(findings)),
         pods=_pod_rows(changes),

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
-from kruntimes_core.cli.options import CapacityType, Count, DurationRange, DurationType, number_option
+from kruntimes_core.cli.options import Count, DurationRange, DurationType, capacity_option, number_option
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.times import parse_duration
 from kruntimes_core.output.screen import note_waiting, print_note
@@ -171,12 +171,7 @@ def workload_options(command: Callable[..., Any]) -> Callable[..., Any]:
         kind=Count(1, most=100_000),  # as `workload.MOST_PODS`, which help must not import
         about="Pods for each namespace and Runtime of the Runs. Default: those of the input, or 3.",
     )
-    @click.option(
-        "--capacity",
-        type=CapacityType(),
-        metavar="CAPACITY",
-        help="What each Pod offers. Default: as in the input, or runs=4,cpu=8.",
-    )
+    @capacity_option("as in the input, or runs=4,cpu=8")
     @click.option(
         "-f",
         "--filename",

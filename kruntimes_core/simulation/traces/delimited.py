@@ -8,6 +8,7 @@ becomes a note for the user.
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from functools import cache
@@ -62,6 +63,8 @@ _TOTALS = frozenset({"total", "totals", "grand total", "subtotal", "sum", "summe
 _NO_TIME = frozenset({"UNLIMITED", "INFINITE", "Partition_Limit", "INVALID", "NOT_SET"})
 """What Slurm writes instead of a time span."""
 _BARE_NUMBER = re.compile(r"[0-9][0-9.,]*(?:[eE][-+]?[0-9]+)?")
+_FRACTION = re.compile(r"(?:[0-9,]*\.|[0-9.]*,)[0-9]+(?:[eE][-+]?[0-9]+)?")
+"""A number with one decimal sign, unlike the version 3.11.2."""
 _SERIAL_DATES = (36_526, 55_000)
 """The numbers by which spreadsheets store the dates from 2000 to 2050."""
 
@@ -105,6 +108,7 @@ class _Table:
         self._mark = DecimalMark(numbers, header.delimiter)
         self._restored: Sequence[float] = ()
         """For each row, by how many seconds it arrives earlier because it was restored; empty if none was."""
+        self._doubtful_arrivals: str | None = None
         self._measured = self._measure_spans() if START in header.indexes else {}
         """The durations and real waits that follow from the start and the end."""
         self._note_what_is_ignored()
@@ -118,13 +122,15 @@ class _Table:
         if 0 in timeouts:
             raise self._error(TIMEOUT, timeouts.index(0), "a timeout is more than 0: leave it empty for none")
         self._refuse_total(durations)
+        self._refuse_seconds_as_runtimes()
         self._note_similar_runtimes(pool[1])
         given = self._cells.get(NAME) or repeat("", len(times))
         names = [unescaped(name) if name else str(number) for number, name in enumerate(given, 1)]
         real_waits = self._measured.get(REAL_WAIT) or self._spans(REAL_WAIT, None)
         real_pods = self._texts(REAL_POD, None)
         rows = map(Arrival, times, durations, names, self._templates(pool), timeouts, real_waits, real_pods)
-        return Trace(rows, list(dict.fromkeys(self._file.notes)), self._missing_durations(), first)
+        notes = list(dict.fromkeys(self._file.notes))
+        return Trace(rows, notes, self._missing_durations(), first, self._doubtful_arrivals)
 
     def _slurm_counts(self) -> dict[str, int]:
         """Return the indexes of the columns by which Slurm's memory may have to be multiplied."""
@@ -147,6 +153,21 @@ class _Table:
             raise InputError(
                 f"{self._file.name}:{self._rows.lines[-1]}: this row is the total of the others: remove it"
             )
+
+    def _refuse_seconds_as_runtimes(self) -> None:
+        """Raise `InputError` if the column `runtime` has the seconds that a task ran, as in Celery."""
+        if self._header.is_own or RUNTIME in self._header.spellings:
+            return
+        cells = self._cells.get(RUNTIME, [])
+        names = [name for name in dict.fromkeys(cells) if name]
+        fraction = next(filter(_FRACTION.fullmatch, names), None)
+        if fraction and all(map(_BARE_NUMBER.fullmatch, names)):
+            title = shlex.quote(self._header.title(RUNTIME))
+            problem = (
+                f"it has only numbers, such as {quoted(fraction)}: if they are durations, add --column"
+                f" {DURATION}={title}; if they are names of Runtimes, add --column {RUNTIME}={title}"
+            )
+            raise self._error(RUNTIME, cells.index(fraction), problem)
 
     def _note_what_is_ignored(self) -> None:
         header = self._header
@@ -286,8 +307,25 @@ class _Table:
         if CLOCK.fullmatch(cell):
             self._file.note("arrivals have no date: a time after midnight counts as earlier, not later")
         elif _SERIAL_DATES[0] < min(times) <= max(times) < _SERIAL_DATES[1]:
-            self._file.note("arrivals are read as seconds: if they are dates, save them as dates")
+            self._note_serial_dates()
         return self._first_by_timestamps(since_first) or first, since_first
+
+    def _note_serial_dates(self) -> None:
+        """Note that the arrivals may be a spreadsheet's dates, unless they are known to be seconds."""
+        header = self._header
+        column = START if header.arrival_from_start else ARRIVAL
+        if (
+            header.is_own
+            or header.has_known_unit(column)
+            or not _BARE_NUMBER.fullmatch(self._cells[column][0])
+        ):
+            return
+        doubt = (
+            f"the column {quoted(header.title(column))} is read as seconds, but may have"
+            f" a spreadsheet's dates: save the column as dates, or write '{column} (s)' as its name"
+        )
+        self._file.note(doubt)
+        self._doubtful_arrivals = f"{self._file.name}: {doubt}"
 
     def _times_minus(self, column: str, seconds: Sequence[float]) -> tuple[FirstArrival | None, list[float]]:
         """Read a column as `_times` does, and subtract each row's `seconds` from its time."""

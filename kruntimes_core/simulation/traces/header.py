@@ -57,6 +57,8 @@ _COLUMNS = {
 """Our name of a column for each of its spellings in lower case: `Real Wait` is `real_wait`."""
 _RECORDED = [NAME, ARRIVAL, ESTIMATED, DURATION, TIMEOUT, NAMESPACE, RUNTIME]
 """The first titles of the header that `kruntimes trace` writes."""
+OUTCOME = ("start", "end", "pod", "wait", "reason")
+"""The titles that `--runs-out` writes after the name and the arrival."""
 _DELIMITERS = "\t,;|"
 _ALIGNED = re.compile(r"[\w.-]+(?: {2,}[\w.-]+)+")
 """A header as kubectl prints it."""
@@ -116,6 +118,12 @@ class Header:
     def recorded(self) -> bool:
         """Whether `kruntimes trace` wrote it."""
         return _is_recorded(self.titles)
+
+    @property
+    def is_own(self) -> bool:
+        """Whether `kruntimes trace` or `--runs-out` wrote it, so that the meaning of each column is known."""
+        simulated = [NAME, ARRIVAL, *OUTCOME]
+        return self.recorded or self.titles[: len(simulated)] == simulated
 
     def note_on_early_arrivals(self) -> str | None:
         """Return advice if the arrival is a job's creation, although the file says when the job could run."""

@@ -34,6 +34,7 @@ class Trace:
         notes: Sequence[str],
         missing: str | None = None,
         first_arrival: FirstArrival | None = None,
+        doubtful_arrivals: str | None = None,
     ) -> None:
         """Create a trace, and sort its Runs by arrival.
 
@@ -42,6 +43,8 @@ class Trace:
         """
         self.first_arrival = first_arrival
         """When its first Run arrived, or None if the file has only relative times."""
+        self.doubtful_arrivals = doubtful_arrivals
+        """Why its arrivals may be misread, and what to do about it. None if there is no such doubt."""
         self._rows = sorted(rows, key=itemgetter(0))
         self._missing = missing
         self.notes = notes

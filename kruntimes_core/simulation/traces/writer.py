@@ -24,6 +24,7 @@ from kruntimes_core.simulation.traces.header import (
     LABEL,
     NAME,
     NAMESPACE,
+    OUTCOME,
     REAL_POD,
     REAL_WAIT,
     REQUEST,
@@ -35,8 +36,6 @@ from kruntimes_core.simulation.workload import Arrival, RunTemplate
 if TYPE_CHECKING:
     from kruntimes_core.simulation.simulator import SimulatedRun
 
-_OUTCOME = ("start", "end", "pod", "wait", "reason")
-
 
 def write_runs(
     path: str | os.PathLike[str], runs: Sequence[SimulatedRun], start_time: datetime | None = None
@@ -44,11 +43,11 @@ def write_runs(
     """Write one row for each Run, to standard output if the path is `-`. Raise `InputError` on failure."""
     arrivals = [run.arrival for run in runs]
     if path == "-":
-        write_trace(sys.stdout, arrivals, _OUTCOME, map(_outcome, runs), start_time=start_time)
+        write_trace(sys.stdout, arrivals, OUTCOME, map(_outcome, runs), start_time=start_time)
         return
     try:
         with Path(path).open("w", encoding="utf-8", errors="backslashreplace", newline="") as file:
-            write_trace(file, arrivals, _OUTCOME, map(_outcome, runs), start_time=start_time)
+            write_trace(file, arrivals, OUTCOME, map(_outcome, runs), start_time=start_time)
     except OSError as error:
         raise InputError(f"cannot write {path}: {str(error.strerror or error).lower()}") from error
 

@@ -15,6 +15,8 @@ WEB = {"app": "web"}
 REQUIRED = build_terms(required=[build_term(WEB)])
 APART = {"affinity": {"runAntiAffinity": REQUIRED}}
 ALL_RUNS = "--pods-for=waitSeconds.max<=1"
+QUOTA = "plugins: {enabled: [{name: Quota, arguments: {limits: {}}}]}"
+SAVED = ["simulate", "--config=saved/config.yaml", "--trace=saved/runs.csv", "-f", "saved/objects.json"]
 
 
 @pytest.fixture
@@ -68,7 +70,7 @@ def test_another_runtime_can_be_sized(simulate):
 def test_a_limit_on_all_namespaces_gives_a_number_only_if_all_were_read(
     simulate, tmp_path, monkeypatch, served, options, gives_number
 ):
-    (tmp_path / "defaults.yaml").write_text("plugins: {enabled: [{name: Quota, arguments: {limits: {}}}]}")
+    (tmp_path / "defaults.yaml").write_text(QUOTA)
     page = {"apiVersion": "kruntimes.io/namespaces/v1", "namespaces": served}
     monkeypatch.setattr(ClusterAccess, "get", lambda *_: page)
     code, out, errors = simulate({}, ALL_RUNS, *options)
@@ -81,3 +83,42 @@ def test_a_limit_on_all_namespaces_gives_a_number_only_if_all_were_read(
 
 def test_a_simulation_without_a_search_still_runs(simulate):
     assert simulate(APART)[0] == 0
+
+
+@pytest.mark.heavy
+@pytest.mark.parametrize(
+    ("spec", "served", "options", "refusal"),
+    [
+        ({}, [], [], "plugin Quota counts the Runs of all namespaces"),
+        ({}, ["team-a"], [], None),
+        ({}, [], ["-A"], None),
+        (APART, [], ["-A"], "1 Run (first: team-a/web, of the Runtime py)"),
+    ],
+)
+def test_saved_input_gets_the_same_warning_and_refusal(
+    simulate, tmp_path, monkeypatch, capsys, spec, served, options, refusal
+):
+    (tmp_path / "defaults.yaml").write_text(QUOTA)
+    page = {"apiVersion": "kruntimes.io/namespaces/v1", "namespaces": served}
+    monkeypatch.setattr(ClusterAccess, "get", lambda *_: page)
+    _, live, _ = simulate(spec, "--save=saved", *options)
+    assert main([*SAVED, "-o", "json"]) == 0
+    assert capsys.readouterr().out == live
+    assert main([*SAVED, ALL_RUNS]) == (2 if refusal else 0)
+    assert refusal is None or refusal in capsys.readouterr().err.splitlines()[-1]
+
+
+@pytest.mark.heavy
+def test_saved_pods_can_be_sized_for_another_workload(simulate, tmp_path):
+    (tmp_path / "defaults.yaml").write_text(QUOTA)
+    simulate(APART, "--save=saved")
+    (tmp_path / "saved/runs.csv").write_text("arrival,namespace\n0,team-a\n0,team-b\n")
+    assert main([*SAVED, "--pods=1", ALL_RUNS]) == 0
+
+
+def test_the_report_says_that_the_durations_are_estimates(simulate, tmp_path):
+    _, _, errors = simulate({}, "--html=report.html", f"--save={tmp_path}/saved")
+    (note,) = (line for line in errors.splitlines() if line.startswith("estimated the duration of 2 Runs"))
+    report = (tmp_path / "report.html").read_text()
+    assert note in report
+    assert str(tmp_path) not in report

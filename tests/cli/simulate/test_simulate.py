@@ -263,3 +263,34 @@ def test_the_schema_takes_the_example_and_refuses_an_unknown_distribution(simula
     validator.validate(example | {"startLatency": None})
     example["streams"][0]["duration"] = {"normal": "1s"}
     assert not validator.is_valid(example)
+
+
+SIZING = ("--pods-for", "waitSeconds.max<=1")
+
+
+@pytest.mark.parametrize("source", [("--trace", "t.csv"), ("s.yaml",)])
+def test_serial_dates_of_a_spreadsheet_give_no_number_of_pods(simulate, source):
+    Path("t.csv").write_text("arrival,duration\n46023.25,60\n46023.5,60\n")
+    Path("s.yaml").write_text(HEAD + ONE_SLOT + "streams: [{name: a, trace: {file: t.csv}}]")
+    code, out, errors = simulate(*source, *SIZING)
+    assert (code, out) == (2, "")
+    assert "save the column as dates, or write 'arrival (s)'" in errors.splitlines()[-1]
+    code, _, errors = simulate(*source)
+    assert (code, "as dates" in errors) == (0, True)
+
+
+@pytest.mark.parametrize(
+    ("text", "columns"),
+    [
+        ("arrival (s)\n46023.25\n", ()),
+        ("arrival\n46023.25s\n", ()),
+        ("at\n46023.25\n", ("--column", "arrival (s)=at")),
+        ("at,real_wait\n46023.25,0\n", ("--column", "start (s)=at")),
+        ("name,arrival,estimated,duration,timeout,namespace,runtime\na,46023,false,1,,,\n", ()),
+        ("name,arrival,start,end,pod,wait,reason\na,46023,,,,,\n", ()),
+    ],
+)
+def test_arrivals_that_are_known_to_be_seconds_are_not_taken_for_dates(simulate, text, columns):
+    Path("t.csv").write_text(text)
+    code, _, errors = simulate("--trace", "t.csv", *columns, *SIZING)
+    assert (code, "as dates" in errors) == (0, False)

@@ -134,3 +134,8 @@ def test_an_empty_file_a_page_and_an_earlier_report_are_replaced(trace, name, co
         before = Path(name).read_bytes()
         assert main([*trace, "--duration", duration, "--html", name]) == 0
         assert Path(name).read_bytes() != before
+
+
+def test_the_report_has_the_notes_about_a_trace_without_its_folder(trace, tmp_path):
+    assert main(["simulate", "--trace", str(tmp_path / "runs.csv"), "--html", "report.html"]) == 0
+    assert "<li>runs.csv lacks durations" in Path("report.html").read_text(encoding="utf-8")
