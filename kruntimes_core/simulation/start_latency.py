@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from collections.abc import Hashable, Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import accumulate
 from math import isnan
 from statistics import fmean, median_low
@@ -60,6 +60,7 @@ def _delays(rows: Sequence[Arrival]) -> Iterable[float]:
     """Return how long each Run still waited after it had arrived and capacity was free."""
     delays: dict[int, float] = {}
     shared: defaultdict[Hashable, list[_Use]] = defaultdict(list)
+    cluster_wide: defaultdict[Hashable, list[_Use]] = defaultdict(list)
     several_namespaces = len({row.template.namespace for row in rows}) > 1
     for run, row in enumerate(rows):
         if row.real_wait is None or isnan(row.duration):
@@ -75,11 +76,21 @@ def _delays(rows: Sequence[Arrival]) -> Iterable[float]:
             # A quota for a label may count the Runs of all namespaces.
             if several_namespaces:
                 for label in template.labels.items():
-                    shared[label, resource].append(use)
+                    cluster_wide[label, resource].append(use)
     for uses in shared.values():
         for use, freed in _freed(uses):
             delays[use.run] = min(delays[use.run], use.start - freed)
+    for uses in cluster_wide.values():
+        delays |= _delays_under_quota(uses, delays)
     return delays.values()
+
+
+def _delays_under_quota(uses: Sequence[_Use], delays: Mapping[int, float]) -> dict[int, float]:
+    """Return the delays that remain if these uses share a quota, or none if nothing shows that they do."""
+    remaining = {use.run: min(delays[use.run], use.start - freed) for use, freed in _freed(uses)}
+    # Most labels have no quota. Ends in other namespaces that explain only a second are mere chance.
+    shown = any(delays[run] - delay > _RESOLUTION_SECONDS for run, delay in remaining.items())
+    return remaining if shown else {}
 
 
 def _freed(uses: Sequence[_Use]) -> Iterator[tuple[_Use, float]]:
