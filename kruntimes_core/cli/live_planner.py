@@ -97,11 +97,13 @@ class LivePlanner:
         namespace: str | None,
         *asked: Run,
         unreachable: InputError | None = None,
+        shows_usage: bool = False,
     ) -> tuple[Planner, LastWords, Setup]:
         """Plan with new instances of the plugins. Return the planner, the last words and the setup.
 
         asked: the Runs that stay in the plan even if their last word overrules it.
         unreachable: see `SetupChoice.for_cluster`.
+        shows_usage: whether the caller needs the usage of other namespaces even if this one has no Runs.
         Raises: `InputError` if the plugins cannot be built or the cluster cannot be read.
         """
         setup = self._choice.for_cluster(access, unreachable)
@@ -109,7 +111,7 @@ class LivePlanner:
         profiles = setup.profiles
         registry = self._choice.registry
         kept = None if self.is_trial else asked
-        world = with_other_namespaces(access, world, profiles, reachable=setup.reachable)
+        world = with_other_namespaces(access, world, profiles, reachable=setup.reachable, always=shows_usage)
         world, words = live_input(access, world, profiles, configuration, registry, kept)
         now = world.time.at(Settings.of(configuration).heartbeat_staleness)
         planner = Planner(world, profiles, configuration, now, namespace, registry.current, live=True)

@@ -47,6 +47,7 @@ _TLS_KEYS = "SSLKEYLOGFILE"
         "plan": "kruntimes_core.cli.plan:plan",
         "plugins": "kruntimes_core.cli.plugins.command:plugins",
         "queue": "kruntimes_core.cli.queue.command:queue",
+        "quota": "kruntimes_core.cli.queue.command:quota",
         "scale": "kruntimes_core.cli.scale:scale",
         "scheduler": "kruntimes_core.cli.scheduler:scheduler",
         "simulate": "kruntimes_core.cli.simulate.command:simulate",

@@ -14,14 +14,15 @@ from kruntimes_core.server.options import NAMESPACES_API_VERSION
 
 
 def with_other_namespaces(
-    access: ClusterAccess, world: PlanInput, profiles: Profiles, *, reachable: bool
+    access: ClusterAccess, world: PlanInput, profiles: Profiles, *, reachable: bool, always: bool = False
 ) -> PlanInput:
     """Return `world` with the other namespaces that its plugins count, or with a `usage_problem`.
 
     reachable: False if asking the scheduler has just failed, which can take long.
+    always: whether to read them even if `world` has no Run to decide.
     """
     counting = plugins_counting_all_namespaces([profiles])
-    if not counting or not world.runs:
+    if not counting or not (world.runs or always):
         return world
     own = world.only_namespace
     counts = f"the plugin {' and the plugin '.join(counting)} must count the Runs of all served namespaces"

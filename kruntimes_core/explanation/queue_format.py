@@ -1,4 +1,4 @@
-"""The keys of the queue document (`kruntimes.io/queue/v1`), some parts of which answers and plans share.
+"""The keys of the queue document and the quota document. Answers and plans share some of their parts.
 
 The docstring of each key is its text in docs/reference/formats.md.
 """
@@ -218,3 +218,71 @@ class QueueDocument(TypedDict):
     """The first Runs in the order of the queue. Urgent Runs come first, then the list alternates between
     tenants, and Runs in a backoff come last.
     """
+
+
+class SeatRunDocument(TypedDict):
+    """A Run that uses a limit, or waits for it."""
+
+    place: int
+    """Its place among the Runs of all namespaces, from 1."""
+    namespace: str
+    """Its namespace."""
+    name: str
+    """The Run."""
+    tenant: str
+    """Its tenant; empty if it has none."""
+    urgency: int
+    """The level of a waiting urgent Run, or 0."""
+    amount: int
+    """What it requests of the resource."""
+    since: str
+    """When it started, or became Pending if it waits."""
+
+
+class SeatRunsDocument(TypedDict):
+    """The first Runs that use a limit, or wait for it."""
+
+    count: int
+    """The number of Runs."""
+    elsewhere: int
+    """How many of them are not in the requested namespace, and so are never listed."""
+    runs: list[SeatRunDocument]
+    """The first of the others."""
+
+
+class QuotaRowDocument(TypedDict):
+    """One limit on one resource."""
+
+    plugin: str
+    """The plugin."""
+    label: str
+    """The label."""
+    value: str
+    """Its value; empty for the Runs without it."""
+    namespace: str | None
+    """Null for a limit on all namespaces together."""
+    resource: str
+    """The resource."""
+    used: int | None
+    """What is in use; null until all served namespaces have been listed."""
+    limit: int
+    """The limit."""
+    waiting: int
+    """How many Runs wait for it."""
+    active: NotRequired[SeatRunsDocument]
+    """Only if Runs are listed: those that use it, the oldest first."""
+    claimants: NotRequired[SeatRunsDocument]
+    """The same for the waiting Runs, in their order."""
+
+
+class QuotaDocument(TypedDict):
+    """How much of each limit is in use."""
+
+    apiVersion: str
+    """`kruntimes.io/quota/v1`."""
+    now: str
+    """When the document was made."""
+    basis: QueueBasisDocument
+    """As in [the queue](#queue)."""
+    limits: list[QuotaRowDocument]
+    """The limits."""

@@ -32,6 +32,7 @@ from kruntimes_core.framework.runtime.waiting_message import (
     SEAT_COMPLETION,
     USAGE_NOT_LISTED,
     choose_waiting_message,
+    split_at_limit,
     usage_not_listed,
 )
 from kruntimes_core.model.fields import members
@@ -121,11 +122,14 @@ def last_words(
         if event and event is error:
             word = _error_word(event)
         elif is_waiting_text(message):
-            word = known_words(observation.run.runtime).get(message) or _undeclared_word(message)
+            known = known_words(observation.run.runtime)
+            word = known.get(message) or known.get(split_at_limit(message)[0]) or _undeclared_word(message)
             tier = Tier.NEVER if never_fits.get(_tier_key(observation.run, message)) else word.tier
             # An error can concern this Run only if its Event names the Run or counts other Runs.
             counted = error and (error is own_event or error.others)
-            word = replace(word, tier=tier, event=event, possible_error=error if counted else None)
+            word = replace(
+                word, message=message, tier=tier, event=event, possible_error=error if counted else None
+            )
         else:
             continue
         reported[uid] = ReportedRun(observation.run, _attempt_began(observation, now), word)

@@ -6,7 +6,7 @@ is what the scheduler would decide at one moment, wakeups included, until nothin
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TypeVar
@@ -41,7 +41,8 @@ from kruntimes_core.explanation import (
 from kruntimes_core.explanation.answer_format import PodGroupDocument
 from kruntimes_core.explanation.decision_rows import decision_rows
 from kruntimes_core.explanation.queue_document import queue_document
-from kruntimes_core.explanation.queue_format import QueueDocument
+from kruntimes_core.explanation.queue_format import QueueDocument, QuotaDocument
+from kruntimes_core.explanation.quota import QuotaReport, SeatRun
 from kruntimes_core.fake_cluster.apiserver.patches import merge_patched
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.profile import CurrentCall, PluginError, Profile
@@ -49,6 +50,7 @@ from kruntimes_core.framework.runtime import Explainer
 from kruntimes_core.framework.runtime.admission import plugins_counting_all_namespaces
 from kruntimes_core.model.fields import Object
 from kruntimes_core.model.messages import InputError, object_hint, quoted
+from kruntimes_core.model.pausing import finished
 from kruntimes_core.model.pod import PodObservation
 from kruntimes_core.model.run import Phase, Run, RunObservation
 from kruntimes_core.model.times import format_time
@@ -228,6 +230,19 @@ class Planner:
             groups.append(group)
         groups, listed = _by_urgency(groups, listed[:runs])
         document = queue_document(groups, now.wall, listed, "live", missing, standings)
+        if self._world.usage_problem:
+            document["basis"]["usageProblem"] = self._world.usage_problem
+        return document
+
+    def quota(
+        self, only: tuple[str, str] | None, runs: int, left_out: Iterable[tuple[SeatRun, str]]
+    ) -> QuotaDocument:
+        """Build the quota document, as `queue` builds its own. `QuotaReport` explains the arguments."""
+        if self._driver is None or self._now is None:
+            raise RuntimeError("nothing was planned")
+        report = QuotaReport(self._driver.engine, self._namespace, only)
+        report.of_plan(left_out)
+        document = finished(report.document(self._now.wall, runs))
         if self._world.usage_problem:
             document["basis"]["usageProblem"] = self._world.usage_problem
         return document

@@ -23,6 +23,7 @@ from kruntimes_core.cluster.observability.plugin_metrics import PluginMetrics
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.engine.pending_runs import ListedRun, PendingGroup
 from kruntimes_core.explanation.queue_document import queue_document
+from kruntimes_core.explanation.quota import QuotaReport, label_and_value
 from kruntimes_core.framework.configuration import (
     Configuration,
     Profiles,
@@ -49,6 +50,7 @@ from kruntimes_core.server.web.live_page import LivePage
 REPORT_PATH = "/dry-run"
 _MAX_CHANGES = 32
 """The limit for one what-if, because the scheduling loop applies its changes without a pause."""
+_NOT_DECIDING = "this scheduler is not deciding: ask the leader"
 _HEADINGS = ("KIND", "PLUGIN", "REASON", "RUNS", "CLEAR", "LAST")
 InForce = Callable[[], tuple[Configuration, PluginRegistry, Profiles]]
 """Returns the current configuration, its plugins, and the profiles built from it."""
@@ -74,6 +76,7 @@ def debug_pages(scheduler: Scheduler, clock: Clock, in_force: InForce) -> dict[s
     """Create the debug pages of `kruntimes scheduler` and `kruntimes dev`, and return them by path."""
     pages: dict[str, Page] = {
         "/queue": queue_page(scheduler, clock),
+        "/quota": quota_page(scheduler, clock),
         "/answer": answer_page(scheduler),
         "/namespaces": lambda _: _namespaces_page(scheduler),
         **decider_pages(in_force),
@@ -94,13 +97,11 @@ def queue_page(scheduler: Scheduler, clock: Clock) -> Page:
 
     async def page(query: Mapping[str, str]) -> tuple[str, str]:
         namespace = query.get("namespace") or None
-        runs = query.get("runs", "0")
-        if not re.fullmatch(r"[0-9]{1,9}", runs):
-            raise PageError(400, f"runs={quoted(runs)} is not a number of Runs: write one such as 100")
+        runs = _number_of_runs(query)
         if namespace:
             _check_namespace(scheduler, namespace)
         await scheduler.missing_pods.refresh(await _read_groups(scheduler, namespace))
-        groups, listed = await _read_queue(scheduler, clock, namespace, int(runs))
+        groups, listed = await _read_queue(scheduler, clock, namespace, runs)
         missing = scheduler.missing_pods.latest(groups)
         now = clock.now().wall
         standings = await scheduler.read_standings(namespace)
@@ -110,6 +111,36 @@ def queue_page(scheduler: Scheduler, clock: Clock) -> Page:
         return await asyncio.to_thread(json_page, document)
 
     return page
+
+
+def quota_page(scheduler: Scheduler, clock: Clock) -> Page:
+    """Create the page of the quota document. It takes `?for=LABEL=VALUE`, and what `/queue` takes."""
+
+    async def page(query: Mapping[str, str]) -> tuple[str, str]:
+        namespace = query.get("namespace") or None
+        runs = _number_of_runs(query)
+        only = label_and_value(query["for"]) if query.get("for") else None
+        if not scheduler.deciding:
+            raise PageError(503, _NOT_DECIDING)
+        report = QuotaReport(scheduler.engine, namespace, only)
+        document = await in_short_slices(report.document(clock.now().wall, runs), clock)
+        notes = document["basis"]["notes"]
+        if namespace is None:
+            notes += map(str, scheduler.pauses.values())
+        elif scheduler.pauses:
+            notes.append("the use may be outdated, because a namespace is paused: -A says which")
+        if namespace and scheduler.namespaces and namespace not in scheduler.namespaces:
+            notes.append(f"this scheduler does not watch the namespace {quoted(namespace)}")
+        return await asyncio.to_thread(json_page, document)
+
+    return page
+
+
+def _number_of_runs(query: Mapping[str, str]) -> int:
+    runs = query.get("runs", "0")
+    if not re.fullmatch(r"[0-9]{1,9}", runs):
+        raise PageError(400, f"runs={quoted(runs)} is not a number of Runs: write one such as 100")
+    return int(runs)
 
 
 def _check_namespace(scheduler: Scheduler, namespace: str) -> None:
@@ -133,7 +164,7 @@ async def _read_groups(scheduler: Scheduler, namespace: str | None) -> list[Pend
     """Return the rows of the queue. Only the leader knows them, and it can stop leading during a request."""
     groups = await scheduler.read_pending_groups(namespace)
     if groups is None:
-        raise PageError(503, "this scheduler is not deciding: ask the leader")
+        raise PageError(503, _NOT_DECIDING)
     return groups
 
 

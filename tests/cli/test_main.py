@@ -96,6 +96,7 @@ def test_help_names_every_command(capsys: pytest.CaptureFixture[str]) -> None:
         "plan",
         "plugins",
         "queue",
+        "quota",
         "scale",
         "scheduler",
         "simulate",

@@ -45,6 +45,7 @@ def test_the_collected_integer_options_cover_the_expected_commands() -> None:
         "dev",
         "guard",
         "queue",
+        "quota",
         "scale",
         "scheduler",
         "simulate",

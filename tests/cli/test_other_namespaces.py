@@ -121,3 +121,38 @@ def test_other_namespaces_are_read_only_for_a_plugin_that_counts_them(here, page
         "from kruntimes_core import hookimpl\n@hookimpl\ndef filter(node): return None\n"
     )
     assert "only team-a is counted" in asked(f"plan --live --plugin={plugin}")[1]
+
+
+def quota_of(capsys, line):
+    assert main([*line.split(), "--live", "-o", "json"]) == 0
+    out, notes = capsys.readouterr()
+    (row,) = json.loads(out)["limits"]
+    return (row["used"], row["waiting"], [run["name"] for run in row["claimants"]["runs"]]), notes
+
+
+def test_quota_counts_other_namespaces_even_if_its_own_has_no_run(here, asked, capsys):
+    set_other_status(here, "runs", "secret-first", {"phase": "Running", "assignedPod": "secret-0"})
+    assert quota_of(capsys, "quota")[0] == (1, 2, ["ours"])
+    assert quota_of(capsys, "quota -n empty")[0] == (1, 2, [])
+
+
+def test_quota_does_not_count_what_only_its_plan_has_placed(asked, capsys):
+    figures, notes = quota_of(capsys, "quota -A")
+    assert figures[:2] == (0, 2)
+    assert "leave out 1 Pending Run" in notes
+
+
+def test_quota_and_why_read_the_limit_from_a_message_if_they_cannot_count(here, asked, capsys):
+    message = (
+        "waiting for other runs under its quota to end: the quota is used up"
+        " (limit 1 of runs for licence=matlab)"
+    )
+    status = {"status": {"phase": "Pending", "message": message}}
+    ResourceClient(here.api, "runs").merge("ours", status, "status")
+    here.allow("list", "runs pods", "team-a")
+    figures, notes = quota_of(capsys, "quota licence=matlab")
+    assert figures[1:] == (1, ["ours"])
+    assert notes.startswith(WARNING)
+    main(["why", "ours", "--live", "-o", "json"])
+    answer = json.loads(capsys.readouterr().out)
+    assert (answer["reason"], answer["message"]) == ("LimitReached", message)

@@ -1,6 +1,8 @@
 """The guide for competing Runs, carried out on a real API server with the page's own files and commands."""
 
 import os
+import re
+import shutil
 import subprocess
 from contextlib import ExitStack
 
@@ -10,13 +12,13 @@ import yaml
 from deployment.chart import render
 from kruntimes_core.crds import crds
 from realcluster.access import RULES, install_crds, make_namespace, make_service_account
-from realcluster.client import RUNS
+from realcluster.client import EVENTS, RUNS
 from realcluster.scheduler import COMMAND
 from realcluster.servers import running_cluster
 from realcluster.workload import placed, workload_in
 from tests.deploy.admin_kubectl import AdminKubectl
 from tests.deploy.reader import COMPANY, follow
-from tests.docs.pages import blocks_of
+from tests.docs.pages import blocks_of, page
 
 pytestmark = pytest.mark.xdist_group("company")
 
@@ -305,3 +307,58 @@ def test_one_run_gets_the_second_seat_beside_a_hundred_of_another_namespace(comp
     queue_up(product, "single", 1, SEAT, limited)
     research.end(["running-0", "running-1"])
     product.wait_for("single-0", placed)
+
+
+def test_quota_shows_what_the_page_says_from_the_scheduler_and_from_a_plan(cluster, company):
+    scheduler, research, product = company
+    queue_up(research, "running", 5, SEAT, placed)
+    queue_up(product, "train", 3, {"tenant": "vision"}, placed, resources={"requests": {"gpu": "1"}})
+    queue_up(research, "backlog", 1, SEAT, limited)
+    queue_up(product, "incident", 1, SEAT | URGENT, limited)
+    name = "(limit 5 of runs for licence=matlab)"
+    assert product.wait_for("incident-0", limited)["message"].endswith(name)
+    scheduler.wait_until(lambda: name in str(product.client.list(EVENTS, product.namespace).body))
+    assert (
+        'quota_used{label="tenant",plugin="Quota",resource="gpu",value="*"} 3'
+        in (scheduler.get("metrics", "/metrics")[1])
+    )
+
+    def rows(text):
+        """Return the words of each line, without the ages."""
+        text = text.replace(research.namespace, "research").replace(product.namespace, "product")
+        return [re.sub(r" \d+[sm]$", "", line).split() for line in text.splitlines()]
+
+    (block,) = blocks_of(COMPANY.section("Watch it"))
+    where = (f"--kubeconfig={cluster.kubeconfig}", f"--debug-address={scheduler.address('debug')}")
+    for example in block.text.split("$ kruntimes ")[1:]:
+        line, _, shown = example.partition("\n")
+        expected = rows(shown.removeprefix("...\n"))
+        done = subprocess.run([COMMAND, *line.split(), *where], capture_output=True, text=True, check=True)
+        assert (rows(done.stdout)[-len(expected) :], done.stderr) == (expected, "")
+    live = [COMMAND, "quota", "licence=matlab", "--live", "-n", product.namespace, *where]
+    planned = subprocess.run(live, capture_output=True, text=True, check=True).stdout
+    assert rows(planned)[1] == ["licence=matlab", "(all)", "Quota", "runs", "5", "5", "2"]
+    assert "incident-0" in planned
+    assert research.namespace not in planned
+
+
+def test_the_manuals_alert_fires_from_80_percent_of_a_limit(tmp_path):
+    program = shutil.which("promtool") or pytest.skip("promtool is missing")
+    (rule,) = blocks_of(page("docs/operate/monitor.md").section("Alert before a quota is used up"))
+    (tmp_path / "rules.yaml").write_text(rule.text)
+    series = [
+        {"series": f'kruntimes_scheduler_quota_{name}{{value="{value}"}}', "values": f"{amount}x20"}
+        for value, amounts in {"matlab": (4, 5), "ml": (6, 8), "barred": (0, 0)}.items()
+        for name, amount in zip(("used", "limit"), amounts, strict=True)
+    ]
+    fired = {
+        "eval_time": "16m",
+        "alertname": "QuotaNearlyUsed",
+        "exp_alerts": [{"exp_labels": {"value": "matlab"}}],
+    }
+    tests = {
+        "rule_files": ["rules.yaml"],
+        "tests": [{"interval": "1m", "input_series": series, "alert_rule_test": [fired]}],
+    }
+    (tmp_path / "tests.yaml").write_text(yaml.safe_dump(tests))
+    subprocess.run([program, "test", "rules", "tests.yaml"], cwd=tmp_path, check=True)

@@ -1,8 +1,12 @@
-"""`kruntimes queue` shows the waiting Runs by cause. It asks the leader, or plans on live objects."""
+"""`kruntimes queue` shows the waiting Runs by cause, and `kruntimes quota` the use of each limit.
+
+Both ask the leader, or plan on live objects.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -27,26 +31,44 @@ if TYPE_CHECKING:
 _EXAMPLES = examples("kruntimes queue -A", "kruntimes queue -n team-a -o wide", "kruntimes queue --watch")
 
 
+def _options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Add the options that both commands have."""
+    options = [
+        click.option(
+            "-n",
+            "--namespace",
+            type=NAMESPACE,
+            metavar="NAME",
+            help="Show this namespace. Default: the context's.",
+        ),
+        click.option(
+            "-A", "--all-namespaces", is_flag=True, help="Show all namespaces. Not together with -n."
+        ),
+        click.option(
+            "-w", "--watch", is_flag=True, help="Show the result again whenever it changes, until Ctrl-C."
+        ),
+        output_option(
+            ("table", "wide", "json", "yaml"), "How to show the result. All but table list the Runs in order."
+        ),
+        click.option(
+            "--max-runs",
+            type=Count(0),
+            default=1000,
+            metavar="N",
+            help="List only the first N Runs. Default: 1000.",
+        ),
+        LIVE,
+        LIVE_CONFIG,
+        PLUGIN,
+        cluster_options,
+    ]
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
 @click.command(cls=PluginCommand, epilog=_EXAMPLES)
-@click.option(
-    "-n", "--namespace", type=NAMESPACE, metavar="NAME", help="Show this namespace. Default: the context's."
-)
-@click.option("-A", "--all-namespaces", is_flag=True, help="Show all namespaces. Not together with -n.")
-@click.option("-w", "--watch", is_flag=True, help="Show the queue again whenever it changes, until Ctrl-C.")
-@output_option(
-    ("table", "wide", "json", "yaml"), "How to show the queue. All but table list the Runs in order."
-)
-@click.option(
-    "--max-runs",
-    type=Count(0),
-    default=1000,
-    metavar="N",
-    help="List only the first N Runs. Default: 1000.",
-)
-@LIVE
-@LIVE_CONFIG
-@PLUGIN
-@cluster_options
+@_options
 def queue(
     *,
     namespace: str | None,
@@ -75,17 +97,60 @@ def queue(
     # Imported late: help needs neither the API client nor the engine.
     from kruntimes_core.cli.cluster_access import ClusterAccess
     from kruntimes_core.cli.live_planner import LivePlanner
-    from kruntimes_core.cli.queue.cluster_queue import ClusterQueue, changes
+    from kruntimes_core.cli.queue.cluster_queue import ClusterQueue
     from kruntimes_core.cli.queue.output import show_queue
 
     with ClusterAccess(cluster) as access:
         namespace = None if all_namespaces else namespace or access.namespace
-        access.ask_about(namespace)
         source = ClusterQueue(
             access, LivePlanner(config, plugin_files), namespace, 0 if form == "table" else max_runs
         )
-        read = source.by_plan if live or config or plugin_files else source.by_scheduler
-        documents = changes(read) if watch else [read()]
-        for document in documents:
+        for document in source.documents(live=live, watch=watch):
             show_queue(document, form, namespace, access.reached, watching=watch)
+    return Exit.DONE
+
+
+@click.command(cls=PluginCommand, epilog=examples("kruntimes quota -A", "kruntimes quota licence=matlab"))
+@click.argument("limit", metavar="[LABEL=VALUE]", required=False)
+@_options
+def quota(
+    limit: str | None,
+    *,
+    namespace: str | None,
+    all_namespaces: bool,
+    watch: bool,
+    form: str,
+    max_runs: int,
+    live: bool,
+    config: str | None,
+    plugin_files: tuple[PluginFile, ...],
+    cluster: ClusterOptions,
+) -> Exit:
+    """Show how much of each limit is in use, and by which Runs.
+
+    There is a row for each limit and resource. A limit for "*" has a row for each value that uses or awaits
+    it, and a limit in each namespace has one for each such namespace. A Run that several limits block counts as
+    waiting for only one of them.
+
+    LABEL=VALUE shows only that value's limits, with the Runs that use them and the waiting Runs in their
+    order. LABEL= stands for the Runs without the label. Without -A, the Runs of other namespaces are only
+    counted. The command has the same sources as queue.
+
+    Exit codes: 0 the limits were shown, 2 bad input, or the cluster cannot be read.
+    """
+    check_namespace_options(namespace, all_namespaces=all_namespaces)
+    # Imported late, as in `queue`.
+    from kruntimes_core.cli.cluster_access import ClusterAccess
+    from kruntimes_core.cli.live_planner import LivePlanner
+    from kruntimes_core.cli.queue.cluster_queue import ClusterQuota
+    from kruntimes_core.cli.queue.quota_output import show_quota
+    from kruntimes_core.explanation.quota import label_and_value
+
+    only = None if limit is None else label_and_value(limit)
+    with ClusterAccess(cluster) as access:
+        namespace = None if all_namespaces else namespace or access.namespace
+        runs = 0 if form == "table" and not only else max_runs
+        source = ClusterQuota(access, LivePlanner(config, plugin_files), namespace, runs, only)
+        for document in source.documents(live=live, watch=watch):
+            show_quota(document, form, watching=watch)
     return Exit.DONE

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 
 from kruntimes_core.cli.competition_output import competition_lines, runtime_text
@@ -14,7 +14,7 @@ from kruntimes_core.cli.printed_commands import on_cluster, replacement_notes
 from kruntimes_core.engine.decisions import HOST, Tier
 from kruntimes_core.explanation.competition import tenant_text
 from kruntimes_core.explanation.queue_document import RowDocument, by_reason, row_document, summary_parts
-from kruntimes_core.explanation.queue_format import GroupDocument, QueueDocument
+from kruntimes_core.explanation.queue_format import GroupDocument, QueueDocument, QuotaDocument
 from kruntimes_core.explanation.waiting_words import FITS, about, counted_ago
 from kruntimes_core.model.times import format_duration
 from kruntimes_core.output.documents import write_json, write_yaml
@@ -39,6 +39,23 @@ def show_queue(
     namespace: the only namespace in the document, or None if it may have several.
     watching: whether more documents will follow.
     """
+    show(
+        document, form, lambda screen: queue_lines(document, screen, namespace, wide=form == "wide"), watching
+    )
+    if form in ("table", "wide") and not watching:
+        print_notes(replacement_notes(document["pausedPods"], document["basis"]["source"], cluster))
+        print_notes(_cautions(document))
+    if form == "table" and not watching:
+        print_notes(_hints(_by_reason(document["groups"]), cluster))
+
+
+def show(
+    document: QueueDocument | QuotaDocument,
+    form: str,
+    lines: Callable[[Screen], Iterable[str]],
+    watching: bool,
+) -> None:
+    """Print the warnings of a document, then the document or its `lines`, and then its notes."""
     print_notes(defaults_warning(document["basis"].get("configurationProblem")))
     print_notes(usage_warning(document["basis"].get("usageProblem")))
     if form == "json":
@@ -49,14 +66,8 @@ def show_queue(
         write_yaml(document)
     else:
         screen = standard_output()
-        lines = queue_lines(document, screen, namespace, wide=form == "wide")
-        print_lines([document["now"], *lines, ""] if watching else lines, screen)
+        print_lines([document["now"], *lines(screen), ""] if watching else lines(screen), screen)
     print_notes(document["basis"]["notes"])
-    if form in ("table", "wide") and not watching:
-        print_notes(replacement_notes(document["pausedPods"], document["basis"]["source"], cluster))
-        print_notes(_cautions(document))
-    if form == "table" and not watching:
-        print_notes(_hints(_by_reason(document["groups"]), cluster))
 
 
 def _cautions(document: QueueDocument) -> Iterator[str]:
@@ -111,7 +122,7 @@ def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wi
         timers = any(cause["nextTry"] for cause in shown)
         rows = [_row(cause, namespace, now) for cause in shown]
         optional = {"ALL START IN": estimates, "NEXT TRY": wide or timers, "URGENCY": _has_urgent(rows)}
-        yield from _table(rows, optional, screen, _KEPT_COLUMNS)
+        yield from table_of(rows, optional, screen, _KEPT_COLUMNS)
         if estimates:
             yield from _wrap("Start times are estimates, from the recent pace of similar Runs.", screen)
     for missing in document["missingPods"]:
@@ -123,7 +134,7 @@ def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wi
         yield from _run_lines(document, screen, namespace, now)
 
 
-def _table(
+def table_of(
     rows: Sequence[_Row], wanted: Mapping[str, bool], screen: Screen, keep: Sequence[str]
 ) -> Iterator[str]:
     """Format rows as a table. `wanted` says for each optional column whether to show it."""
@@ -218,7 +229,7 @@ def _run_lines(
             rule = "Each tenant has its own queue. The tenant that has had the least goes first"
             yield from _wrap(f"{rule}, after the urgent Runs." if _has_urgent(rows) else f"{rule}.", screen)
         optional = {"TENANT": has_tenants, "URGENCY": _has_urgent(rows), "STARTS IN": has_estimates}
-        yield from _table(rows, optional, screen, ("PLACE", "RUN"))
+        yield from table_of(rows, optional, screen, ("PLACE", "RUN"))
         omitted = sum(document["states"].values()) - len(rows)
         if omitted:
             yield f"and {omitted} more: raise --max-runs"

@@ -48,6 +48,7 @@ from kruntimes_core.cluster.scheduler.plugin_watch_check import PluginWatchCheck
 from kruntimes_core.cluster.scheduler.scheduler_metrics import (
     register_missing_pods,
     register_pending_runs,
+    register_quota,
     register_scheduler_metrics,
     register_slots_and_holds,
     register_tenants,
@@ -65,6 +66,8 @@ from kruntimes_core.engine.engine import Engine, Settings
 from kruntimes_core.engine.pending_runs import PendingGroup
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.explanation.competition import Competition, Standings
+from kruntimes_core.explanation.queue_format import QuotaRowDocument
+from kruntimes_core.explanation.quota import QuotaReport
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.run import RunObservation
@@ -259,6 +262,7 @@ class Scheduler:
         register_pending_runs(self.metrics, self.pending_groups, self._clock)
         register_unstarted_runs(self.metrics, self.engine.stranded, lambda: self.deciding, self._clock)
         register_tenants(self.metrics, self.engine.counters, lambda: self.deciding)
+        register_quota(self.metrics, self.engine, lambda: self.deciding)
         register_slots_and_holds(self.metrics, self.engine, lambda: self.deciding, runtime_label)
         if runtime_label:
             register_missing_pods(self.metrics, self.engine.counters, self.pending_groups, self.missing_pods)
@@ -359,6 +363,10 @@ class Scheduler:
         """Return the holds, shares and limits, read in slices between placements. None stands for all."""
         steps = Competition(self.engine).standings_in_steps(namespace, runtime)
         return await in_short_slices(steps, self._clock)
+
+    async def read_quota(self, namespace: str | None) -> list[QuotaRowDocument]:
+        """Return the use of each limit, read in the same way."""
+        return await in_short_slices(QuotaReport(self.engine, namespace).rows(), self._clock)
 
     async def scrape(self, accept: str) -> tuple[bytes, str]:
         """Return the metrics as `Metrics.negotiated` does.

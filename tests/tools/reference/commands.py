@@ -20,7 +20,7 @@ _WIDE_RANGE = re.compile(r"\s*\[(?:x>=?[01]|[01]<=x<=\d{7,})\]$")
 """A range that refuses only numbers which nobody would give."""
 _COMMON_FROM_COMMANDS = 5
 """An option is explained only once if this many commands have it with the same help text."""
-_SIMILAR_COMMANDS = {("compare",): "simulate", ("plan",): "why", ("queue",): "why"}
+_SIMILAR_COMMANDS = {("compare",): "simulate", ("plan",): "why", ("queue",): "why", ("quota",): "queue"}
 """Commands that share many options with an earlier one, whose section explains them."""
 
 

@@ -20,6 +20,7 @@ _REGISTERED_BY: dict[str, list[Callable[..., None]]] = {
     "always": [scheduler_metrics.register_scheduler_metrics, take_backs.report_take_backs],
     "pending": [scheduler_metrics.register_pending_runs, scheduler_metrics.register_unstarted_runs],
     "tenants": [scheduler_metrics.register_tenants],
+    "quota": [scheduler_metrics.register_quota],
     "slots": [scheduler_metrics.register_slots_and_holds],
     "election": [register_election_metrics],
     "events": [register_event_metrics],

@@ -29,8 +29,10 @@ from kruntimes_core.explanation.queue_format import (
     HoldDocument,
     LimitDocument,
     MissingPodsDocument,
+    QuotaRowDocument,
     ShareDocument,
 )
+from kruntimes_core.framework.limits import limited_runs
 from kruntimes_core.model.run import Run
 from kruntimes_core.server.object_names import RUN
 from kruntimes_core.server.web.views.view import (
@@ -66,7 +68,7 @@ class WaitingView(View):
             self.filters["search"] = self._without_kind("search", RUN)
 
     async def read(self, now: Now) -> Callable[[], Values]:
-        """Read the rows of the queue, the missing Pods, and the holds, shares and limits."""
+        """Read the rows of the queue, the missing Pods, the holds, shares and limits, and the quota."""
         namespace = self.filters["namespace"] or None
         groups = await self._scheduler.read_pending_groups(namespace=namespace) or []
         missing = [
@@ -75,10 +77,13 @@ class WaitingView(View):
             if self._matches_filter("runtime", shortage["runtime"])
         ]
         standings = await self._scheduler.read_standings(namespace, self.filters["runtime"] or None)
+        quota = await self._scheduler.read_quota(namespace)
         lists_runs = self.filters["search"] or self.filters["reason"]
         # This only copies references. The rendering thread visits the Runs.
         members = self._scheduler.engine.pending.members() if lists_runs else []
-        return partial(self._values, groups, members, self._named_runs(groups), missing, standings, now.wall)
+        return partial(
+            self._values, groups, members, self._named_runs(groups), missing, standings, quota, now.wall
+        )
 
     def _named_runs(self, groups: list[PendingGroup]) -> list[Run]:
         """Return the Runs that have exactly the name in the search, whether they wait or not."""
@@ -98,6 +103,7 @@ class WaitingView(View):
         named: list[Run],
         missing: list[MissingPodsDocument],
         standings: Standings,
+        quota: list[QuotaRowDocument],
         now: datetime,
     ) -> Values:
         outage = outage_text(groups)
@@ -144,6 +150,7 @@ class WaitingView(View):
             "shares": Rows(shares, 1),
             "uses": standings.uses(),
             "limits": Rows(limits, 1),
+            "quota": Rows(sorted(self._search(quota, _texts_of_quota), key=_fullest_first), 1),
         }
 
     def _found_members(self, members: list[BucketMember], named: list[Run]) -> list[BucketMember]:
@@ -239,3 +246,12 @@ def _texts_of_share(share: ShareDocument) -> list[str | None]:
 def _texts_of_limit(limit: LimitDocument) -> list[str | None]:
     names = qualified(limit["namespace"], limit["runtime"], limit["oldest"])
     return [*names, limit["tenant"], limit["reason"], limit["plugin"], limit["detail"]]
+
+
+def _texts_of_quota(row: QuotaRowDocument) -> list[str | None]:
+    return [limited_runs(row["label"], row["value"]), row["namespace"], row["plugin"], row["resource"]]
+
+
+def _fullest_first(row: QuotaRowDocument) -> tuple[bool, float]:
+    """Return a sort key for the limits, of which the page shows only the first."""
+    return not row["waiting"], -(row["used"] or 0) / (row["limit"] or 1)
