@@ -13,7 +13,7 @@ from sys import maxsize
 from typing import NamedTuple
 
 from kruntimes_core.engine.engine import Engine
-from kruntimes_core.engine.runs import RunEntry, pending_since
+from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass
 from kruntimes_core.engine.scheduling_queue.namespace_queue import Queued
 from kruntimes_core.explanation.queue_format import QuotaDocument, QuotaRowDocument, SeatRunsDocument
@@ -284,7 +284,8 @@ class QuotaReport:
                 )
                 yield
             for entry in _in_turns(queues):
-                ordered.append(SeatRun(entry.run, pending_since(entry, self._engine.now), level))
+                if member := self._engine.queue.index.member(entry):
+                    ordered.append(SeatRun(entry.run, member.since, level))
                 yield
         return ordered
 
@@ -307,7 +308,7 @@ class QuotaReport:
                         "since": format_time(since),
                     }
                 )
-                yield
+            yield
         return document
 
 

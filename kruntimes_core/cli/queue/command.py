@@ -129,8 +129,8 @@ def quota(
     """Show how much of each limit is in use, and by which Runs.
 
     There is a row for each limit and resource. A limit for "*" has a row for each value that uses or awaits
-    it, and a limit in each namespace has one for each such namespace. A Run that several limits block counts as
-    waiting for only one of them.
+    it, and a limit in each namespace has one for each such namespace. A Run that several limits block
+    counts as waiting for only one of them.
 
     LABEL=VALUE shows only that value's limits, with the Runs that use them and the waiting Runs in their
     order. LABEL= stands for the Runs without the label. Without -A, the Runs of other namespaces are only

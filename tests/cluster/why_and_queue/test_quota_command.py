@@ -92,7 +92,7 @@ def test_the_claimants_are_listed_in_the_order_in_which_they_get_the_seats(compa
         assert len(row["claimants"]["runs"]) == 5
         ending = row["active"]["runs"][0]
         for claimant in row["claimants"]["runs"]:
-            site.delete_run(ending["name"], namespace=ending["namespace"])
+            site.delete(ending["name"], namespace=ending["namespace"])
             await site.passes(1)
             assert (
                 site.scheduler.engine.find(claimant["namespace"], claimant["name"]).observation.phase
@@ -113,8 +113,8 @@ def test_the_runs_of_other_namespaces_are_only_counted(company):
             "",
             "Waiting for runs for licence=matlab: 5 Runs, 2 of them in other namespaces (-A names them)",
             "PLACE RUN NAMESPACE TENANT URGENCY REQUEST AGE",
-            "1 incident team-a <none> 1 1 3s",
-            "3 first team-a <none> <none> 1 7s",
+            "1 incident team-a <none> 10 1 12s",
+            "3 first team-a <none> <none> 1 12s",
             "and 1 more: raise --max-runs",
         ]
         assert "secret" not in "".join(await lines(terminal, "quota -n team-a -o json"))
@@ -127,7 +127,7 @@ def test_the_runs_of_other_namespaces_are_only_counted(company):
 def test_a_value_without_a_limit_is_bad_input(company):
     async def scene(site, terminal):
         for argument, problem in {
-            "licence=matlb": "no limit applies to licence=matlb; did you mean 'licence=matlab'?",
+            "licence=matlb": "no limit applies to licence=matlb: did you mean licence=matlab?",
             "tenant=free": "no limit applies to tenant=free",
             "matlab": "write LABEL=VALUE",
             "tenant=*": "write LABEL=VALUE",
@@ -145,23 +145,23 @@ def test_a_message_names_its_limit_for_as_long_as_that_blocks_the_run(company):
         assert message(site, "first").endswith("the quota is used up (limit 2 of runs for licence=matlab)")
         assert message(site, "huge").endswith("requests more (limit 4 of gpu for tenant=blue)")
         for name in ("first", "second", "incident", "active"):
-            site.delete_run(name)
+            site.delete(name)
         for name in ("secret-first", "secret-second"):
-            site.delete_run(name, namespace="secret")
+            site.delete(name, namespace="secret")
         site.run("both", labels=MATLAB | BLUE, requests={"gpu": 2})
         await site.passes(2)
         blocked = message(site, "both")
         assert blocked.endswith("(limit 4 of gpu for tenant=blue)")
-        # Now the limit that is checked first is full too. Neither a sweep nor an equal Run changes the message.
+        # Now the limit that is checked first is full too. No sweep and no equal Run changes the message.
         site.run("last-seat", labels=MATLAB)
         await site.passes(1)
         site.run("equal", labels=MATLAB | BLUE, requests={"gpu": 2})
         await site.passes(120)
         assert message(site, "both") == message(site, "equal") == blocked
         site.run("next-seat", labels=MATLAB | {"priority": "10"})
-        site.delete_run("two-gpus")
+        site.delete("two-gpus")
         await site.passes(1)
-        site.delete_run("secret-active", namespace="secret")
+        site.delete("secret-active", namespace="secret")
         await site.passes(120)
         assert message(site, "both").endswith("(limit 2 of runs for licence=matlab)")
 
