@@ -144,7 +144,7 @@ class QuotaReport:
                 row["claimants"] = yield from self._listed(claimants, seat, runs)
         notes = [_NOT_LISTED] if any(row["used"] is None for row in rows) else []
         if not self._declared:
-            notes.append("no active plugin declares a limit, as Quota does")
+            notes.append("no active plugin declares a limit")
         return {
             "apiVersion": QUOTA_API_VERSION,
             "now": format_time(now),

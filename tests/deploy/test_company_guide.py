@@ -328,11 +328,10 @@ def test_quota_shows_what_the_page_says_from_the_scheduler_and_from_a_plan(clust
         text = text.replace(research.namespace, "research").replace(product.namespace, "product")
         return [re.sub(r" \d+[sm]$", "", line).split() for line in text.splitlines()]
 
-    (block,) = blocks_of(COMPANY.section("Watch it"))
+    section = COMPANY.section("Watch it")
     where = (f"--kubeconfig={cluster.kubeconfig}", f"--debug-address={scheduler.address('debug')}")
-    for example in block.text.split("$ kruntimes ")[1:]:
-        line, _, shown = example.partition("\n")
-        expected = rows(shown.removeprefix("...\n"))
+    for line, block in zip(re.findall("`kruntimes (quota .*?)`", section), blocks_of(section), strict=True):
+        expected = rows(block.text)
         done = subprocess.run([COMMAND, *line.split(), *where], capture_output=True, text=True, check=True)
         assert (rows(done.stdout)[-len(expected) :], done.stderr) == (expected, "")
     live = [COMMAND, "quota", "licence=matlab", "--live", "-n", product.namespace, *where]

@@ -11,7 +11,6 @@ from typing import Generic, TypeGuard, TypeVar, cast
 
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError, both_failed
 from kruntimes_core.cli.live_planner import LastWords, LivePlanner
-from kruntimes_core.cli.plan_setup import defaults_warning
 from kruntimes_core.cli.scheduler_configuration import unasked_error
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import PendingState
@@ -75,7 +74,11 @@ class _Source(ABC, Generic[_Document]):
         try:
             document = self._of_plan(planner, last_words)
         except InputError as error:
-            raise InputError("; ".join([str(error), *defaults_warning(setup.problem)])) from error
+            if setup.problem:
+                raise InputError(
+                    f"{error} in the default configuration, used because {setup.problem}"
+                ) from error
+            raise
         if setup.problem:
             document["basis"]["configurationProblem"] = setup.problem
         notes = document["basis"]["notes"]

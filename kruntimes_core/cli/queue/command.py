@@ -33,7 +33,7 @@ _EXAMPLES = examples("kruntimes queue -A", "kruntimes queue -n team-a -o wide", 
 
 def _options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Add the options that both commands have."""
-    options = [
+    options: list[Callable[..., Any]] = [
         click.option(
             "-n",
             "--namespace",

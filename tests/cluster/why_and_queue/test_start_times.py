@@ -70,6 +70,7 @@ async def test_a_count_of_missing_pods_says_how_old_it_is(site: SchedulerCluster
 def test_a_watch_does_not_print_again_because_an_estimate_has_moved(monkeypatch: pytest.MonkeyPatch) -> None:
     def queue(runs: int, seconds: int) -> dict:
         return {
+            "apiVersion": "kruntimes.io/queue/v1",
             "basis": {"source": "host"},
             "states": {"waiting": runs},
             "groups": [{"count": runs, "lastExpectedStartSeconds": seconds}],

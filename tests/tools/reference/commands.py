@@ -104,6 +104,7 @@ def _explained_elsewhere(words: tuple[str, ...]) -> dict[str, list[tuple[str, st
         return {}  # it has a page of its own
     elsewhere = {"[Common options](#common-options)": _common_options()}
     if other := _SIMILAR_COMMANDS.get(words):
+        elsewhere |= _explained_elsewhere((other,))
         elsewhere[f"[Options of `{other}`](#kruntimes-{other})"] = _options(_context((other,)))
     return elsewhere
 
