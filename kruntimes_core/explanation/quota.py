@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
+from itertools import chain
+from operator import attrgetter
 from sys import maxsize
 from typing import NamedTuple
 
@@ -140,7 +142,7 @@ class QuotaReport:
                 claimants = yield from self._in_order(seat, self._claims[seat, row["limit"]])
                 oldest_first = sorted(active[seat], key=lambda one: one.since)
                 row["active"] = yield from self._listed(oldest_first, seat, runs)
-                claimants += self._left_out(seat, row["limit"])
+                claimants = chain(claimants, self._left_out(seat, row["limit"]))
                 row["claimants"] = yield from self._listed(claimants, seat, runs)
         notes = [_NOT_LISTED] if any(row["used"] is None for row in rows) else []
         if not self._declared:
@@ -258,7 +260,7 @@ class QuotaReport:
             yield
         return active
 
-    def _in_order(self, seat: Seat, claimants: Sequence[Queued]) -> Pausing[list[SeatRun]]:
+    def _in_order(self, seat: Seat, claimants: Sequence[Queued]) -> Pausing[Iterator[SeatRun]]:
         """Return the waiting Runs by urgency, and then as their namespaces and tenants take turns."""
         seats = self._engine.queue.seats
         line = seats.lines.get(seat)
@@ -275,24 +277,29 @@ class QuotaReport:
                 tenants = levels.setdefault(claim.urgency, {}).setdefault(claim.namespace, {})
                 tenants.setdefault(tenant, []).extend(entries)
             yield
-        ordered: list[SeatRun] = []
+        ordered = []
         for level in sorted(levels, reverse=True):
             queues = []
             for tenants in levels[level].values():
                 queues.append(
-                    _in_turns(sorted(own, key=lambda entry: entry.order) for own in tenants.values())
+                    list(_in_turns(sorted(own, key=attrgetter("order")) for own in tenants.values()))
                 )
                 yield
-            for entry in _in_turns(queues):
-                if member := self._engine.queue.index.member(entry):
-                    ordered.append(SeatRun(entry.run, member.since, level))
-                yield
-        return ordered
+            ordered.append((level, _in_turns(queues)))
+        # Few of the Runs are listed, and keeping a value for each would cause long garbage collections.
+        member_of = self._engine.queue.index.member
+        return (
+            SeatRun(entry.run, member.since, level)
+            for level, entries in ordered
+            for entry in entries
+            if (member := member_of(entry))
+        )
 
-    def _listed(self, runs: Sequence[SeatRun], seat: Seat, most: int) -> Pausing[SeatRunsDocument]:
+    def _listed(self, runs: Iterable[SeatRun], seat: Seat, most: int) -> Pausing[SeatRunsDocument]:
         """Return the first Runs of the chosen namespace, and count the others."""
-        document: SeatRunsDocument = {"count": len(runs), "elsewhere": 0, "runs": []}
+        document: SeatRunsDocument = {"count": 0, "elsewhere": 0, "runs": []}
         for place, (run, since, urgency) in enumerate(runs, 1):
+            document["count"] = place
             if self._namespace not in (None, run.namespace):
                 document["elsewhere"] += 1
             elif len(document["runs"]) < most:

@@ -186,6 +186,7 @@ def company(cluster, kubectl, tmp_path):
     (written,) = blocks_of(COMPANY.section("Write the policy"))
     packing = {"name": "batch", "runtimes": ["torch"], "plugins": {"enabled": ["MostLoaded"]}}
     config = yaml.safe_load(written.text) | {"heartbeatStalenessSeconds": 3600, "profiles": [packing]}
+    config["events"] = {"afterSeconds": 1}
     admin, client = AdminKubectl(cluster, kubectl), cluster.client()
     home, *served = (make_namespace(client) for _ in range(3))
     rendered = render({"config": config, "namespaces": served}, release=home, namespace=home)
