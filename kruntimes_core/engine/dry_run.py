@@ -20,11 +20,12 @@ class DryRun(Enum):
     """The Runs are those of a real cluster. A plugin that does not take `dry_run` could have real effects."""
 
     def reserving(self, profile: Profile) -> tuple[ActivePlugin, ...]:
-        """Return the plugins whose `reserve` is called, in order.
+        """Return the plugins whose `reserve` is called, in order. Those that record a start come last.
 
         A `LIVE` dry run leaves out each plugin whose `reserve` or `unreserve` does not take `dry_run`.
         """
-        return tuple(plugin for plugin in profile.implementing("reserve") if not self._skips(plugin))
+        called = [plugin for plugin in profile.implementing("reserve") if not self._skips(plugin)]
+        return tuple(sorted(called, key=lambda plugin: plugin.reserves_last))
 
     def skipped(self, profiles: Profiles) -> list[str]:
         """Return the names of the plugins whose `reserve` this dry run skips, without duplicates."""

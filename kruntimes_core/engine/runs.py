@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from enum import Enum
-from typing import Any
+from typing import Any, NamedTuple
 
 from kruntimes_core.engine.cache import Allocation, RunKey
 from kruntimes_core.engine.clock import SECOND, Now
@@ -16,9 +16,10 @@ from kruntimes_core.engine.dry_run import DryRun
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 from kruntimes_core.framework.runtime import PreFilterState
 from kruntimes_core.model.bounded import KIB
+from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.run import TERMINAL_PHASES, Phase, Run, RunObservation, run_identity, with_spec
-from kruntimes_core.model.selectors import affinity_size
+from kruntimes_core.model.selectors import LabelSet, affinity_size
 from kruntimes_core.model.snapshot import Snapshot
 
 # An affinity of more than this many bytes is discarded when its Run is active or has ended.
@@ -26,7 +27,22 @@ _LARGE_AFFINITY = 4 * KIB
 
 Order = tuple[Any, ...]
 """The sort key of a Run in the queue; the Run with the smallest leaves the queue first."""
-OUTDATED_KEY = ()
+
+
+class KeyedFor(NamedTuple):
+    """The parts of a Run whose change can outdate its queue key, and the `queued_at` of that key."""
+
+    attempt: int
+    labels: LabelSet
+    annotations: FrozenMap[str, str]
+    queued_at: datetime
+
+    def has_attempt_and_labels_of(self, run: Run) -> bool:
+        """Return whether the Run still has this attempt and these labels, and so keeps its `queued_at`."""
+        return (self.attempt, self.labels) == (run.attempt, run.labels)
+
+
+OUTDATED_KEY = KeyedFor(-1, LabelSet(), FrozenMap(), datetime.min.replace(tzinfo=UTC))
 """The `keyed_for` of a Run that changed while its queue key was being made."""
 
 
@@ -147,8 +163,8 @@ class RunEntry:
     """How often the scheduler tried to place the Run since then; not `run.attempt`, which counts executions.
     """
     order: Order = ()
-    keyed_for: tuple[object, ...] | None = None
-    """The attempt and the labels for which the queue key was made."""
+    keyed_for: KeyedFor | None = None
+    """What the queue key was made for."""
     failures: int = 0
     """The number of failures in a row, which lengthen the backoff."""
     retry_delay_of: tuple[object, ...] | None = None
@@ -262,10 +278,10 @@ class RunEntry:
         """Record that the Run was already Pending before the engine saw it."""
         self.found_waiting = True
 
-    def set_order(self, order: Order, keyed_for: tuple[object, ...] | None) -> None:
+    def set_order(self, order: Order, keyed_for: KeyedFor | None) -> None:
         """Store the Run's sort key. This does not move the Run in any queue.
 
-        keyed_for: the attempt and labels for which the plugin made the key, or None if no plugin did.
+        keyed_for: what the plugin made the key for, or None if no plugin did.
         """
         self.order = order
         self.keyed_for = keyed_for

@@ -20,7 +20,7 @@ from kruntimes_core.model.pod import is_paused, node_of, offers_capacity
 
 _REJECTING_HOOKS = ("prefilter", "admit", "filter", "reserve")
 """The hooks that can reject, and `prefilter`, whose result they get."""
-_PARAMETERS_WITH_RUNS = frozenset({*USAGE_ARGUMENTS, "targets", "snapshot"})
+_PARAMETERS_WITH_RUNS = frozenset({*USAGE_ARGUMENTS, "targets", "snapshot", "pods"})
 
 
 class StallCheck(NamedTuple):

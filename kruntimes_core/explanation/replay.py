@@ -116,7 +116,7 @@ class Replay:
         self._open_pods = Pods({name: pod for name, pod in snapshot.pods.items() if self._is_open(pod)})
         """The Pods that could fit some waiting Run. Plans see only these, unless `_sees_all` is set."""
         hooks = (hook for plugin in self._runner.profile.plugins for hook in plugin.hooks.values())
-        self._sees_all = self._queue.needs.holds or any("snapshot" in hook.names for hook in hooks)
+        self._sees_all = self._queue.needs.holds or any(hook.takes_snapshot for hook in hooks)
         # A pause keeps a Run off a Pod only if the plan sees another Pod for it, which may be full.
         self._sees_all |= any(map(is_suspect, snapshot.pods.values()))
         # A Run changes all Pods of its Node, and `_open_pods` follows only the Run's own Pod.

@@ -55,7 +55,8 @@ def keeping_out(keepers: Keepers, urgency: int, reads: UsageReads | None) -> Kee
 
 def _free(reads: UsageReads, seat: Seat, demand: Demand) -> int:
     """Return what would be left of a limit if a Run with this demand started."""
-    used = (reads[seat.sum] or {}).get(seat.resource, 0)
+    total = reads[seat.sum]
+    used = total.amounts.get(seat.resource, 0) if total is not None else 0
     return demand.limit - used - demand.amount
 
 

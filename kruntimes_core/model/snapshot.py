@@ -11,7 +11,7 @@ from typing import TypeVar, overload
 from kruntimes_core.model.change_log import ChangeMark
 from kruntimes_core.model.kept_values import NOTHING_WATCHED, Watched
 from kruntimes_core.model.persistent_map import PersistentMap
-from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.pod import RuntimePod, is_paused, offers_capacity
 from kruntimes_core.model.targets import Targets
 from kruntimes_core.model.usage import NO_USAGE, Usage
 from kruntimes_core.model.validation import check_instance, check_text, check_time, mapping
@@ -141,6 +141,14 @@ _public = [one for one in signature(Snapshot).parameters.values() if not one.nam
 Snapshot.__signature__ = Signature(_public)  # type: ignore[attr-defined]
 
 _USUAL_TYPES = (str, str, Pods, Targets, PersistentMap)
+
+
+def pods_taking_runs(snapshot: Snapshot) -> tuple[RuntimePod, ...]:
+    """Return the argument `pods` of `prefilter`, sorted by name."""
+    usable = [pod for pod in snapshot.pods.values() if offers_capacity(pod)]
+    # A pause keeps Runs off a Pod only while they have another.
+    taking = [pod for pod in usable if not is_paused(pod)] or usable
+    return tuple(sorted(taking, key=lambda pod: pod.name))
 
 
 def named_workspace(snapshot: Snapshot, name: str | None) -> Workspace | None:

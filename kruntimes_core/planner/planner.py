@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import TypeVar
 
 from kruntimes_core.engine import events
@@ -119,6 +119,14 @@ class PlanInput:
         )
 
 
+def _with_creation_time(observation: PodObservation, now: datetime) -> PodObservation:
+    """Make a Pod a day old if a file that was written by hand gives no time. In a cluster, each has one."""
+    if observation.pod.created is not None:
+        return observation
+    age = min(timedelta(days=1), now - datetime.min.replace(tzinfo=now.tzinfo))
+    return replace(observation, pod=replace(observation.pod, created=now - age))
+
+
 class Planner:
     """Decides every Pending Run of a `PlanInput` at one moment. Deterministic, and it writes nothing.
 
@@ -164,7 +172,7 @@ class Planner:
         self._driver = driver
         driver.engine.journal.listeners.append(self._record_decision)
         driver.engine.journal.error_listeners.append(self._record_error)
-        for event in self._initial_events():
+        for event in self._initial_events(now.wall):
             driver.tell(event)
         driver.work()  # `keep` sees every object before the first decision
         self._world.history.restore_durations(driver.engine)
@@ -334,7 +342,7 @@ class Planner:
         plugins = decision.profile.plugins if decision.profile is not None else ()
         return self._current.call(plugins, lambda: explain(decision, runners.explainer))
 
-    def _initial_events(self) -> tuple[events.Event, ...]:
+    def _initial_events(self, now: datetime) -> tuple[events.Event, ...]:
         """Return the events that give the engine all objects of the plan."""
         world = self._world
         counts_others = bool(plugins_counting_all_namespaces([self._profiles]))
@@ -342,9 +350,10 @@ class Planner:
         def is_planned(namespace: str) -> bool:
             return counts_others or self._in_scope(namespace)
 
+        pods = world.pods if counts_others else self._pods()
         return (
             *world.watched.events(self._profiles),
-            events.PodsListed(observations=world.pods if counts_others else self._pods()),
+            events.PodsListed(observations=tuple(_with_creation_time(pod, now) for pod in pods)),
             events.WorkspacesListed(
                 observations=tuple(
                     observation

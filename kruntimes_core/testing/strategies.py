@@ -101,8 +101,8 @@ def _amounts(resources: Iterable[str], *amounts: int | Fraction) -> st.SearchStr
     )
 
 
-def _creation_times() -> st.SearchStrategy[datetime | None]:
-    return st.integers(-60, _YEAR_SECONDS).map(lambda age: NOW - timedelta(seconds=age)) | st.none()
+def _creation_times() -> st.SearchStrategy[datetime]:
+    return st.integers(-60, _YEAR_SECONDS).map(lambda age: NOW - timedelta(seconds=age))
 
 
 def runs(**fields: st.SearchStrategy[Any]) -> st.SearchStrategy[Run]:
@@ -113,7 +113,7 @@ def runs(**fields: st.SearchStrategy[Any]) -> st.SearchStrategy[Run]:
         "request": requests(),
         "affinity": st.just(Affinity()) | affinities(),
         "workspace": st.sampled_from([None, None, "ws"]),
-        "created": _creation_times(),
+        "created": _creation_times() | st.none(),
         "attempt": st.integers(1, 100),
         "timeout": st.sampled_from([None, *_TIMEOUTS]),
         "max_attempts": st.sampled_from([1, 1, 1, 3]),

@@ -25,7 +25,7 @@ def test_the_documented_size_limit_of_a_watched_value_matches_the_code() -> None
 
 
 @pytest.mark.heavy
-@pytest.mark.parametrize("name", ["same_repo", "measured_cpu", "over_budget", "recycle"])
+@pytest.mark.parametrize("name", ["same_repo", "measured_cpu", "over_budget", "recycle", "licence_seats"])
 def test_an_example_passes_the_strict_checks(name: str) -> None:
     assert main(["plugins", "check", "--strict", str(ROOT / f"docs/examples/watches/{name}.py")]) == 0
 

@@ -9,10 +9,12 @@ import pytest
 from kruntimes_core import Reject, hookimpl
 from kruntimes_core.explanation.changes import AddPod
 from kruntimes_core.framework.configuration import Configuration
+from kruntimes_core.model.decode import Decoder
+from kruntimes_core.planner.planner import PlanInput, Planner
 from kruntimes_core.planner.watched_input import WatchedInput
 from kruntimes_core.simulation.simulator import Simulator
 from kruntimes_core.simulation.workload import Arrival, RunTemplate, Workload, equal_pods
-from kruntimes_core.testing import Cluster, make_pod, make_snapshot
+from kruntimes_core.testing import Cluster, make_pod, make_snapshot, pod_object, run_object
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 
@@ -90,3 +92,13 @@ def test_a_simulated_pod_is_created_when_it_joins_unless_the_input_says_earlier(
     plugins = profiles_of(fake_plugin(filter=lambda pod: seen.add(pod.created)))
     list(Simulator(workload, plugins, Configuration()).steps())
     assert seen == {expected}
+
+
+def test_a_pod_of_a_plan_without_a_creation_time_is_a_day_old():
+    seen = set()
+    pod = pod_object("py-0")
+    del pod["metadata"]["creationTimestamp"]
+    world = PlanInput(runs=(Decoder().run(run_object("a")),), pods=(Decoder().pod(pod),))
+    plugins = profiles_of(fake_plugin(filter=lambda pod: seen.add(pod.created)))
+    list(Planner(world, plugins, Configuration(), NOW).decisions())
+    assert seen == {NOW - DAY}

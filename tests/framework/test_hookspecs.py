@@ -38,6 +38,7 @@ PROMISED = {
         "namespace",
         "runtime",
         "spec",
+        "pods",
     ),
     "admit": ("state", "namespace_usage", "cluster_usage", "watched", "namespace", "runtime", "now"),
     "filter": ("pod", "state", "run", "snapshot", "watched", "node"),

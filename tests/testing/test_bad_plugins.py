@@ -54,10 +54,6 @@ BAD = {
         hook score(self): return 0
         """,
     ),
-    "a Pod that must have a creation time": (
-        "with: a Run without labels; a Pod without a creation time",
-        "hook score(self, pod): return pod.created.minute  # here",
-    ),
     "a mistake that only an old Pod shows": (
         "with: a Run without labels; a Pod that is ten years old",
         """

@@ -102,7 +102,10 @@ MISTAKES = {
     "the labels of a Pod's Runs": ("in pod.targets", reject_if("any(run.labels for run in pod.runs)")),
     "another attribute of a Pod's Runs": ("known are", reject_if("any(run.size for run in pod.runs)")),
     "a misspelt attribute": ("did you mean created?", reject_if("run.created_at", "run")),
-    "a count of a usage": ("of(label, value)", "hook admit(self, namespace_usage): namespace_usage.count()"),
+    "a count of a usage": ("two strings", "hook admit(self, namespace_usage): namespace_usage.count()"),
+    "a selector for a usage": ("two strings", "hook admit(self, cluster_usage): cluster_usage.of(object())"),
+    "no text for a usage": ("two strings", 'hook admit(self, cluster_usage): cluster_usage.of("a", None)'),
+    "the spec of a Pod": ('Watch("pods"', reject_if("pod.spec")),
     "a map as the state": (
         "a tuple or a frozenset",
         'hook prefilter(self, labels): return map(str.strip, labels.get("avoid", "").split("."))\n'
@@ -188,11 +191,11 @@ def test_an_iterator_that_nothing_uses_up_passes(checked, body):
         ("filter(self, now)", "take `snapshot`, and read snapshot.now"),
         ("filter(self, pods)", "in admit; take `pod` for the Pod that is judged"),
         (
-            "prefilter(self, pods)",
-            "read snapshot.pods.values(), which has only the Pods of the Run's Runtime; to count the Runs of"
+            "admit(self, pods)",
+            "it has only the Pods of the Run's Runtime, so to count the Runs of"
             " all Runtimes, take `node` in filter or score, or `namespace_usage` or `cluster_usage` in admit",
         ),
-        ("reserve(self, pods)", "did you mean pod?"),
+        ("reserve(self, pods)", "take `pod` for the Pod that is judged"),
     ],
 )
 def test_a_parameter_that_is_a_part_of_the_snapshot_names_the_snapshot(checked, hook, hint):
@@ -203,7 +206,10 @@ def test_a_parameter_that_is_a_part_of_the_snapshot_names_the_snapshot(checked, 
 @pytest.mark.parametrize(
     ("hook", "detail"),
     [
-        ("queue_key(self): return 0", "a Run's key is computed once, and again only if its labels change"),
+        (
+            "queue_key(self): return 0",
+            "a Run's key is computed once, and again only if its labels or annotations change",
+        ),
         pytest.param(
             "reserve(self): pass", "the scheduler reuses none of its results", marks=pytest.mark.heavy
         ),

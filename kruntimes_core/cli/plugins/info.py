@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 _DOCUMENT_VERSION = "kruntimes.io/plugin-info/v1"
 _NEVER_REUSED = {
-    "queue_key": "for each attempt of a Run, and when its labels change",
+    "queue_key": "for each attempt of a Run, and when its labels or an annotation that it reads change",
     "group_key": "while Runs wait, for each group whose use or capacity has changed",
     "group_cost": "while Runs wait, for each group with active Runs whose use or capacity has changed",
     "admit": "in each cycle",
@@ -122,7 +122,7 @@ def _when_called(hook: str, names: tuple[str, ...], stateful: bool) -> str:
     if hook in _NEVER_REUSED:
         return _NEVER_REUSED[hook]
     each_pod = "" if hook == "prefilter" else ", for each Pod"
-    if stateful or "snapshot" in names:
+    if stateful or "snapshot" in names or "pods" in names:
         return f"in each cycle{each_pod}"
     return f"for each Run{each_pod}" if "run" in names else "when one of these is new"
 

@@ -9,7 +9,7 @@ from itertools import starmap
 from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.profile_queue import RunLine
-from kruntimes_core.engine.runs import RunEntry, Stage, pending_since
+from kruntimes_core.engine.runs import KeyedFor, RunEntry, Stage, pending_since
 from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
 from kruntimes_core.engine.scheduling_queue.flows import Flows
 from kruntimes_core.engine.scheduling_queue.passing import Passing
@@ -26,6 +26,7 @@ from kruntimes_core.engine.watched_values import WatchedValues
 from kruntimes_core.framework.competing_hookspecs import FLOW_ARGUMENTS
 from kruntimes_core.framework.hook_results import Urgent
 from kruntimes_core.framework.profile import ActivePlugin
+from kruntimes_core.framework.runtime.annotation_reads import AnnotationReads
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 from kruntimes_core.model.kept_values import Watched
 
@@ -63,6 +64,8 @@ class QueueKeys:
         """The key that `queue_key` returned most recently."""
         self.clashes = Clashes()
         """The pairs of keys that could not be compared, and are still to be reported."""
+        self.reads = AnnotationReads()
+        """The annotations that `queue_key` has read of any Run."""
 
     @property
     def watched(self) -> Watched:
@@ -72,9 +75,9 @@ class QueueKeys:
     def is_needed(self, entry: RunEntry) -> bool:
         """Return whether `queue_key` must be called for a Run before it is queued.
 
-        That is so if the Run has no key for its current attempt and labels. The result is always False if no
-        plugin orders the queue, if that plugin's watched objects are missing, or if the Run is not
-        `eligible`.
+        That is so if the Run has no key for its current attempt and labels, and for the annotations that the
+        hook has read. The result is always False if no plugin orders the queue, if that plugin's watched
+        objects are missing, or if the Run is not `eligible`.
         """
         if self._profiles.current.queue_plugin is None:
             return False
@@ -82,7 +85,12 @@ class QueueKeys:
         # can report what it is waiting for.
         if self._watched.for_queue_key.missing is not None:
             return False
-        has_current_key = entry.keyed_for is not None and entry.keyed_for == _keyed_for(entry)
+        keyed_for = entry.keyed_for
+        has_current_key = (
+            keyed_for is not None
+            and keyed_for.has_attempt_and_labels_of(entry.run)
+            and not self.reads.differ(keyed_for.annotations, entry.run.annotations)
+        )
         return not has_current_key and self._backoff.eligible(entry)
 
     def sort_later(self) -> None:
@@ -106,12 +114,13 @@ class QueueKeys:
     def queued_at(self, entry: RunEntry) -> datetime:
         """Return the time from which a Run that needs a key has waited, for its call of `queue_key`.
 
-        A Run whose key is outdated begins anew. It gets its key after the Runs that are waiting now, so with
-        its old time a plugin would take all of them to be as old.
+        A Run whose labels have changed begins anew. It gets its key after the Runs that are waiting now, so
+        with its old time a plugin would take all of them to be as old. A changed annotation keeps the time.
         """
         now = self._clock.now
-        if entry.keyed_for is not None:
-            return now.wall
+        keyed_for = entry.keyed_for
+        if keyed_for is not None:
+            return keyed_for.queued_at if keyed_for.has_attempt_and_labels_of(entry.run) else now.wall
         retry_due = self._backoff.retry_due(entry)
         if retry_due > entry.pending_since:
             return self._clock.wall_at(min(retry_due, now.ticks))
@@ -119,16 +128,18 @@ class QueueKeys:
             return pending_since(entry, now)
         return self._clock.wall_at(entry.pending_since)
 
-    def give(self, entry: RunEntry, plugin: ActivePlugin, value: object, without_last: bool) -> None:
+    def give(
+        self, entry: RunEntry, plugin: ActivePlugin, value: object, keyed_for: KeyedFor, without_last: bool
+    ) -> None:
         """Store the value that `queue_key` returned as the Run's sort key.
 
-        The key is valid for the Run's current attempt and labels. This does not queue the Run.
+        This does not queue the Run.
 
         without_last: see `QueueKey`.
         """
         group = self._profiles.group_of(entry.run)
         if isinstance(value, Urgent):
-            entry.set_order(by_urgency(value.level, entry.arrival), _keyed_for(entry))
+            entry.set_order(by_urgency(value.level, entry.arrival), keyed_for)
             self.passing.arrived(entry, group)
             return
         key = QueueKey(value, entry.run, self.clashes, without_last)
@@ -136,7 +147,7 @@ class QueueKeys:
             # The result is not needed. Comparing records a clash, even if the two Runs never wait together.
             key.less_than(self._latest_key)
         self._latest_key = key
-        entry.set_order(by_key(key, entry.arrival), _keyed_for(entry))
+        entry.set_order(by_key(key, entry.arrival), keyed_for)
         self.passing.arrived(entry, group)
         uses_flows = not FLOW_ARGUMENTS.isdisjoint(plugin.hooks["queue_key"].names)
         if uses_flows:
@@ -193,14 +204,10 @@ class QueueKeys:
         self._greatest_key = None
         self._latest_key = None
         self.clashes = Clashes()
+        self.reads = AnnotationReads()
         self.passing.clear()
         self._greatest_keys = BoundedCache(_KEYS_BYTES, KIB)
         self._greatest_in_order = BoundedCache(_KEYS_BYTES, KIB)
         self.flows = Flows()
         for entry in entries:
             entry.set_order(by_arrival(entry.arrival), None)
-
-
-def _keyed_for(entry: RunEntry) -> tuple[object, ...]:
-    """Return the parts of a Run whose change makes its queue key outdated."""
-    return (entry.run.attempt, entry.run.labels)

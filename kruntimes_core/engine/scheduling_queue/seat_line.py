@@ -9,7 +9,7 @@ unknown, so such a claimant is ready whenever the sum differs from the one that 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Set
+from collections.abc import Iterator, Set
 from dataclasses import dataclass
 from itertools import islice
 from math import inf
@@ -24,6 +24,7 @@ from kruntimes_core.engine.scheduling_queue.queue_sort import urgency_of
 from kruntimes_core.engine.scheduling_queue.seat_row import SeatRow
 from kruntimes_core.framework.runtime.admission import Demand, Seat, UsageReads
 from kruntimes_core.model.need import Need
+from kruntimes_core.model.usage import Total
 
 
 @dataclass(slots=True)
@@ -234,12 +235,12 @@ class SeatLine:
         return is_ready
 
     def _used_now(self) -> int:
-        return self._sum().get(self.seat.resource, 0) if self.seat.resource else 0
+        return self._sum().amounts.get(self.seat.resource, 0) if self.seat.resource else 0
 
-    def _sum(self) -> Mapping[str, int]:
+    def _sum(self) -> Total:
         namespace, label, value, _ = self.seat
         usage = self._cache.cluster_usage() if namespace is None else self._cache.usage(namespace)
-        return usage.of(label, value)
+        return usage._total(label, value)
 
 
 def _need_of(claim: SeatClaim, seat: Seat) -> Need:
@@ -256,5 +257,5 @@ def _need_of(claim: SeatClaim, seat: Seat) -> Need:
     return Need({"seen": _fingerprint(seen), "negated seen": -_fingerprint(seen)})
 
 
-def _fingerprint(amounts: Mapping[str, int]) -> int:
-    return hash(frozenset(amounts.items()))
+def _fingerprint(total: Total) -> int:
+    return hash((frozenset(total.amounts.items()), total.runs))

@@ -1,4 +1,4 @@
-"""Explains an `AttributeError` about an argument of a hook in the terms of the plugin API."""
+"""Explains a missing attribute of a hook's argument, or a wrong call of a usage, in the terms of the API."""
 
 from __future__ import annotations
 
@@ -10,14 +10,21 @@ from kruntimes_core.model.messages import did_you_mean
 
 _CORE_PREFIX = "kruntimes_core."
 _SUMS = 'of(label, value), which sums the requests of the Runs with that label, or of("", "") for all Runs'
+_USAGE_METHODS = ("Usage.of()", "Usage.count()")
+"""How the message of a `TypeError` begins if one of these methods got wrong arguments."""
+_USAGE_ARGUMENTS = (
+    'give a label and its value as two strings, as in of("tenant", "a") or count("tenant", "a");'
+    ' ("", "") stands for all Runs'
+)
 _ALTERNATIVES: dict[tuple[type, str], str] = {
     (public.RuntimePod, "metadata"): "pod.labels, pod.annotations or pod.name",
-    (public.RuntimePod, "spec"): "pod.node or pod.capacity",
+    (public.RuntimePod, "spec"): (
+        'pod.node or pod.capacity, or read the spec through Watch("pods", selector="runtime", keep=...)'
+    ),
     (public.RuntimePod, "status"): "pod.available or pod.usage",
     (public.Run, "metadata"): "run.labels, run.annotations or run.name",
     (public.Run, "spec"): "run.request, run.runtime or run.timeout, or take `spec` in prefilter",
     (public.Run, "status"): "run.attempt",
-    (public.Usage, "count"): _SUMS,
     (public.Usage, "total"): _SUMS,
 }
 """What a hook reads instead of the names that authors expect, and that resemble no real attribute."""
@@ -31,8 +38,14 @@ class MissingAttribute(NamedTuple):
 
 
 def missing_attribute(error: BaseException) -> MissingAttribute | None:
-    """Explain the error if it is about an attribute that one of the scheduler's objects lacks."""
+    """Explain the error if it is about an attribute that one of the scheduler's objects lacks.
+
+    A call of a method of `Usage` with wrong arguments is explained too.
+    """
     # Only exact types are accepted, so that no code of the plugin runs here.
+    if type(error) is TypeError and error.args and type(error.args[0]) is str:
+        text = error.args[0]
+        return MissingAttribute(text, _USAGE_ARGUMENTS) if text.startswith(_USAGE_METHODS) else None
     if type(error) is not AttributeError or type(error.name) is not str:
         return None
     name = error.name

@@ -469,7 +469,6 @@ def _pod_variants(vocabulary: Vocabulary) -> Iterator[_Variant]:
         yield _Variant(f"{state}, {load.description}", load.arguments | metadata)
     yield _Variant("that is ten years old", {"created": NOW - OLD_AGE})
     yield _Variant("created by a clock that is ahead", {"created": NOW + timedelta(minutes=1)})
-    yield _Variant("without a creation time", {"created": None})
 
 
 def _busy_variant(runs: int, slots: int) -> _Variant:

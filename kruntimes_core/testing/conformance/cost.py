@@ -101,7 +101,7 @@ def check_cost(trial: Trial, played: Sequence[CaseResults], attributes: Collecti
 def describe_no_reuse(plugin: ActivePlugin) -> str:
     """Say why a check of reused results is skipped. A queue key is kept, but those checks do not cover it."""
     if "queue_key" in plugin.hooks:
-        return "a Run's key is computed once, and again only if its labels change"
+        return "a Run's key is computed once, and again only if its labels or annotations change"
     return "the scheduler reuses none of its results"
 
 
@@ -241,7 +241,10 @@ def _costly_arguments(plugin: ActivePlugin) -> list[tuple[str, str]]:
     """Return each `(hook, argument)` that keeps the scheduler from reusing results for other Runs."""
     hooks = [hook for hook in _CACHED_HOOKS if hook in plugin.hooks]
     return [
-        (hook, name) for hook in hooks for name in ("run", "snapshot") if name in plugin.hooks[hook].names
+        (hook, name)
+        for hook in hooks
+        for name in ("run", "snapshot", "pods")
+        if name in plugin.hooks[hook].names
     ]
 
 
@@ -253,7 +256,7 @@ def _why_not_reused(plugin: ActivePlugin) -> str:
 
 
 def _check_unused_arguments(trial: Trial) -> None:
-    """Warn of each cached hook that takes `run` or `snapshot` but never uses it."""
+    """Warn of each cached hook that takes `run`, `snapshot` or `pods` but never uses it."""
     for hook, name in _costly_arguments(trial.plugin):
         code = code_of(trial.plugin.hooks[hook].function)
         if code is None or name in code.co_cellvars:

@@ -21,11 +21,12 @@ def note_habits(trial: Trial, played: Sequence[CaseResults], attributes: Set[str
 
     attributes: the names of the attributes that the plugin's code reads.
     """
-    if "snapshot" in trial.parameters and "node" in attributes:
+    if not trial.parameters.isdisjoint({"snapshot", "pods"}) and "node" in attributes:
         read = _read_of_other_pods(trial, played)
         if "node" in read and read & {"usage", "targets", "runs", "latest_ends"}:
+            source = "pods" if "pods" in trial.parameters else "snapshot.pods"
             trial.report.note(
-                "reads the Nodes of snapshot.pods, which has only the Pods of the Run's Runtime: to count"
+                f"reads the Nodes of {source}, which has only the Pods of the Run's Runtime: to count"
                 " all Runs of a Node, take `node` in filter or score, and read node.targets"
             )
     if "attempt" in attributes and _reads_attempt_of_run(trial):

@@ -28,7 +28,7 @@ from kruntimes_core.testing.conformance.situations import (
 from kruntimes_core.testing.conformance.trial import NO_RESULT, CaseResults, Trial, brief
 
 _LATER = timedelta(days=3, hours=12)
-_CHANGING_ARGUMENTS = frozenset({"workspace", "targets", "snapshot", "watched"})
+_CHANGING_ARGUMENTS = frozenset({"workspace", "targets", "snapshot", "pods", "watched"})
 """The arguments of `prefilter` and `admit` that change while a Run waits."""
 FORGOTTEN_AFTER = timedelta(weeks=5)
 """After this time, a `reserve` that takes `now` is expected to have forgotten a start."""
@@ -109,7 +109,7 @@ def check_retry_at(trial: Trial, results: CaseResults) -> None:
     """Warn if a rejection by `filter` ends with time but has no `retry_at`."""
     case = results.case
     plugin = trial.plugin
-    if plugin.stateful or not any("snapshot" in hook.names for hook in plugin.hooks.values()):
+    if plugin.stateful or not any(hook.takes_snapshot for hook in plugin.hooks.values()):
         return
     lasting = [pod for pod in case.pods if getattr(results.verdicts.get(pod.name), "retry_at", True) is None]
     later = case.later(_LATER)
@@ -355,7 +355,7 @@ class Reservations:
     def _reusable_results(self) -> object:
         """Call `filter` and `score` and return their results, or None if the scheduler reuses none."""
         trial = self._trial
-        if trial.plugin.stateful or any("snapshot" in hook.names for hook in trial.plugin.hooks.values()):
+        if trial.plugin.stateful or any(hook.takes_snapshot for hook in trial.plugin.hooks.values()):
             return None
         results = trial.decide(self._case, trial.call("prefilter", self._case), [self._pod])
         return results.verdicts, trial.own.contents(results.scores)

@@ -37,7 +37,7 @@ def note_foreign_keys(trial: Trial, cases: Sequence[Case], attributes: Collectio
 
     attributes: the names of the attributes that the plugin's code reads.
     """
-    if trial.parameters.isdisjoint({"pod", "snapshot"}):
+    if trial.parameters.isdisjoint({"pod", "pods", "snapshot"}):
         return
     # Each Run meets an idle and a busy Pod for each variant of the labels and annotations.
     variants = {case.about_pods[pod.name]: pod for case in cases for pod in case.pods if _foreign_keys(pod)}

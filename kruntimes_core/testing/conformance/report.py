@@ -63,8 +63,8 @@ class Check(StrEnum):
     hooks take 20 s over all test objects. Warns if a hook loops over a whole watch of Runs, Events or Pods.
     """
     REUSE = "reuse"
-    """Warns if a hook takes `run` or `snapshot` without using it, if Runs cannot share the state of
-    `prefilter`, or if `keep` returns a whole object or a heartbeat.
+    """Warns if a hook takes `run`, `snapshot` or `pods` without using it, if Runs cannot share the state
+    of `prefilter`, or if `keep` returns a whole object or a heartbeat.
     """
     TEMPLATE = "template"
     """Warns if the code still has the comment with which `plugins new` marks its example rule."""

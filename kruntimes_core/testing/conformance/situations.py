@@ -20,7 +20,7 @@ from kruntimes_core.model.hold import Hold
 from kruntimes_core.model.pod import Capacity, RuntimePod, offers_capacity
 from kruntimes_core.model.resources import ResourceMap
 from kruntimes_core.model.run import Request, Run
-from kruntimes_core.model.usage import NO_USAGE, Usage, added
+from kruntimes_core.model.usage import NO_USAGE, Total, Usage, added
 from kruntimes_core.testing.conformance.cases import Case
 from kruntimes_core.testing.conformance.watched_objects import Texts
 
@@ -77,9 +77,14 @@ class _Amounts(Texts):
 
 
 class _ObservedUsage(ReadUsage):
-    def of(self, label: str, value: str) -> Mapping[str, Any]:
-        amounts: Mapping[str, Any] = super().of(label, value)
-        return MappingProxyType(_Amounts(amounts))
+    def _total(self, label: str, value: str) -> Total:
+        total = super()._total(label, value)
+        amounts: Mapping[str, Any] = total.amounts
+        observed: Mapping[str, Any] = MappingProxyType(_Amounts(amounts))
+        return Total(observed, total.runs)
+
+
+_ObservedUsage.__name__ = Usage.__name__
 
 
 def _usage_arguments(usage: Usage) -> dict[str, Any]:

@@ -38,6 +38,7 @@ from kruntimes_core.model.kept_values import frozen_value
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.node import Node
 from kruntimes_core.model.pod import RuntimePod
+from kruntimes_core.model.snapshot import pods_taking_runs
 from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS
 from kruntimes_core.testing.conformance import situations
 from kruntimes_core.testing.conformance.cases import NODES, Case
@@ -219,6 +220,8 @@ class Trial:
         given = case.arguments | {"pod": pod, "watched": watched.value} | more
         if pod is not None and "node" in self.plugin.hooks[hook].names:
             given["node"] = case.node_of(pod)
+        if "pods" in self.plugin.hooks[hook].names:
+            given["pods"] = pods_taking_runs(case.snapshot)
         arguments = [given[name] for name in self.plugin.hooks[hook].names]
         example = f"the scores {brief(list(more['scores']))}" if "scores" in more else case.example(pod)
         if more.get("situation"):
@@ -341,7 +344,7 @@ class Trial:
         location = self.own.location(*own[-1]) if own else self.location(hook)
         check = self.blamed
         missing = missing_attribute(error)
-        described = f"AttributeError: {missing.problem}" if missing else plugin_calls.describe(error)
+        described = f"{type(error).__name__}: {missing.problem}" if missing else plugin_calls.describe(error)
         has_advice = isinstance(error, JudgedRunLookupError | RefusedLookupError)
         general = "" if has_advice else GENERAL_ADVICE
         advice = missing.advice if missing else general
@@ -353,7 +356,10 @@ class Trial:
         elif isinstance(error, InvalidRun):
             advice = "only prefilter may raise InvalidRun"
         elif hook == "keep" and isinstance(error, ValueError | ArithmeticError):
-            advice = "a field may have any text, so also handle a value that cannot be converted or used"
+            advice = (
+                "a field may have any text, so also handle a value that cannot be converted or used: catch"
+                " the error and keep the text, so that a hook can report it in a Reject"
+            )
         elif hook == "keep":
             advice = (
                 "use get for a field that may be missing, and return None for an object that is of no use"

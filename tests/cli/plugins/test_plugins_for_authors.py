@@ -237,7 +237,7 @@ def test_the_tests_of_new_packages_pass_inside_another_project(plugins: Plugins,
         text=True,
         check=False,
     )
-    assert "= 165 passed in " in done.stdout, done.stdout + done.stderr
+    assert "= 166 passed in " in done.stdout, done.stdout + done.stderr
     assert done.stdout.partition("::")[2].startswith("test_the_host_lists_it PASSED")
 
 

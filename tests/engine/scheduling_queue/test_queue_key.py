@@ -1,4 +1,4 @@
-"""`queue_key` is called in order of arrival, and again only for a new attempt, labels or plugin."""
+"""`queue_key` is called in order of arrival, and again only if what it depends on has changed."""
 
 from __future__ import annotations
 
@@ -119,6 +119,35 @@ def test_queue_key_is_called_again_only_for_a_new_attempt_or_new_labels(asked: A
     scheduler.change("r", status={"attempt": 2})
     scheduler.settle()
     assert len(asked) == 3
+
+
+@pytest.mark.parametrize("during_the_call", [False, True])
+def test_an_annotation_that_was_read_gives_a_new_key_with_the_same_queued_at(during_the_call: bool) -> None:
+    times: Asked = []
+
+    def by_deadline(run: Run, queued_at: Any) -> str:
+        times.append((run.name, queued_at))
+        return run.annotations.get("deadline", "5")
+
+    scheduler = scheduler_of(by_deadline)
+    scheduler.run("a")
+    scheduler.run("b")
+    scheduler.observe()
+    scheduler.finish(scheduler.take())
+    work = scheduler.take()
+    if not during_the_call:
+        scheduler.finish(work)
+        scheduler.settle()
+        scheduler.advance(10)
+    scheduler.change("a", metadata={"annotations": {"note": "x"}})
+    scheduler.change("b", metadata={"annotations": {"deadline": "1"}})
+    scheduler.observe()
+    if during_the_call:
+        scheduler.finish(work)
+    scheduler.settle()
+    assert [name for name, _ in times] == ["a", "b", "b"]
+    assert times[1] == times[2]
+    assert placed_one_by_one(scheduler, ["a", "b"]) == ["b", "a"]
 
 
 def test_a_run_whose_key_grew_while_it_waits_goes_behind_the_others_of_its_class(asked: Asked) -> None:

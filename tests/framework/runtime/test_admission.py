@@ -42,7 +42,7 @@ def test_after_a_rejection_only_quotas_are_called_and_what_they_read_wakes_no_ru
         lambda cluster_usage: cluster_usage.of("licence", "solver") or Reject("Second"),
     )
     assert outcome.waiting_message.reason == "First"
-    assert list(outcome.usage_reads) == [("team-a", "tenant", "a")]
+    assert list(outcome.usage_reads.direct) == [("team-a", "tenant", "a")]
 
 
 def test_a_plugin_that_raises_admits_nothing():
@@ -60,12 +60,20 @@ def test_reads_stay_valid_until_one_of_the_sums_differs(later, valid):
     assert usage.reads.is_valid_for("team-a", usage_of(*later)) is valid
 
 
+def test_a_count_is_outdated_although_the_sum_of_the_requests_is_the_same():
+    large = usage_of().changed_by({"tenant": "a"}, {"runs": 2}, 1)
+    usage = ReadUsage(large, "team-a", UsageReads())
+    assert [usage.count("tenant", "a"), usage.count("tenant", ""), usage.count("", "")] == [1, 0, 1]
+    assert usage_of("a", "a").of("tenant", "a") == large.of("tenant", "a") == {"runs": 2}
+    assert not usage.reads.is_valid_for("team-a", usage_of("a", "a"))
+
+
 def test_a_read_of_a_changed_copy_is_recorded_as_a_read_of_the_real_usage():
     usage = copy = ReadUsage(usage_of("a"), "team-a", UsageReads())
     for _ in range(2):
         copy = copy.changed_by({"tenant": "a"}, {"runs": 1}, 1)
     assert copy.of("tenant", "a") == {"runs": 3}
-    assert usage.reads == {("team-a", "tenant", "a"): {"runs": 1}}
+    assert usage.reads == {("team-a", "tenant", "a"): ({"runs": 1}, 1)}
 
 
 def test_watched_cannot_be_read_after_the_call_because_no_change_would_wake_the_run():

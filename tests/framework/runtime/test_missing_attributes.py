@@ -24,7 +24,7 @@ VIEW = RunReads().view(make_run("a"), "Rule")
         (ReadUsage(NO_USAGE, None, UsageReads()), "off", "Usage", "; did you mean of?"),
         (
             ReadUsage(NO_USAGE, None, UsageReads()),
-            "count",
+            "total",
             "Usage",
             "; use an attribute such as of(label, value), which sums the requests of the Runs with that"
             ' label, or of("", "") for all Runs',
