@@ -312,11 +312,14 @@ def test_a_reload_keeps_the_seats_and_the_patience():
     assert site.has_started("small")
 
 
-def test_nothing_is_left_of_the_lines_when_the_runs_are_gone():
+@pytest.mark.parametrize("leads", [True, False])
+def test_nothing_is_left_of_the_lines_when_the_runs_are_gone(leads):
     site = Site()
     site.fill(1)
     site.submit("deploy", slots=4, priority=5)
     site.submit("small", namespace="b")
+    if not leads:
+        site.engine.stand_down(site.now)
     for name, namespace in site.namespaces.items():
         site.delete(name, namespace)
     site.settle()
