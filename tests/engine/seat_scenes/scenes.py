@@ -292,6 +292,10 @@ class SeatScene(BusyScheduler):
     def _beat(self):
         """No Pod needs heartbeats, and their timer would take most of the time."""
 
+    def step(self):
+        """Send each bind before the next plan, so that the judge sees them in the order of the decisions."""
+        return self.deliver() or self.send() or super().step()
+
     def work_once(self):
         work = super().work_once()
         self._works += work is not None
