@@ -26,13 +26,13 @@ class Splits:
 
     def add(self, waiting: EquivalenceClass) -> None:
         """Record a new class."""
-        if waiting.dependencies.filters_take_run:
+        if waiting.dependencies.reads_runs:
             by_parts = self._classes.setdefault(_needs(waiting.key), {})
             by_parts.setdefault(_parts(waiting.key), set()).add(waiting)
 
     def remove(self, waiting: EquivalenceClass) -> None:
         """Record that a class is gone. If it was the last from before a read, restart the later paces."""
-        if not waiting.dependencies.filters_take_run:
+        if not waiting.dependencies.reads_runs:
             return
         needs = _needs(waiting.key)
         parts = _parts(waiting.key)

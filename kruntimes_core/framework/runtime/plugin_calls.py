@@ -19,6 +19,7 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from itertools import chain
 from numbers import Integral, Real
+from operator import itemgetter
 from pathlib import PurePath
 from typing import Any
 
@@ -57,7 +58,7 @@ FILTER = ("pod", "state", "run", "snapshot", "watched")
 NORMALIZE = ("scores", "state", "run", "snapshot")
 RESERVE = ("pod", "state", "run", "dry_run", "now")
 UNRESERVE = ("pod", "state", "run", "bound", "dry_run")
-ADMIT = ("state", "namespace_usage", "cluster_usage", "watched", "namespace", "runtime", "now")
+ADMIT = ("state", "namespace_usage", "cluster_usage", "watched", "run", "now")
 POSTFILTER = ("run", "hold", "holds", "candidates", "now", "durations", "watched", "replaceable")
 GROUP = ("group", "used", "capacity", "watched")
 QUEUE_KEY = (
@@ -77,19 +78,24 @@ QUEUE_KEY = (
 def positional(hook: Hook, canonical: Sequence[str]) -> Callable[..., Any]:
     """Return a function that takes all `canonical` arguments, and calls `hook` with those that it takes.
 
-    The argument `node` follows from the Pod, so callers do not pass it.
+    Callers do not pass the arguments that follow from the Pod or the Run, such as `node` and `labels`.
     """
-    if "node" in hook.names:
-        with_node = [(*canonical, "node").index(name) for name in hook.names]
-        pod_index = canonical.index("pod")
-
-        def call_with_node(*arguments: Any) -> Any:
-            given = (*arguments, node_of(arguments[pod_index]))
-            return hook.function(*[given[index] for index in with_node])
-
-        return call_with_node
+    if any(name not in canonical for name in hook.names):
+        getters = [_getter(name, canonical) for name in hook.names]
+        return lambda *arguments: hook.function(*[get(arguments) for get in getters])
     indexes = [canonical.index(name) for name in hook.names]
     return lambda *arguments: hook.function(*[arguments[index] for index in indexes])
+
+
+def _getter(name: str, canonical: Sequence[str]) -> Callable[[Sequence[Any]], Any]:
+    """Return a function that gets the argument of this name from the `canonical` ones."""
+    if name in canonical:
+        return itemgetter(canonical.index(name))
+    if name == "node":
+        pod = canonical.index("pod")
+        return lambda arguments: node_of(arguments[pod])
+    run = canonical.index("run")
+    return lambda arguments: getattr(arguments[run], name)
 
 
 def plugin_error(plugin: ActivePlugin, hook: str, error: BaseException, pod: str = "") -> PluginError:

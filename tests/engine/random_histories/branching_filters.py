@@ -1,7 +1,8 @@
 """Filters that take `run`, and read other parts of it in each of their branches.
 
 A filter is written as a rule, which is ACCEPT, REJECT or `(question, rule if yes, rule if no)`. It takes
-`state`, `watched` or `snapshot` only if one of its questions needs that.
+`state`, `watched` or `snapshot` only if one of its questions needs that. Most of the filters that read only
+labels and requests take `labels` and `request` instead of `run`, so that Runs share their results.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ REJECT = "reject"
 _OPENS_AT = NOW + timedelta(seconds=10)
 _TEAM_X = matching(team="x")
 
-OF_THE_RUN = {
+OF_THE_PARTS = {
     "team x": lambda call: call.run.labels.get("team") == "x",
     "app a": lambda call: call.run.labels["app"] == "a",
     "has a pool": lambda call: "pool" in call.run.labels,
@@ -36,18 +37,22 @@ OF_THE_RUN = {
     "satisfies": lambda call: call.run.labels.satisfies(_TEAM_X),
     "any label x": lambda call: "x" in call.run.labels.values(),
     "many labels": lambda call: len(call.run.labels) > 1,
+    "request": lambda call: "gpu" in call.run.request,
+    "slots": lambda call: call.run.request["runs"] > 1,
+    "cached by team": lambda call: call.has_x((call.run.labels.get("team"),)),
+    "cached by labels": lambda call: call.has_team(call.run.labels),
+}
+OF_THE_REST = {
     "annotation": lambda call: call.run.annotations.get("team") == "x",
     "any annotation": lambda call: bool(call.run.annotations),
     "copied annotations": lambda call: dict(call.run.annotations) == {"team": "x"},
     "timeout": lambda call: call.run.timeout is not None,
     "short stay": lambda call: call.run.longest_stay == timedelta(seconds=5),
-    "request": lambda call: "gpu" in call.run.request,
     "attempt": lambda call: call.run.attempt > 1,
     "workspace": lambda call: call.run.workspace is not None,
-    "cached by team": lambda call: call.has_x((call.run.labels.get("team"),)),
-    "cached by labels": lambda call: call.has_team(call.run.labels),
     "name": lambda call: call.run.name[-1] in "13579",
 }
+OF_THE_RUN = OF_THE_PARTS | OF_THE_REST
 OF_OTHER_THINGS = {
     "pool x": lambda call: call.pod.labels.get("pool") == "x",
     "pool y": lambda call: call.pod.labels.get("pool") == "y",
@@ -76,12 +81,16 @@ def draw_rule(random: Random, depth: int = 2) -> Rule:
 def branching_filter(name: str, rule: Rule) -> ActivePlugin:
     """Return a plugin whose filter follows the rule. Its own caches outlive a worker, as a module's would."""
     asked = _questions_of(rule)
-    names = ("run", "pod", *(extra for extra in ("state", "watched", "snapshot") if extra in asked))
+    takes_parts = asked.isdisjoint(OF_THE_REST) and len(repr(rule)) % 4 != 0
+    of_the_run = ("labels", "request") if takes_parts else ("run",)
+    names = (*of_the_run, "pod", *(extra for extra in ("state", "watched", "snapshot") if extra in asked))
     has_x = lru_cache(lambda values: "x" in values)
     has_team = lru_cache(lambda labels: "team" in labels)
 
     def decide(*arguments: Any) -> Reject | None:
         call = SimpleNamespace(has_x=has_x, has_team=has_team, **dict(zip(names, arguments, strict=True)))
+        if takes_parts:
+            call.run = SimpleNamespace(labels=call.labels, request=call.request)
         branch = rule
         retry_at = None
         while isinstance(branch, tuple):

@@ -35,9 +35,9 @@ REFUSED = [
     ("@hookimpl\ndef filter(self, pood): ...", "'pood', which this hook does not provide: did you mean pod?"),
     (
         "@hookimpl\ndef score(self, zone): ...",
-        "'zone', which this hook does not provide: known are node, pod, run, snapshot, state",
+        "'zone', which this hook does not provide: known are labels, namespace, node, pod, request, run,",
     ),
-    ("@hookimpl\ndef filter(self, pod, labels): ...", "does not provide: take it in prefilter"),
+    ("@hookimpl\ndef filter(self, pod, affinity): ...", "does not provide: take it in prefilter"),
     ("@hookimpl\ndef filter(self, bound): ...", "filter takes an argument 'bound'"),
     ("@hookimpl\ndef filter(pod): ...", "filter is a method without self"),
     ("@hookimpl\ndef filter(): ...", "filter is a method without self"),
