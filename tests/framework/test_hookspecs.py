@@ -10,6 +10,7 @@ from kruntimes_core.framework import hookspecs
 from kruntimes_core.framework.competing_hookspecs import CompetingHooks
 from kruntimes_core.framework.hookspecs import SchedulerHooks, argument_names, hook_names
 
+PARTS = ("labels", "request", "namespace", "runtime")
 # The arguments that each hook may name (docs/reference/plugin-api.md).
 PROMISED = {
     "queue_key": (
@@ -23,6 +24,7 @@ PROMISED = {
         "overtaken",
         "durations",
         "watched",
+        *PARTS,
     ),
     "group_key": ("group", "used", "capacity", "watched"),
     "group_cost": ("group", "used", "capacity", "watched"),
@@ -40,12 +42,23 @@ PROMISED = {
         "spec",
         "pods",
     ),
-    "admit": ("state", "namespace_usage", "cluster_usage", "watched", "namespace", "runtime", "now"),
-    "filter": ("pod", "state", "run", "snapshot", "watched", "node"),
+    "admit": (
+        "state",
+        "namespace_usage",
+        "cluster_usage",
+        "watched",
+        "namespace",
+        "runtime",
+        "now",
+        "labels",
+        "request",
+        "run",
+    ),
+    "filter": ("pod", "state", "run", "snapshot", "watched", "node", *PARTS),
     "postfilter": ("run", "hold", "holds", "candidates", "now", "durations", "watched", "replaceable"),
-    "score": ("pod", "state", "run", "snapshot", "watched", "node"),
-    "normalize": ("scores", "state", "run", "snapshot"),
-    "reserve": ("pod", "state", "run", "dry_run", "now"),
+    "score": ("pod", "state", "run", "snapshot", "watched", "node", *PARTS),
+    "normalize": ("scores", "state", "run", "snapshot", *PARTS),
+    "reserve": ("pod", "state", "run", "dry_run", "now", *PARTS),
     "unreserve": ("pod", "state", "run", "bound", "dry_run"),
 }
 
