@@ -1,5 +1,7 @@
 """`check` points out rules that keep the contract, but do not do what their author probably means."""
 
+import textwrap
+
 import pytest
 
 from kruntimes_core.testing.conformance import Check, CheckStatus
@@ -13,6 +15,19 @@ def test_a_resource_that_no_pod_can_advertise_fails_with_the_advice_of_its_error
     (finding,) = checked(reject_if('pod.free("nvidia.com/gpu")')).findings()
     assert "such as 'gpu' for 'nvidia.com/gpu'" in finding.problem
     assert not finding.advice
+
+
+def test_a_queue_key_that_is_a_time_without_a_zone_is_found(checked):
+    deadline = """
+    hook queue_key(self, run, queued_at):
+        from datetime import datetime
+        try:
+            return datetime.fromisoformat(run.annotations.get("deadline", ""))
+        except ValueError:
+            return queued_at
+    """
+    (finding,) = checked(textwrap.dedent(deadline)).findings()
+    assert "can't compare offset-naive and offset-aware" in finding.problem
 
 
 # Notes

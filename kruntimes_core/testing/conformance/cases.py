@@ -386,9 +386,9 @@ def _metadata_variants(vocabulary: Vocabulary, rng: Random) -> Iterator[_Variant
             yield _metadata_variant({key: values[0]})
         for _ in range(_RANDOM_COMBINATIONS):
             yield _metadata_variant({key: rng.choice(values) for key in keys})
-    # An annotation can have values that no label can have.
+    # An annotation can have values that no label can have. People often leave the zone out of a time.
     for name in vocabulary.annotations:
-        for value in ("-1", "{ü\n"):
+        for value in ("-1", "{ü\n", "2026-01-03T09:00"):
             yield _metadata_variant({MetadataKey("annotations", name): value})
     for combination in vocabulary.combinations:
         yield _metadata_variant(dict(combination))

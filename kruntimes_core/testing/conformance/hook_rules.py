@@ -155,7 +155,7 @@ def check_admissions(trial: Trial, results: CaseResults) -> None:
         return  # the rejection says whether or when it ends
     elif _CHANGING_ARGUMENTS.isdisjoint(names):
         problem = "admit rejects a Run even if nothing is in use, and does not say that this is permanent"
-        advice = "return Reject(reason, permanent=True), so that its owner learns that waiting does not help"
+        advice = "give permanent=True if the Run alone is too much, so that its owner does not wait in vain"
         trial.report.warn(Check.ANSWERS, trial.location("admit"), problem, advice, example)
 
 

@@ -237,6 +237,17 @@ def test_a_plan_on_files_calls_a_reserve_without_dry_run_and_unreserves_at_its_e
     assert done.returncode == 2
 
 
+def test_files_that_could_not_be_active_together_are_each_checked(kruntimes: Command, rule: Path) -> None:
+    order = (
+        "from kruntimes_core import hookimpl\n@hookimpl\ndef queue_key(queued_at):\n    return queued_at\n"
+    )
+    for name in ("first.py", "second.py"):
+        rule.with_name(name).write_text(order)
+    checked = kruntimes("plugins", "check", "--plugin", "first.py", "--plugin", "second.py", "-o", "json")
+    assert [report["name"] for report in json.loads(checked.stdout)["plugins"]] == ["First", "Second"]
+    assert checked.returncode == 0
+
+
 def test_a_class_beside_a_top_level_hook_is_refused(kruntimes: Command, rule: Path) -> None:
     rule.write_text(RULE + "@hookimpl\ndef score(pod):\n    return 1\n")
     assert "the class Only would be ignored" in kruntimes(*PLAN, "--plugin", "rule.py").stderr
