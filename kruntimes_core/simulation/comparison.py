@@ -35,7 +35,7 @@ from kruntimes_core.simulation.figures import (
 from kruntimes_core.simulation.idle_settings import setting_lines
 from kruntimes_core.simulation.limit_use import highest
 from kruntimes_core.simulation.real_waits import real_wait_warnings
-from kruntimes_core.simulation.results import real_waits_by_tenant
+from kruntimes_core.simulation.results import absent_label_warnings, real_waits_by_tenant
 from kruntimes_core.simulation.simulation_format import RealWaits, Simulation, Waits, waits_from
 from kruntimes_core.simulation.workload import TENANT_LABEL
 
@@ -94,6 +94,7 @@ def comparison_document(
             *_tenant_label_warnings(a.documents[0], b.documents[0]),
             *_unplaced_warnings(a, b),
             *_setting_warnings(a, b),
+            *absent_label_warnings([*a.documents, *b.documents]),
             *(
                 f"A: {line}"
                 for line in real_wait_warnings(None if other_pods else real, real_by_tenant, placed)

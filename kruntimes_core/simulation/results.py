@@ -57,6 +57,7 @@ def result_of(
     document["settingsWithoutEffect"] = idle
     document["warnings"] = [
         *setting_lines([setting["message"] for setting in idle]),
+        *absent_label_warnings([document]),
         *real_wait_warnings(real, real_waits_by_tenant(document), document["runs"]["placed"]),
     ]
     return document
@@ -108,6 +109,14 @@ def real_waits_by_tenant(document: Simulation) -> dict[str | None, RealWaits]:
         if waits:
             by_tenant[row["tenant"]] = waits
     return by_tenant
+
+
+def absent_label_warnings(documents: Iterable[Simulation]) -> list[str]:
+    """Return a warning for each label of `--by` that no Run of these results has, as after a typo."""
+    rows = [row for document in documents for row in document.get("byLabel", ())]
+    present = {row["label"] for row in rows if row["value"]}
+    absent = dict.fromkeys(row["label"] for row in rows if row["label"] not in present)
+    return [f"no Run has the label {label}, so its only row is for all Runs" for label in absent]
 
 
 def duration_of(runs: Sequence[SimulatedRun]) -> float:

@@ -87,6 +87,14 @@ def test_by_adds_a_row_for_each_value(run):
     assert "'priority=10' is no name of a label" in run("simulate --by priority=10", 2).err
 
 
+@pytest.mark.parametrize("command", ["simulate", "compare default.yaml sorted.yaml"])
+def test_a_label_that_no_run_has_gets_a_warning(run, command):
+    out = run(f"{command} {ON_TRACE} --by priority --by priorty -o json").out
+    assert [line for line in json.loads(out)["warnings"] if "the label" in line] == [
+        "no Run has the label priorty, so its only row is for all Runs"
+    ]
+
+
 def test_a_comparison_shows_the_rows_of_a_label_even_if_they_are_equal_and_checks_them(run):
     condition = "--fail-if byLabel[priority=10].waitSeconds.max>1"
     shown = rows(run(f"compare default.yaml sorted.yaml {ON_TRACE} --by licence {condition}").out)
