@@ -250,6 +250,24 @@ def test_the_patience_doubles_each_time_and_is_ten_minutes_again_once_the_run_ha
     assert minutes_until_it_starts("small-3") == 10
 
 
+@pytest.mark.parametrize(("has_backlog", "minutes"), [(True, 20), (False, 10)])
+def test_a_doubled_patience_is_that_of_the_limit_until_no_run_waits_there(has_backlog, minutes):
+    site = Site()
+    site.fill(3)
+    site.submit("deleted", slots=4, priority=5)
+    site.advance(10 * MINUTE)
+    if has_backlog:
+        site.submit("backlog", slots=4)
+    site.delete("deleted", "a")
+    site.finish_run("old-0")
+    site.submit("deploy", slots=4, priority=5)
+    site.submit("small")
+    site.advance((minutes - 1) * MINUTE)
+    assert not site.has_started("small")
+    site.advance(MINUTE)
+    assert site.has_started("small")
+
+
 def test_more_urgent_runs_that_come_and_go_do_not_renew_the_patience_of_a_run():
     site = Site(slots=4)
     site.submit("parent")
