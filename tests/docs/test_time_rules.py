@@ -48,7 +48,7 @@ def test_an_example_passes_the_strict_checks(name: str, capsys) -> None:
 def test_the_rate_limit_forgets_a_tenant_whose_starts_no_longer_count() -> None:
     limit = RATE_LIMIT()
     for tenant, time in {"a": "09:00:00", "b": "09:00:30", "c": "09:01:00"}.items():
-        limit.reserve(tenant, utc(f"2026-01-05T{time}"), dry_run=False)
+        limit.reserve({"tenant": tenant}, utc(f"2026-01-05T{time}"), dry_run=False)
     assert list(limit.ends) == ["b", "c"]
 
 
@@ -95,7 +95,6 @@ def test_the_calls_of_the_rate_limit_grow_linearly_with_the_queue(profiles: Prof
     scheduler.settle()
     scheduler.advance(6 * runs)
     assert scheduler.usage() == {"runs": runs}
-    # One call for each Run is the `prefilter` that is repeated before its reservation.
     assert runs < len(calls) <= 5 * runs
     assert not scheduler.engine.counters.rescues
 

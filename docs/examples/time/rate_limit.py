@@ -7,25 +7,22 @@ PERIOD = timedelta(minutes=1)
 
 
 class RateLimit:
-    host_api = ">=1.3,<2"
+    host_api = ">=1.8,<2"
     reasons = {"RateLimited": "the rate limit of its tenant"}
 
     def __init__(self) -> None:
         self.ends: dict[str, list[datetime]] = {}  # for each tenant, when its latest starts stop counting
 
     @hookimpl
-    def prefilter(self, labels: LabelSet) -> str:
-        """Return the Run's tenant, which the other hooks get as `state`."""
-        return labels.get("tenant", "")
-
-    @hookimpl
-    def admit(self, state: str, now: datetime) -> Reject | None:
+    def admit(self, labels: LabelSet, now: datetime) -> Reject | None:
         """Reject the Run if its tenant has reached the limit, until the oldest start stops counting."""
-        ends = [end for end in self.ends.get(state, []) if end > now]
+        tenant = labels.get("tenant", "")
+        ends = [end for end in self.ends.get(tenant, []) if end > now]
         return Reject("RateLimited", retry_at=min(ends)) if len(ends) >= LIMIT else None
 
     @hookimpl
-    def reserve(self, state: str, now: datetime, dry_run: bool) -> None:
+    def reserve(self, labels: LabelSet, now: datetime, dry_run: bool) -> None:
         """Count a start for the tenant, and forget the tenants whose starts no longer count."""
         self.ends = {tenant: ends for tenant, ends in self.ends.items() if ends[-1] > now}
-        self.ends[state] = [*self.ends.get(state, []), now + PERIOD][-LIMIT:]
+        tenant = labels.get("tenant", "")
+        self.ends[tenant] = [*self.ends.get(tenant, []), now + PERIOD][-LIMIT:]

@@ -21,14 +21,11 @@ class LicenceSeats:
     watches = {"licences": Watch("configmaps", namespace="ops", keep=seats_in)}
 
     @hookimpl
-    def prefilter(self, labels: LabelSet) -> str:
-        return labels.get("licence", "")
-
-    @hookimpl
-    def admit(self, state: str, cluster_usage: Usage, watched: Any) -> Reject | None:
-        if not state:
+    def admit(self, labels: LabelSet, cluster_usage: Usage, watched: Any) -> Reject | None:
+        licence = labels.get("licence")
+        if not licence:
             return None
-        seats = watched["licences"].get(f"ops/{state}")
+        seats = watched["licences"].get(f"ops/{licence}")
         if not isinstance(seats, int):
-            return Reject("SeatsUnknown", detail=f"ops/{state} has {seats!r}")
-        return Reject("SeatsUsed") if cluster_usage.count("licence", state) >= seats else None
+            return Reject("SeatsUnknown", detail=f"ops/{licence} has {seats!r}")
+        return Reject("SeatsUsed") if cluster_usage.count("licence", licence) >= seats else None

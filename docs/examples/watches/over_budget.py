@@ -8,13 +8,11 @@ def tenants_in(config_map: Any) -> Any:
 
 
 class OverBudget:
+    host_api = ">=1.8,<2"
     reasons = {"OverBudget": "its tenant's budget to be raised"}
     watches = {"budgets": Watch("configmaps", namespace="ops", keep=tenants_in)}
 
     @hookimpl
-    def prefilter(self, labels: LabelSet) -> str | None:
-        return labels.get("tenant")
-
-    @hookimpl
-    def admit(self, state: str | None, watched: Any) -> Reject | None:
-        return Reject("OverBudget") if state in watched["budgets"].get("ops/budgets", ()) else None
+    def admit(self, labels: LabelSet, watched: Any) -> Reject | None:
+        over_budget = watched["budgets"].get("ops/budgets", ())
+        return Reject("OverBudget") if labels.get("tenant") in over_budget else None

@@ -124,7 +124,11 @@ def _when_called(hook: str, names: tuple[str, ...], stateful: bool) -> str:
     each_pod = "" if hook == "prefilter" else ", for each Pod"
     if stateful or "snapshot" in names or "pods" in names:
         return f"in each cycle{each_pod}"
-    return f"for each Run{each_pod}" if "run" in names else "when one of these is new"
+    if "run" in names:
+        return f"for each Run{each_pod}"
+    if hook != "prefilter" and ("labels" in names or "request" in names):
+        return "when what it reads is new"
+    return "when one of these is new"
 
 
 def _lines(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:

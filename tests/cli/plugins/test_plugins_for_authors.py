@@ -181,6 +181,9 @@ def test_a_new_package_requires_the_host_api_of_this_release(plugins: Plugins) -
     plugins("new", "least-filter", "--hook", "filter")
     shown = json.loads(plugins("info", "kruntimes-least-filter", "-o", "json")[1])
     assert shown["hostAPI"] == f">={HOST_API},<2"
+    assert shown["hooks"] == [
+        {"hook": "filter", "dependsOn": ["pod", "labels"], "called": "when what it reads is new"}
+    ]
 
 
 def test_one_point_of_a_new_scorer_outweighs_the_load(plugins: Plugins) -> None:

@@ -49,16 +49,24 @@ def cluster_with(path):
     return cluster
 
 
+def labels_of(number):
+    return {"tenant": "ab"[number % 2], "app": "shop", "repo": "shop", "job": str(number)}
+
+
 def plans_for_freed_slots(path, waiting):
     """Free slots of a full Pod until a Run is placed, and return the number of plans for each slot."""
     cluster = cluster_with(path)
     cluster.node("node-1", {"topology.kubernetes.io/zone": "a"})
+    # A filter's first read of a label costs one plan for each waiting Run, so let it see a free Pod before.
+    cluster.pods("former", runs=2)
+    assert cluster.place("early", labels=labels_of(0), source=SOURCE).pod
+    cluster.end("early")
+    cluster.delete_pod("former")
     cluster.pods("py-0", "py-1", runs=2)
     cluster.running("first", "second", on="py-0")
     cluster.running("third", "fourth", on="py-1")
     for number in range(waiting):
-        labels = {"tenant": "ab"[number % 2], "app": "shop", "repo": "shop", "job": str(number)}
-        cluster.submit(f"waiting-{number:02}", labels=labels, source=SOURCE)
+        cluster.submit(f"waiting-{number:02}", labels=labels_of(number), source=SOURCE)
     assert len(cluster.waiting) == waiting
 
     # Some examples keep the last slot of a Pod free, or need an empty Node, so they wait for further ends.
@@ -67,9 +75,9 @@ def plans_for_freed_slots(path, waiting):
         with patch.object(Runner, "plan", autospec=True, side_effect=Runner.plan) as plan:
             cluster.end(name)
         plans.append(plan.call_count)
-        if cluster.placed:
+        if len(cluster.waiting) < waiting:
             break
-    assert cluster.placed, "the plugin rejects all Runs of this scene, which then shows nothing"
+    assert cluster.placed != ["early"], "the plugin rejects all Runs of this scene, which then shows nothing"
     return plans
 
 
