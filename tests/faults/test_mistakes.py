@@ -139,7 +139,7 @@ SEARCHES = {
     "any_timeout_passes_a_hold": ("delayed", streams, 71),
     "usage_unchecked_at_commit": ("limit", limits_two_slow_profiles, 85),
     "cluster_usage_unchecked_at_commit": ("quota", has_a_quota_and_two_slow_profiles, 2000000389),
-    "seat_freed_at_a_timeout": ("quota", has_a_quota_and_loses_responses, 2000000463),
+    "seat_freed_at_a_timeout": ("quota", has_a_quota_and_loses_responses, 2000003830),
     "retry_at_sets_no_timer": ("hold", holds_come_late, 327),
     "staying_runs_set_no_timer": ("hold", gives_up_soon, 67023),
     "refusal_ends_the_hold": ("hold", holds_with("holder refused"), 68132),
