@@ -129,6 +129,16 @@ def test_an_urgent_run_takes_over_the_hold_of_another_tenant():
 # Seats
 
 
+def test_a_hold_ends_when_other_runs_fill_the_limit_of_its_run():
+    site = Site(backfill(), slots=4)
+    site.submit("running", tenant="web", spec={"timeout": "60s"})
+    site.submit("large", slots=4)
+    site.submit("small", tenant="web", spec={"timeout": "1h"})
+    assert site.reason("small") == "RoomHeld"
+    site.submit("elsewhere", namespace="b")
+    assert site.has_started("small")
+
+
 def test_an_urgent_run_gets_the_next_seat_beside_the_backlog_of_another_namespace():
     site = Site()
     site.fill(9)

@@ -16,13 +16,14 @@ from math import inf
 
 from kruntimes_core.engine.cache import Cache
 from kruntimes_core.engine.runs import RunEntry
+from kruntimes_core.engine.scheduling_queue.dependency_index import discard
 from kruntimes_core.engine.scheduling_queue.groups import Groups
 from kruntimes_core.engine.scheduling_queue.kept_seats import KeptSeats
 from kruntimes_core.engine.scheduling_queue.namespace_queue import Queued, first_run
 from kruntimes_core.engine.scheduling_queue.need_index import NeedIndex, NeedPredicate
 from kruntimes_core.engine.scheduling_queue.queue_sort import urgency_of
 from kruntimes_core.engine.scheduling_queue.seat_row import SeatRow
-from kruntimes_core.framework.runtime.admission import Demand, Seat, UsageReads
+from kruntimes_core.framework.runtime.admission import Seat, UsageReads
 from kruntimes_core.model.need import Need
 from kruntimes_core.model.usage import Total
 
@@ -37,16 +38,18 @@ class SeatClaim:
     """That of its first Run."""
     reads: UsageReads
     waits_at: Seat | None
-    """The limit that has stopped it, or None if it only keeps seats while it waits for a Pod."""
+    """The limit that has stopped it, or None if it waits for a Pod."""
     has_left: bool
     """Whether it was admitted there, but has left the seat to another Run."""
     keeps: bool
+    holds: bool
+    """Whether it holds a Pod, which is in vain once one of its limits is full."""
     tries_in_vain: int = 0
 
     @property
     def seats(self) -> list[Seat]:
         """The limits in whose lines it is."""
-        kept = self.reads.demands if self.keeps else ()
+        kept = self.reads.demands if self.keeps or self.holds else ()
         return [seat for seat in dict.fromkeys([self.waits_at, *kept]) if seat is not None]
 
 
@@ -72,9 +75,10 @@ class SeatLine:
         """The rows in their order, each with the least that any of its claimants needs."""
         self._outdated: dict[_RowKey, None] = {}
         """The rows whose entry in `_places` must be made again before a search."""
-        self._have_left: dict[Queued, Demand] = {}
-        self._used = 0
-        """What was used of the limit when the offer last began."""
+        self._fitting: dict[Queued, int] = {}
+        """Those that have left a seat or hold a Pod, each with the most usage beside which it fits."""
+        self._to_wake_above: dict[int, dict[Queued, None]] = {}
+        """The same by that usage, until they are woken to learn that the limit is full."""
         self._must_begin = True
         self._woken: dict[Queued, None] = {}
         """The claimants that the offer has woken last, and that have no new result yet."""
@@ -83,8 +87,8 @@ class SeatLine:
 
     @property
     def is_empty(self) -> bool:
-        """Whether no Run waits at the limit or keeps its seats."""
-        return not self._rows and not self.kept
+        """Whether no Run has a claim at the limit."""
+        return not (self._rows or self.kept or self._fitting)
 
     @property
     def has_offer(self) -> bool:
@@ -98,6 +102,9 @@ class SeatLine:
         demand = claim.reads.demands.get(self.seat)
         if claim.keeps and demand is not None:
             self.kept.add(target, claim.namespace, claim.urgency, claim.arrival, demand)
+        if demand is not None and (claim.holds or (claim.has_left and claim.waits_at == self.seat)):
+            self._fitting[target] = demand.limit - demand.amount
+            self._to_wake_above.setdefault(self._fitting[target], {})[target] = None
         if claim.waits_at != self.seat:
             return
         rows = self._rows.setdefault(claim.namespace, {})
@@ -109,16 +116,15 @@ class SeatLine:
         if claim.has_left:
             # What it has left to may be gone before the next offer.
             self._must_begin |= not self._step
-            if demand is not None:
-                self._have_left[target] = demand
 
     def remove(self, target: Queued, claim: SeatClaim) -> None:
         """Remove a claim that `add` was given."""
         self.kept.remove(target)
+        if target in self._fitting:
+            discard(self._to_wake_above, self._fitting.pop(target), target)
         if claim.waits_at != self.seat:
             return
         self._woken.pop(target, None)
-        self._have_left.pop(target, None)
         rows = self._rows[claim.namespace]
         rows[claim.urgency].remove(target)
         key = (-claim.urgency, claim.namespace)
@@ -152,13 +158,11 @@ class SeatLine:
     def offer(self) -> list[Queued]:
         """Return the claimants to wake now. There are none while the former ones are still to be tried."""
         used = self._used_now()
-        outdated = []
+        # Their holds would be in vain, and `SeatHeld` would no longer be their reason.
+        exceeded = [most for most in self._to_wake_above if most < used]
+        outdated = [target for most in exceeded for target in self._to_wake_above.pop(most)]
         has_other_keeper = self.kept.review(used)
         if self._must_begin or has_other_keeper:
-            if used > self._used:
-                # The seat that these have left is gone, so `SeatHeld` is no longer their reason.
-                outdated = [one for one, (amount, limit) in self._have_left.items() if used + amount > limit]
-            self._used = used
             self._must_begin = False
             self._woken = {}
             self._step = 1

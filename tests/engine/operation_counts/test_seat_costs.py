@@ -8,6 +8,7 @@ from counting.effort import counted_lines
 from kruntimes_core import Reject
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin
 from tests.engine.busy.driver import BusyScheduler, with_supplied
+from tests.engine.busy.rules import backfill
 
 SEAT = {"licence": "solver"}
 MANY = [20, pytest.param(200, marks=pytest.mark.heavy), pytest.param(1000, marks=pytest.mark.slow)]
@@ -53,15 +54,17 @@ def test_a_seat_that_is_freed_while_planning_is_behind_costs_little_however_many
 
 
 @pytest.mark.parametrize("namespaces", MANY)
-def test_a_limit_that_is_never_reached_adds_little_to_a_placement_beside_full_pods(namespaces):
+@pytest.mark.parametrize("holds", [False, True])
+def test_a_limit_that_is_never_reached_adds_little_to_a_placement_beside_full_pods(namespaces, holds):
     def lines(*plugins):
-        scheduler = BusyScheduler(with_supplied(*plugins), plan_seconds=0)
+        scheduler = BusyScheduler(with_supplied(*plugins, *[backfill()] * holds), plan_seconds=0)
         for name in (f"team-{number}" for number in range(namespaces)):
-            scheduler.pool(name, namespace=name)
+            scheduler.pool(name, namespace=name, runs=2)
             scheduler.run("running", namespace=name, pod=f"{name}-0", labels=SEAT)
-            scheduler.submit(name, namespace=name, labels=SEAT)
+            scheduler.submit(name, namespace=name, labels=SEAT, requests={"runs": 2})
         scheduler.pool("free", runs=9)
         scheduler.settle()
+        assert len(list(scheduler.engine.holds.all())) == namespaces * holds
         with counted_lines() as counted:
             for number in range(5):
                 scheduler.submit(f"new-{number}", labels=SEAT)
