@@ -9,7 +9,7 @@ from kruntimes_core.cli.queue.output import queue_lines
 from kruntimes_core.explanation import Answer, AnswerOptions, BasisSource, Competition, Questions, WhatIf
 from kruntimes_core.explanation.queue_document import queue_document
 from kruntimes_core.output.screen import Screen
-from tests.engine.test_urgent_runs import Site
+from tests.engine.urgent_site import Site
 
 KEEPS_NONE = "Only an urgent Run keeps what becomes free under a limit"
 CONFIGURATION = """
