@@ -4,7 +4,7 @@ import pytest
 
 from kruntimes_core import Reject, Urgent
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin
-from tests.engine.urgent_site import Site
+from tests.engine.urgent_site import UrgentSite
 
 MINUTE = 60
 each_order = pytest.mark.parametrize("order", ["PrioritySort", "FairQueue"])
@@ -26,7 +26,7 @@ def test_a_level_is_a_whole_number_from_one(level):
 
 @each_order
 def test_urgent_runs_go_before_all_groups_and_keys_by_level_and_then_by_arrival(order):
-    site = Site(order=order, slots=1)
+    site = UrgentSite(order=order, slots=1)
     site.submit("running", tenant="busy")
     names = {"other": ("idle", 4), "first": ("busy", 5), "second": ("idle", 5), "highest": ("busy", 70)}
     for name, (tenant, priority) in names.items():
@@ -43,7 +43,7 @@ def test_urgent_runs_go_before_all_groups_and_keys_by_level_and_then_by_arrival(
 
 
 def test_an_urgent_run_counts_as_waiting_in_its_group_and_its_use_is_charged():
-    site = Site(slots=1)
+    site = UrgentSite(slots=1)
     site.submit("running", tenant="x")
     site.submit("urgent", priority=5)
     site.submit("ordinary")
@@ -57,7 +57,7 @@ def test_an_urgent_run_counts_as_waiting_in_its_group_and_its_use_is_charged():
 
 @pytest.mark.parametrize(("holder", "passes"), [(0, True), (5, True), (6, False), (7, False)])
 def test_an_urgent_run_passes_the_hold_of_a_less_urgent_run_of_another_tenant(holder, passes):
-    site = Site(backfill(), slots=4)
+    site = UrgentSite(backfill(), slots=4)
     site.submit("running", tenant="web", spec={"timeout": "60s"})
     site.submit("large", slots=4, tenant="web", priority=holder)
     site.submit("incident", priority=6, spec={"timeout": "1h"})
@@ -65,7 +65,7 @@ def test_an_urgent_run_passes_the_hold_of_a_less_urgent_run_of_another_tenant(ho
 
 
 def test_a_sleeping_urgent_run_is_woken_for_capacity_on_a_held_pod():
-    site = Site(backfill(), slots=4)
+    site = UrgentSite(backfill(), slots=4)
     site.fill(4, tenant="web", spec={"timeout": "60s"})
     site.submit("large", slots=4, tenant="web")
     site.submit("incident", priority=5, spec={"timeout": "1h"})
@@ -74,7 +74,7 @@ def test_a_sleeping_urgent_run_is_woken_for_capacity_on_a_held_pod():
 
 
 def test_an_urgent_run_takes_over_the_hold_of_another_tenant():
-    site = Site(backfill(), slots=4)
+    site = UrgentSite(backfill(), slots=4)
     site.fill(3, tenant="web", spec={"timeout": "60s"})
     site.submit("large", slots=4, tenant="web")
     site.submit("deploy", slots=3, priority=5)
@@ -85,7 +85,7 @@ def test_an_urgent_run_takes_over_the_hold_of_another_tenant():
 
 
 def test_a_hold_ends_when_other_runs_fill_the_limit_of_its_run():
-    site = Site(backfill(), slots=4)
+    site = UrgentSite(backfill(), slots=4)
     site.submit("running", tenant="web", spec={"timeout": "60s"})
     site.submit("large", slots=4)
     site.submit("small", tenant="web", spec={"timeout": "1h"})
@@ -95,7 +95,7 @@ def test_a_hold_ends_when_other_runs_fill_the_limit_of_its_run():
 
 
 def test_an_urgent_run_gets_the_next_seat_beside_the_backlog_of_another_namespace():
-    site = Site()
+    site = UrgentSite()
     site.fill(9)
     site.submit("incident", priority=5, namespace="b")
     site.finish_run("old-0")
@@ -104,7 +104,7 @@ def test_an_urgent_run_gets_the_next_seat_beside_the_backlog_of_another_namespac
 
 @each_limit
 def test_urgency_lifts_no_limit_and_the_run_keeps_the_seats_that_it_needs(limit):
-    site = Site(limit=limit)
+    site = UrgentSite(limit=limit)
     site.fill(4)
     site.submit("deploy", slots=3, priority=5)
     for number in range(3):
@@ -118,7 +118,7 @@ def test_urgency_lifts_no_limit_and_the_run_keeps_the_seats_that_it_needs(limit)
 
 
 def test_an_ordinary_large_run_keeps_no_seats():
-    site = Site()
+    site = UrgentSite()
     site.fill(2)
     site.submit("large", slots=4, priority=4)
     site.submit("small", namespace="b")
@@ -126,7 +126,7 @@ def test_an_ordinary_large_run_keeps_no_seats():
 
 
 def test_an_equally_urgent_run_may_take_kept_seats():
-    site = Site()
+    site = UrgentSite()
     site.fill(2)
     site.submit("deploy", slots=4, priority=6)
     site.submit("less", priority=5)
@@ -135,7 +135,7 @@ def test_an_equally_urgent_run_may_take_kept_seats():
 
 
 def test_a_run_that_no_empty_pod_would_take_keeps_no_seats():
-    site = Site(slots=3)
+    site = UrgentSite(slots=3)
     site.fill(1)
     site.submit("too-large", slots=4, priority=5)
     site.submit("small")
@@ -148,14 +148,14 @@ def test_a_run_that_another_rule_does_not_admit_keeps_no_seats():
         prefilter=lambda labels: "night" in labels,
         admit=lambda state: Reject("Closed") if state else None,
     )
-    site = Site(closed)
+    site = UrgentSite(closed)
     site.submit("at-night", slots=4, priority=5, labels={"night": "yes"})
     site.submit("small")
     assert site.has_started("small")
 
 
 def test_seats_are_kept_while_the_run_waits_for_its_pod_but_only_what_it_needs():
-    site = Site(slots=3)
+    site = UrgentSite(slots=3)
     site.submit("in-the-way", tenant="web")
     site.submit("deploy", slots=3, priority=5)
     site.submit("fits", namespace="b")
@@ -166,7 +166,7 @@ def test_seats_are_kept_while_the_run_waits_for_its_pod_but_only_what_it_needs()
 
 
 def test_a_run_that_waits_for_its_pod_stops_keeping_seats_after_ten_minutes_although_it_fits():
-    site = Site(slots=4)
+    site = UrgentSite(slots=4)
     site.submit("in-the-way", tenant="web")
     site.submit("deploy", slots=4, priority=5)
     site.submit("small", namespace="b")
@@ -178,7 +178,7 @@ def test_a_run_that_waits_for_its_pod_stops_keeping_seats_after_ten_minutes_alth
 
 @each_limit
 def test_a_child_starts_after_ten_minutes_although_several_urgent_runs_wait_for_its_parent(limit):
-    site = Site(limit=limit)
+    site = UrgentSite(limit=limit)
     site.submit("parent")
     site.submit("deploy", slots=4, priority=5)
     site.submit("another", slots=4, priority=6, labels={"other": "class"})
@@ -198,7 +198,7 @@ def test_the_patience_doubles_each_time_and_is_ten_minutes_again_once_the_run_ha
             site.advance(MINUTE)
         return None
 
-    site = Site()
+    site = UrgentSite()
     site.fill(3)
     site.submit("deploy", slots=4, priority=5)
     site.submit("next-deploy", slots=4, priority=5)
@@ -217,7 +217,7 @@ def test_the_patience_doubles_each_time_and_is_ten_minutes_again_once_the_run_ha
 
 @pytest.mark.parametrize(("has_backlog", "minutes"), [(True, 20), (False, 10)])
 def test_a_doubled_patience_is_that_of_the_limit_until_no_run_waits_there(has_backlog, minutes):
-    site = Site()
+    site = UrgentSite()
     site.fill(3)
     site.submit("deleted", slots=4, priority=5)
     site.advance(10 * MINUTE)
@@ -234,7 +234,7 @@ def test_a_doubled_patience_is_that_of_the_limit_until_no_run_waits_there(has_ba
 
 
 def test_more_urgent_runs_that_come_and_go_do_not_renew_the_patience_of_a_run():
-    site = Site(slots=4)
+    site = UrgentSite(slots=4)
     site.submit("parent")
     site.submit("deploy", slots=4, priority=5)
     site.submit("child")
@@ -249,7 +249,7 @@ def test_more_urgent_runs_that_come_and_go_do_not_renew_the_patience_of_a_run():
 
 
 def test_a_run_does_not_inherit_the_age_of_an_equal_run_that_is_deleted():
-    site = Site(slots=4)
+    site = UrgentSite(slots=4)
     site.submit("in-the-way", slots=4, tenant="web")
     site.submit("deleted", slots=4, priority=5)
     site.submit("second", slots=2, priority=5)
@@ -262,7 +262,7 @@ def test_a_run_does_not_inherit_the_age_of_an_equal_run_that_is_deleted():
 
 
 def test_seats_are_free_for_others_when_the_urgent_run_is_deleted():
-    site = Site()
+    site = UrgentSite()
     site.fill(1)
     site.submit("deploy", slots=4, priority=5)
     site.submit("small", namespace="b")
@@ -272,7 +272,7 @@ def test_seats_are_free_for_others_when_the_urgent_run_is_deleted():
 
 
 def test_a_run_of_a_paused_namespace_keeps_no_seats():
-    site = Site()
+    site = UrgentSite()
     site.fill(1)
     site.submit("deploy", slots=4, priority=5)
     site.submit("small", namespace="b")
@@ -282,7 +282,7 @@ def test_a_run_of_a_paused_namespace_keeps_no_seats():
 
 
 def test_a_reload_keeps_the_seats_and_the_patience():
-    site = Site()
+    site = UrgentSite()
     site.fill(1)
     site.submit("deploy", slots=4, priority=5)
     site.submit("small", namespace="b")
@@ -297,7 +297,7 @@ def test_a_reload_keeps_the_seats_and_the_patience():
 
 @pytest.mark.parametrize("leads", [True, False])
 def test_nothing_is_left_of_the_lines_when_the_runs_are_gone(leads):
-    site = Site()
+    site = UrgentSite()
     site.fill(1)
     site.submit("deploy", slots=4, priority=5)
     site.submit("small", namespace="b")

@@ -8,7 +8,7 @@ from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_
 NEVER = ticks(10**6)
 
 
-class Site(SteppedScheduler):
+class UrgentSite(SteppedScheduler):
     """Priorities from 5 are urgent, and the tenant `ml` may have four slots. There is no sweep."""
 
     def __init__(self, *plugins, order="PrioritySort", limit="Quota", slots=9):

@@ -9,7 +9,7 @@ from kruntimes_core.cli.queue.output import queue_lines
 from kruntimes_core.explanation import Answer, AnswerOptions, BasisSource, Competition, Questions, WhatIf
 from kruntimes_core.explanation.queue_document import queue_document
 from kruntimes_core.output.screen import Screen
-from tests.engine.urgent_site import Site
+from tests.engine.urgent_site import UrgentSite
 
 KEEPS_NONE = "Only an urgent Run keeps what becomes free under a limit"
 CONFIGURATION = """
@@ -42,7 +42,7 @@ def queue(site, namespace=None):
 
 def kept_site(namespace="a", **options):
     """The urgent `deploy` keeps a free seat. `early` last saw a full limit, and `late` saw that seat."""
-    site = Site(**options)
+    site = UrgentSite(**options)
     site.fill(4)
     site.submit("early")
     site.submit("deploy", slots=4, priority=5, namespace=namespace)
@@ -86,7 +86,7 @@ def test_more_pods_do_not_help_against_kept_seats():
 
 
 def test_no_pods_are_missing_for_runs_whose_seats_are_kept():
-    site = Site(slots=4)
+    site = UrgentSite(slots=4)
     site.submit("other", slots=3, tenant="web")
     site.submit("old")
     site.submit("deploy", slots=4, priority=5, namespace="b")
@@ -99,7 +99,7 @@ def test_no_pods_are_missing_for_runs_whose_seats_are_kept():
 
 
 def test_a_limit_that_has_filled_since_the_last_try_is_the_cause():
-    site = Site(slots=4)
+    site = UrgentSite(slots=4)
     site.submit("other", slots=4, tenant="web")
     site.submit("waits")
     site.fill(4, namespace="b")
@@ -111,7 +111,7 @@ def test_a_limit_that_has_filled_since_the_last_try_is_the_cause():
 
 @pytest.mark.parametrize(("namespace", "kind"), [("a", "FreeLimit"), ("b", "AwaitTurn")])
 def test_the_runs_that_must_end_are_counted_only_if_the_replay_has_the_whole_line(namespace, kind):
-    site = Site()
+    site = UrgentSite()
     site.fill(4)
     site.submit("first", namespace=namespace)
     site.submit("second")
@@ -120,7 +120,7 @@ def test_the_runs_that_must_end_are_counted_only_if_the_replay_has_the_whole_lin
 
 @pytest.mark.parametrize("namespace", "ab")
 def test_a_large_run_is_told_that_smaller_ones_take_its_seats(namespace):
-    site = Site()
+    site = UrgentSite()
     site.fill(4, namespace=namespace)
     site.submit("large", slots=4)
     site.advance(100)
@@ -132,7 +132,7 @@ def test_a_large_run_is_told_that_smaller_ones_take_its_seats(namespace):
 
 
 def test_a_large_run_is_told_so_too_while_only_its_pods_are_full():
-    site = Site(slots=4)
+    site = UrgentSite(slots=4)
     site.submit("other", slots=4, tenant="web")
     site.submit("small", namespace="b")
     site.submit("large", slots=3)
@@ -143,7 +143,7 @@ def test_a_large_run_is_told_so_too_while_only_its_pods_are_full():
 
 
 def crowded_site():
-    site = Site(slots=1)
+    site = UrgentSite(slots=1)
     site.submit("running", tenant="x")
     for name, tenant, priority in [("w1", "web", 0), ("w2", "web", 0), ("u1", "x", 5), ("u2", "y", 5)]:
         site.submit(name, tenant=tenant, priority=priority)
@@ -169,7 +169,7 @@ def test_the_queue_lists_urgent_runs_before_all_tenants():
 
 
 def test_the_expected_starts_of_why_and_queue_count_urgent_runs():
-    site = Site(slots=1)
+    site = UrgentSite(slots=1)
     for number in range(8):
         site.submit(f"w{number}", tenant="web")
     for number in range(6):

@@ -52,13 +52,18 @@ def _plugins(rules):
     def slots(labels, request):
         return request["runs"] if "licence" in labels else 0
 
+    def admit_directly(labels, request, cluster_usage):
+        return admit(slots(labels, request), cluster_usage)
+
+    # Both forms of the rule must keep the same order. A choice by `holds` leaves the seeds as they are.
+    hooks = {"admit": admit_directly} if rules.holds else {"prefilter": slots, "admit": admit}
     quota = {}
     for (label, value, resource), most in rules.quota.items():
         quota.setdefault(label, {})[value] = {resource: most}
     plugins = [
         active_plugin(rules.order, {"urgentFrom": URGENT_FROM}),
         active_plugin("Quota", {"limits": quota}),
-        fake_plugin("Licences", reasons=["NoLicence"], prefilter=slots, admit=admit),
+        fake_plugin("Licences", reasons=["NoLicence"], **hooks),
     ]
     if rules.tenants is not None:
         limits = {tenant: {"runs": most} for tenant, most in rules.tenants.items()}
