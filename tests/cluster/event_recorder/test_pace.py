@@ -147,7 +147,8 @@ def test_events_are_sent_at_the_configured_rate(announced: Play, per_second: flo
         site.start()
         for number in range(220):
             site.run(f"r{number:03}", runtime=f"rt-{number}")
-        await site.passes(AFTER + 1)
+        # No Event is due at either end of the window, where it would race with this task.
+        await site.passes(AFTER + 1.025)
         begun = len(way.calls)
         await site.passes(2)
         assert len(way.calls) - begun == 2 * per_second
