@@ -61,7 +61,9 @@ class RunOutcomes:
 
     def pods_seen(self, observations: Iterable[PodObservation]) -> None:
         """Count the Runs that were seen before these Pods."""
-        for seen in observations if self._awaiting_pod else ():
+        if not self._awaiting_pod:
+            return
+        for seen in observations:
             for reference in (seen.pod.uid, seen.pod.name):
                 for entry in self._awaiting_pod.pop((seen.pod.namespace, reference), ()):
                     self._count(entry)
