@@ -194,47 +194,6 @@ def same_pool():
     return fake_plugin(reasons=["OtherPool"], filter=decide)
 
 
-def reloaded_with_full_pods():
-    """Return a queue with ten Runs from before the new filter's first call, which was 10 seconds ago."""
-    queue = Queue(same_pool()).add(17).end(5, every=10)
-    scheduler = queue.scheduler
-    scheduler.engine.reload(profiles_of(*supplied_plugins(), same_pool()), scheduler.now)
-    scheduler.settle()
-    return queue.end(1, every=10)
-
-
-def test_there_is_no_estimate_and_no_count_while_equal_runs_are_in_two_classes():
-    queue = reloaded_with_full_pods().add(1)
-
-    assert queue.last_start() is None
-    assert queue.question().ahead is None
-    assert {run["expectedStartSeconds"] for run in queue.document()["runs"]} == {None}
-
-
-def test_the_time_behind_the_older_class_does_not_count_for_the_pace():
-    queue = reloaded_with_full_pods().add(8).end(10, every=10)
-    assert (queue.question().ahead, queue.last_start()) == (7, None)
-
-    assert queue.end(5, every=10).last_start() == 30
-
-
-def test_the_older_class_has_its_estimate_again_when_the_newer_is_gone():
-    queue = reloaded_with_full_pods().end(4, every=10).add(1)
-    assert queue.question("r16").expected_start_seconds is None
-
-    queue.scheduler.delete("r17")
-    queue.scheduler.settle()
-
-    assert queue.question("r16").expected_start_seconds == 60
-
-
-def test_a_run_that_never_reaches_the_filter_does_not_take_away_the_estimates_of_other_needs():
-    queue = Queue(same_pool())
-    queue.scheduler.run("huge", requests={"runs": "99"})
-
-    assert queue.add(9).end(5, every=10).question().expected_start_seconds == 30
-
-
 def test_runs_that_a_filter_tells_apart_have_their_own_estimates():
     queue = moving(same_pool())
     queue.scheduler.run("other", labels={"pool": "missing"})

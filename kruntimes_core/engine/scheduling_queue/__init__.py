@@ -22,7 +22,6 @@ from kruntimes_core.engine.scheduling_queue.shares import (
     SharesRecord,
     dominant_share,
 )
-from kruntimes_core.engine.scheduling_queue.splits import Splits
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
 
 __all__ = [
@@ -45,7 +44,6 @@ __all__ = [
     "SchedulingQueue",
     "Shares",
     "SharesRecord",
-    "Splits",
     "UnschedulableRuns",
     "check_key",
     "dominant_share",

@@ -42,12 +42,6 @@ class Pace:
         self.counted = self.since_last_placement(now)
         self.counted_at = now
 
-    def restart(self, now: int) -> None:
-        """Forget all placements, and reset the stopwatch."""
-        self.gaps = ()
-        self.counted = 0
-        self.counted_at = now
-
     def is_recent(self, now: int) -> bool:
         """Return whether the pace of an empty queue is still valid. A slow pace stays valid for longer."""
         return now - self.counted_at <= max(_SHORTEST_MEMORY, sum(self.gaps))

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import Stage
-from kruntimes_core.engine.scheduling_queue import Splits
 from kruntimes_core.engine.scheduling_queue.dependency_index import DependencyIndex
 from kruntimes_core.engine.scheduling_queue.equivalence_class import WakesAt
 from kruntimes_core.engine.scheduling_queue.namespace_queue import first_run
@@ -152,7 +151,3 @@ def _usage_rows(index):
 def _check_estimates(waiting_runs, classes):
     sharing = Counter(waiting.pace for waiting in classes)
     assert sharing == {pace: pace.classes for pace in waiting_runs.paces._waiting.values()}
-    rebuilt = Splits(waiting_runs._clock)
-    for waiting in classes:
-        rebuilt.add(waiting)
-    assert waiting_runs.splits._classes == rebuilt._classes
