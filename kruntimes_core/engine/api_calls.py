@@ -271,8 +271,9 @@ class CallQueue:
     priority, reads go first, because they resolve unknown outcomes; writes follow by kind. Among calls of
     one kind, the namespaces take turns.
 
-    When the turn of a call comes while its namespace is paused, the call leaves the line but stays on record,
-    and `resume` puts it back. The calls of the namespaces that a caller asks to `skip` stay in the line.
+    When the turn of a call comes while its namespace is suspended, the call leaves the line but stays on
+    record, and `resume` puts it back. The calls of the namespaces that a caller asks to `skip` stay in the
+    line.
     """
 
     def __init__(self, runs: Runs, timers: Timers) -> None:
@@ -364,7 +365,7 @@ class CallQueue:
                 if write is None:
                     break
                 entry, pending = write
-                if entry.run.namespace in self._runs.paused:
+                if entry.run.namespace in self._runs.suspended:
                     continue
                 if self._is_pending(entry, pending) and self.in_flight(entry) is None:
                     return entry, pending
@@ -414,7 +415,7 @@ class CallQueue:
             entry = line.take(skip)
             if entry is None:
                 break
-            if entry.run.namespace in self._runs.paused:
+            if entry.run.namespace in self._runs.suspended:
                 continue
             calls = self._calls.get(entry)
             if calls is not None and calls.reading and not calls.read_sent:
@@ -458,8 +459,8 @@ class CallQueue:
         return pending is not None and calls.in_flight is None and bool(self._writes[pending.kind].size)
 
     def resume(self, namespace: str) -> None:
-        """Queue the unsent calls of a namespace again, after its pause."""
-        # A call whose turn did not come during the pause is still in its line, and must not be there twice.
+        """Queue the unsent calls of a namespace again, after its suspension."""
+        # A call whose turn did not come meanwhile is still in its line, and must not be there twice.
         for reads in self._reads.values():
             reads.drop(namespace)
         for writes in self._writes.values():

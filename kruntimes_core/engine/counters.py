@@ -96,7 +96,7 @@ class Counters:
         self.failed_runs: Counter[str] = Counter()
         """Failed Runs by reason: one of the scheduler's own, one that a plugin declares, or `OTHER`."""
         self.early_retries: Counter[str] = Counter()
-        """By plugin: how often its `retry_at` was sooner than `SMALLEST_PAUSE` allows."""
+        """By plugin: how often its `retry_at` was sooner than `SHORTEST_RETRY_WAIT` allows."""
         self.rescues = 0
         """Runs that only the sweep placed, because a plugin reads outside data or a wakeup was lost."""
         self.recoveries: Counter[str] = Counter()
@@ -157,7 +157,7 @@ class Counters:
         self.failed_runs[reason] += 1
 
     def retried_early(self, plugin: str) -> None:
-        """Count a `retry_at` that was sooner than `SMALLEST_PAUSE` allows."""
+        """Count a `retry_at` that was sooner than `SHORTEST_RETRY_WAIT` allows."""
         self.early_retries[plugin] += 1
 
     def recovered(self, stage: str) -> None:

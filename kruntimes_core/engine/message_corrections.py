@@ -33,18 +33,18 @@ class MessageCorrections:
         clock: EngineClock,
         timers: Timers,
         queue: SchedulingQueue,
-        paused: Callable[[], bool],
+        must_wait: Callable[[], bool],
     ) -> None:
         """Start with no message to correct.
 
         delay: how many ticks a message must have been false, or None to correct none.
-        paused: returns whether corrections must wait for now.
+        must_wait: returns whether corrections must wait for now.
         """
         self._delay = delay
         self._clock = clock
         self._timers = timers
         self._queue = queue
-        self._paused = paused
+        self._must_wait = must_wait
         self._false_messages: OrderedDict[_ClassMessage, int] = OrderedDict()
         """The tick at which each false message is to be corrected, the earliest first."""
         self._due: OrderedDict[_ClassMessage, list[RunEntry]] = OrderedDict()
@@ -84,7 +84,7 @@ class MessageCorrections:
 
     def _on_timer(self) -> None:
         self._timer_is_set = False
-        if self._paused():
+        if self._must_wait():
             self._drop_empty()
         else:
             self._collect_due()
@@ -94,7 +94,7 @@ class MessageCorrections:
     def _drop_empty(self) -> None:
         """Remove the corrections of empty classes from the front of both tables.
 
-        A former leader may stay paused for ever, and must not keep the classes of deleted Runs in memory.
+        A former leader may wait for ever, and must not keep the classes of deleted Runs in memory.
         """
         for table in (self._false_messages, self._due):
             while table:

@@ -429,8 +429,8 @@ class Runs:
         self.deleted_but_active = 0
         """The number of Runs that were deleted and still use a Pod, because a finalizer keeps them."""
         self.passing: Passing = {}
-        self.paused: set[str] = set()
-        """The namespaces whose Runs get no cycle and no API call for now (see `Engine.pause`)."""
+        self.suspended: set[str] = set()
+        """The namespaces whose Runs get no cycle and no API call for now (see `Engine.suspend`)."""
 
     @property
     def pending_runtimes(self) -> Iterable[str]:

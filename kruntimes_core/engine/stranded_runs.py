@@ -169,9 +169,10 @@ class StrandedRuns:
     def oldest_unstarted(self) -> datetime | None:
         """Return the earliest time since which a Run has been Scheduled on a living Pod, or None.
 
-        This visits only Scheduled Runs. It leaves out paused namespaces, whose Runs may have started unseen.
+        This visits only Scheduled Runs. It leaves out suspended namespaces, whose Runs may have started
+        unseen.
         """
-        pods = (pod for pod in self._pods.values() if pod.key[0] not in self._runs.paused)
+        pods = (pod for pod in self._pods.values() if pod.key[0] not in self._runs.suspended)
         times = (self._since[entry][1].time for pod in pods for entry in pod.runs if _is_alive(pod, entry))
         return min(times, default=None)
 
@@ -250,7 +251,7 @@ class StrandedRuns:
     def start_over(self, namespace: str | None = None) -> None:
         """Drop the unsent take-backs, and make each suspect Run begin again with a lookup after a backoff.
 
-        What earlier lookups showed is outdated after a time as a standby, or after a namespace's pause.
+        What earlier lookups showed is outdated after a time as a standby, or after a suspension.
 
         namespace: None for all.
         """
@@ -269,7 +270,7 @@ class StrandedRuns:
     def next_lookup(self, skip: frozenset[str]) -> PodLookup | None:
         """Return the next lookup outside the namespaces in `skip` and mark it as sent, or return None.
 
-        One lookup serves all suspects of a Pod. In a paused namespace, it is left to `start_over`.
+        One lookup serves all suspects of a Pod. In a suspended namespace, it is left to `start_over`.
         """
         while True:
             pod = next((due for due in self._due if due.key[0] not in skip), None)
@@ -277,7 +278,7 @@ class StrandedRuns:
                 return None
             del self._due[pod]
             placements = {entry: _placement(entry.observation) for entry in _awaiting_lookup(pod)}
-            if placements and pod.sent is None and pod.key[0] not in self._runs.paused:
+            if placements and pod.sent is None and pod.key[0] not in self._runs.suspended:
                 pod.lookups += 1
                 pod.sent = PodLookup(namespace=pod.key[0], name=pod.key[1], placements=placements)
                 return pod.sent

@@ -61,7 +61,7 @@ class StuckRuns:
         passing = self.runs.passing
         stuck = []
         for entry, stalled_ticks in passing.items():
-            if entry.run.namespace in self.runs.paused or self._waits_for_turn(entry):
+            if entry.run.namespace in self.runs.suspended or self._waits_for_turn(entry):
                 passing[entry] = None
             elif stalled_ticks is None:
                 passing[entry] = 0

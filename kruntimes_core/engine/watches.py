@@ -97,7 +97,7 @@ class WatchStore:
     timed_out: dict[str, tuple[Object | None, int]] = field(default_factory=dict)
     """The objects for which `keep` ran out of time, each with the delay before its next try."""
     current_work: KeepWork | None = None
-    paused_until: int = 0
+    next_keep_at: int = 0
     for_user: bool = False
     detail: str = ""
     """See `ObjectsUnavailable` for `for_user` and `detail`."""
@@ -291,8 +291,8 @@ class Watches:
     ) -> list[object]:
         """Handle work that failed after it had produced these values, and return the values to store."""
         if not work.begun:
-            store.paused_until = self._clock.now.ticks + SECOND
-            self._timers.at(store.paused_until, lambda: True, lambda: None)
+            store.next_keep_at = self._clock.now.ticks + SECOND
+            self._timers.at(store.next_keep_at, lambda: True, lambda: None)
             return values
         if values:
             # No object gets the blame, but the timeout has cost the caches.
@@ -303,9 +303,9 @@ class Watches:
         return [KeepFailure(failure.error.problem)]
 
     def _due(self, without: Set[str]) -> Iterator[WatchStore]:
-        """Yield the stores that have objects for `keep`, and are neither busy nor paused."""
+        """Yield the stores that have objects for `keep`, and are neither busy nor waiting after a failure."""
         for store in self.stores:
-            free = store.current_work is None and store.paused_until <= self._clock.now.ticks
+            free = store.current_work is None and store.next_keep_at <= self._clock.now.ticks
             if store.pending and free and store.profile.name not in without:
                 yield store
 

@@ -146,7 +146,7 @@ def test_a_run_that_is_queued_when_its_namespace_is_paused_is_planned_only_after
     scheduler.pod("py-0")
     scheduler.observe()
     scheduler.engine.queue.unschedulable.flush_changes()
-    scheduler.engine.pause(NAMESPACE, scheduler.now)
+    scheduler.engine.suspend(NAMESPACE, scheduler.now)
     plans = scheduler.cycles
     scheduler.settle()
     assert (scheduler.pod_of("r"), scheduler.cycles) == (None, plans)

@@ -132,7 +132,7 @@ def test_a_namespace_that_was_paused_at_a_takeover_is_unknown_until_it_is_resume
     scheduler = with_pods(seats(1))
     scheduler.settle()
     scheduler.engine.stand_down(scheduler.now)
-    scheduler.engine.pause(THERE, scheduler.now)
+    scheduler.engine.suspend(THERE, scheduler.now)
     scheduler.engine.serve([THERE])
     scheduler.engine.lead(scheduler.now)
     scheduler.run("r", labels=SEAT)

@@ -244,7 +244,7 @@ def test_a_run_that_has_left_its_seat_gets_it_when_the_other_run_is_gone():
 def test_a_paused_namespace_keeps_no_seat():
     site = waits_for_a_busy_profile()
     work_without_other(site.scheduler)
-    site.scheduler.engine.pause("a", site.scheduler.now)
+    site.scheduler.engine.suspend("a", site.scheduler.now)
     assert site.placed() == ["seated", "young"]
 
 

@@ -55,7 +55,7 @@ def test_a_run_whose_pod_went_away_does_not_count(scheduler, fate):
 
 def test_a_paused_namespace_does_not_count(scheduler):
     submit(scheduler)
-    scheduler.engine.pause(NAMESPACE, scheduler.now)
+    scheduler.engine.suspend(NAMESPACE, scheduler.now)
     assert age(scheduler) is None
     scheduler.engine.resume(NAMESPACE, scheduler.now)
     assert age(scheduler) == 100

@@ -276,7 +276,7 @@ def test_a_run_of_a_paused_namespace_keeps_no_seats():
     site.fill(1)
     site.submit("deploy", slots=4, priority=5)
     site.submit("small", namespace="b")
-    site.engine.pause("a", site.now)
+    site.engine.suspend("a", site.now)
     site.settle()
     assert site.has_started("small")
 

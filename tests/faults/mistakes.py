@@ -203,7 +203,7 @@ def paused_namespace_counted_as_last_seen(patch: pytest.MonkeyPatch) -> None:
     serve = Engine.serve
 
     def only_at_the_start(self, namespaces):
-        serve(self, set(namespaces) - self.runs.paused)
+        serve(self, set(namespaces) - self.runs.suspended)
 
     patch.setattr(Engine, "serve", only_at_the_start)
 
@@ -309,20 +309,20 @@ def absent_keys_go_unnoted(patch: pytest.MonkeyPatch) -> None:
 
 def reservations_forgotten_at_a_pause(patch: pytest.MonkeyPatch) -> None:
     """The capacity of a bind in flight is given to another Run when the namespace's pause ends."""
-    pause = Engine.pause
+    suspend = Engine.suspend
 
     def forgetting(self, namespace, now):
-        pause(self, namespace, now)
+        suspend(self, namespace, now)
         for entry in self.runs.in_namespace(namespace):
             if entry.assumption is not None:
                 self._run_handlers.drop_bind(entry)
 
-    patch.setattr(Engine, "pause", forgetting)
+    patch.setattr(Engine, "suspend", forgetting)
 
 
 def engine_ignores_a_pause(patch: pytest.MonkeyPatch) -> None:
     """Runs are placed by Pods or Runs that the scheduler no longer follows."""
-    patch.setattr(Engine, "pause", lambda self, namespace, now: None)
+    patch.setattr(Engine, "suspend", lambda self, namespace, now: None)
 
 
 def paused_runs_queued_again(patch: pytest.MonkeyPatch) -> None:
@@ -331,11 +331,11 @@ def paused_runs_queued_again(patch: pytest.MonkeyPatch) -> None:
 
     def polling(self, now):
         tick(self, now)
-        self.queue.active.paused = frozenset()
-        for namespace in self.runs.paused:
+        self.queue.active.suspended = frozenset()
+        for namespace in self.runs.suspended:
             if (queued := self.queue.pop(frozenset(), namespace)) is not None:
                 (self.queue.requeue if isinstance(queued, RunEntry) else self.queue.active.push_class)(queued)
-        self.queue.active.paused = self.runs.paused
+        self.queue.active.suspended = self.runs.suspended
 
     patch.setattr(Engine, "tick", polling)
 

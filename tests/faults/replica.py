@@ -18,7 +18,7 @@ from kruntimes_core.engine.decisions import Decision, Outcome
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.plugin_work import BatchRetryWork, ReserveWork
 from kruntimes_core.engine.runs import RunEntry, Stage
-from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE
+from kruntimes_core.engine.scheduling_queue import SHORTEST_RETRY_WAIT
 from tests.faults.cluster import FaultCluster
 from tests.faults.holds import HoldWatch
 from tests.faults.loop import Process, WatchfulClock
@@ -296,7 +296,9 @@ class Replica:
     def _pauses(self) -> bool:
         """Whether a `retry_at` may have come, and its class is waiting out the smallest pause."""
         now, classes = self.clock.now().ticks, self.engine.queue.unschedulable.classes()
-        return any(one.retry_at is not None and abs(one.retry_at - now) <= SMALLEST_PAUSE for one in classes)
+        return any(
+            one.retry_at is not None and abs(one.retry_at - now) <= SHORTEST_RETRY_WAIT for one in classes
+        )
 
     def _decision(self, decision: Decision) -> None:
         if decision.outcome is not Outcome.SCHEDULED:

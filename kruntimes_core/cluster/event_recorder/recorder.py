@@ -353,7 +353,7 @@ class EventRecorder:
         self._conditions = PendingConditions(settings.after, settings.repeat, engine.pending)
         self._queue = EventQueue(self._conditions, causes.of)
         self._ending = EndingNamespaces()
-        self._paused_namespaces = engine.runs.paused
+        self._suspended_namespaces = engine.runs.suspended
         self._bucket = TokenBucket(settings.per_second)
         self._pauses = RetryBackoff(random, _FIRST_PAUSE_SECONDS, _LONGEST_PAUSE_SECONDS)
         self._woken = asyncio.Event()
@@ -439,7 +439,7 @@ class EventRecorder:
 
     def _takes_events(self, namespace: str, now: Now) -> bool:
         """Return False if an Event would be refused there, which would delay those of other namespaces."""
-        return namespace not in self._paused_namespaces and not self._ending.has(namespace, now.ticks)
+        return namespace not in self._suspended_namespaces and not self._ending.has(namespace, now.ticks)
 
     async def _send(self, event: QueuedEvent) -> None:
         self._bucket.take(self._clock.now().ticks)

@@ -116,7 +116,7 @@ class SchedulerLeadership:
         before = self._informers.paused
         self._informers.update_pauses()
         for namespace in sorted(before ^ self._informers.paused):
-            change = self._engine.resume if namespace in before else self._engine.pause
+            change = self._engine.resume if namespace in before else self._engine.suspend
             change(namespace, self._clock.now())
             self._wake()
 

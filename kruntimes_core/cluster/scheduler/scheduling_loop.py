@@ -33,7 +33,7 @@ from kruntimes_core.engine.counters import Counters
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.keep_work import KeepWork
 from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork, Work, WorkResult
-from kruntimes_core.engine.scheduling_queue import SMALLEST_PAUSE
+from kruntimes_core.engine.scheduling_queue import SHORTEST_RETRY_WAIT
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import PluginFailure
 from kruntimes_core.model.kept_values import KeepFailure
@@ -64,7 +64,7 @@ class EarlyRetries:
             warn(
                 "a plugin asks to be called again too soon",
                 plugin=plugin,
-                called_again_after_seconds=SMALLEST_PAUSE / SECOND,
+                called_again_after_seconds=SHORTEST_RETRY_WAIT / SECOND,
             )
         self._known = counts.copy()
 

@@ -1,7 +1,7 @@
 """The scheduling queue: which Run is tried next, which wait for what, and what wakes them."""
 
 from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
-from kruntimes_core.engine.scheduling_queue.delays import SMALLEST_PAUSE
+from kruntimes_core.engine.scheduling_queue.delays import SHORTEST_RETRY_WAIT
 from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
 from kruntimes_core.engine.scheduling_queue.groups import DueGroups, GroupResult, Groups
 from kruntimes_core.engine.scheduling_queue.overload import OverloadCause
@@ -25,7 +25,7 @@ from kruntimes_core.engine.scheduling_queue.shares import (
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
 
 __all__ = [
-    "SMALLEST_PAUSE",
+    "SHORTEST_RETRY_WAIT",
     "Bucket",
     "BucketMember",
     "DueGroups",

@@ -27,10 +27,10 @@ class RunBackoff:
         at_least: the seconds that the API server asked to wait. This is also capped at the longest backoff.
         """
         doublings = min(max(failures, 1) - 1, 30)
-        pause = min(self._initial << doublings, self._longest)
+        wait = min(self._initial << doublings, self._longest)
         if at_least is not None and at_least > 0:
-            pause = max(pause, min(ticks(at_least), self._longest))
-        return self._clock.now.ticks + pause
+            wait = max(wait, min(ticks(at_least), self._longest))
+        return self._clock.now.ticks + wait
 
     def after_failure(self, entry: RunEntry, at_least: float | None = None) -> int:
         """Count a failure of a Run, and return when to try it again, in ticks.

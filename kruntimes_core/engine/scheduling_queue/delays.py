@@ -17,7 +17,7 @@ from kruntimes_core.engine.scheduling_queue.pending_index import PendingIndex, P
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
 from kruntimes_core.framework.profile import ActivePlugin, Profile
 
-SMALLEST_PAUSE = SECOND // 10
+SHORTEST_RETRY_WAIT = SECOND // 10
 """The shortest wait for a `retry_at`, in ticks, so that retries cannot keep the scheduler busy."""
 _LONGEST_DELAY = 300 * SECOND
 """No sweep tries a Run in backoff. This ends its wait if the wall clock or a plugin's own data changes."""
@@ -101,14 +101,14 @@ class Delays:
                 return
 
     def _retry_tick(self, moment: datetime) -> int:
-        """Return a plugin's `retry_at` in ticks, or the end of `SMALLEST_PAUSE` if that is later."""
-        return max(self._clock.tick_of(moment), self._clock.now.ticks + SMALLEST_PAUSE)
+        """Return a plugin's `retry_at` in ticks, or the end of `SHORTEST_RETRY_WAIT` if that is later."""
+        return max(self._clock.tick_of(moment), self._clock.now.ticks + SHORTEST_RETRY_WAIT)
 
     def retry_class_at(self, waiting: EquivalenceClass, moment: datetime) -> None:
         """Set a timer that wakes a class at `moment`, when a rejection may expire (`Reject.retry_at`).
 
-        The timer is at least `SMALLEST_PAUSE` away. Nothing happens if the class already has a timer that is
-        due no later.
+        The timer is at least `SHORTEST_RETRY_WAIT` away. Nothing happens if the class already has a timer
+        that is due no later.
         """
         at = self._retry_tick(moment)
         needs_timer = waiting.set_retry_at(at, self._clock.now.ticks)

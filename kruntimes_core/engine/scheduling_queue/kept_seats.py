@@ -50,7 +50,7 @@ class KeptSeats:
         self,
         seat: Seat,
         cache: Cache,
-        paused: Set[str],
+        suspended: Set[str],
         clock: EngineClock,
         timers: Timers,
         patience_ended: Callable[[], None],
@@ -58,7 +58,7 @@ class KeptSeats:
         """patience_ended: called when `review` is due although nothing has changed."""
         self._seat = seat
         self._cache = cache
-        self._paused = paused
+        self._suspended = suspended
         self._clock = clock
         self._timers = timers
         self._patience_ended = patience_ended
@@ -136,7 +136,9 @@ class KeptSeats:
     def _first(self) -> _Keeper | None:
         for keeper in self._in_order:
             fits = self._staying_amount + keeper.demand.amount <= keeper.demand.limit
-            may_keep = fits and keeper.arrival not in self._given_up and keeper.namespace not in self._paused
+            may_keep = (
+                fits and keeper.arrival not in self._given_up and keeper.namespace not in self._suspended
+            )
             if may_keep and first_run(keeper.target) is not None:
                 return keeper
         return None

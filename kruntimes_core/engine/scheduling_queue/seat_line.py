@@ -62,12 +62,14 @@ _RowKey = tuple[int, str]
 class SeatLine:
     """The claimants of one limit. Only `offer` changes what the others find."""
 
-    def __init__(self, seat: Seat, cache: Cache, groups: Groups, paused: Set[str], kept: KeptSeats) -> None:
+    def __init__(
+        self, seat: Seat, cache: Cache, groups: Groups, suspended: Set[str], kept: KeptSeats
+    ) -> None:
         self.seat = seat
         self.kept = kept
         self._cache = cache
         self._groups = groups
-        self._paused = paused
+        self._suspended = suspended
         self._rows: dict[str, dict[int, SeatRow]] = {}
         """The claimants by namespace and urgency."""
         self._turns: dict[str, int] = {}
@@ -220,7 +222,7 @@ class SeatLine:
                 self._places.put((level, namespace), (level, self._turns[namespace], namespace), need)
         self._outdated = {}
         for level, namespace in self._places.matching(is_ready):
-            if is_ready is None or namespace not in self._paused:
+            if is_ready is None or namespace not in self._suspended:
                 yield (level, self._turns[namespace], namespace), self._rows[namespace][-level]
 
     def _readiness(self) -> NeedPredicate:

@@ -254,7 +254,7 @@ async def test_a_pause_gives_up_the_binds_that_were_not_sent(site):
         site.run(name, namespace="c")
     await site.passes(0.5)
     assert assumed() > sent
-    engine.pause("c", site.clock.now())
+    engine.suspend("c", site.clock.now())
     assert assumed() == sent
 
 

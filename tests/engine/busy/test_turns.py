@@ -181,7 +181,7 @@ def test_a_pause_during_a_scan_lets_the_scheduler_rest_and_loses_no_run():
     until_a_scan_begins(scheduler)
     scheduler.submit("paused", labels={"pool": "b"})
 
-    scheduler.engine.pause(NAMESPACE, scheduler.now)
+    scheduler.engine.suspend(NAMESPACE, scheduler.now)
     scheduler.until(1)
     scheduler.until_idle()
     assert "paused" not in scheduler.bound_at
@@ -193,7 +193,7 @@ def test_a_pause_during_a_scan_lets_the_scheduler_rest_and_loses_no_run():
 
 def test_a_resumed_namespace_takes_turns_at_once():
     scheduler = BusyScheduler(with_supplied())
-    scheduler.engine.pause("paused", scheduler.now)
+    scheduler.engine.suspend("paused", scheduler.now)
     add_backlog(scheduler, "paused", 1)
     add_backlog(scheduler, "busy", 30)
     scheduler.until(0.1)

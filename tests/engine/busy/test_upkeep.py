@@ -65,7 +65,7 @@ def test_reloads_lost_leases_and_pauses_during_an_overload_lose_no_run(competing
         scheduler.advance(outage_seconds)
         engine.lead(scheduler.now)
         scheduler.advance(1.005)
-        engine.pause("team-a", scheduler.now)
+        engine.suspend("team-a", scheduler.now)
         scheduler.advance(outage_seconds)
         engine.resume("team-a", scheduler.now)
     scheduler.until(13)  # before the first sweep, which would find a lost Run

@@ -105,11 +105,11 @@ def test_a_change_that_concerns_all_runs_takes_a_few_lines_for_each():
     assert 0 < lines_for_each_run(lambda waiting: long_queue(with_all(), waiting), change) <= 120
 
 
-@pytest.mark.parametrize("change", ["pause", "resume"])
+@pytest.mark.parametrize("change", ["suspend", "resume"])
 def test_the_queue_of_a_paused_namespace_is_left_as_it_is(change):
     def change_and_take(engine, now):
         if change == "resume":
-            engine.pause(NAMESPACE, now)
+            engine.suspend(NAMESPACE, now)
             assert engine.take(now) is None
         return lambda: (getattr(engine, change)(NAMESPACE, now), engine.take(now))
 
@@ -124,7 +124,7 @@ CHANGES = {
     "reload": lambda engine, now: engine.reload(with_all(), now),
     "same plugins": lambda engine, now: engine.reload(engine.profiles, now),
     "workspaces forbidden": forbid_workspaces,
-    "pause": lambda engine, now: engine.pause(NAMESPACE, now),
+    "suspend": lambda engine, now: engine.suspend(NAMESPACE, now),
 }
 
 
@@ -135,7 +135,7 @@ def test_the_runs_of_a_tenant_keep_their_order(change):
 
     CHANGES[change](scheduler.engine, scheduler.now)
     site.see_pod("py-1", runs=4, capacity={"memory": 1000})
-    if change == "pause":
+    if change == "suspend":
         scheduler.work()
         scheduler.engine.resume(NAMESPACE, scheduler.now)
     scheduler.work()

@@ -234,7 +234,7 @@ class SeatScene(BusyScheduler):
             self.engine.resume(paused.pop(), self.now)
         else:
             paused.add(self.random.choice(self._places).namespace)
-            self.engine.pause(*paused, self.now)
+            self.engine.suspend(*paused, self.now)
         self._disturbed(f"paused namespaces: {paused}")
 
     def _reload(self):
