@@ -11,7 +11,7 @@ along this path:
 3. `scheduler/scheduling_loop.py` ticks the engine, hands its work to the plugin worker and its calls to the
    dispatcher, and sleeps until something happens. `scheduler/profile_turns.py` picks the profile.
 4. `api_dispatcher.py` sends a bounded number of requests at a time, and reports each response to the engine.
-   `request_shares.py` says whose turn it is, and `api_responses.py` judges what a response proves.
+   `request_shares.py` says what may be sent, and `api_responses.py` judges what a response proves.
 
 `leader_election/` elects the leader, and `scheduler/leader_callbacks.py` says what each part does when
 leadership begins or ends. `informers/plugin_informers.py` runs a reflector for each source that plugins

@@ -1,7 +1,7 @@
 """The API dispatcher, which sends the engine's API calls, a bounded number at a time.
 
 The dispatcher has no queue of its own. Calls wait in the engine, and `send_next` takes one only when it can
-be sent at once. `request_shares.py` decides which priorities and namespaces have a turn. Each request runs in
+be sent at once. `request_shares.py` decides which priorities and namespaces may send. Each request runs in
 a task of its own, which gives the result to the engine. The dispatcher never repeats a request.
 
 There are three kinds of requests: a write to a Run's status, such as a bind, a read of a Run, and a lookup of
@@ -113,13 +113,13 @@ class ApiDispatcher:
         return len(self._calls)
 
     def wake_at(self, now: int) -> int | None:
-        """Return the tick at which a waiting call of the priority OTHER gets its turn.
+        """Return the tick at which a waiting call of the priority OTHER is due.
 
-        The result is None if no such call waits, or if its turn has already come.
+        The result is None if no such call waits, or if it is due already.
         """
-        turn_at = self._shares.next_other_at(now, busy=bool(self._calls))
-        if turn_at > now and self._engine.waits(CallPriority.OTHER):
-            return turn_at
+        due_at = self._shares.next_other_at(now, busy=bool(self._calls))
+        if due_at > now and self._engine.waits(CallPriority.OTHER):
+            return due_at
         return None
 
     @property
@@ -140,13 +140,13 @@ class ApiDispatcher:
         """
         if len(self._calls) >= self._most_in_flight:
             return False
-        turns = self._turns(now)
+        allowed = self._allowed(now)
         slow = self._slow.names()
-        request = self._take(now, turns, skip=slow)
+        request = self._take(now, allowed, skip=slow)
         if request is None and slow:
             slow_in_flight = [sent.priority for sent, _ in self._calls.values() if sent.namespace in slow]
-            slow_turns = self._shares.slow_turns(turns, slow_in_flight)
-            request = self._take(now, slow_turns, skip=frozenset())
+            allowed_if_slow = self._shares.allowed_if_slow(allowed, slow_in_flight)
+            request = self._take(now, allowed_if_slow, skip=frozenset())
         if request is None:
             return False
         self._shares.sent(request.priority, now.ticks)
@@ -173,28 +173,28 @@ class ApiDispatcher:
 
     # Private methods
 
-    def _turns(self, now: Now) -> Sequence[CallPriority]:
-        """Return the priorities that have a turn now.
+    def _allowed(self, now: Now) -> Sequence[CallPriority]:
+        """Return the priorities that may be sent now.
 
-        A dry run sends no writes, so all priorities have a turn.
+        A dry run sends no writes, so it allows all priorities.
         """
         if self._take_write is not None:
             return tuple(CallPriority)
         in_flight = [request.priority for request, _ in self._calls.values()]
-        return self._shares.turns(in_flight, now.ticks)
+        return self._shares.allowed(in_flight, now.ticks)
 
     def _take(
-        self, now: Now, turns: Sequence[CallPriority], skip: frozenset[str]
+        self, now: Now, allowed: Sequence[CallPriority], skip: frozenset[str]
     ) -> ApiCall | PodLookup | None:
-        """Take the next request from the engine, or return None. A lookup that has a turn goes first.
+        """Take the next request from the engine, or return None. A lookup that is allowed goes first.
 
         skip: the namespaces whose requests stay in the engine.
         """
-        if PodLookup.priority in turns:
+        if PodLookup.priority in allowed:
             lookup = self._engine.next_lookup(now, skip)
             if lookup is not None:
                 return lookup
-        return self._engine.next_api_call(now, turns, skip)
+        return self._engine.next_api_call(now, allowed, skip)
 
     def _begin(self, request: ApiCall | PodLookup, call: Coroutine[None, None, None]) -> None:
         """Run `call` in a task, and count the request as in flight until that task ends."""

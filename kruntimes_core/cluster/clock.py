@@ -12,7 +12,7 @@ from random import Random
 from typing import Protocol, TypeVar
 
 from kruntimes_core.engine.clock import Now
-from kruntimes_core.model.pausing import Pausing
+from kruntimes_core.model.steps import Steps
 
 T = TypeVar("T")
 
@@ -61,20 +61,20 @@ class TimeSlices:
 
     @property
     def over(self) -> bool:
-        """Whether the slice is used up, so that other tasks should have a turn."""
+        """Whether the slice is used up, so that other tasks should run."""
         return self._clock.now().ticks - self._began >= SLICE_TICKS
 
     async def give_way(self) -> None:
-        """Let other tasks have a turn if the slice is over."""
+        """Let other tasks run if the slice is over."""
         if self.over:
             await asyncio.sleep(0)
             self.restart()
 
 
-async def in_short_slices(steps: Pausing[T], clock: Clock) -> T:
-    """Compute something for a reader on the loop, and let others have a turn after each millisecond.
+async def in_short_slices(steps: Steps[T], clock: Clock) -> T:
+    """Compute something for a reader on the loop, and let other tasks run after each millisecond.
 
-    A placement needs several turns of the loop, so these slices are shorter than those of `TimeSlices`.
+    A placement needs several iterations of the loop, so these slices are shorter than those of `TimeSlices`.
     """
     try:
         while True:

@@ -23,8 +23,8 @@ _PLACEMENTS_IN_A_ROW = 4
 class RequestShares:
     """Divides the requests in flight between calls that placements wait for, and all other calls.
 
-    At most an eighth of the requests in flight are other calls. While Runs are being placed, they get 40
-    turns a second, and each turn waits up to a second until no request is in flight: so they add no load
+    At most an eighth of the requests in flight are other calls. While Runs are being placed, 40 of them
+    are due a second, and each waits up to a second until no request is in flight: so they add no load
     to an API server that is slow for a moment. In the long run they get at least a fifth of all calls, or
     40 a second, whichever is fewer.
     """
@@ -43,14 +43,14 @@ class RequestShares:
         """The number of calls for placements since the last other call."""
 
     def next_other_at(self, now: int, *, busy: bool) -> int:
-        """Return the tick of the other calls' next turn.
+        """Return the tick at which the next of the other calls is due.
 
         busy: whether any request is in flight.
         """
         return self._other_due_at + (_MOST_LAG if busy and self._placing(now) else 0)
 
-    def turns(self, in_flight: Sequence[CallPriority], now: int) -> Sequence[CallPriority]:
-        """Return the priorities that have a turn now, the most urgent first.
+    def allowed(self, in_flight: Sequence[CallPriority], now: int) -> Sequence[CallPriority]:
+        """Return the priorities that may be sent now, the most urgent first.
 
         in_flight: the priority of each request that has no response yet.
         """
@@ -61,24 +61,24 @@ class RequestShares:
             return (CallPriority.OTHER, CallPriority.PLACEMENT)
         return (CallPriority.PLACEMENT, CallPriority.OTHER)
 
-    def slow_turns(
-        self, turns: Sequence[CallPriority], in_flight: Sequence[CallPriority]
+    def allowed_if_slow(
+        self, allowed: Sequence[CallPriority], in_flight: Sequence[CallPriority]
     ) -> Sequence[CallPriority]:
-        """Return those of `turns` that slow namespaces may use: three quarters of each limit, or one.
+        """Return those of `allowed` that slow namespaces may use: three quarters of each limit, or one.
 
         in_flight: the priority of each of their requests that has no response yet.
         """
         if len(in_flight) >= self._most_slow:
             return ()
         full = in_flight.count(CallPriority.OTHER) >= self._most_slow_others
-        return (CallPriority.PLACEMENT,) if full else turns
+        return (CallPriority.PLACEMENT,) if full else allowed
 
     def sent(self, priority: CallPriority, now: int) -> None:
         """Note that a call of this priority is sent now."""
         placing = self._placing(now)
         if priority is CallPriority.OTHER:
             self._placements = 0
-            # A late turn does not delay the turns after it.
+            # A late call does not delay the calls after it.
             self._other_due_at = max(self._other_due_at + _PACE, now - _MOST_LAG) if placing else now
             return
         self._placements += 1
@@ -116,7 +116,7 @@ class SlowNamespaces:
         """
         now = loop_time()
         if now - began >= self._timeout_seconds / 2:
-            # This is usually long enough for its next request to get a turn and reach the time limit too.
+            # This is usually long enough for its next request to be sent and reach the time limit too.
             # It also bounds the time for which the others can keep this namespace waiting.
             self._until[namespace] = now + 3 * self._timeout_seconds
         elif self._until and namespace not in self._until:

@@ -1,6 +1,6 @@
 """API calls: the writes and reads that the engine needs, their responses, and the queue in which they wait.
 
-A write first waits in the `CallQueue` as a `Pending...` value. When its turn comes, the driver gets it as a
+A write first waits in the `CallQueue` as a `Pending...` value. When it is next, the driver gets it as a
 `Write`; a read is handed out as a `Read`. The response to a write says whether it was applied, was refused,
 or has an unknown outcome (docs/design/scheduling.md).
 """
@@ -51,7 +51,7 @@ class WriteKind(Enum):
         return CallPriority.PLACEMENT if placement else CallPriority.OTHER
 
 
-# Queued writes. The patch is built from the newest version of the Run when its turn comes.
+# Queued writes. The patch is built from the newest version of the Run when it is sent.
 
 
 @dataclass(frozen=True, slots=True)
@@ -250,7 +250,7 @@ class _RunCalls:
     """The write that is queued or delayed."""
     in_flight: Write | None = None
     reading: bool = False
-    """Whether a read waits for its turn, or is in flight (`read_sent`)."""
+    """Whether a read is queued, or is in flight (`read_sent`)."""
     read_urgent: bool = False
     """Whether a placement waits for the read."""
     read_sent: bool = False
@@ -269,9 +269,9 @@ class CallQueue:
     A Run has at most one pending write, and a new one replaces it: for example, a bind replaces an unsent
     message. While a write is in flight, the next one waits and then uses the resulting version. Within a
     priority, reads go first, because they resolve unknown outcomes; writes follow by kind. Among calls of
-    one kind, the namespaces take turns.
+    one kind, the namespaces alternate.
 
-    When the turn of a call comes while its namespace is suspended, the call leaves the line but stays on
+    When a call is next while its namespace is suspended, the call leaves the line but stays on
     record, and `resume` puts it back. The calls of the namespaces that a caller asks to `skip` stay in the
     line.
     """
@@ -448,7 +448,7 @@ class CallQueue:
         writes = (line for kind, line in self._writes.items() if kind.priority is priority)
         return self._reads[priority].all_skipped and all(line.all_skipped for line in writes)
 
-    def waits_for_turn(self, entry: RunEntry) -> bool:
+    def has_queued(self, entry: RunEntry) -> bool:
         """Return whether a read or write of this Run is queued, and waits only for other Runs' calls."""
         calls = self._calls.get(entry)
         pending = self.pending(entry)
@@ -460,7 +460,7 @@ class CallQueue:
 
     def resume(self, namespace: str) -> None:
         """Queue the unsent calls of a namespace again, after its suspension."""
-        # A call whose turn did not come meanwhile is still in its line, and must not be there twice.
+        # A call that was not reached meanwhile is still in its line, and must not be there twice.
         for reads in self._reads.values():
             reads.drop(namespace)
         for writes in self._writes.values():

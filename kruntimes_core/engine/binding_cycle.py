@@ -1,4 +1,4 @@
-"""The binding cycle: builds each status write when its turn comes, and handles the response.
+"""The binding cycle: builds each status write when it is sent, and handles the response.
 
 The scheduling cycle only queues a `PendingBind`. When the driver is ready to send a write, `next_write`
 checks that the bind is still wanted, and builds a patch of the Run's status that names the Pod. The patch is

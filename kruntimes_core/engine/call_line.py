@@ -1,4 +1,4 @@
-"""A line of API calls in which the namespaces take turns, so that none waits for the backlog of another."""
+"""A line of API calls in which the namespaces alternate, so that none waits for the backlog of another."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class CallLine(Generic[_Call]):
         self.size = 0
         """The number of calls."""
         self._calls: OrderedDict[str, deque[_Call]] = OrderedDict()
-        """The calls of each namespace, in the order of the next turns."""
+        """The calls of each namespace, with the namespace that is next at the front."""
         self._skipped: set[str] = set()
 
     @property

@@ -50,7 +50,7 @@ class MessageCorrections:
         self._due: OrderedDict[_ClassMessage, list[RunEntry]] = OrderedDict()
         """For each message that is due, the Runs that showed it then, the oldest last.
 
-        The messages take turns, so that a large class does not delay the others.
+        The messages alternate, so that a large class does not delay the others.
         """
         self._timer_is_set = False
 

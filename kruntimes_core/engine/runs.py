@@ -68,7 +68,7 @@ class Stage(Enum):
     """Waits until the engine knows a newer version of the Run."""
 
 
-PASSING_STAGES = (
+TRANSIENT_STAGES = (
     Stage.SCHEDULING,
     Stage.BINDING,
     Stage.AWAITING_QUEUE_KEY,
@@ -76,7 +76,7 @@ PASSING_STAGES = (
     Stage.AWAITING_READ,
 )
 """The stages that a Run should only pass through: it leaves them once a plugin or the API server responds."""
-Passing = dict["RunEntry", int | None]
+TransientRuns = dict["RunEntry", int | None]
 """The Runs in these stages, each with the ticks for which it has made no progress; None if it just did."""
 
 
@@ -191,8 +191,8 @@ class RunEntry:
     """The Run's last decisions. It is emptied when the Run ends; the journal then has it for a while."""
     woken_by: str | None = None
     """The kind of change that woke the Run; None if it just arrived, or changed itself."""
-    passing: Passing | None = field(default=None, repr=False)
-    """The table of Runs in `PASSING_STAGES`, which all entries of an engine share."""
+    transient: TransientRuns | None = field(default=None, repr=False)
+    """The table of Runs in `TRANSIENT_STAGES`, which all entries of an engine share."""
 
     @property
     def key(self) -> RunKey:
@@ -250,16 +250,16 @@ class RunEntry:
     def enter(self, stage: Stage) -> None:
         """Set the stage and increase `token`, so that earlier timers, queue entries and work have no effect.
 
-        Also add the Run to the table `passing`, or remove it, as the new stage requires.
+        Also add the Run to the table `transient`, or remove it, as the new stage requires.
         """
         self.token += 1
         self.stage = stage
-        if self.passing is None:
+        if self.transient is None:
             return
-        if stage in PASSING_STAGES:
-            self.passing[self] = None
+        if stage in TRANSIENT_STAGES:
+            self.transient[self] = None
         else:
-            self.passing.pop(self, None)
+            self.transient.pop(self, None)
 
     # Queueing
 
@@ -428,7 +428,7 @@ class Runs:
         self._pending: Counter[str] = Counter()
         self.deleted_but_active = 0
         """The number of Runs that were deleted and still use a Pod, because a finalizer keeps them."""
-        self.passing: Passing = {}
+        self.transient: TransientRuns = {}
         self.suspended: set[str] = set()
         """The namespaces whose Runs get no cycle and no API call for now (see `Engine.suspend`)."""
 
@@ -452,7 +452,7 @@ class Runs:
 
     def add(self, entry: RunEntry) -> None:
         """Add a Run to the tables."""
-        entry.passing = self.passing
+        entry.transient = self.transient
         run = entry.run
         self._by_uid.setdefault(run.namespace, {})[run.uid] = entry
         self._by_name.setdefault(run.namespace, {})[run.name] = entry

@@ -155,7 +155,7 @@ class StrandedRuns:
         self._inherited: set[RunEntry] = set()
         """The Runs that were already Scheduled when first seen, and whose Pod was never seen alive."""
         self._due: dict[_AssignedPod, None] = {}
-        """The Pods whose lookup waits for its turn, in order."""
+        """The Pods whose lookup is queued, in order."""
 
     def __len__(self) -> int:
         return len(self._pod_of) + len(self._pods) + len(self._since) + len(self._inherited) + len(self._due)
@@ -264,7 +264,7 @@ class StrandedRuns:
 
     @property
     def lookup_waits(self) -> bool:
-        """Whether a lookup may be waiting for its turn."""
+        """Whether a lookup may be queued."""
         return bool(self._due)
 
     def next_lookup(self, skip: frozenset[str]) -> PodLookup | None:

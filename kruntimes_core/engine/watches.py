@@ -251,7 +251,7 @@ class Watches:
                     objects=objects,
                     shared=sum(other.watch.resource == store.watch.resource for other in self.stores) > 1,
                 )
-                # Move the store to the end, so that the stores take turns.
+                # Move the store to the end, so that the stores alternate.
                 self.stores.remove(store)
                 self.stores.append(store)
                 return store.current_work

@@ -16,7 +16,7 @@ from kruntimes_core.explanation.answer_format import (
 )
 from kruntimes_core.explanation.survey import Survey
 from kruntimes_core.framework.profile import PluginError
-from kruntimes_core.model.pausing import Pausing, finished
+from kruntimes_core.model.steps import Steps, finished
 
 MOST_GROUPS = 20
 _NAMED_PODS = 5
@@ -24,7 +24,7 @@ _NAMED_PODS = 5
 _NUMBER = re.compile(r"[0-9]{1,40}(?:\.[0-9]{1,40})?")
 
 
-def surveyed_candidates(survey: Survey, chosen: str | None) -> Pausing[list[SurveyedCandidateDocument]]:
+def surveyed_candidates(survey: Survey, chosen: str | None) -> Steps[list[SurveyedCandidateDocument]]:
     """Return a document for each Pod of the survey, with the result of every filter.
 
     The chosen Pod comes first, then the other Pods that pass, by total score. The rejected Pods follow,
@@ -80,7 +80,7 @@ def _filter_document(survey: Survey, pod: str, plugin: str) -> FilterDocument:
     return {"plugin": plugin, "verdict": "passed" if asked else "not asked", "reason": None, "detail": None}
 
 
-def candidate_groups(candidates: Iterable[CandidateDocument]) -> Pausing[list[PodGroupDocument]]:
+def candidate_groups(candidates: Iterable[CandidateDocument]) -> Steps[list[PodGroupDocument]]:
     """Return the key `groups` of an answer: one row for each set of Pods with equal results.
 
     Only the first `MOST_GROUPS` rows are returned, and at most half of that number are Pods that passed.
@@ -100,7 +100,7 @@ def alike(candidates: Iterable[CandidateDocument]) -> list[list[CandidateDocumen
     return finished(_alike_in_steps(candidates))
 
 
-def _alike_in_steps(candidates: Iterable[CandidateDocument]) -> Pausing[list[list[CandidateDocument]]]:
+def _alike_in_steps(candidates: Iterable[CandidateDocument]) -> Steps[list[list[CandidateDocument]]]:
     groups: dict[object, list[CandidateDocument]] = {}
     for candidate in candidates:
         groups.setdefault(_results_key(candidate), []).append(candidate)

@@ -32,10 +32,10 @@ from kruntimes_core.explanation.queue_format import (
 from kruntimes_core.framework.runtime import Held, WaitingMessage
 from kruntimes_core.model.hold import Hold, is_exempt
 from kruntimes_core.model.messages import counted
-from kruntimes_core.model.pausing import Pausing, finished
 from kruntimes_core.model.pod import Capacity, RuntimePod, fits
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.snapshot import named_workspace
+from kruntimes_core.model.steps import Steps, finished
 from kruntimes_core.model.times import format_time
 
 _MOST_HOLDS_SHOWN = 5
@@ -162,10 +162,10 @@ class Competition:
 
     def standings_in_steps(
         self, namespace: str | None = None, runtime: str | None = None
-    ) -> Pausing[Standings]:
-        """Do the same as `standings`, but pause after each class and after every few tenants.
+    ) -> Steps[Standings]:
+        """Do the same as `standings`, but yield after each class and after every few tenants.
 
-        The engine may go on during the pauses.
+        The engine may go on between the steps.
         """
 
         def wanted(its_namespace: str, its_runtime: str) -> bool:
@@ -215,7 +215,7 @@ class Competition:
         standings = Standings(holds, shares, limited, finished(self._passable(holds)))
         return RunStandings(standings, run.uid, frozenset(barred), alike)
 
-    def _passable(self, holds: Sequence[Hold]) -> Pausing[frozenset[tuple[str, str]]]:
+    def _passable(self, holds: Sequence[Hold]) -> Steps[frozenset[tuple[str, str]]]:
         """Return `Standings.passable` for these holds. This visits each bucket, but not each Run."""
         promised = {_pod_key(hold) for hold in holds if hold.start is not None}
         unpassed = set(promised)

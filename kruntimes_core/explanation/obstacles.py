@@ -28,10 +28,10 @@ from kruntimes_core.framework.runtime import Held, HoldsView, InvalidRunResult, 
 from kruntimes_core.model.active_runs import Stay, never_ends
 from kruntimes_core.model.hold import queued_resources
 from kruntimes_core.model.metadata import DRAIN_MARK, SCALE_MARK, is_retired
-from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.pod import RuntimePod, Unavailability, fits, offers_capacity
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import named_workspace
+from kruntimes_core.model.steps import Steps
 from kruntimes_core.model.ties import is_tied
 from kruntimes_core.model.usage import added
 
@@ -162,7 +162,7 @@ class ObstacleSearch:
 
     def obstacles(
         self, started: Sequence[Allocation], first: Sequence[str] | None, opens_at: datetime | None
-    ) -> Pausing[Obstacles]:
+    ) -> Steps[Obstacles]:
         """Return the obstacles. A plugin that fails meanwhile only makes the result less complete.
 
         started: the Runs that a what-if has placed.
@@ -272,7 +272,7 @@ class ObstacleSearch:
         """Return whether the waiting Run's required anti-affinity excludes the other Run."""
         return any(other.labels.satisfies(term.selector) for term in self._run.affinity.required_anti)
 
-    def _split_by_position(self, names: set[str]) -> Pausing[tuple[list[Run], list[Run]]]:
+    def _split_by_position(self, names: set[str]) -> Steps[tuple[list[Run], list[Run]]]:
         """Return the waiting Runs with these names: those ahead of the Run or with a hold, and the others."""
         own = self._backlog.own
         holders = {held.hold.run.uid for held in self._backlog.standing.holds}
@@ -290,7 +290,7 @@ class ObstacleSearch:
                 yield
         return earlier, later
 
-    def _count_later_ahead(self, first: set[str] | None) -> Pausing[None]:
+    def _count_later_ahead(self, first: set[str] | None) -> Steps[None]:
         """Record how many Runs the queue's plugin has put before the Run, although they arrived after it.
 
         first: see `obstacles`.
@@ -317,7 +317,7 @@ class ObstacleSearch:
 
     # Runs that stay
 
-    def _find_staying(self, earlier: Sequence[Run]) -> Pausing[None]:
+    def _find_staying(self, earlier: Sequence[Run]) -> Steps[None]:
         """Record the Runs that stay, if they keep the Run off every Pod or use up its limit."""
         staying = yield from self._staying_on_pods(earlier)
         if not staying:
@@ -359,7 +359,7 @@ class ObstacleSearch:
         serving = stay.function and (stay.timeout or timedelta.max) > age + _SOON
         return serving or age.total_seconds() > self._long_run_seconds
 
-    def _staying_on_pods(self, earlier: Sequence[Run]) -> Pausing[dict[str, Stay | Run]]:
+    def _staying_on_pods(self, earlier: Sequence[Run]) -> Steps[dict[str, Stay | Run]]:
         """Return the staying Runs in its way by name, or none if it could start beside them on some Pod.
 
         The functions among the `earlier` Runs count too, each on the first Pod where it fits.
@@ -401,7 +401,7 @@ class ObstacleSearch:
             if allocation.pod_name in freed and allocation.stay and self._stays(allocation)
         }
 
-    def _accepting_after(self, ending: Sequence[Allocation]) -> Pausing[set[str]]:
+    def _accepting_after(self, ending: Sequence[Allocation]) -> Steps[set[str]]:
         """Return the names of the refusing Pods that would take the Run if these Runs ended."""
         snapshot = replace(self._situation.snapshot, pods=self._situation.snapshot.pods.detached())
         names = set()
@@ -414,7 +414,7 @@ class ObstacleSearch:
             yield
         return names
 
-    def _staying_at_limit(self) -> Pausing[dict[str, Stay | Run]]:
+    def _staying_at_limit(self) -> Steps[dict[str, Stay | Run]]:
         """Return the staying Runs that count against the limit, or none if they leave enough of it."""
         counting = self._counting_against_limit()
         staying: dict[str, Stay | Run] = {
@@ -449,7 +449,7 @@ class ObstacleSearch:
 
     # Runs that pass
 
-    def _find_passing(self, later: Sequence[Run]) -> Pausing[None]:
+    def _find_passing(self, later: Sequence[Run]) -> Steps[None]:
         """Record why a large Run has no hold, and the later Runs that keep passing it for that reason."""
         run = self._run
         at_limit = self._survey.admission.rejection is not None
@@ -492,7 +492,7 @@ class ObstacleSearch:
     def _runs_on_pods(self) -> list[Allocation]:
         return [allocation for pod in self._possible_pods for allocation in self._runs_on.get(pod.name, ())]
 
-    def _missing_hold(self) -> Pausing[MissingHold | None]:
+    def _missing_hold(self) -> Steps[MissingHold | None]:
         """Return why the Run has no hold, or None if no reason is found.
 
         This calls `postfilter` as if the Run were first in the queue: once without the other Runs' holds, and

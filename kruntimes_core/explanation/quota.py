@@ -31,8 +31,8 @@ from kruntimes_core.framework.runtime.admission import Seat
 from kruntimes_core.framework.runtime.waiting_message import split_at_limit
 from kruntimes_core.model.fields import is_label_value, is_qualified_name
 from kruntimes_core.model.messages import InputError, did_you_mean, quoted
-from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.run import Phase, Run
+from kruntimes_core.model.steps import Steps
 from kruntimes_core.model.times import format_time
 from kruntimes_core.model.usage import NO_USAGE, UNKNOWN_USAGE, Usage
 
@@ -101,7 +101,7 @@ def _scopes(declared: DeclaredLimits, namespaces: Iterable[str | None]) -> list[
 
 
 class QuotaReport:
-    """Reads the use of the limits from an engine, once. The engine may go on during the pauses."""
+    """Reads the use of the limits from an engine, once. The engine may go on between the steps."""
 
     def __init__(self, engine: Engine, namespace: str | None, only: tuple[str, str] | None = None) -> None:
         """Choose the limits.
@@ -131,7 +131,7 @@ class QuotaReport:
             for scope in (None, waiting.run.namespace):
                 self._reported[scope, split_at_limit(message)[1]].append(waiting)
 
-    def document(self, now: datetime, runs: int = 0) -> Pausing[QuotaDocument]:
+    def document(self, now: datetime, runs: int = 0) -> Steps[QuotaDocument]:
         """Return the quota document, with at most `runs` Runs in each list. Raises `InputError`."""
         self._check_only()
         rows = yield from self.rows()
@@ -154,7 +154,7 @@ class QuotaReport:
             "limits": rows,
         }
 
-    def rows(self) -> Pausing[list[QuotaRowDocument]]:
+    def rows(self) -> Steps[list[QuotaRowDocument]]:
         """Return a row for each limit and resource, without the Runs."""
         if not self._declared:
             return []
@@ -193,7 +193,7 @@ class QuotaReport:
             )
             raise InputError(f"no limit applies to {limited_runs(label, value)}{hint}")
 
-    def _read_claims(self) -> Pausing[None]:
+    def _read_claims(self) -> Steps[None]:
         """Find the limit for which each claimant waits, and those whose seats it keeps meanwhile."""
         seats = self._engine.queue.seats
         for target, claim in list(seats.claims.items()):
@@ -244,7 +244,7 @@ class QuotaReport:
             (seat.namespace, limit_name(seat.label, seat.value, seat.resource, limit)), []
         )
 
-    def _active_runs(self, rows: Sequence[QuotaRowDocument]) -> Pausing[Mapping[Seat, list[SeatRun]]]:
+    def _active_runs(self, rows: Sequence[QuotaRowDocument]) -> Steps[Mapping[Seat, list[SeatRun]]]:
         """Return the Runs that use each of these limits."""
         active: dict[Seat, list[SeatRun]] = {_seat(row): [] for row in rows}
         kinds = {(row["namespace"] is None, row["label"], row["resource"]) for row in rows}
@@ -260,8 +260,8 @@ class QuotaReport:
             yield
         return active
 
-    def _in_order(self, seat: Seat, claimants: Sequence[Queued]) -> Pausing[Iterator[SeatRun]]:
-        """Return the waiting Runs by urgency, and then as their namespaces and tenants take turns."""
+    def _in_order(self, seat: Seat, claimants: Sequence[Queued]) -> Steps[Iterator[SeatRun]]:
+        """Return the waiting Runs by urgency, and then as their namespaces and tenants take left."""
         seats = self._engine.queue.seats
         line = seats.lines.get(seat)
         places = {target: place for place, target in enumerate(line.in_order() if line else ())}
@@ -282,10 +282,10 @@ class QuotaReport:
             queues = []
             for tenants in levels[level].values():
                 queues.append(
-                    list(_in_turns(sorted(own, key=attrgetter("order")) for own in tenants.values()))
+                    list(_interleaved(sorted(own, key=attrgetter("order")) for own in tenants.values()))
                 )
                 yield
-            ordered.append((level, _in_turns(queues)))
+            ordered.append((level, _interleaved(queues)))
         # Few of the Runs are listed, and keeping a value for each would cause long garbage collections.
         member_of = self._engine.queue.index.member
         return (
@@ -295,7 +295,7 @@ class QuotaReport:
             if (member := member_of(entry))
         )
 
-    def _listed(self, runs: Iterable[SeatRun], seat: Seat, most: int) -> Pausing[SeatRunsDocument]:
+    def _listed(self, runs: Iterable[SeatRun], seat: Seat, most: int) -> Steps[SeatRunsDocument]:
         """Return the first Runs of the chosen namespace, and count the others."""
         document: SeatRunsDocument = {"count": 0, "elsewhere": 0, "runs": []}
         for place, (run, since, urgency) in enumerate(runs, 1):
@@ -330,11 +330,11 @@ def _size(claimant: Queued) -> int:
     )
 
 
-def _in_turns(queues: Iterable[Iterable[RunEntry]]) -> Iterator[RunEntry]:
+def _interleaved(queues: Iterable[Iterable[RunEntry]]) -> Iterator[RunEntry]:
     """Yield the first Run of each queue, then the second of each, and so on."""
-    turns = deque(map(iter, queues))
-    while turns:
-        queue = turns.popleft()
+    left = deque(map(iter, queues))
+    while left:
+        queue = left.popleft()
         if (entry := next(queue, None)) is not None:
-            turns.append(queue)
+            left.append(queue)
             yield entry

@@ -24,7 +24,7 @@ from kruntimes_core.engine.scheduling_queue.queue_sort import urgency_of
 from kruntimes_core.explanation.backlog import Backlog, Waiter
 from kruntimes_core.explanation.changes import Situation, carried, new_pod_names
 from kruntimes_core.explanation.node_loads import joining_its_node
-from kruntimes_core.explanation.replay_queue import ReplayQueue, Turn
+from kruntimes_core.explanation.replay_queue import ReplayCycle, ReplayQueue
 from kruntimes_core.explanation.seats import keeping_out
 from kruntimes_core.explanation.survey import Surveyor, in_time
 from kruntimes_core.framework.profile import PluginError
@@ -33,10 +33,10 @@ from kruntimes_core.framework.runtime.plan_results import HoldResult
 from kruntimes_core.framework.runtime.waiting_message import seat_held
 from kruntimes_core.model.active_runs import Stay
 from kruntimes_core.model.metadata import is_retired
-from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.pod import RuntimePod, failures_of, is_suspect, offers_capacity
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.snapshot import Pods, Snapshot
+from kruntimes_core.model.steps import Steps
 from kruntimes_core.model.times import END_OF_TIME
 
 MOST_PLANS = 25_000
@@ -142,7 +142,7 @@ class Replay:
         )
         return replace(self._backlog, lines=[*lines, *self._deferred_lines], standing=standing)
 
-    def settle(self) -> Pausing[None]:
+    def settle(self) -> Steps[None]:
         """Place Runs in order until the Run of the question finds a Pod, or no Run does.
 
         Raises `QueueTooLongError` if the budget runs out, and `PluginError` if a plugin fails for the Run of
@@ -153,35 +153,35 @@ class Replay:
         while self.own_pod is None and (self._open_pods or queue.needs.holds):
             self._charge_budget()
             yield from queue.rank_groups()
-            turn = queue.pop()
-            if turn is None:
+            cycle = queue.pop()
+            if cycle is None:
                 break
             visits_before = self._runner.calls + self._runner.visits
-            result = self._plan(turn) if queue.has_rank(turn) else None
+            result = self._plan(cycle) if queue.has_rank(cycle) else None
             queue.visits += self._runner.calls + self._runner.visits - visits_before
             if isinstance(result, Unschedulable):
-                queue.sleep(turn, result)
+                queue.sleep(cycle, result)
             elif result is None:
-                queue.leave(turn, None)
-            elif turn.entry.run is self._own_run:
+                queue.leave(cycle, None)
+            elif cycle.entry.run is self._own_run:
                 self.own_pod = result.pod.name
-                self.own_is_kept_out = self._is_kept_out(turn, result)
+                self.own_is_kept_out = self._is_kept_out(cycle, result)
                 self.own_has_rivals = self._backlog.standing.has_rivals_elsewhere and bool(result.usage_reads)
-            elif self._keepers and self._is_kept_out(turn, result):
+            elif self._keepers and self._is_kept_out(cycle, result):
                 held = Unschedulable(
                     prefilter_state=result.prefilter_state,
                     usage_reads=result.usage_reads,
                     waiting_message=seat_held(),
                 )
-                queue.sleep(turn, held)
+                queue.sleep(cycle, held)
             else:
                 if is_suspect(result.pod) and not result.confined:
                     self._rest(result.pod)
-                self._place(turn.entry.run, result.pod)
-                queue.leave(turn, result.pod)
+                self._place(cycle.entry.run, result.pod)
+                queue.leave(cycle, result.pod)
             yield
 
-    def start(self, model: RuntimePod) -> Pausing[int]:
+    def start(self, model: RuntimePod) -> Steps[int]:
         """Add a copy of an idle Pod, and call `settle`. Return how many other Runs that places."""
         name = next(self._new_pod_names)
         before = len(self.placed)
@@ -191,20 +191,20 @@ class Replay:
         yield from self.settle()
         return len(self.placed) - before
 
-    def end(self, allocation: Allocation) -> Pausing[None]:
+    def end(self, allocation: Allocation) -> Steps[None]:
         """End an active Run, and call `settle`."""
         self._apply_allocation(allocation, -1)
         yield
         yield from self.settle()
 
-    def _plan(self, turn: Turn) -> ScheduleResult | Unschedulable | None:
+    def _plan(self, cycle: ReplayCycle) -> ScheduleResult | Unschedulable | None:
         """Return the result of planning the Run, or None if it is invalid or a plugin fails for it.
 
         A plugin's error is raised instead for the Run of the question, and for a call that timed out. If the
         plugins choose a Pod on which the Run does not fit, the Run is planned again without such Pods.
         """
-        run = turn.entry.run
-        holds = turn.holds
+        run = cycle.entry.run
+        holds = cycle.holds
         excluded = set(self._closed_pods if run is self._own_run else ())
         snapshot = self.snapshot if self._sees_all else replace(self.snapshot, pods=self._open_pods)
         while True:
@@ -226,8 +226,8 @@ class Replay:
                 return result
             excluded |= {name for name, pod in snapshot.pods.items() if not pod.fits(run.request)}
 
-    def _is_kept_out(self, turn: Turn, result: ScheduleResult) -> bool:
-        return keeping_out(self._keepers, urgency_of(turn.entry.order), result.usage_reads) is not None
+    def _is_kept_out(self, cycle: ReplayCycle, result: ScheduleResult) -> bool:
+        return keeping_out(self._keepers, urgency_of(cycle.entry.order), result.usage_reads) is not None
 
     def _rest(self, pod: RuntimePod) -> None:
         """Let a suspect Pod rest, because a Run starts there."""

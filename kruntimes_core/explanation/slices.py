@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Generic, TypeVar
 
 from kruntimes_core.framework.profile import Profile
-from kruntimes_core.model.pausing import Pausing
+from kruntimes_core.model.steps import Steps
 
 Document_co = TypeVar("Document_co", covariant=True)
 
@@ -17,12 +17,13 @@ class Sliced(ABC, Generic[Document_co]):
 
     hurried = False
     """A driver sets this when it is short of time. From then on, long replays are given up."""
-    _computation: tuple[Profile, Pausing[Document_co]] | None = None
+    _computation: tuple[Profile, Steps[Document_co]] | None = None
 
-    def advance(self, instances: Profile, pause: Callable[[], bool]) -> Document_co | None:
-        """Compute until `pause` returns True.
+    def advance(self, instances: Profile, is_over: Callable[[], bool]) -> Document_co | None:
+        """Compute until `is_over` returns True.
 
-        Returns the complete document, or None after a pause. Call it on the thread that runs plans.
+        Returns the complete document, or None if it has stopped before the end. Call it on the thread that
+        runs plans.
 
         instances: the question's profile as this thread built it. If the instances differ from those of the
         last call, the computation starts over. Raises `PluginError` for a call that was interrupted.
@@ -32,7 +33,7 @@ class Sliced(ABC, Generic[Document_co]):
         _, steps = self._computation
         try:
             next(steps)
-            while not pause():
+            while not is_over():
                 next(steps)
         except StopIteration as end:
             document: Document_co = end.value
@@ -40,4 +41,4 @@ class Sliced(ABC, Generic[Document_co]):
         return None
 
     @abstractmethod
-    def _compute(self, instances: Profile) -> Pausing[Document_co]: ...
+    def _compute(self, instances: Profile) -> Steps[Document_co]: ...

@@ -13,9 +13,9 @@ from kruntimes_core.explanation.node_loads import joining_its_node
 from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays
 from kruntimes_core.explanation.survey import in_time
 from kruntimes_core.framework.profile import PluginError
-from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.pod import Unavailability, is_leaving
 from kruntimes_core.model.snapshot import Snapshot
+from kruntimes_core.model.steps import Steps
 
 _LONGEST_START_SECONDS = 600
 """A Pod that is not ready at this age counts as broken. The alert NoPodReady fires soon afterwards."""
@@ -49,7 +49,7 @@ def after_start(snapshot: Snapshot, new: AddPod) -> Snapshot:
 
 def still_to_add(
     replays: Replays, situation: Situation, backlog: Backlog, new: AddPod, again: bool
-) -> Pausing[int]:
+) -> Steps[int]:
     """Return how many of the Pods of `new` the Run needs besides the starting Pods.
 
     This takes a replay, because a starting Pod may have another size, or be on a Node that a filter rejects.

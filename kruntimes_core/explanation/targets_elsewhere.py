@@ -9,8 +9,8 @@ from typing import NamedTuple
 from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.explanation.backlog import RUNS_PER_STEP
 from kruntimes_core.explanation.changes import Situation
-from kruntimes_core.model.pausing import Pausing
 from kruntimes_core.model.selectors import LabelSelector
+from kruntimes_core.model.steps import Steps
 
 
 class TargetsElsewhere(NamedTuple):
@@ -24,7 +24,7 @@ class TargetsElsewhere(NamedTuple):
 
 def targets_elsewhere(
     situation: Situation, allocations: Sequence[Allocation]
-) -> Pausing[list[TargetsElsewhere]]:
+) -> Steps[list[TargetsElsewhere]]:
     """Return the Run's required affinity terms whose targets are all on other Runtimes.
 
     allocations: the allocations of all other Runs.

@@ -13,12 +13,12 @@ from kruntimes_core.explanation.changes import FreeLimit, Situation, carried
 from kruntimes_core.explanation.survey import Surveyor, in_time
 from kruntimes_core.framework.profile import PluginError
 from kruntimes_core.framework.runtime.admission import AdmissionResult
-from kruntimes_core.model.pausing import Pausing
+from kruntimes_core.model.steps import Steps
 
 
 def blocked_by_usage(
     surveyor: Surveyor, situation: Situation, admission: AdmissionResult, allocations: Iterable[Allocation]
-) -> Pausing[bool]:
+) -> Steps[bool]:
     """Return whether the rejection would be lifted if the Runs ended whose usage the plugins have read."""
     snapshot = replace(situation.snapshot, pods=situation.snapshot.pods.detached())
     remaining = list(allocations)

@@ -80,7 +80,7 @@ class VirtualTimeDriver(ABC):
 
     def step(self) -> bool:
         """Deliver one change, do one piece of work, or send one request. Return False if none is left."""
-        # A request that is no longer wanted is dropped when its turn comes, and that may cause new work.
+        # A request that is no longer wanted is dropped when it is next, and that may cause new work.
         return self.deliver() or self.work_once() is not None or self.send() or self.work_once() is not None
 
     def tell(self, event: Event) -> None:

@@ -34,7 +34,7 @@ _WEBHOOK_CONNECTIONS = 512
 _API_CONNECTIONS = 128
 """The connections to the API server, not counting the two watches of each namespace.
 
-Several namespaces may each use all their `NamespaceTurns` at the same time.
+Several namespaces may each use all their `NamespacePermits` at the same time.
 """
 _SILENCE_SECONDS = 120.0
 """How long a connection to the webhook may be idle before the guard closes it.

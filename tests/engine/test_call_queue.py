@@ -184,23 +184,23 @@ def test_a_deleted_run_gets_no_call(calls, entry, runs, timers):
 
 def test_a_run_waits_for_its_turn_only_while_its_call_is_in_the_queue(calls, entry):
     other = entry_of("other")
-    assert not calls.waits_for_turn(entry)
+    assert not calls.has_queued(entry)
     for one in (entry, other):
         calls.read(one)
-    assert calls.waits_for_turn(entry)
+    assert calls.has_queued(entry)
     calls.next_read(OTHER)
-    assert not calls.waits_for_turn(entry)
+    assert not calls.has_queued(entry)
     calls.put(entry, PendingMessage("text"))
-    assert calls.waits_for_turn(entry)
+    assert calls.has_queued(entry)
     calls.next_write(OTHER)
-    assert not calls.waits_for_turn(entry)
+    assert not calls.has_queued(entry)
     calls.sent(entry, WRITE)
     for one in (entry, other):
         calls.put(one, PendingMessage("next"))
-    assert not calls.waits_for_turn(entry)
+    assert not calls.has_queued(entry)
     calls.next_read(OTHER)
     calls.was_read(other)
-    assert calls.waits_for_turn(other)
+    assert calls.has_queued(other)
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from kruntimes_core.bench.engine.driver import EngineDriver, EngineSetup, Stopwa
 from kruntimes_core.bench.engine.variety import free_slots
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.explanation import BasisSource, Competition, Questions
-from kruntimes_core.model.pausing import finished
+from kruntimes_core.model.steps import finished
 
 POOL = ("bench-0", "bench")
 

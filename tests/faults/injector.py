@@ -162,7 +162,7 @@ class Injector:
         runs = self._cluster.pending() if waiting else self._cluster.objects(RUNS)
         uids = [run["metadata"]["uid"] for run in runs if "completionTime" not in run["status"]]
         leader = self._deployment.leader
-        at_work = {entry.run.uid for entry in leader.engine.runs.passing} if leader else set()
+        at_work = {entry.run.uid for entry in leader.engine.runs.transient} if leader else set()
         uids = [uid for uid in uids if uid in at_work and random.random() < 0.7] or uids
         return self._cluster.specs[random.choice(uids)] if uids else None
 

@@ -250,7 +250,7 @@ def refusal_ends_the_hold(patch: pytest.MonkeyPatch) -> None:
 def refused_holder_holds_for_ever(patch: pytest.MonkeyPatch) -> None:
     """A Run whose binds are always refused keeps all others off its Pod."""
 
-    def keeps_hold(self, entry, former):
+    def entered(self, entry, former):
         if (
             entry.stage is Stage.BACKOFF
             and (hold := self._holds.suspended(entry))
@@ -258,9 +258,10 @@ def refused_holder_holds_for_ever(patch: pytest.MonkeyPatch) -> None:
         ):
             self._holds.resume(entry, self._present(hold.pod))
             self.refused.add(entry)  # as in the real code, so that the backoff grows
-        return entry.stage is Stage.BACKOFF
+        if entry.stage is not Stage.BACKOFF:
+            self._holds.end(entry)
 
-    patch.setattr(Holders, "keeps_hold", keeps_hold)
+    patch.setattr(Holders, "entered", entered)
 
 
 def search_stops_at_the_first_run(patch: pytest.MonkeyPatch) -> None:

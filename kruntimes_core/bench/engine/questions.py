@@ -48,7 +48,7 @@ class QuestionSteps:
 
 
 def _longest_step(steps: Iterator[None], clock: ReadNanoseconds) -> float:
-    """Run all steps, and return the milliseconds of the longest. The work after the last pause is one too."""
+    """Run all steps, and return the milliseconds of the longest. What follows the last `yield` counts."""
     longest = 0
     began = clock()
     for _ in steps:
@@ -81,7 +81,7 @@ def _missing_pods(driver: EngineDriver) -> Iterator[None]:
 
 
 def _compute_in_steps(document: Sliced[object], profile: Profile) -> Iterator[None]:
-    """Compute a document, pausing at every opportunity."""
+    """Compute a document, in as many slices as possible."""
     while document.advance(profile, lambda: True) is None:
         yield
 

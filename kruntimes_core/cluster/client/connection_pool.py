@@ -159,7 +159,7 @@ class ConnectionPool(aiohttp.TCPConnector):
                 with suppress(AttributeError):
                     transport.abort()
         await super().close(abort_ssl=abort_ssl)
-        # An aborted socket is closed only in the next turn of the event loop.
+        # An aborted socket is closed only in the next iteration of the event loop.
         await asyncio.sleep(0)
 
 

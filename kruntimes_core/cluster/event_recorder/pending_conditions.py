@@ -23,7 +23,7 @@ from kruntimes_core.engine.cache import RunKey
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import PendingGroup, PendingRuns
-from kruntimes_core.model.pausing import Pausing
+from kruntimes_core.model.steps import Steps
 
 _MOST_CONDITIONS = 20_000
 # Rounds per `EventSettings.after`. A round over 20,000 conditions takes about 0.1 s.
@@ -182,7 +182,7 @@ class PendingConditions:
         self._conditions: dict[RunKey, PendingCondition] = {}
         self._causes: dict[PendingCause, SharedCause] = {}
         self._with_rows: set[SharedCause] = set()
-        self._round: Pausing[int] | None = None
+        self._round: Steps[int] | None = None
         """The remaining steps of this round; None between two rounds."""
         self._round_at = 0
         """When the next round is due, in ticks."""
@@ -303,7 +303,7 @@ class PendingConditions:
 
     # The steps of a round
 
-    def _round_steps(self, now: Now, look_at: Callable[[PendingCondition], None]) -> Pausing[int]:
+    def _round_steps(self, now: Now, look_at: Callable[[PendingCondition], None]) -> Steps[int]:
         """Do a round, and return the tick at which the next cause becomes due."""
         yield from self._read_rows(now)
         for condition in list(self._conditions.values()):
@@ -315,7 +315,7 @@ class PendingConditions:
             yield
         return next_due
 
-    def _read_rows(self, now: Now) -> Pausing[None]:
+    def _read_rows(self, now: Now) -> Steps[None]:
         """Give each cause the rows of the Runs that now wait for it."""
         rows_by_cause: defaultdict[PendingCause, WaitingRows] = defaultdict(WaitingRows)
         for group in (yield from self._pending.groups_in_steps(now)):
@@ -335,7 +335,7 @@ class PendingConditions:
             self._with_rows.add(shared)
             yield
 
-    def _queue_due_causes(self, now: int) -> Pausing[int]:
+    def _queue_due_causes(self, now: int) -> Steps[int]:
         """Queue the causes that are due, and return when the next one will be. Unrecorded causes stay due."""
         self._urgent = []
         self._others = []

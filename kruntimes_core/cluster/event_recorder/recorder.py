@@ -132,10 +132,10 @@ class EventQueue:
 
     def pop(self) -> QueuedEvent | None:
         """Remove and return the next Event to send, or None if there is none."""
-        for turns in (self._urgent, self._others):
-            for _ in range(len(turns)):
-                turns.rotate(-1)
-                event = turns[-1]()
+        for queues in (self._urgent, self._others):
+            for _ in range(len(queues)):
+                queues.rotate(-1)
+                event = queues[-1]()
                 if event is not None:
                     return event
         return None

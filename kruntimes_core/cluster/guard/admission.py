@@ -12,7 +12,7 @@ from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.clock import loop_time
 from kruntimes_core.cluster.drains import Key, the_runs
 from kruntimes_core.cluster.guard.cache import GuardCache, GuardedPod, decode_pod
-from kruntimes_core.cluster.guard.namespace_turns import NamespaceTurns
+from kruntimes_core.cluster.guard.namespace_permits import NamespacePermits
 from kruntimes_core.cluster.guard.pod_api import UID_OF_NO_POD, PodApi, how_to_force
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.model.fields import (
@@ -66,8 +66,8 @@ class DeletionReviewer:
         self._api = api
         self._cache = cache
         self._log = log
-        self._turns = NamespaceTurns()
-        self._checking_turns = NamespaceTurns()
+        self._permits = NamespacePermits()
+        self._checking_permits = NamespacePermits()
         self.results: Counter[str] = Counter(allowed=0, refused=0)
         self.stopping = False
         """Set when the process ends, so that no request waits any longer."""
@@ -109,8 +109,9 @@ class DeletionReviewer:
         if self._why_not_watched(key[0]):
             return _NOT_RETIRED
         # The cache may lack a new Pod, and has no Runtimes, so only the API server can say that a Pod needs
-        # no guard. All unknown Pods share their turns, so that invented names cannot use up the connections.
-        async with self._checking_turns.of(key[0] if key in self._cache.pods else ""):
+        # no guard. All unknown Pods share their permits, so that invented names cannot use up the
+        # connections.
+        async with self._checking_permits.of(key[0] if key in self._cache.pods else ""):
             found = await self._read(key)
         if found is None:
             return None
@@ -128,7 +129,7 @@ class DeletionReviewer:
         if problem := self._why_not_watched(key[0]):
             return Refusal(problem)
         # The Pod is read anew, because an Eviction has only its name.
-        async with self._turns.of(key[0]):
+        async with self._permits.of(key[0]):
             pod = await self._retire(key, request)
         if not isinstance(pod, GuardedPod):
             return pod

@@ -15,7 +15,7 @@ from kruntimes_core.cluster.client.errors import ApiFailure
 from kruntimes_core.cluster.clock import Clock, RetryBackoff, loop_time
 from kruntimes_core.cluster.drains import QUIET_SECONDS
 from kruntimes_core.cluster.guard.cache import GuardCache, GuardedPod, Retirement
-from kruntimes_core.cluster.guard.namespace_turns import NamespaceTurns
+from kruntimes_core.cluster.guard.namespace_permits import NamespacePermits
 from kruntimes_core.cluster.guard.pod_api import PodApi
 from kruntimes_core.cluster.observability.log import Log, RareWarning
 
@@ -53,7 +53,7 @@ class Deleter:
         self._synced = synced
         self._warn = RareWarning(log, clock)
         self._random = random
-        self._turns = NamespaceTurns()
+        self._permits = NamespacePermits()
         self.deleted: Counter[str] = Counter(empty=0, time_limit=0)
 
     async def run(self) -> None:
@@ -119,8 +119,8 @@ class Deleter:
         return confirmed and not self._cache.runs_on(retirement.pod)
 
     async def _write(self, namespace: str, retirement: Retirement) -> None:
-        """Complete the retirement of a Pod or delete it, when its turn has come."""
-        async with self._turns.of(namespace):
+        """Complete the retirement of a Pod or delete it, once it has a permit."""
+        async with self._permits.of(namespace):
             # The wait may have been long. Meanwhile a watch may have failed, or a tied Run may have come.
             if not self._with_working_watches([namespace]):
                 return

@@ -16,7 +16,7 @@ from prometheus_client.registry import Collector
 from kruntimes_core import __version__
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.engine.counters import OTHER, ConflictStage, Counters, SyncResult, WakeupSource
-from kruntimes_core.engine.runs import PASSING_STAGES
+from kruntimes_core.engine.runs import TRANSIENT_STAGES
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.model.run import InvalidReason
@@ -250,7 +250,7 @@ class Metrics(Collector):
             "stuck_runs",
             "Runs that stood still for minutes in a stage that takes moments, and were read again.",
             ("stage",),
-            lambda: {(stage.value,): counters.recoveries[stage.value] for stage in PASSING_STAGES},
+            lambda: {(stage.value,): counters.recoveries[stage.value] for stage in TRANSIENT_STAGES},
         )
 
     def _register_plugins(self, counters: Counters) -> None:

@@ -51,7 +51,7 @@ _SliceResult = AnswerDocument | MissingPodsDocument | Exception | None
 class _Share:
     """What answers get of one profile's thread."""
 
-    turns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(_AT_A_TIME))
+    permits: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(_AT_A_TIME))
     overdue_at: int = 0
     """From then on the next slice runs before the next plan, so that a busy queue cannot starve it."""
     slice_began: bool = False
@@ -82,7 +82,7 @@ class AnswerRequests:
         """Return the answer for a Run, or None if it is unknown. Bad options raise `InputError`."""
         entry = self._engine.find(namespace, name)
         profile = self._engine.profiles.of(entry.run.runtime if entry is not None else "")
-        async with self._shares[profile.name].turns:
+        async with self._shares[profile.name].permits:
             while question := await self._question(namespace, name):
                 answer = Answer(question, options)
                 if result := await self._compute(answer, question.profile):

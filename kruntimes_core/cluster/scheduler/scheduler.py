@@ -42,7 +42,7 @@ from kruntimes_core.cluster.scheduler.cache_comparer import CacheComparer
 from kruntimes_core.cluster.scheduler.health_checks import HealthChecks
 from kruntimes_core.cluster.scheduler.leader_callbacks import SchedulerLeadership
 from kruntimes_core.cluster.scheduler.missing_pod_counts import MissingPodCounts
-from kruntimes_core.cluster.scheduler.oversold_pods import OvercommittedPods
+from kruntimes_core.cluster.scheduler.overcommitted_pods import OvercommittedPods
 from kruntimes_core.cluster.scheduler.paused_pods import report_paused_pods
 from kruntimes_core.cluster.scheduler.plugin_watch_check import PluginWatchCheck
 from kruntimes_core.cluster.scheduler.scheduler_metrics import (
@@ -150,7 +150,7 @@ class Scheduler:
                 may_record=lambda: self.leadership.deciding and leadership.leading,
                 timeout_seconds=leadership.limits.write_seconds,
             )
-        self.oversold_pods = OvercommittedPods(
+        self.overcommitted_pods = OvercommittedPods(
             log,
             namespaces,
             self.event_recorder.sources.overcommitted if self.event_recorder is not None else None,
@@ -166,7 +166,7 @@ class Scheduler:
                 wake=self._wakeup.set,
             )
         # A dry run reserves capacity on top of the real Runs, so its Pods may well look overcommitted.
-        observer = self.comparer or self.oversold_pods
+        observer = self.comparer or self.overcommitted_pods
         self._observer = observer
         paced = PacedTransport(self.transport)
         self._reflectors = [
@@ -239,7 +239,7 @@ class Scheduler:
         )
         self._unreadable_runs = UnreadableRuns(log)
         self._listen_to_decisions()
-        self.engine.stuck_runs.listeners.append(partial(log_stuck_run, log))
+        self.engine.recovery.listeners.append(partial(log_stuck_run, log))
         self.engine.queue.overload.listeners.append(partial(log_overload, RareWarning(log, self._clock)))
         report_take_backs(self.engine.stranded, log, self.metrics, self.event_recorder)
         self._register_metrics(runtime_label)
@@ -269,7 +269,7 @@ class Scheduler:
         register_scheduler_metrics(
             self.metrics,
             dispatcher=self.dispatcher,
-            oversold_pods=self.oversold_pods,
+            overcommitted_pods=self.overcommitted_pods,
             leadership=self.leadership,
             plugin_worker=self._plugin_worker,
             reflectors=self._reflectors,

@@ -111,9 +111,9 @@ class KeepFailures:
 class SchedulingLoop:
     """Does due work in time slices, and sleeps until it is woken.
 
-    Every event wakes the loop, so a turn without work must be cheap: it reads the clock once, and sets no
-    timer. The loop decides in its own turn and not in that of an event, so that it also knows the events of
-    other watches that arrive at the same moment.
+    Every event wakes the loop, so an iteration without work must be cheap: it reads the clock once, and sets
+    no timer. The loop decides in its own iteration and not in that of an event, so that it also knows the
+    events of other watches that arrive at the same moment.
     """
 
     def __init__(
@@ -148,7 +148,7 @@ class SchedulingLoop:
         self._wakeup = wakeup
         self._background_work = background_work
         self._timer: asyncio.TimerHandle | None = None
-        """Ends the sleep. A timer that fires too early only causes a turn without work."""
+        """Ends the sleep. A timer that fires too early only causes an iteration without work."""
 
     async def run_once(self) -> None:
         """Do due work for one time slice, or sleep if nothing is due."""

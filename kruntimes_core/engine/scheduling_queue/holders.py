@@ -69,7 +69,7 @@ class Holders:
         may_hold: frozenset[str] | None = NO_PODS
         if waiting is not None:
             is_scanned = self._overload.scans(profile.name, run.namespace)
-            may_hold = self._unschedulable.may_hold(waiting, out_of_turn=is_scanned)
+            may_hold = self._unschedulable.may_hold(waiting, out_of_order=is_scanned)
         return HoldsView(
             run=run,
             group=dependencies.group_of(run),
@@ -130,36 +130,45 @@ class Holders:
         self._unschedulable.wake_class_of(holder, WakeupSource.RESERVATION_RELEASED)
         return True
 
-    def keeps_hold(self, entry: RunEntry, former: Stage) -> bool:
-        """Let a Run keep its hold in the stage that it has just entered, if it may. Return whether it does.
+    def entered(self, entry: RunEntry, former: Stage) -> None:
+        """End the hold of a Run that has entered a stage in which it does not wait for a Pod.
 
-        It may while it awaits its key after a reload. It also may after its first refused bind, while it
-        backs off or waits for a read. Without the hold, other Runs would take the capacity that it has waited
-        for. The suspended hold is resumed, and a timer ends it if the Run is still in one of these two stages
-        after the shortest backoff.
+        There are two exceptions. The Run keeps its hold while it awaits its key after a reload, and after
+        its first refused bind (see `_resume_after_refusal`).
 
         former: the stage that the Run has left.
         """
-        if entry.stage is Stage.AWAITING_QUEUE_KEY:
-            return entry.keyed_for is None
-        if entry.stage not in _AFTER_REFUSAL:
-            return False
+        awaits_key_after_reload = entry.stage is Stage.AWAITING_QUEUE_KEY and entry.keyed_for is None
+        if entry.stage in _AFTER_REFUSAL:
+            self._resume_after_refusal(entry, former)
+        elif not awaits_key_after_reload:
+            self._holds.end(entry)
+
+    def _resume_after_refusal(self, entry: RunEntry, former: Stage) -> None:
+        """Resume or end the hold of a Run that backs off or waits for a read.
+
+        After its first refused bind, the Run gets its hold back for the length of the shortest backoff.
+        Otherwise other Runs would take the capacity that it has waited for.
+        """
         # The order matters: `resume` ends the suspension that `is_first_refusal` looks for, and would
         # end the hold of a Run that is already in `refused`.
         first_refusal = self.is_first_refusal(entry, former)
         resumed = self.resume(entry)
         if first_refusal and entry.stage is Stage.BACKOFF:
             self.refused.add(entry)
-        if not resumed:
-            # A Run that comes from waiting for a read may have had its hold resumed then, with the timer.
-            return first_refusal and entry.holder
-        after_shortest_backoff = self._backoff.until(1) + 1
+        if resumed:
+            self._end_after_shortest_backoff(entry)
+        elif not (first_refusal and entry.holder):
+            # Only a Run that comes from waiting for a read keeps its hold here. It has its timer already.
+            self._holds.end(entry)
+
+    def _end_after_shortest_backoff(self, entry: RunEntry) -> None:
+        """Set a timer that ends the hold of a Run if it still backs off or waits for a read then."""
         self._timers.at(
-            after_shortest_backoff,
+            self._backoff.until(1) + 1,
             lambda: entry.holder and entry.stage in _AFTER_REFUSAL,
             lambda: self._holds.end(entry),
         )
-        return True
 
     def is_first_refusal(self, entry: RunEntry, stage: Stage) -> bool:
         """Return whether a holder is back from a failed bind and has not yet kept its hold through a backoff.

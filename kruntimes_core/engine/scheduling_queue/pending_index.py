@@ -31,7 +31,7 @@ class PendingState(StrEnum):
     """
 
     QUEUED = "queued"
-    """Waits for its turn."""
+    """Waits to be tried."""
     WAITING = "waiting"
     """Fits on no Pod, and waits for a change."""
     BACKOFF = "backoff"

@@ -1,7 +1,7 @@
 """The line of the Runs that wait at one limit, and the state of its offer (`seats.py`).
 
-The line is ordered by urgency, then by the *turns* of the namespaces, and within a namespace as its queue is.
-The namespace that got a seat longest ago has the first turn.
+The line is ordered by urgency, then by the *tickets* of the namespaces, and within a namespace as its queue
+is. A namespace draws a new ticket with each seat, so the one that got a seat longest ago is first.
 
 A claimant is *ready* if the limit has capacity for it. The limit of an `admit` that reads a sum by itself is
 unknown, so such a claimant is ready whenever the sum differs from the one that it was rejected for.
@@ -72,7 +72,7 @@ class SeatLine:
         self._suspended = suspended
         self._rows: dict[str, dict[int, SeatRow]] = {}
         """The claimants by namespace and urgency."""
-        self._turns: dict[str, int] = {}
+        self._tickets: dict[str, int] = {}
         self._places: NeedIndex[_RowKey] = NeedIndex()
         """The rows in their order, each with the least that any of its claimants needs."""
         self._outdated: dict[_RowKey, None] = {}
@@ -99,8 +99,8 @@ class SeatLine:
 
     # Claims
 
-    def add(self, target: Queued, claim: SeatClaim, turn: int) -> None:
-        """Add a claim that includes this limit. `turn` counts only if its namespace has no other here."""
+    def add(self, target: Queued, claim: SeatClaim, ticket: int) -> None:
+        """Add a claim that includes this limit. `ticket` counts only if its namespace has no other here."""
         demand = claim.reads.demands.get(self.seat)
         if claim.keeps and demand is not None:
             self.kept.add(target, claim.namespace, claim.urgency, claim.arrival, demand)
@@ -112,7 +112,7 @@ class SeatLine:
         rows = self._rows.setdefault(claim.namespace, {})
         if claim.urgency not in rows:
             rows[claim.urgency] = SeatRow(self._groups)
-        self._turns.setdefault(claim.namespace, turn)
+        self._tickets.setdefault(claim.namespace, ticket)
         rows[claim.urgency].add(target, _need_of(claim, self.seat))
         self._outdated[-claim.urgency, claim.namespace] = None
         if claim.has_left:
@@ -135,21 +135,21 @@ class SeatLine:
             del rows[claim.urgency], self._outdated[key]
             self._places.discard(key)
         if not rows:
-            del self._rows[claim.namespace], self._turns[claim.namespace]
+            del self._rows[claim.namespace], self._tickets[claim.namespace]
 
     def moved(self, target: Queued, claim: SeatClaim) -> None:
         """Record that a claimant that waits here may get another position in the queue of its namespace."""
         self._rows[claim.namespace][claim.urgency].moved(target)
         self._outdated[-claim.urgency, claim.namespace] = None
 
-    def taken(self, entry: RunEntry, turn: int) -> None:
-        """Record that a Run has got a seat, so that its namespace has this later turn."""
+    def taken(self, entry: RunEntry, ticket: int) -> None:
+        """Record that a Run has got a seat, so that its namespace has this later ticket."""
         self.kept.started(entry.arrival)
         namespace = entry.run.namespace
         for urgency in self._rows.get(namespace, ()):
             self._outdated[-urgency, namespace] = None
         if namespace in self._rows:
-            self._turns[namespace] = turn
+            self._tickets[namespace] = ticket
 
     # The offer
 
@@ -181,15 +181,15 @@ class SeatLine:
         keeper = self.kept.keeping_out(urgency, self._used_now() + amount)
         return first_run(keeper) if keeper is not None else None
 
-    def claimant_before(self, entry: RunEntry, turn: int | None, only_more_urgent: bool) -> RunEntry | None:
+    def claimant_before(self, entry: RunEntry, ticket: int | None, only_more_urgent: bool) -> RunEntry | None:
         """Return a ready claimant that is ahead of a Run, or None.
 
-        turn: that of its namespace, or None if that is new.
+        ticket: that of its namespace, or None if that is new.
         """
         namespace = entry.run.namespace
         urgency = urgency_of(entry.order)
-        own_turn = self._turns.get(namespace, inf if turn is None else turn)
-        own_place = (-urgency, -inf if only_more_urgent else own_turn, namespace)
+        own_ticket = self._tickets.get(namespace, inf if ticket is None else ticket)
+        own_place = (-urgency, -inf if only_more_urgent else own_ticket, namespace)
         is_ready = self._readiness()
         for place, row in self._matching_rows(is_ready):
             if place > own_place:
@@ -219,11 +219,11 @@ class SeatLine:
             if need is None:
                 self._places.discard((level, namespace))
             else:
-                self._places.put((level, namespace), (level, self._turns[namespace], namespace), need)
+                self._places.put((level, namespace), (level, self._tickets[namespace], namespace), need)
         self._outdated = {}
         for level, namespace in self._places.matching(is_ready):
             if is_ready is None or namespace not in self._suspended:
-                yield (level, self._turns[namespace], namespace), self._rows[namespace][-level]
+                yield (level, self._tickets[namespace], namespace), self._rows[namespace][-level]
 
     def _readiness(self) -> NeedPredicate:
         """Return the test of whether a claimant with a need from `_need_of` is ready now."""

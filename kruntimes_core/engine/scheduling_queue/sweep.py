@@ -28,7 +28,7 @@ from kruntimes_core.model.hold import cannot_delay
 from kruntimes_core.model.pod import RuntimePod, offers_capacity
 from kruntimes_core.model.snapshot import Pods
 
-TURNS_PER_SWEEP = 500
+TRIES_PER_SWEEP = 500
 """How many classes of one Runtime a sweep tries even if they are blocked."""
 
 _Amounts = Mapping[str, int | Fraction]
@@ -38,13 +38,13 @@ class Sweep:
     """Orders the classes of each sweep, and says which of them need no plan."""
 
     def __init__(self) -> None:
-        self._without_turn: dict[EquivalenceClass, _FreeCapacity] = {}
+        self._skippable: dict[EquivalenceClass, _FreeCapacity] = {}
         """The classes that are skipped if they are blocked, with what was free when their sweep began."""
 
     def begin(
         self, sleeping: Iterable[EquivalenceClass], cache: Cache, holds: Holds, now: datetime
     ) -> list[EquivalenceClass]:
-        """Give the turns to the classes that were skipped most often, and return all in the sweep's order."""
+        """Exempt the classes that were skipped most often from skipping, and return all in their order."""
         by_runtime: dict[tuple[str, str], list[EquivalenceClass]] = {}
         for waiting in sleeping:
             by_runtime.setdefault(waiting.key.runtime_key, []).append(waiting)
@@ -52,20 +52,20 @@ class Sweep:
         ordered = []
         for runtime, classes in by_runtime.items():
             classes.sort(key=attrgetter("skipped_sweeps"), reverse=True)
-            others = classes[TURNS_PER_SWEEP:]
+            others = classes[TRIES_PER_SWEEP:]
             if others:
                 capacity = _FreeCapacity(cache.pods_of(*runtime), holds.of_runtime(*runtime), now)
-                self._without_turn.update(dict.fromkeys(others, capacity))
-            # The turns are spread among the others, so that no long row of skipped classes blocks the engine.
-            for index, waiting in enumerate(classes[:TURNS_PER_SWEEP]):
-                self._without_turn.pop(waiting, None)  # the last sweep may not have reached it
+                self._skippable.update(dict.fromkeys(others, capacity))
+            # These are spread among the others, so that no long row of skipped classes blocks the engine.
+            for index, waiting in enumerate(classes[:TRIES_PER_SWEEP]):
+                self._skippable.pop(waiting, None)  # the last sweep may not have reached it
                 ordered.append(waiting)
-                ordered += others[index::TURNS_PER_SWEEP]
+                ordered += others[index::TRIES_PER_SWEEP]
         return ordered
 
     def skips(self, waiting: EquivalenceClass, cache: Cache) -> bool:
         """Return whether the sweep skips a class that it has reached, and count that in the class."""
-        capacity = self._without_turn.pop(waiting, None)
+        capacity = self._skippable.pop(waiting, None)
         is_skipped = capacity is not None and _is_blocked(waiting, capacity, cache)
         waiting.skipped_sweeps = waiting.skipped_sweeps + 1 if is_skipped else 0
         return is_skipped
@@ -77,8 +77,9 @@ def _is_blocked(waiting: EquivalenceClass, capacity: _FreeCapacity, cache: Cache
     # A stateful plugin, or one that takes `snapshot`, may declare the Run invalid in any plan.
     if first is None or waiting.dependencies.read_anything:
         return False
-    turn = waiting.hold_turn
-    if first.holder or (turn is not None and turn.left is not turn.given):  # it keeps Pods from other Runs
+    chance = waiting.hold_chance
+    claims_pods = chance is not None and chance.left is not chance.given
+    if first.holder or claims_pods:  # it keeps Pods from other Runs
         return False
     if first.observation.message != first.waiting_text:  # the write of its message may have failed
         return False

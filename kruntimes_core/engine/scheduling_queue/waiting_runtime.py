@@ -6,7 +6,7 @@ from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue.capacity_offer import CapacityOffer
-from kruntimes_core.engine.scheduling_queue.equivalence_class import ClassKey, EquivalenceClass, HoldTurn
+from kruntimes_core.engine.scheduling_queue.equivalence_class import ClassKey, EquivalenceClass, HoldChance
 from kruntimes_core.engine.scheduling_queue.groups import Groups
 from kruntimes_core.engine.scheduling_queue.hold_search import HoldSearch
 from kruntimes_core.engine.scheduling_queue.waiting_classes import WaitingClasses
@@ -52,17 +52,17 @@ class WaitingRuntime:
     def record_first_result(
         self, waiting: EquivalenceClass, entry: RunEntry, outcome: Unschedulable, view: HoldsView | None
     ) -> None:
-        """Store in a class the result of its first Run's plan, including any turn to begin a hold.
+        """Store in a class the result of its first Run's plan, including any chance to begin a hold.
 
-        If the class loses the turn that it had recorded, the hold search restarts.
+        If the class loses the chance that it had recorded, the hold search restarts.
 
         view: the holds that the plan saw. None if there are no holds, or if the plan has missed a change.
         """
-        turn = None
-        former_turn = waiting.hold_turn
+        chance = None
+        former_chance = waiting.hold_chance
         if view is not None and view.asked and outcome.postfilter is not None:
             result = outcome.postfilter
-            turn = HoldTurn(entry.arrival, self.changes, view.may_hold, result.left, result.queued)
-        waiting.record_first_result(outcome, turn)
-        if former_turn is not None and waiting.hold_turn is None and self.search is not None:
+            chance = HoldChance(entry.arrival, self.changes, view.may_hold, result.left, result.queued)
+        waiting.record_first_result(outcome, chance)
+        if former_chance is not None and waiting.hold_chance is None and self.search is not None:
             self.search.restart()  # whatever woke the class may have changed which Pods it waits for

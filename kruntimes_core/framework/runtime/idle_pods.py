@@ -38,13 +38,13 @@ class IdleCopies:
     """The set of the Pods that are available and not drained."""
     busy: int = 0
     """The set of the Pods that have Runs."""
-    _turn: int = 0
+    _revision: int = 0
 
     def follow(self, pods: PodSet) -> None:
         """Update the copies of the Pods that were added, changed or removed since the last call."""
-        if self._turn == pods.turn:
+        if self._revision == pods.revision:
             return
-        changed = pods.changed_after(self._turn)
+        changed = pods.changed_after(self._revision)
         removed = self.set.present & ~pods.present
 
         # A changed position may belong to another Pod now, so its old Pod is forgotten like a removed one.
@@ -69,7 +69,7 @@ class IdleCopies:
         unchanged = pods.present & ~changed
         self.usable = (self.usable & unchanged) | bits_of(usable)
         self.busy = (self.busy & unchanged) | bits_of(busy)
-        self._turn = pods.turn
+        self._revision = pods.revision
 
 
 class IdlePods:

@@ -48,13 +48,13 @@ class StayingRuns:
         self._pods_by_left: dict[_Left, int] = {}
         self._examined = 0
         """The set of the Pods that the index has."""
-        self._turn = 0
+        self._revision = 0
 
     def forget_changed(self, pods: PodSet) -> None:
         """Remove the Pods that were changed or removed since the last call."""
-        if self._turn != pods.turn:
-            self._forget(pods.changed_after(self._turn) | ~pods.present)
-            self._turn = pods.turn
+        if self._revision != pods.revision:
+            self._forget(pods.changed_after(self._revision) | ~pods.present)
+            self._revision = pods.revision
 
     def too_full(self, inputs: PlanInputs, expected_duration: timedelta | None) -> int:
         """Return the set of the Pods whose staying Runs leave too little for the Run. Count the visits."""

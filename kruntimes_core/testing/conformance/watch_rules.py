@@ -40,7 +40,7 @@ from kruntimes_core.testing.conformance.watched_objects import (
 
 _Kept = list[tuple[Sample, Any]]
 """The samples of which `keep` kept something, each with its value."""
-_MOST_TURNS = 64
+_MOST_OFFSETS = 64
 """Runs have hundreds of samples. Each goes to `keep`, but the hooks need not see them all."""
 _LONGEST_ROW = 3
 _KEEP_LESS_ADVICE = (
@@ -87,12 +87,12 @@ def with_objects(trial: Trial, cases: Sequence[Case], vocabulary: Vocabulary) ->
         return
     # The plain Run gets each value in turn. Then each Run gets the value that equals its label, because
     # filters often compare the two.
-    turns = min(max(map(len, kept.values())), _MOST_TURNS)
-    plain = [(cases[1], turn, None) for turn in range(turns)]
+    offsets = min(max(map(len, kept.values())), _MOST_OFFSETS)
+    plain = [(cases[1], offset, None) for offset in range(offsets)]
     others = [(case, case.number, next(iter(case.run.labels.values()), None)) for case in cases]
-    for number, (case, turn, text) in enumerate([*plain, *others], len(cases)):
+    for number, (case, offset, text) in enumerate([*plain, *others], len(cases)):
         chosen = {
-            name: _choose(values, turn, text, trial.plugin.watches[name]) for name, values in kept.items()
+            name: _choose(values, offset, text, trial.plugin.watches[name]) for name, values in kept.items()
         }
         about = " and ".join(sample.about for values in chosen.values() for sample, _ in values)
         snapshot = replace(case.snapshot, watched=_watched(trial, chosen))
@@ -114,11 +114,11 @@ def with_old_pods(trial: Trial, snapshot: Snapshot) -> Watched:
     return Watched(values)
 
 
-def _choose(values: _Kept, turn: int, text: str | None, watch: Watch) -> _Kept:
+def _choose(values: _Kept, offset: int, text: str | None, watch: Watch) -> _Kept:
     """Return what a lookup is to find: one value, or with an index a row of one or more."""
     equal = ((sample, value) for sample, value in values if text is not None and sample.text == text)
-    others = 0 if watch.index is None else turn % _LONGEST_ROW
-    first, *rest = (values[(turn + step) % len(values)] for step in range(1 + others))
+    others = 0 if watch.index is None else offset % _LONGEST_ROW
+    first, *rest = (values[(offset + step) % len(values)] for step in range(1 + others))
     return [next(equal, first), *rest]
 
 

@@ -105,7 +105,7 @@ def test_other_calls_get_a_fifth_of_the_requests_during_constant_placements(in_f
     for now in range(0, 20 * SECOND, MS):
         under_way = [(priority, end) for priority, end in under_way if end > now]
         while len(under_way) < in_flight:
-            first = shares.turns([priority for priority, _ in under_way], now)[0]
+            first = shares.allowed([priority for priority, _ in under_way], now)[0]
             shares.sent(first, now)
             under_way.append((first, now + 30 * MS))
             sent.append(first)
@@ -115,16 +115,16 @@ def test_other_calls_get_a_fifth_of_the_requests_during_constant_placements(in_f
 
 def test_placements_go_first_and_other_calls_are_rate_limited_while_runs_are_placed() -> None:
     shares = RequestShares(32)
-    assert shares.turns([OTHER] * 3, 0) == (PLACEMENT, OTHER)
-    assert shares.turns([OTHER] * 4, 0) == (PLACEMENT,)
+    assert shares.allowed([OTHER] * 3, 0) == (PLACEMENT, OTHER)
+    assert shares.allowed([OTHER] * 4, 0) == (PLACEMENT,)
     shares.sent(OTHER, 0)
-    assert shares.turns([OTHER], 0) == (PLACEMENT, OTHER)  # nothing is being placed: no pace
+    assert shares.allowed([OTHER], 0) == (PLACEMENT, OTHER)  # nothing is being placed: no pace
     shares.sent(PLACEMENT, 10 * MS)
-    assert shares.turns([], 34 * MS) == (PLACEMENT,)
-    assert shares.turns([], 35 * MS) == (PLACEMENT, OTHER)
+    assert shares.allowed([], 34 * MS) == (PLACEMENT,)
+    assert shares.allowed([], 35 * MS) == (PLACEMENT, OTHER)
     shares.sent(OTHER, 35 * MS)
     assert shares.next_other_at(35 * MS, busy=False) == 60 * MS
-    assert shares.turns([OTHER], 1_100 * MS) == (PLACEMENT, OTHER)
+    assert shares.allowed([OTHER], 1_100 * MS) == (PLACEMENT, OTHER)
     shares.sent(OTHER, 1_100 * MS)
     assert shares.next_other_at(1_100 * MS, busy=True) == 1_100 * MS
 
@@ -134,22 +134,22 @@ def test_other_calls_wait_up_to_a_second_for_a_slow_request_and_then_catch_up(sl
     shares = RequestShares(32)
     shares.sent(PLACEMENT, 0)
     shares.sent(PLACEMENT, 900 * MS)
-    assert shares.turns([slow], 1_024 * MS) == (PLACEMENT,)
-    assert shares.turns([slow], 1_025 * MS) == (PLACEMENT, OTHER)
+    assert shares.allowed([slow], 1_024 * MS) == (PLACEMENT,)
+    assert shares.allowed([slow], 1_025 * MS) == (PLACEMENT, OTHER)
     for _ in range(42):  # the late turn, the turn of now, and those of one second
-        assert OTHER in shares.turns([], 1_800 * MS)
+        assert OTHER in shares.allowed([], 1_800 * MS)
         shares.sent(OTHER, 1_800 * MS)
-    assert shares.turns([], 1_800 * MS) == (PLACEMENT,)
+    assert shares.allowed([], 1_800 * MS) == (PLACEMENT,)
 
 
 def test_another_call_gets_a_turn_after_four_placements() -> None:
     shares = RequestShares(1)
     for number in range(4):
-        assert shares.turns([], number * SECOND // 2 + SECOND)[0] is PLACEMENT
+        assert shares.allowed([], number * SECOND // 2 + SECOND)[0] is PLACEMENT
         shares.sent(PLACEMENT, number * SECOND // 2 + SECOND)
-    assert shares.turns([], 10 * SECOND) == (OTHER, PLACEMENT)
+    assert shares.allowed([], 10 * SECOND) == (OTHER, PLACEMENT)
     shares.sent(OTHER, 10 * SECOND)
-    assert shares.turns([], 10 * SECOND) == (PLACEMENT, OTHER)
+    assert shares.allowed([], 10 * SECOND) == (PLACEMENT, OTHER)
 
 
 @pytest.mark.heavy

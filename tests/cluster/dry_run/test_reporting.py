@@ -99,7 +99,7 @@ async def test_a_dry_runs_reservations_do_not_make_a_pod_count_as_overcommitted(
     other.binds("r2", "py-0")
     await site.passes(1)
     assert "is over its capacity" not in site.log
-    assert site.scheduler.oversold_pods.count == 0
+    assert site.scheduler.overcommitted_pods.count == 0
 
 
 @dry_run_scene()

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 from virtual.calls import one_by_one, status, target, without_role
 
-from kruntimes_core.cluster.guard.namespace_turns import TURNS
+from kruntimes_core.cluster.guard.namespace_permits import PERMITS
 from tests.cluster.guard.scene import REPLICA_SET, RUN_SECONDS, Replica, retired, with_guard
 from tests.cluster.scaling.scene import place
 from tests.fake_cluster.runtimes.scene import NAMESPACE, passes
@@ -59,15 +59,15 @@ async def test_no_pod_of_a_paused_namespace_is_retired_or_deleted_until_the_role
 
 @pytest.mark.parametrize("namespaces", [[NAMESPACE, "other"], []])
 @with_guard
-async def test_a_deletion_that_has_waited_for_its_turn_is_not_sent_without_a_watch(site, guard, namespaces):
+async def test_a_deletion_that_has_waited_for_its_permit_is_not_sent_without_a_watch(site, guard, namespaces):
     guard.task.cancel()
     guard = Replica(site, namespaces=namespaces, limit_seconds=2 * RUN_SECONDS)
     place(site, "long", "py-0")
     await passes(1)
     await guard.delete("py-0", REPLICA_SET)
     async with AsyncExitStack() as taken:
-        for _ in range(TURNS):
-            await taken.enter_async_context(guard.guard._deleter._turns.of(NAMESPACE))
+        for _ in range(PERMITS):
+            await taken.enter_async_context(guard.guard._deleter._permits.of(NAMESPACE))
         await passes(2 * RUN_SECONDS + 5)  # py-0 reaches the time limit
         guard.transport.faults.append(without_role(NAMESPACE if namespaces else None, "runs"))
         for stream in guard.transport.streams:

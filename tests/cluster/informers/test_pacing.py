@@ -17,7 +17,7 @@ from kruntimes_core.cluster.client.http import HttpTransport
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.guard.guard import Guard
 from kruntimes_core.cluster.informers import pacing
-from kruntimes_core.cluster.informers.pacing import TURNS
+from kruntimes_core.cluster.informers.pacing import PERMITS
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.framework.configuration import Profiles
 
@@ -59,7 +59,7 @@ def test_only_a_few_lists_and_watches_begin_at_once(program, resources, profiles
         opening.append(opening[-1] - 1)
 
     assert open_watches(program, profiles, handshake) == resources * len(NAMESPACES)
-    assert max(opening) == TURNS
+    assert max(opening) == PERMITS
 
 
 @pytest.mark.parametrize(("program", "resources"), [(scheduler, 3), (guard, 2)])
@@ -87,7 +87,7 @@ async def serve_no_objects(request, watches):
 
 @pytest.mark.parametrize(("program", "resources"), [(scheduler, 3), (guard, 2)])
 def test_only_a_few_sockets_connect_at_once(program, resources, profiles, monkeypatch):
-    monkeypatch.setattr(pacing, "_CHECK_SECONDS", 60)  # so that no turn ends early on a busy machine
+    monkeypatch.setattr(pacing, "_CHECK_SECONDS", 60)  # so that no permit ends early on a busy machine
     connecting, watches = [0], asyncio.Queue()
     connect = asyncio.SelectorEventLoop.sock_connect
 
@@ -110,4 +110,4 @@ def test_only_a_few_sockets_connect_at_once(program, resources, profiles, monkey
 
     monkeypatch.setattr(asyncio.SelectorEventLoop, "sock_connect", counted_connect)
     assert asyncio.run(main()) == resources * len(NAMESPACES)
-    assert max(connecting) == TURNS
+    assert max(connecting) == PERMITS

@@ -30,7 +30,7 @@ async def test_a_delayed_bind_fails_if_the_new_leader_has_bound_the_run(site: Re
     await site.until(lambda: site.pod_of("late") is not None, 20)
     await site.passes(15)
     assert [bind.replica for bind in site.traffic.binds] == ["first", "second"]
-    assert second.scheduler.oversold_pods.count == 0
+    assert second.scheduler.overcommitted_pods.count == 0
 
 
 @election_scene()
@@ -44,10 +44,10 @@ async def test_a_delayed_bind_that_overcommits_a_pod_is_counted_and_logged(site:
     site.run("early")
     third = site.replica("third")
     await site.until(lambda: site.pod_of("early") == "py-0", 20)
-    assert third.scheduler.oversold_pods.count == 0
+    assert third.scheduler.overcommitted_pods.count == 0
     await site.passes(15)
     assert site.pod_of("late") == "py-0"
-    assert third.scheduler.oversold_pods.count == 1
+    assert third.scheduler.overcommitted_pods.count == 1
     assert "a pod is over its capacity pod=team-a/py-0 resources=runs" in third.log
     assert "kruntimes_scheduler_oversold_pods_total 1.0" in scraped(third.scheduler.metrics).decode()
     (broken,) = site.traffic.broken
@@ -55,10 +55,10 @@ async def test_a_delayed_bind_that_overcommits_a_pod_is_counted_and_logged(site:
     # It is one event, however often the Runs are seen; and it can come again.
     site.change("late", status={"phase": "Running"})
     await site.passes(1)
-    assert third.scheduler.oversold_pods.count == 1
+    assert third.scheduler.overcommitted_pods.count == 1
     site.end("late")
     await site.passes(6)
     site.change("late", status={"phase": "Running"})
     await site.passes(6)
-    assert third.scheduler.oversold_pods.count == 2
+    assert third.scheduler.overcommitted_pods.count == 2
     site.traffic.broken.clear()

@@ -11,7 +11,7 @@ from counting.crowd import Crowd
 from kruntimes_core.cluster.client.resources import PODS, RUNS
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.cluster.scheduler.oversold_pods import OvercommittedPods
+from kruntimes_core.cluster.scheduler.overcommitted_pods import OvercommittedPods
 from kruntimes_core.engine import events
 from kruntimes_core.engine.cache import Allocations, PodAllocations
 from kruntimes_core.framework.configuration import Profiles

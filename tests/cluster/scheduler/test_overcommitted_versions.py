@@ -17,7 +17,7 @@ from kruntimes_core.cluster.client.resources import PODS, RUNS, ApiResource
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.cluster.scheduler.oversold_pods import OvercommittedPods
+from kruntimes_core.cluster.scheduler.overcommitted_pods import OvercommittedPods
 from kruntimes_core.engine import events
 from kruntimes_core.model.pod import PodObservation, RuntimePod
 from kruntimes_core.model.run import Phase, Run, RunObservation
@@ -79,7 +79,7 @@ async def test_no_alarm_if_a_read_shows_a_bind_before_the_watch_shows_the_end_of
     assert entry is not None
     assert entry.observation.active
     await site.passes(60)
-    assert site.scheduler.oversold_pods.count == 0
+    assert site.scheduler.overcommitted_pods.count == 0
 
 
 @scheduler_scene()
@@ -92,7 +92,7 @@ async def test_no_alarm_if_a_bind_is_seen_before_the_capacity_increase_of_its_po
     _bound_by_another(site, "next")
     await site.passes(60)
     assert site.pod_of("next") == "py-0"
-    assert site.scheduler.oversold_pods.count == 0
+    assert site.scheduler.overcommitted_pods.count == 0
 
 
 @scheduler_scene(namespaces=[NAMESPACE])
@@ -108,7 +108,7 @@ async def test_no_alarm_if_a_capacity_decrease_is_seen_before_the_end_of_a_run(
     site.end("first")
     site.server.change("Pod", NAMESPACE, "py-0", _capacity(1))
     await site.passes(60)
-    assert site.scheduler.oversold_pods.count == 0
+    assert site.scheduler.overcommitted_pods.count == 0
 
 
 @scheduler_scene()
@@ -122,7 +122,7 @@ async def test_no_alarm_if_runs_are_listed_while_the_watch_of_pods_lags(site: Sc
         if stream.plural == "runs":
             stream.cut()
     await site.passes(60)
-    assert site.scheduler.oversold_pods.count == 0
+    assert site.scheduler.overcommitted_pods.count == 0
 
 
 async def _is_told_within_a_minute(site: SchedulerCluster) -> None:
@@ -133,7 +133,7 @@ async def _is_told_within_a_minute(site: SchedulerCluster) -> None:
     await site.passes(7)
     _bound_by_another(site, "next")
     await site.passes(60)
-    assert site.scheduler.oversold_pods.count == 1
+    assert site.scheduler.overcommitted_pods.count == 1
     assert "a pod is over its capacity pod=team-a/py-0 resources=runs" in site.log
 
 
@@ -398,8 +398,8 @@ async def test_a_suspected_overcommitment_causes_one_list_if_bookmarks_lag(
     else:
         _bound_by_another(site, "next")
     await site.passes(45)
-    assert site.scheduler.oversold_pods.count == 1
+    assert site.scheduler.overcommitted_pods.count == 1
     assert site.scheduler.deciding
     await site.passes(200)
-    assert site.scheduler.oversold_pods.count == 1
+    assert site.scheduler.overcommitted_pods.count == 1
     assert len([what for _, what, _ in site.api.calls if what.verb == "list"]) == lists + 1

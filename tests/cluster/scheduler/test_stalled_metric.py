@@ -7,8 +7,8 @@ from virtual.scheduler_cluster import play
 
 from harness import SteppedScheduler
 from kruntimes_core import Reject, Watch
-from kruntimes_core.engine import stalled_runs
-from kruntimes_core.model.pausing import finished
+from kruntimes_core.engine import rejected_while_idle
+from kruntimes_core.model.steps import finished
 from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.objects import affinity_object, term_object
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin, profiles_of, supplied_plugins
@@ -131,7 +131,7 @@ def test_the_pods_are_visited_only_for_an_added_plugin(monkeypatch, added, visit
     scheduler.run("r", requests={"runs": 2})
     scheduler.settle()
     visited = []
-    monkeypatch.setattr(stalled_runs, "offers_capacity", visited.append)
+    monkeypatch.setattr(rejected_while_idle, "offers_capacity", visited.append)
     (row,) = finished(scheduler.engine.pending.groups_in_steps(scheduler.now))
     assert (row.stalled, len(visited)) == (0, visits)
 

@@ -22,7 +22,7 @@ QUOTA = {"limits": {"tenant": {"a": {"runs": 2}}}}
 
 @pytest.fixture(autouse=True)
 def few_per_sweep(monkeypatch):
-    monkeypatch.setattr(sweep, "TURNS_PER_SWEEP", PER_SWEEP)
+    monkeypatch.setattr(sweep, "TRIES_PER_SWEEP", PER_SWEEP)
 
 
 def settle_messages(crowd):

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 from virtual.calls import target
 
-from kruntimes_core.cluster.guard.namespace_turns import TURNS
+from kruntimes_core.cluster.guard.namespace_permits import PERMITS
 from tests.cluster.guard.scene import REPLICA_SET, retired, with_guard
 from tests.cluster.scaling.scene import place
 from tests.fake_cluster.runtimes.scene import NAMESPACE, passes
@@ -39,32 +39,32 @@ def retire_ghosts(guard, namespace, number):
 
 @pytest.mark.heavy
 @with_guard
-async def test_deletions_that_hang_take_turns_and_each_is_tried(site, guard):
+async def test_deletions_that_hang_take_permits_and_each_is_tried(site, guard):
     hanging = Hanging(guard, lambda what: (what.verb, what.namespace) == ("delete", "other"))
     retire_ghosts(guard, "other", 40)
     await passes(10)
     assert await guard.evict("py-1") is None
     await passes(50)
-    assert (hanging.most, len(hanging.names)) == (TURNS, 40)
+    assert (hanging.most, len(hanging.names)) == (PERMITS, 40)
 
 
 @with_guard
-async def test_evictions_that_hang_take_turns_and_delay_none_in_another_namespace(site, guard):
+async def test_evictions_that_hang_take_permits_and_delay_none_in_another_namespace(site, guard):
     hanging = Hanging(guard, lambda what: what.namespace == "other")
     evictions = [guard._ask(f"py-{number}", "operator", namespace="other") for number in range(40)]
     *refusals, elsewhere = await asyncio.gather(*evictions, guard.evict("py-1"))
-    assert (all(refusals), elsewhere, hanging.most) == (True, None, TURNS)
+    assert (all(refusals), elsewhere, hanging.most) == (True, None, PERMITS)
 
 
 @with_guard
-async def test_a_pod_that_gets_a_run_while_its_deletion_waits_for_a_turn_stays(site, guard):
+async def test_a_pod_that_gets_a_run_while_its_deletion_waits_for_a_permit_stays(site, guard):
     hanging = Hanging(guard, lambda what: what.verb == "delete" and what.name.startswith("ghost"))
-    retire_ghosts(guard, NAMESPACE, TURNS)
+    retire_ghosts(guard, NAMESPACE, PERMITS)
     await guard.delete("py-0", REPLICA_SET)
     while not hanging.now:
         await passes(0.5)
     await passes(13)  # the first round has ended, and py-0 is the last of the second
-    assert (hanging.now, retired(site)) == (TURNS, ["py-0"])
+    assert (hanging.now, retired(site)) == (PERMITS, ["py-0"])
     place(site, "tied", "py-0")
     await passes(20)
     assert retired(site) == ["py-0"]

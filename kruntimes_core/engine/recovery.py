@@ -29,8 +29,8 @@ This is far longer than the time limit of a request or of a plugin's call.
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
-class StuckRuns:
-    """Finds stuck Runs, and recovers them. It visits only the Runs in passing stages."""
+class Recovery:
+    """Finds stuck Runs, and recovers them. It visits only the Runs in transient stages."""
 
     longest_backoff: int
     runs: Runs
@@ -49,8 +49,8 @@ class StuckRuns:
         A failed request counts too, so that an outage of the API server makes no Run stuck.
         """
         entry = self.runs.get(key)
-        if entry in self.runs.passing:
-            self.runs.passing[entry] = None
+        if entry in self.runs.transient:
+            self.runs.transient[entry] = None
 
     def look(self, interval: int) -> None:
         """Add `interval` ticks to the time for which each Run has made no progress, and recover stuck Runs.
@@ -58,15 +58,15 @@ class StuckRuns:
         A Run is stuck after `PATIENCE` plus the longest backoff; it is then counted and read again. Call this
         every `interval` ticks. Only these calls count as time, so suspending the process makes no Run stuck.
         """
-        passing = self.runs.passing
+        transient = self.runs.transient
         stuck = []
-        for entry, stalled_ticks in passing.items():
-            if entry.run.namespace in self.runs.suspended or self._waits_for_turn(entry):
-                passing[entry] = None
-            elif stalled_ticks is None:
-                passing[entry] = 0
-            elif stalled_ticks + interval < PATIENCE + self.longest_backoff:
-                passing[entry] = stalled_ticks + interval
+        for entry, idle_ticks in transient.items():
+            if entry.run.namespace in self.runs.suspended or self._has_queued_work(entry):
+                transient[entry] = None
+            elif idle_ticks is None:
+                transient[entry] = 0
+            elif idle_ticks + interval < PATIENCE + self.longest_backoff:
+                transient[entry] = idle_ticks + interval
             else:
                 stuck.append(entry)
         if stuck:
@@ -74,10 +74,10 @@ class StuckRuns:
         for entry in stuck:
             self._recover(entry)
 
-    def _waits_for_turn(self, entry: RunEntry) -> bool:
+    def _has_queued_work(self, entry: RunEntry) -> bool:
         if entry.stage is Stage.AWAITING_QUEUE_KEY:
             return entry in self.queue.keys.awaiting
-        return self.calls.waits_for_turn(entry) or self.cycles.continues(entry)
+        return self.calls.has_queued(entry) or self.cycles.continues(entry)
 
     def _end_cycles(self, runtimes: set[tuple[str, str]]) -> None:
         """Mark the cycle of each class of these Runtimes as ended, as a stuck cycle blocks its class."""
@@ -90,7 +90,7 @@ class StuckRuns:
         self.counters.recovered(entry.stage.value)
         for listener in self.listeners:
             listener(entry.run, entry.stage)
-        self.runs.passing[entry] = None
+        self.runs.transient[entry] = None
         self.calls.was_read(entry)
         self.calls.drop(entry)
         write = self.calls.in_flight(entry)

@@ -1,4 +1,4 @@
-"""Which Run may begin a hold on which Pod (its turn), and that finding it costs no needless plans."""
+"""Which Run may begin a hold on which Pod (its chance), and that finding it costs no needless plans."""
 
 import weakref
 from types import SimpleNamespace
@@ -7,7 +7,7 @@ from unittest.mock import Mock
 import pytest
 
 from kruntimes_core import Nomination
-from kruntimes_core.engine.scheduling_queue.equivalence_class import HoldTurn
+from kruntimes_core.engine.scheduling_queue.equivalence_class import HoldChance
 from kruntimes_core.engine.scheduling_queue.hold_search import HoldSearch
 from kruntimes_core.model.snapshot import Pods
 from kruntimes_core.testing.harness.object_tracker import PODS
@@ -47,7 +47,7 @@ class FullPods:
         calls, self._calls = self._calls, []
         return calls
 
-    def turns(self):
+    def chances(self):
         return {name: pods for name, pods in self.calls() if pods}
 
 
@@ -55,13 +55,13 @@ def test_each_run_is_offered_only_the_pods_that_no_earlier_run_waits_for():
     scene = FullPods(a=2, b=4, c=6)
     for name, cpu in {"never": 9, "six": 6, "five": 5, "four": 4, "three": 3, "two": 2}.items():
         submit(scene.scheduler, name, cpu)
-    assert scene.turns() == {"six": "c", "four": "b", "two": "a"}
+    assert scene.chances() == {"six": "c", "four": "b", "two": "a"}
     scene.scheduler.delete("six")
-    assert scene.turns() == {"five": "c"}
+    assert scene.chances() == {"five": "c"}
     scene.scheduler.delete("four")
-    assert scene.turns() == {"three": "b"}
+    assert scene.chances() == {"three": "b"}
     scene.scheduler.delete("five")
-    assert scene.turns() == {"three": "bc"}
+    assert scene.chances() == {"three": "bc"}
 
 
 def test_the_next_run_of_a_class_may_begin_a_hold_once_the_first_is_deleted():
@@ -95,7 +95,7 @@ def test_a_run_that_cannot_hold_a_pod_is_not_planned_again_until_that_pod_change
     scene.scheduler.end("b-0")
     assert [name for name, _ in scene.calls()] == ["six", "three"]
     scene.scheduler.end("function")
-    assert scene.turns() == {"six": "b", "four": "a"}
+    assert scene.chances() == {"six": "b", "four": "a"}
 
 
 def test_a_run_that_was_too_large_for_all_pods_gets_a_hold_on_a_new_larger_one():
@@ -124,18 +124,18 @@ def test_a_run_gets_a_hold_on_the_only_large_pod_when_the_earlier_run_is_deleted
 
 
 def waiting_class(given=None, left=None, changes=None, awake=False):
-    """Return a stub of a class. changes: the change count at its first Run's last turn, or None."""
+    """Return a stub of a class. changes: the change count at its first Run's last chance, or None."""
     first = SimpleNamespace(holder=False, arrival=1)
     pods = [None if names is None else frozenset(names) for names in (given, left)]
-    turn = None if changes is None else HoldTurn(1, changes, *pods, {})
-    return Mock(spec=[], first=lambda: first, hold_turn=turn, awake=awake)
+    chance = None if changes is None else HoldChance(1, changes, *pods, {})
+    return Mock(spec=[], first=lambda: first, hold_chance=chance, awake=awake)
 
 
 def search_of(*classes):
     return HoldSearch(SimpleNamespace(version=0, refresh=lambda: None, matching=lambda _: iter(classes)))
 
 
-def test_only_the_class_whose_turn_it_is_may_begin_a_hold():
+def test_only_the_class_that_has_its_chance_may_begin_a_hold():
     first, second = waiting_class(), waiting_class()
     search = search_of(first, second)
     assert search.next_class(Pods(), {}, {}, 0) is first
@@ -143,7 +143,7 @@ def test_only_the_class_whose_turn_it_is_may_begin_a_hold():
 
 
 @pytest.mark.parametrize(
-    ("last_turn", "changed", "asked"),
+    ("last_chance", "changed", "asked"),
     [
         ({"given": "ab", "left": "ab"}, "c", False),
         ({"given": None, "left": None}, "c", False),
@@ -153,9 +153,9 @@ def test_only_the_class_whose_turn_it_is_may_begin_a_hold():
     ],
 )
 def test_a_class_is_skipped_only_if_it_is_known_to_wait_for_none_of_the_remaining_pods(
-    last_turn, changed, asked
+    last_chance, changed, asked
 ):
-    second = waiting_class(changes=1, **last_turn)
+    second = waiting_class(changes=1, **last_chance)
     search = search_of(waiting_class(left="ab", changes=2), second)
     search.pod_changed(changed, 2)
     assert search.next_class(Pods(), {}, {}, 2) is (second if asked else None)

@@ -6,12 +6,12 @@ from collections.abc import Generator
 from typing import TypeVar
 
 T = TypeVar("T")
-Pausing = Generator[None, None, T]
-"""Computes a value, and yields wherever its driver may pause it."""
+Steps = Generator[None, None, T]
+"""Computes a value, and yields wherever its driver may interrupt it."""
 
 
-def finished(steps: Pausing[T]) -> T:
-    """Run all steps without a pause, and return their result."""
+def finished(steps: Steps[T]) -> T:
+    """Run all steps at once, and return their result."""
     try:
         while True:
             next(steps)
