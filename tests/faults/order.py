@@ -1,4 +1,4 @@
-"""Gives new seeds to the property of `tests/engine/test_order_properties.py`."""
+"""Gives new seeds to the property of `tests/engine/scheduling_queue/test_order_properties.py`."""
 
 from __future__ import annotations
 

@@ -44,7 +44,8 @@ FAILED_ONCE = {
     "test_a_former_leader_ends_a_cycle_whose_next_work_was_still_queued",
     965424928: "cluster/leader_election/test_catching_up.py::"
     "test_the_runs_are_listed_after_a_restore_between_two_pages_of_the_last_list",
-    2000001344: "engine/test_urgent_runs.py::test_a_hold_ends_when_other_runs_fill_the_limit_of_its_run",
+    2000001344: "engine/scheduling_queue/seats/test_urgent_runs.py::"
+    "test_a_hold_ends_when_other_runs_fill_the_limit_of_its_run",
     2578359919: "engine/busy/test_turns.py::"
     "test_a_run_that_has_let_older_runs_go_first_gets_past_a_pod_that_reserve_refuses",
 }

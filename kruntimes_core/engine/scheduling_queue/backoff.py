@@ -1,4 +1,7 @@
-"""Backoff: when a Run is tried again after a failure, and when the retry delay of its attempt ends."""
+"""Backoff: when a Run is tried again after a failure, and when the retry delay of its attempt ends.
+
+Tests: `tests/engine/scheduling_queue/test_retry_delay.py`.
+"""
 
 from __future__ import annotations
 

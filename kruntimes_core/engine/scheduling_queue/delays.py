@@ -1,4 +1,7 @@
-"""Lets Runs wait for a time: in backoff, in a retry delay, or until a plugin's `retry_at`."""
+"""Lets Runs wait for a time: in backoff, in a retry delay, or until a plugin's `retry_at`.
+
+Tests: `tests/engine/scheduling_queue/wakeups/test_times.py`.
+"""
 
 from __future__ import annotations
 

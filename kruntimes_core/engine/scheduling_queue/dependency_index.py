@@ -1,4 +1,7 @@
-"""Indexes of waiting Runs by what the plugins read for them, to find the Runs that a change affects."""
+"""Indexes of waiting Runs by what the plugins read for them, to find the Runs that a change affects.
+
+Tests: `tests/engine/scheduling_queue/wakeups/test_what_stays_asleep.py`.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,8 @@
 
 A *flow* consists of the Runs of one group that have the same values of the plugin's `flow_labels`. A Run
 *overtakes* the waiting Runs of its flow that got their keys before it. No keys are compared for this.
+
+Tests: `tests/engine/scheduling_queue/test_flows.py`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""A set of groups of one Runtime that stays ordered by rank, although ranks change with time."""
+"""A set of groups of one Runtime that stays ordered by rank, although ranks change with time.
+
+Tests: `tests/engine/scheduling_queue/holds_and_shares/test_charges.py`.
+"""
 
 from __future__ import annotations
 

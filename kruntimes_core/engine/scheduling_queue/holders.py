@@ -1,4 +1,7 @@
-"""How a Run gets, keeps and loses its hold on its way through the queue. `holds.py` stores the holds."""
+"""How a Run gets, keeps and loses its hold on its way through the queue. `holds.py` stores the holds.
+
+Tests: `tests/engine/scheduling_queue/holds_and_shares/test_placed_holders.py`.
+"""
 
 from __future__ import annotations
 

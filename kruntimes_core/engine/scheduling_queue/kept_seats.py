@@ -5,6 +5,8 @@ But the Runs that have the seats may never end, or may wait for a Run that is ke
 its child. So the keeper *gives up* if the usage reaches no new low within its *patience*. Those Runs then
 count as *staying* until one of them ends, and no Run keeps seats that does not fit beside them. The patience
 doubles each time, so that it outgrows any gap between two ends.
+
+Tests: `tests/engine/scheduling_queue/seats/test_urgent_runs.py`.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 Each item has a *need*, which says what it requires of a Pod. The items are kept in blocks, and each block
 knows the least that any of its items needs. A search skips a block if even that does not fit. So among 2,000
 items, a search looks at about 50 blocks and 50 items.
+
+Tests: `tests/engine/scheduling_queue/test_need_index.py`.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """The pace of a queue: how quickly the Runs of an equivalence class were placed while they had to wait.
 
 The engine only keeps this record. `explanation/expected_start.py` turns it into an estimate.
+
+Tests: `tests/engine/scheduling_queue/test_pace.py`.
 """
 
 from __future__ import annotations

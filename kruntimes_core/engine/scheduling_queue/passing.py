@@ -3,6 +3,8 @@
 A pace (`pace.py`) counts the placements of such Runs as progress, although they do not bring the waiting Run
 any nearer to its start. So the last arrivals and placements are remembered for each Runtime, or for each
 group if a plugin orders groups. Recording takes constant time, and keys are compared only when somebody asks.
+
+Tests: `tests/explanation/test_later_runs_first.py`.
 """
 
 from __future__ import annotations

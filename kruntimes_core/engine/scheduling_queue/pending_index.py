@@ -2,6 +2,8 @@
 
 A *bucket* contains the Runs of one Runtime that have the same state, the same needs and the same cause. The
 *tier* of a cause says whether waiting can help (`decisions.Tier`).
+
+Tests: `tests/engine/test_pending_runs.py`.
 """
 
 from __future__ import annotations

@@ -5,6 +5,8 @@ is. A namespace draws a new ticket with each seat, so the one that got a seat lo
 
 A claimant is *ready* if the limit has capacity for it. The limit of an `admit` that reads a sum by itself is
 unknown, so such a claimant is ready whenever the sum differs from the one that it was rejected for.
+
+Tests: `tests/engine/scheduling_queue/seats/test_seats.py`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The claimants of one namespace and urgency in the line of a limit (`seat_line.py`), in queue order."""
+"""The claimants of one namespace and urgency in the line of a limit (`seat_line.py`), in queue order.
+
+Tests: `tests/engine/scheduling_queue/seats/test_seats.py`.
+"""
 
 from __future__ import annotations
 

@@ -10,6 +10,8 @@ waiting messages true.
 
 Whether a class is blocked is computed from the cache and the holds alone. It relies on no record of changes
 and on no index, because the sweep must recover from a defect in those.
+
+Tests: `tests/engine/scheduling_queue/wakeups/test_sweep_of_long_queue.py`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The state that the equivalence classes of one Runtime share: their order, the offer and the hold search."""
+"""The state that the equivalence classes of one Runtime share: their order, the offer and the hold search.
+
+Tests: `tests/engine/scheduling_queue/wakeups/test_capacity_offer_steps.py`.
+"""
 
 from __future__ import annotations
 

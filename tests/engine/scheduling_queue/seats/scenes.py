@@ -19,8 +19,8 @@ from kruntimes_core.testing.harness.scheduler import WatchStreams
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin, supplied_plugins
 from tests.engine.busy.driver import BusyScheduler
 from tests.engine.random_histories.indexes import check_indexes
-from tests.engine.seat_scenes.account import URGENT_FROM, Account, Job, Place, Pod, Rules
-from tests.engine.seat_scenes.judge import Judge
+from tests.engine.scheduling_queue.seats.account import URGENT_FROM, Account, Job, Place, Pod, Rules
+from tests.engine.scheduling_queue.seats.judge import Judge
 
 _NEVER = ticks(10**9)
 # There is no sweep, because it would hide a lost wakeup.

@@ -8,7 +8,7 @@ from kruntimes_core.engine.scheduling_cycle import SchedulingCycles
 from kruntimes_core.engine.scheduling_queue.kept_seats import KeptSeats
 from kruntimes_core.engine.scheduling_queue.seat_line import SeatLine
 from kruntimes_core.engine.scheduling_queue.seats import Seats
-from tests.engine.seat_scenes.scenes import SeatScene
+from tests.engine.scheduling_queue.seats.scenes import SeatScene
 
 SEEDS = range(20)
 JUDGED = {

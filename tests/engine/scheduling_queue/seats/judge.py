@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from math import inf
 
-from tests.engine.seat_scenes.account import LICENCES
+from tests.engine.scheduling_queue.seats.account import LICENCES
 
 PATIENCE_SECONDS = 600
 _SLACK_SECONDS = 5
