@@ -1,4 +1,4 @@
-"""Four classes of Runs that wait for one Pod, and the work that offers it to all of them at once."""
+"""Four classes of Runs that wait for one Pod, and a plugin that can fail or hang for one of them."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Any
 from harness import SteppedScheduler
 from kruntimes_core import Reject, RuntimePod
 from kruntimes_core.engine.decisions import Outcome
-from kruntimes_core.engine.plugin_work import BatchRetryWork, Work, WorkResult
+from kruntimes_core.engine.plugin_work import PlanWork, Work, WorkResult
 from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import ActivePlugin
@@ -95,11 +95,12 @@ class CapacityOffer:
         """Change the Pod."""
         self.scheduler.server.change(PODS, NAMESPACE, "py-0", {"metadata": {"annotations": annotations}})
 
-    def offered(self) -> BatchRetryWork:
-        """Deliver the pending events, and take the batch that retries the waiting classes."""
+    def offered(self, name: str) -> PlanWork:
+        """Deliver the pending events, retry the classes ahead of a Run, and take the plan of that Run."""
         self.scheduler.observe()
-        work = self.scheduler.take()
-        assert isinstance(work, BatchRetryWork)
+        while (work := self.scheduler.take()).run.name != name:
+            self.scheduler.finish(work)
+        assert isinstance(work, PlanWork)
         return work
 
     # What came of it

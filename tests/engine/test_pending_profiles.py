@@ -6,7 +6,6 @@ import pytest
 
 from harness import SteppedScheduler
 from kruntimes_core import Reject
-from kruntimes_core.engine.plugin_work import BatchRetryWork
 from kruntimes_core.framework.profile import Profile, Profiles
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness import PODS, RUNS
@@ -96,6 +95,5 @@ def test_a_run_does_not_join_the_retry_of_another_profile() -> None:
     scheduler.run("g1", runtime="go")
     scheduler.observe()
     retry = scheduler.take()
-    assert isinstance(retry, BatchRetryWork)
-    assert (retry.profile.name, retry.next_plan) == ("default", None)
+    assert retry.profile.name == "default"
     assert scheduler.take().profile.name == "go"

@@ -11,7 +11,7 @@ from virtual.calls import Target
 
 from kruntimes_core.cluster.client.resources import WORKSPACES
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
-from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork
+from kruntimes_core.engine.plugin_work import PlanWork
 from tests.faults.loop import now
 from tests.faults.record import Record
 
@@ -75,7 +75,7 @@ class PauseWatch:
             self.looked(what.namespace, f"{what.verb} {what.name}")
 
     def judge_work(self, work: object) -> None:
-        if isinstance(work, PlanWork | BatchRetryWork) and self.paused(work.run.namespace):
+        if isinstance(work, PlanWork) and self.paused(work.run.namespace):
             self._record.broken("paused", f"{self._name} began a cycle for {work.run.uid}")
 
     def looked(self, namespace: str, what: str) -> None:

@@ -16,7 +16,6 @@ from kruntimes_core.engine import events
 from kruntimes_core.engine.clock import ticks
 from kruntimes_core.engine.decisions import Decision, Outcome
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.engine.plugin_work import BatchRetryWork, ReserveWork
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import SHORTEST_RETRY_WAIT
 from tests.faults.cluster import FaultCluster
@@ -27,7 +26,7 @@ from tests.faults.oracle import View, shown_to
 from tests.faults.plugins import build_profiles
 from tests.faults.record import Record
 from tests.faults.scenario import RUNTIMES, Rules
-from tests.faults.threads import Worker
+from tests.faults.threads import Worker, moment_of
 from tests.faults.watched import KeptWatch
 
 DURATIONS = LeaseDurations(lease=5.0, deadline=3.0, retry=1.0)
@@ -138,9 +137,9 @@ class Replica:
     def reload(self, rules: Rules) -> None:
         if self.network.dead:
             return  # it was killed before the signal came, and is being torn down now
-        for kind, name in ((BatchRetryWork, "batch"), (ReserveWork, "reserve")):
-            if any(isinstance(work, kind) for work in self.worker.under_way):
-                self._record.count(f"reload during a {name}")
+        for moment in ("retry", "reserve"):
+            if moment in map(moment_of, self.worker.under_way):
+                self._record.count(f"reload during a {moment}")
         self.rules = rules
         self.timed |= rules.timed
         profiles, self._plugins = build_profiles(rules, self.name, self._record)

@@ -29,7 +29,7 @@ LABELS = ("pool", "tier")
 NEVER_PLACED = ("no-order", "admit", "filter", "score", "reserve")
 ODDITIES = ("number", "tuple", "number", "state", *NEVER_PLACED)
 """The values of a Run's label `odd`, which say what the plugin Odd returns wrongly for it."""
-MOMENTS = ("plan", "batch", "reserve", "bind")
+MOMENTS = ("plan", "retry", "reserve", "bind")
 
 FAMILIES = {
     "watches": ("watch dropped", "watch late", "watch torn", "watch silent", "watch expired", "watch behind"),

@@ -30,9 +30,9 @@ def has(*kinds: str) -> Callable[[Scenario], bool]:
     return lambda scenario: any(fault.kind in kinds for fault in scenario.faults)
 
 
-def reloads_during_a_batch(scenario: Scenario) -> bool:
+def reloads_during_a_retry(scenario: Scenario) -> bool:
     """Sticky and Ledger have a `reserve`."""
-    faults = [fault for fault in scenario.faults if (fault.kind, fault.moment) == ("reloaded", "batch")]
+    faults = [fault for fault in scenario.faults if (fault.kind, fault.moment) == ("reloaded", "retry")]
     ledger_comes = any("Ledger" in draw_rules(Choices(fault.pick)).plugins for fault in faults)
     return ledger_comes and not scenario.rules.plugins & {"Sticky", "Ledger", "Budget", "Embargo"}
 
@@ -124,7 +124,7 @@ def relabels_tenants(scenario: Scenario) -> bool:
 # The rule that finds a mistake, which seeds are worth simulating, and a seed that once found it. After a
 # change to the workload that seed may pass; the search then goes on from there.
 SEARCHES = {
-    "dependencies_kept_by_profile_name": ("reserve", reloads_during_a_batch, 8425),
+    "dependencies_kept_by_profile_name": ("reserve", reloads_during_a_retry, 8425),
     "kept_targets_go_unnoticed": ("filters", reads_targets_late, 13),
     "status_200_counts_as_applied": ("late", has("write undone"), 29),
     "list_does_not_overrule_the_cache": ("cache", has("server restored"), 15),

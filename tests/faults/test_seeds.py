@@ -40,7 +40,7 @@ FAILED_ONCE = {
     "test_with_one_request_at_a_time_a_write_waits_only_for_the_one_in_flight",
     211084592: "cluster/scheduler/test_paused_namespaces.py::"
     "test_a_namespace_with_very_slow_lists_delays_a_start_only_briefly_and_is_served_later",
-    41279936: "engine/test_batch_retry.py::"
+    41279936: "engine/test_changes_during_a_retry.py::"
     "test_a_former_leader_ends_a_cycle_whose_next_work_was_still_queued",
     965424928: "cluster/leader_election/test_catching_up.py::"
     "test_the_runs_are_listed_after_a_restore_between_two_pages_of_the_last_list",
@@ -59,7 +59,7 @@ AT_A_LIMIT = {
 """Seeds, each with some of its faults, in which a 403 makes a replica unready, or once did."""
 COINCIDENCES = (
     "unknown outcome across a change of leader",
-    "reload during a batch",
+    "reload during a retry",
     "reload during a reserve",
     "take-back",
     "call interrupted",

@@ -15,7 +15,7 @@ from types import FrameType
 from greenlet import getcurrent, greenlet
 
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork, PluginWork, ReserveWork, profile_of
+from kruntimes_core.engine.plugin_work import PlanWork, PluginWork, ReserveWork, profile_of
 from kruntimes_core.framework.profile import InterruptedCallError
 from kruntimes_core.plugin_execution.worker_and_watchdog import Done, ThreadPluginWorker
 from tests.faults.loop import now
@@ -23,7 +23,6 @@ from tests.faults.record import Record
 
 LIMIT_SECONDS = 2.0
 GRACE_SECONDS = 0.5
-_MOMENTS = {PlanWork: "plan", BatchRetryWork: "batch", ReserveWork: "reserve"}
 
 
 class VirtualThread:
@@ -143,8 +142,8 @@ class Worker(ThreadPluginWorker):
     def submit(self, work: PluginWork, done: Done) -> None:
         assert profile_of(work).name not in self._calls, "work for a profile that is busy"
         self.works += 1
-        if type(work) in _MOMENTS:
-            self._record.reached(_MOMENTS[type(work)])
+        if moment := moment_of(work):
+            self._record.reached(moment)
         super().submit(work, done)
         if self._deferred.profiles:
             self._record.count("unreserve deferred")
@@ -152,3 +151,10 @@ class Worker(ThreadPluginWorker):
     def _abandon(self, call) -> None:
         self._record.count("call abandoned")
         super()._abandon(call)
+
+
+def moment_of(work: PluginWork) -> str | None:
+    """Return which of the `MOMENTS` a piece of work is, if any."""
+    if isinstance(work, PlanWork):
+        return "plan" if work.cycle.equivalence_class is None else "retry"
+    return "reserve" if isinstance(work, ReserveWork) else None

@@ -3,24 +3,27 @@
 import asyncio
 import io
 import time
-from collections import Counter
 from contextlib import closing
 from functools import partial
 
 import pytest
 
-from harness import SteppedScheduler
-from kruntimes_core import Reject
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.engine.events import ObjectsListed
 from kruntimes_core.engine.plugin_work import plugins_of
 from kruntimes_core.engine.runners import Runners
 from kruntimes_core.framework.profile import CurrentCall, is_hurried
-from kruntimes_core.framework.runtime import Unschedulable
 from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
 from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
-from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
-from tests.engine.capacity_offer import CLASSES, CapacityOffer
+from tests.engine.scheduling_queue.wakeups.watched_nodes import (
+    NODES,
+    gpu_of,
+    needs_gpu,
+    node,
+    scheduler_with,
+    watching,
+)
 from tests.plugin_execution.scene import executed
 
 
@@ -56,68 +59,31 @@ def worker(loop):
         yield worker
 
 
-def settle(loop, worker, scheduler):
-    """Do all work on the worker, and send all requests."""
-    while True:
-        scheduler.observe()
-        work = scheduler.engine.take(scheduler.now)
-        if work is not None:
-            result = loop.run_until_complete(executed(worker, work))
-            scheduler.engine.finish(work, result, scheduler.now)
-        elif not scheduler.send():
-            return
+def calls_of_keep(spend, nodes):
+    """Return the work that calls `keep` for some Nodes. Each call begins with `spend`."""
+
+    def keep(obj):
+        spend()
+        return gpu_of(obj)
+
+    scheduler = scheduler_with(watching(keep=keep, filter=needs_gpu))
+    scheduler.tell(ObjectsListed(NODES, {f"n{number}": node(f"n{number}") for number in range(nodes)}))
+    return scheduler.take()
 
 
-def test_many_new_pods_cost_a_slow_filter_one_call_for_each_class_and_pod(loop, worker):
-    calls = Counter()
-
-    def slow(state, pod):
-        calls[state, pod.name] += 1
-        loop.spend(0.2)
-        return Reject("OtherPool") if state else None
-
-    plugin = fake_plugin(prefilter=lambda labels: labels.get("pool"), filter=slow, reasons=["OtherPool"])
-    scheduler = SteppedScheduler(profiles_of(*supplied_plugins(), plugin))
-    for number in range(10):
-        scheduler.run(f"waiting-{number}", labels={"pool": str(number)})
-    settle(loop, worker, scheduler)
-
-    # The ten retries take 8 s together, and the limit is 5 s.
-    for number in range(4):
-        scheduler.pod(f"py-{number}")
-    settle(loop, worker, scheduler)
-    # The results for those Pods are still cached when another one comes.
-    scheduler.pod("py-4")
-    settle(loop, worker, scheduler)
-
-    assert list(calls.values()) == [1] * 50
-    assert not scheduler.engine.counters.plugin_errors
-
-
-def test_quick_plans_do_not_add_up_to_a_slow_call(loop, worker):
-    def rejecting(state, pod):
-        loop.spend(0.2)
-        return Reject("OtherPool")
-
-    plugin = fake_plugin(prefilter=lambda labels: labels["pool"], filter=rejecting, reasons=["OtherPool"])
-    scheduler = SteppedScheduler(profiles_of(plugin))
-    for number in range(10):
-        scheduler.run(f"waiting-{number}", labels={"pool": str(number)})
-    settle(loop, worker, scheduler)
-    scheduler.pod("py-0")
-    settle(loop, worker, scheduler)
-    assert loop.seconds == pytest.approx(2)
+def test_quick_items_do_not_add_up_to_a_slow_call(loop, worker):
+    work = calls_of_keep(partial(loop.spend, 0.2), nodes=10)
+    loop.run_until_complete(executed(worker, work))
+    assert len(work.values) == 3
     assert not worker.slow_calls.counts
 
 
 def test_the_batch_after_a_slow_one_is_whole(loop, worker):
-    scene = CapacityOffer()
-    scene.fail(CLASSES[0], "filter", partial(loop.spend, 0.6))
-    scene.gpus(1)
-    work = scene.offered()
-    assert len(loop.run_until_complete(executed(worker, work))) == 1
-    # The slow result is cached now.
-    assert len(loop.run_until_complete(executed(worker, work))) == len(CLASSES)
+    slow = calls_of_keep(partial(loop.spend, 0.6), nodes=4)
+    quick = calls_of_keep(lambda: None, nodes=4)
+    for work in (slow, quick):
+        loop.run_until_complete(executed(worker, work))
+    assert (len(slow.values), len(quick.values)) == (1, 4)
 
 
 @pytest.mark.heavy
@@ -126,11 +92,8 @@ def test_a_command_ends_a_slow_batch_too():
         while not is_hurried():
             time.sleep(0.01)
 
-    scene = CapacityOffer()
-    scene.fail(CLASSES[0], "filter", until_hurried)
-    scene.gpus(1)
-    work = scene.offered()
+    work = calls_of_keep(until_hurried, nodes=4)
     current = CurrentCall()
     with closing(AttendedCalls(current)) as calls:
-        outcomes = calls.call(lambda: current.call(plugins_of(work), partial(work.execute, Runners())))
-    assert [type(outcome) for outcome in outcomes] == [Unschedulable]
+        calls.call(lambda: current.call(plugins_of(work), partial(work.execute, Runners())))
+    assert len(work.values) == 1

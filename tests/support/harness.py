@@ -27,7 +27,7 @@ from kruntimes_core.engine.api_calls import (
 )
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.counters import WakeupSource
-from kruntimes_core.engine.plugin_work import BatchRetryWork, Work, WorkResult
+from kruntimes_core.engine.plugin_work import Work, WorkResult
 from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.framework.profile import ActivePlugin, Hook, wrap_hooks
@@ -73,11 +73,7 @@ class SteppedScheduler(VirtualScheduler):
     def finish(self, work: Work) -> WorkResult:
         """Do a piece of work, and count it."""
         result = super().finish(work)
-        if isinstance(work, BatchRetryWork) and isinstance(result, list):
-            # A plan for the first Run of each class that was reached.
-            self.works["PlanWork"] += len(result)
-        else:
-            self.works[type(work).__name__] += 1
+        self.works[type(work).__name__] += 1
         return result
 
     def serve_write(self, write: Write) -> WriteResponse | None:

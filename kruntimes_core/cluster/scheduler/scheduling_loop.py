@@ -32,7 +32,7 @@ from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.counters import Counters
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.keep_work import KeepWork
-from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork, Work, WorkResult
+from kruntimes_core.engine.plugin_work import PlanWork, Work, WorkResult
 from kruntimes_core.engine.scheduling_queue import SHORTEST_RETRY_WAIT
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import PluginFailure
@@ -220,7 +220,7 @@ class SchedulingLoop:
         began: when the work was handed to the plugin worker, in ticks.
         """
         now = self._clock.now()
-        if isinstance(work, (PlanWork, BatchRetryWork)):
+        if isinstance(work, PlanWork):
             self._metrics.planned(now.ticks - began, work.run.runtime)
         elif isinstance(work, KeepWork):
             failure = result if isinstance(result, PluginFailure) else None

@@ -107,10 +107,6 @@ class NamespaceQueue:
             heapq.heappop(self._peeked)
         return target
 
-    def pop_peeked(self) -> None:
-        """Remove the item that `peek` has just returned. The queue must not have changed in between."""
-        heapq.heappop(self._peeked)
-
     def peek(self, without: Set[str] = NO_PROFILES) -> Queued | None:
         """Return the next Run or class without removing it, or None. Skip the profiles in `without`."""
         best = None

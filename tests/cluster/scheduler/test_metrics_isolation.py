@@ -78,8 +78,7 @@ async def test_the_plan_command_does_not_change_the_metrics_of_a_scheduler_in_it
     assert shown(site)[SCHEDULED] == 1
 
 
-def test_a_batch_retry_is_counted_in_the_sync_duration_histogram(profiles: Profiles) -> None:
-    """A waiting Run is placed in a batch retry, without its own cycle. That time must be measured too."""
+def test_a_retry_is_counted_in_the_sync_duration_histogram(profiles: Profiles) -> None:
     plans = "kruntimes_scheduler_sync_duration_seconds_count"
 
     async def scene(site: SchedulerCluster) -> None:

@@ -15,7 +15,7 @@ from kruntimes_core import Run
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.endpoints import probe_text
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.engine.plugin_work import BatchRetryWork
+from kruntimes_core.engine.plugin_work import PlanWork
 from kruntimes_core.explanation import AnswerOptions
 from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles
 from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
@@ -127,7 +127,7 @@ def test_runs_wait_for_one_slow_call_on_the_thread_of_queue_key(
     play(both, scene, plugin_worker=worker)
 
 
-def test_slow_retries_in_a_batch_delay_no_run_of_another_profile(profiles: Profiles) -> None:
+def test_slow_retries_delay_no_run_of_another_profile(profiles: Profiles) -> None:
     worker = SlowWorker()
 
     async def scene(site: SchedulerCluster) -> None:
@@ -140,7 +140,7 @@ def test_slow_retries_in_a_batch_delay_no_run_of_another_profile(profiles: Profi
         await site.passes(1)
         site.run("r")
         await site.passes(0.1)
-        assert (site.pod_of("r"), worker.slow_works[BatchRetryWork]) == ("py-0", 1)
+        assert (site.pod_of("r"), worker.slow_works[PlanWork]) == ("py-0", 1)
 
     slow = fake_plugin("Trouble", filter=lambda pod: worker.dawdle())
     play(with_bad(profiles, slow), scene, plugin_worker=worker)

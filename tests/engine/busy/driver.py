@@ -16,7 +16,6 @@ from kruntimes_core.cluster.scheduler.profile_turns import ProfileTurns
 from kruntimes_core.engine.clock import SECOND, ticks
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.plugin_work import (
-    BatchRetryWork,
     CheckWork,
     GroupWork,
     PlanWork,
@@ -165,7 +164,7 @@ class BusyScheduler(VirtualScheduler):
         self.busy |= {profile}
         self._cost_seconds = 0.0
         result = self._execute(work)
-        self._charge_for(work, result)
+        self._charge_for(work)
         self.busy_seconds += self._cost_seconds
         if self._cost_seconds:
             self.later(self._cost_seconds, partial(self._hand_in, work, result, self.now.ticks))
@@ -189,14 +188,9 @@ class BusyScheduler(VirtualScheduler):
         finally:
             _EXECUTING.reset(token)
 
-    def _charge_for(self, work, result):
+    def _charge_for(self, work):
         """Count the plans that a piece of work has made, and charge the scheduler's own part of it."""
-        if isinstance(work, BatchRetryWork):
-            assert len({retry.entry for retry in work.retries}) == len(work.retries), "a Run is retried twice"
-            reached = [*work.retries, work.next_plan][: len(result)]
-            self.plans.update(plan.run.name for plan in reached)
-            self._cost_seconds += self.plan_seconds * len(reached)
-        elif isinstance(work, PlanWork):
+        if isinstance(work, PlanWork):
             self.plans[work.run.name] += 1
             self._cost_seconds += self.plan_seconds
         elif isinstance(work, CheckWork):

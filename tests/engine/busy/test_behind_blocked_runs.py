@@ -11,7 +11,7 @@ URGENT = 6
 heavy = pytest.mark.heavy
 
 
-def overloaded(order, stuck, seconds, plan_seconds=0.006):
+def overloaded(order, stuck, seconds, plan_seconds=0.005):
     """Return a scheduler whose first Runs cannot start, and whose pool `b` keeps changing."""
     scheduler = BusyScheduler(with_supplied(pools(BY_NAME), active_plugin(order)), plan_seconds=plan_seconds)
     add_changing_pool(scheduler, per_second=4, seconds=seconds)

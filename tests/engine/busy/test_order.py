@@ -49,7 +49,7 @@ def test_a_low_priority_does_not_take_the_only_slot_during_a_long_pass(low_arriv
     scheduler.pool("a")
     scheduler.later(low_arrives_at, lambda: scheduler.submit("low", labels=EARLY, requests={"memory": "1Mi"}))
     scheduler.until(1)
-    # These need several batches, between which the scheduler can notice an overload.
+    # These take so long that the scheduler can notice an overload.
     add_stuck_runs(scheduler, 140, priority="9")
     scheduler.submit("high", labels=LATE)
     scheduler.until(4)

@@ -256,7 +256,9 @@ def test_a_busy_profile_is_scanned_only_if_much_of_its_time_is_in_vain(cost, ove
 
 
 @pytest.mark.parametrize(("plans_per_retry", "overloaded"), [(4, False), (2, True)])
-def test_a_batch_is_in_vain_only_for_the_part_of_its_plans_that_found_no_pod(plans_per_retry, overloaded):
+def test_retries_between_useful_plans_are_an_overload_only_if_they_take_much_of_the_time(
+    plans_per_retry, overloaded
+):
     scheduler = BusyScheduler(with_supplied(pools()), plan_seconds=0.0625)
     scheduler.pool("b", runs=99, runtime="js")
     add_stuck_runs(scheduler, 1)
@@ -266,7 +268,7 @@ def test_a_batch_is_in_vain_only_for_the_part_of_its_plans_that_found_no_pod(pla
 
     seen = []
     for number in range(4):
-        # A new Pod wakes the stuck Run, whose retry shares a batch with the plan of the next fresh Run.
+        # A new Pod wakes the stuck Run, whose retry goes before the plan of the next fresh Run.
         scheduler.pool(f"new-{number}")
         scheduler.advance(plans_per_retry * scheduler.plan_seconds)
         seen.append(scans(scheduler))

@@ -94,8 +94,7 @@ def test_consecutive_pod_changes_each_call_a_filter_once_per_state() -> None:
         assert judged(crowd, partial(change, crowd, pod)) == once_each(4, 5, pod)
 
 
-def test_a_pod_that_changes_during_a_batch_retry_is_filtered_once() -> None:
-    """The change is handled after the batch."""
+def test_a_pod_that_changes_during_a_retry_is_filtered_once() -> None:
     crowd = waiting(500, colours=4, sizes=5)
     change(crowd, 1)
     work = crowd.scheduler.take()
@@ -107,8 +106,7 @@ def test_a_pod_that_changes_during_a_batch_retry_is_filtered_once() -> None:
     assert judged(crowd, go_on) == once_each(4, 5, 1, 2)
 
 
-def test_filters_are_called_once_per_state_across_several_batches() -> None:
-    """Two hundred classes do not fit in one batch."""
+def test_filters_are_called_once_per_state_for_many_classes() -> None:
     crowd = waiting(1_000, colours=10, sizes=20)
     assert judged(crowd, lambda: change(crowd, 3)) == once_each(10, 20, 3)
 

@@ -11,12 +11,9 @@ from inspect import ismodule
 
 import pytest
 
-from kruntimes_core.engine.plugin_work import BatchRetryWork
 from kruntimes_core.engine.scheduling_cycle import SchedulingCycles
 from kruntimes_core.engine.scheduling_queue import capacity_offer, group_order
 from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue
-from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
-from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
 from tests.engine.random_histories.branching_filters import ACCEPT, REJECT
 from tests.engine.random_histories.checked import OrderCheckedScheduler
 from tests.engine.random_histories.crowded import (
@@ -88,20 +85,10 @@ def test_a_run_whose_plan_is_outdated_does_not_pass_the_queue_of_its_tenant(prof
 # The property fails with deliberate faults.
 
 
-def go_on_with_a_batch_after_a_split(monkeypatch):
-    execute = BatchRetryWork.execute
-
-    def without_splits(work, runners):
-        with monkeypatch.context() as meanwhile:
-            meanwhile.setattr(EquivalenceClass, "shares", lambda *_: True)
-            return execute(work, runners)
-
-    monkeypatch.setattr(BatchRetryWork, "execute", without_splits)
-
-
 def plan_again_without_the_queue(monkeypatch):
     def begin_again(cycles, cycle, excuses):
-        cycles.repeat(cycles.begin(cycles.new(cycle.entry)))
+        plan = cycles.begin(cycles.new(cycle.entry))
+        cycles._due.add(plan.profile.name, plan)
 
     monkeypatch.setattr(SchedulingCycles, "_requeue", begin_again)
 
@@ -112,12 +99,7 @@ def replacing(owner, name, value):
 
 
 FAULTS = {
-    "a batch goes on after a split": (go_on_with_a_batch_after_a_split, (draw_full_history, 0)),
     "an outdated plan is repeated at once": (plan_again_without_the_queue, (draw_full_history, 5)),
-    "a batch goes on after an offer": (
-        replacing(UnschedulableRuns, "ends_offer", lambda *_: False),
-        (draw_full_history, 30),
-    ),
     "an offer waits for all its searches": (
         replacing(capacity_offer, "all", any),
         (lambda _: TWO_SEARCHES, 0),

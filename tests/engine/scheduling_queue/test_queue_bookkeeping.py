@@ -4,6 +4,7 @@ import pytest
 
 from harness import defer_request
 from kruntimes_core.engine.clock import SECOND
+from kruntimes_core.engine.plugin_work import PlanWork
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin
 from tests.engine.scheduling_queue.holds_and_shares.schedulers import (
     backfill,
@@ -139,7 +140,7 @@ def test_a_hold_that_was_planned_before_the_holds_changed_is_planned_again():
     submit(scheduler, "on", 4, timeout=100, pod="py-0")
     submit(scheduler, "first", 7)
     scheduler.observe()
-    while (plan := scheduler.take()) and not getattr(getattr(plan, "cycle", None), "may_change_holds", False):
+    while (plan := scheduler.take()) and not (isinstance(plan, PlanWork) and plan.holds.asked):
         scheduler.finish(plan)
     submit(scheduler, "urgent", 8, labels={"priority": "3"})
     assert holds(scheduler) == {"urgent": "py-0"}

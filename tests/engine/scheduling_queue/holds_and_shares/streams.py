@@ -6,7 +6,7 @@ from dataclasses import replace
 from kruntimes_core import LabelSet, Request
 from kruntimes_core.engine.engine import Engine, Settings
 from kruntimes_core.engine.events import PodsListed, RunsListed, WorkspacesListed
-from kruntimes_core.engine.plugin_work import BatchRetryWork, PlanWork
+from kruntimes_core.engine.plugin_work import PlanWork
 from kruntimes_core.framework.configuration import Configuration
 from kruntimes_core.model.pod import PodObservation
 from kruntimes_core.model.run import RunObservation
@@ -30,7 +30,7 @@ class Competition(Simulator):
 
     def finish(self, work):
         result = super().finish(work)
-        self.plans += len(result) if isinstance(work, BatchRetryWork) else isinstance(work, PlanWork)
+        self.plans += isinstance(work, PlanWork)
         return result
 
     def fail_over(self):

@@ -44,11 +44,15 @@ def offered_in_vain(classes):
     return scheduler
 
 
-def test_each_step_wakes_twice_as_many_classes_and_is_planned_in_one_batch():
+def test_each_step_wakes_twice_as_many_classes_even_if_other_work_is_taken_during_the_plans():
     scheduler, steps = offered_in_vain(15), []
     while step := woken(scheduler):
-        steps.append((len(step), len(scheduler.work_once().retries)))
-    assert steps == [(1, 1), (2, 2), (4, 4), (8, 8)]
+        steps.append(len(step))
+        for name in step:
+            work = scheduler.take()
+            assert (work.run.name, scheduler.engine.take(scheduler.now, busy={"default"})) == (name, None)
+            scheduler.finish(work)
+    assert steps == [1, 2, 4, 8]
     assert not offer_is_under_way(scheduler)
 
 
@@ -59,7 +63,7 @@ def test_the_offer_waits_until_the_class_that_it_woke_has_been_tried(in_work):
     if in_work:
         scheduler.take()
     scheduler.delete("spare")
-    assert woken(scheduler) == ["r1"]
+    assert woken(scheduler) == ([] if in_work else ["r1"])
 
 
 def test_the_offer_goes_back_to_single_steps_when_the_order_changes():

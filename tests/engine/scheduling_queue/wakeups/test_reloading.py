@@ -11,7 +11,7 @@ from harness import SteppedScheduler, refuse
 from kruntimes_core import Reject, RuntimePod, Snapshot
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.counters import WakeupSource
-from kruntimes_core.engine.plugin_work import BatchRetryWork, ReserveWork
+from kruntimes_core.engine.plugin_work import PlanWork, ReserveWork
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing import condition_object
 from kruntimes_core.testing.builders import NOW
@@ -93,7 +93,7 @@ def test_a_plan_by_a_former_profile_is_made_again_after_a_reload() -> None:
     assert scheduler.pod_of("r") is None
 
 
-def reloaded_during_a_batched_retry(plugin: ActivePlugin) -> SteppedScheduler:
+def reloaded_during_a_retry(plugin: ActivePlugin) -> SteppedScheduler:
     """The Run `r` waited, a Pod came, and the profile got `plugin` while the old one planned for `r`."""
     scheduler = SteppedScheduler(profiles_of(fake_plugin(filter=lambda pod: None)))
     scheduler.run("r")
@@ -101,27 +101,25 @@ def reloaded_during_a_batched_retry(plugin: ActivePlugin) -> SteppedScheduler:
     scheduler.pod("py-0", runs=2)
     scheduler.observe()
     work = scheduler.take()
-    assert isinstance(work, BatchRetryWork)
+    assert isinstance(work, PlanWork)
     scheduler.engine.reload(profiles_of(plugin), scheduler.now)
     scheduler.finish(work)
     scheduler.settle()
     return scheduler
 
 
-def test_a_reserve_hook_loaded_during_a_batch_retry_is_called() -> None:
-    scheduler = reloaded_during_a_batched_retry(
-        fake_plugin(reserve=lambda: Reject("Spent"), reasons=["Spent"])
-    )
+def test_a_reserve_hook_loaded_during_a_retry_is_called() -> None:
+    scheduler = reloaded_during_a_retry(fake_plugin(reserve=lambda: Reject("Spent"), reasons=["Spent"]))
     scheduler.run("later")
     scheduler.settle()
     assert (scheduler.pod_of("r"), scheduler.pod_of("later")) == (None, None)
 
 
-def test_a_snapshot_filter_loaded_during_a_batch_retry_is_retried_when_a_target_appears() -> None:
+def test_a_snapshot_filter_loaded_during_a_retry_is_retried_when_a_target_appears() -> None:
     def by_snapshot(snapshot: Snapshot) -> Reject | None:
         return None if snapshot.targets else Reject("Alone")
 
-    scheduler = reloaded_during_a_batched_retry(fake_plugin(filter=by_snapshot, reasons=["Alone"]))
+    scheduler = reloaded_during_a_retry(fake_plugin(filter=by_snapshot, reasons=["Alone"]))
     scheduler.run("t", runtime="js", pod="js-0")
     scheduler.settle()
     assert scheduler.pod_of("r") == "py-0"

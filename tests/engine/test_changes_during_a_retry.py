@@ -1,7 +1,4 @@
-"""A batch retry plans the first Run of several waiting classes at once.
-
-It may also include the plan of the next queued Run. These tests disturb a batch while it is under way.
-"""
+"""Pods, Runs, plugins and the Lease change while the first Run of a waiting class is planned again."""
 
 from __future__ import annotations
 
@@ -13,7 +10,6 @@ from harness import SteppedScheduler, defer_request
 from kruntimes_core import Reject
 from kruntimes_core.engine.counters import SyncResult, WakeupSource
 from kruntimes_core.engine.decisions import Outcome
-from kruntimes_core.engine.plugin_work import PlanWork
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import InterruptedCallError
 from kruntimes_core.testing.builders import NAMESPACE
@@ -32,7 +28,7 @@ def scene() -> CapacityOffer:
     return scene
 
 
-# Pods and Runs that change or are deleted during a batch.
+# Pods and Runs that change or are deleted during a retry.
 
 
 def replaced(scene: CapacityOffer) -> None:
@@ -58,11 +54,11 @@ def terminating(scene: CapacityOffer) -> None:
 
 
 @pytest.mark.parametrize("change", [gone, replaced, without_gpus, not_ready, terminating])
-def test_no_run_is_bound_to_a_pod_that_became_unusable_during_the_batch(
+def test_no_run_is_bound_to_a_pod_that_became_unusable_during_the_retry(
     scene: CapacityOffer, change: Callable[[CapacityOffer], None]
 ) -> None:
     scene.gpus(1)
-    work = scene.offered()
+    work = scene.offered("c1-0")
     change(scene)
     scene.scheduler.observe()
     scene.scheduler.finish(work)
@@ -90,7 +86,7 @@ def test_a_queued_bind_is_dropped_if_its_pod_becomes_unusable(
 def test_a_former_leader_ends_a_cycle_whose_next_work_was_still_queued(scene, leads_again):
     scheduler = scene.scheduler
     scene.gpus(1)
-    work = scene.offered()
+    work = scene.offered("c1-0")
     scene.gpus(2)  # the chosen Pod has changed, so the cycle must filter it again
     scheduler.observe()
     scheduler.finish(work)
@@ -107,7 +103,7 @@ def test_a_former_leader_ends_a_cycle_whose_next_work_was_still_queued(scene, le
 
 def test_capacity_that_was_taken_meanwhile_is_not_given_twice(scene: CapacityOffer) -> None:
     scene.gpus(4)
-    work = scene.offered()
+    work = scene.offered("c4-0")
     scene.scheduler.run("other", requests={"gpu": "3"}, pod="py-0")
     scene.scheduler.observe()
     scene.scheduler.finish(work)
@@ -117,7 +113,7 @@ def test_capacity_that_was_taken_meanwhile_is_not_given_twice(scene: CapacityOff
 
 def test_capacity_that_came_meanwhile_is_found(scene: CapacityOffer) -> None:
     scene.annotate({"note": "of no use to anybody"})
-    work = scene.offered()
+    work = scene.offered("c4-0")
     scene.scheduler.pod("py-1", runs=50, capacity={"gpu": "1"})
     scene.scheduler.observe()
     scene.scheduler.finish(work)
@@ -126,10 +122,10 @@ def test_capacity_that_came_meanwhile_is_found(scene: CapacityOffer) -> None:
     assert scene.scheduler.engine.counters.rescues == 0
 
 
-def test_a_batch_and_a_concurrent_plan_do_not_use_the_same_capacity_twice(scene: CapacityOffer) -> None:
-    """The second plan is for a Run that arrived during the batch."""
+def test_a_retry_and_a_concurrent_plan_do_not_use_the_same_capacity_twice(scene: CapacityOffer) -> None:
+    """The second plan is for a Run that arrived during the retry."""
     scene.gpus(1)
-    first = scene.offered()
+    first = scene.offered("c1-0")
     scene.scheduler.run("late", requests={"gpu": "1"}, labels={"app": "a"})
     scene.scheduler.observe()
     second = scene.scheduler.take()
@@ -149,11 +145,11 @@ NEXT = {
 
 
 @pytest.mark.parametrize("name", FIRST)
-def test_if_a_run_is_deleted_during_the_batch_the_next_runs_get_the_capacity(
+def test_if_a_run_is_deleted_during_the_retry_the_next_runs_get_the_capacity(
     scene: CapacityOffer, name: str
 ) -> None:
     scene.gpus(int(name[1]))
-    work = scene.offered()
+    work = scene.offered(name)
     scene.scheduler.delete(name)
     scene.scheduler.observe()
     scene.scheduler.finish(work)
@@ -162,9 +158,9 @@ def test_if_a_run_is_deleted_during_the_batch_the_next_runs_get_the_capacity(
     assert scene.scheduler.engine.counters.rescues == 0
 
 
-def test_a_class_whose_runs_are_all_deleted_during_the_batch_is_forgotten(scene: CapacityOffer) -> None:
+def test_a_class_whose_runs_are_all_deleted_during_the_retry_is_forgotten(scene: CapacityOffer) -> None:
     scene.gpus(1)
-    work = scene.offered()
+    work = scene.offered("c1-0")
     for name in ALL:
         scene.scheduler.delete(name)
     scene.scheduler.observe()
@@ -199,11 +195,11 @@ def test_a_run_that_is_deleted_while_its_bind_is_under_way_gives_its_capacity_to
 
 
 @pytest.mark.parametrize("how", ["cancelled", "relabelled", "bound"])
-def test_the_batch_result_is_discarded_for_a_run_that_changed_meanwhile(
+def test_the_retry_result_is_discarded_for_a_run_that_changed_meanwhile(
     scene: CapacityOffer, how: str
 ) -> None:
     scene.gpus(1)
-    work = scene.offered()
+    work = scene.offered("c1-0")
     if how == "cancelled":
         scene.scheduler.change("c1-0", spec={"cancelRequested": True})
     elif how == "relabelled":
@@ -217,21 +213,7 @@ def test_the_batch_result_is_discarded_for_a_run_that_changed_meanwhile(
     assert scene.placed == {"cancelled": ["c1-1"], "relabelled": ["c1-0"], "bound": []}[how]
 
 
-def test_a_queued_run_that_is_deleted_during_its_batch_is_not_placed(scene: CapacityOffer) -> None:
-    scene.scheduler.run("late")
-    scene.annotate({"note": "of no use to anybody"})
-    work = scene.offered()
-    assert isinstance(work.next_plan, PlanWork)
-    scene.scheduler.delete("late")
-    scene.scheduler.observe()
-    scene.scheduler.finish(work)
-    scene.scheduler.settle()
-    assert scene.placed == []
-    assert scene.scheduler.usage() == {}
-    assert scene.waiting == ALL
-
-
-# A plugin that raises during a batch delays only the Run for which it was called.
+# A plugin that raises during a retry delays only the Run for which it was called.
 
 
 def fail() -> None:
@@ -239,7 +221,7 @@ def fail() -> None:
 
 
 @pytest.mark.parametrize("failure", [fail, lambda: exit(3)], ids=["raises", "exits"])
-def test_runs_whose_filter_raises_back_off_and_the_batch_continues(
+def test_runs_whose_filter_raises_back_off_and_the_offer_continues(
     scene: CapacityOffer, failure: Callable[[], object]
 ) -> None:
     scene.fail(2, "filter", failure)
@@ -256,7 +238,7 @@ def test_a_filter_error_is_not_counted_as_a_rejection(scene: CapacityOffer) -> N
     scene.fail(4, "filter", fail)
     rejections = dict(scene.scheduler.engine.counters.filter_rejections)
     scene.annotate({"note": "of no use to anybody"})
-    work = scene.offered()
+    work = scene.offered("c4-0")
     scene.scheduler.finish(work)
     assert scene.scheduler.engine.counters.filter_rejections == rejections
     assert scene.scheduler.engine.counters.syncs[SyncResult.SELECTION_ERROR] == 1
@@ -296,53 +278,27 @@ def test_all_runs_are_placed_once_the_plugin_stops_raising(scene: CapacityOffer)
     assert sorted(scene.placed) == sorted(ALL)
 
 
-def test_an_error_for_the_queued_run_of_a_batch_does_not_affect_the_waiting_classes(
-    scene: CapacityOffer,
-) -> None:
-    scene.fail(7, "filter", fail)
-    scene.scheduler.run("late", requests={"gpu": "7"})
-    scene.annotate({"note": "of no use to anybody"})
-    work = scene.offered()
-    assert work.next_plan is not None
-    scene.scheduler.finish(work)
-    scene.scheduler.settle()
-    assert scene.with_outcome(Outcome.BACKOFF) == ["late"]
-    assert scene.with_outcome(Outcome.WAITING) == ALL
-    assert scene.errors == {("Moody", "filter"): 1}
+# A plugin that hangs during a retry is reported, and only the Runs that cause the hang back off.
 
 
-# A plugin that hangs during a batch is reported, and only the Runs that cause the hang back off.
-
-
-def test_a_hung_batch_counts_an_error_for_the_plugin_and_binds_no_run(scene: CapacityOffer) -> None:
+def test_a_hung_retry_counts_an_error_for_the_plugin_and_binds_no_run(scene: CapacityOffer) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
-    assert not scene.finish(scene.offered())
+    assert not scene.finish(scene.offered("c2-0"))
     assert scene.errors == {("Moody", "filter"): 1}
     assert scene.placed == []
     assert scene.waiting == ALL
 
 
-def test_each_class_of_a_hung_batch_is_retried_separately(scene: CapacityOffer) -> None:
-    """It is unknown which class caused the hang, so another batch could hang for all of them again."""
+def test_only_the_runs_for_which_the_plugin_hangs_back_off(scene: CapacityOffer) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
-    # The round, and each Run of the class once.
-    assert scene.settle() == 1 + 3
-    assert scene.errors == {("Moody", "filter"): 4}
+    assert scene.settle() == 3
+    assert scene.errors == {("Moody", "filter"): 3}
     assert scene.placed == ["c1-0"]
     assert scene.with_outcome(Outcome.BACKOFF) == ["c2-0", "c2-1", "c2-2"]
     assert scene.waiting == [name for name in ALL if name != "c1-0"]
     assert scene.messages_written == len(ALL)
-
-
-def test_classes_are_batched_again_at_the_next_change_after_a_hang(scene: CapacityOffer) -> None:
-    scene.moody.fails_for = 2
-    scene.gpus(1)
-    scene.settle()
-    scene.moody.fails_for = None
-    scene.gpus(2)
-    assert [offer.run.name for offer in scene.offered().retries] == ["c4-0", "c3-0", "c1-1"]
 
 
 def test_all_runs_are_placed_once_the_plugin_stops_hanging(scene: CapacityOffer) -> None:
@@ -355,24 +311,10 @@ def test_all_runs_are_placed_once_the_plugin_stops_hanging(scene: CapacityOffer)
     assert sorted(scene.placed) == sorted(ALL)
 
 
-def test_the_queued_run_of_a_hung_batch_is_planned_again_separately(scene: CapacityOffer) -> None:
-    """Its own plan may have caused the hang, so no waiting class is planned with it."""
-    scene.moody.fails_for = 7
-    scene.scheduler.run("late", requests={"gpu": "7"})
-    scene.annotate({"note": "of no use to anybody"})
-    work = scene.offered()
-    assert work.next_plan is not None
-    assert work.next_plan.run.name == "late"
-    assert not scene.finish(work)
-    assert scene.settle() == 1
-    assert scene.with_outcome(Outcome.BACKOFF) == ["late"]
-    assert scene.with_outcome(Outcome.WAITING) == ALL
-
-
-def test_runs_deleted_during_a_hung_batch_leave_no_class_behind(scene: CapacityOffer) -> None:
+def test_runs_deleted_during_a_hung_retry_leave_no_class_behind(scene: CapacityOffer) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
-    work = scene.offered()
+    work = scene.offered("c2-0")
     for number in range(3):
         scene.scheduler.delete(f"c2-{number}")
     assert not scene.finish(work)
@@ -381,10 +323,10 @@ def test_runs_deleted_during_a_hung_batch_leave_no_class_behind(scene: CapacityO
     assert scene.scheduler.engine.sizes["classes"] == 3
 
 
-def test_capacity_added_during_a_hung_batch_is_used(scene: CapacityOffer) -> None:
+def test_capacity_added_during_a_hung_retry_is_used(scene: CapacityOffer) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
-    work = scene.offered()
+    work = scene.offered("c2-0")
     scene.gpus(4)
     scene.scheduler.observe()
     assert not scene.finish(work)
@@ -392,12 +334,12 @@ def test_capacity_added_during_a_hung_batch_is_used(scene: CapacityOffer) -> Non
     assert scene.placed == ["c4-0"]
 
 
-def test_a_batch_that_hangs_as_leadership_is_lost_is_retried_only_when_it_returns(
+def test_a_retry_that_hangs_as_leadership_is_lost_is_retried_only_when_it_returns(
     scene: CapacityOffer,
 ) -> None:
     scene.moody.fails_for = 2
     scene.gpus(1)
-    work = scene.offered()
+    work = scene.offered("c2-0")
     scene.scheduler.engine.stand_down(scene.scheduler.now)
     assert not scene.finish(work)
     assert scene.settle() == 0
@@ -408,103 +350,24 @@ def test_a_batch_that_hangs_as_leadership_is_lost_is_retried_only_when_it_return
     assert scene.placed == ["c1-0"]
 
 
-def test_a_hung_batch_of_a_single_run_puts_that_run_in_backoff() -> None:
-    """No other Run can have caused the hang."""
-    scene = CapacityOffer(["c2-0"])
-    scene.moody.fails_for = 2
-    scene.annotate({"note": "of no use to anybody"})
-    work = scene.offered()
-    assert ([offer.run.name for offer in work.retries], work.next_plan) == (["c2-0"], None)
-    assert not scene.finish(work)
-    assert scene.with_outcome(Outcome.BACKOFF) == ["c2-0"]
-    assert scene.settle() == 0
-    assert scene.errors == {("Moody", "filter"): 1}
-
-
-def test_a_hung_batch_of_one_class_and_a_queued_run_retries_both_before_any_backoff() -> None:
-    """Either may have caused the hang. The one that hangs again when it is planned alone backs off."""
-    scene = CapacityOffer(["c2-0"])
-    scene.moody.fails_for = 2
-    scene.scheduler.run("late")
-    scene.annotate({"note": "of no use to anybody"})
-    work = scene.offered()
-    assert len(work.retries) == 1
-    assert work.next_plan is not None
-    assert not scene.finish(work)
-    assert scene.with_outcome(Outcome.BACKOFF) == []
-    assert scene.settle() == 1
-    assert scene.with_outcome(Outcome.BACKOFF) == ["c2-0"]
-    assert scene.placed == ["late"]
-    assert scene.errors == {("Moody", "filter"): 2}
-
-
-def test_a_hung_batch_of_two_classes_retries_both_before_any_backoff() -> None:
-    scene = CapacityOffer(["c2-0", "c1-0"])
-    scene.moody.fails_for = 2
-    scene.gpus(1)
-    work = scene.offered()
-    assert (len(work.retries), work.next_plan) == (2, None)
-    assert not scene.finish(work)
-    assert scene.with_outcome(Outcome.BACKOFF) == []
-    assert scene.settle() == 1
-    assert scene.with_outcome(Outcome.BACKOFF) == ["c2-0"]
-    assert scene.placed == ["c1-0"]
-
-
 def interrupt() -> None:
     raise InterruptedCallError
 
 
-def test_a_timeout_later_in_a_batch_is_counted_and_retried_alone(scene: CapacityOffer) -> None:
-    """The time limit is meant for one plan, but the earlier plans of the batch have used some of it."""
-    once = [interrupt]
-    scene.fail(2, "filter", lambda: once.pop()() if once else None)
-    scene.gpus(2)
-    scene.scheduler.finish(scene.offered())
-    again = scene.scheduler.take()
-    assert isinstance(again, PlanWork)
-    assert again.run.name == "c2-0"
-    scene.scheduler.finish(again)
-    scene.scheduler.settle()
-    assert scene.placed == ["c2-0"]
-    assert scene.errors == {("Moody", "filter"): 1}
-
-
-def test_a_timeout_that_recurs_when_the_run_is_planned_alone_is_a_plugin_error(scene: CapacityOffer) -> None:
-    scene.fail(2, "filter", interrupt)
-    scene.gpus(1)
-    scene.scheduler.settle()
-    assert scene.placed == ["c1-0"]
-    assert scene.errors == {("Moody", "filter"): 6}  # each Run timed out in a batch, and then alone
-    assert scene.with_outcome(Outcome.BACKOFF) == ["c2-0", "c2-1", "c2-2"]
-
-
-def test_a_timeout_in_the_first_plan_of_a_batch_is_a_plugin_error_at_once(scene: CapacityOffer) -> None:
+def test_a_timeout_in_a_retry_is_a_plugin_error(scene: CapacityOffer) -> None:
     scene.fail(4, "filter", interrupt)
     scene.gpus(1)
-    scene.scheduler.finish(scene.offered())
+    scene.scheduler.finish(scene.offered("c4-0"))
     assert scene.errors == {("Moody", "filter"): 1}
     assert scene.with_outcome(Outcome.BACKOFF) == ["c4-0"]
 
 
-def test_a_timeout_for_the_queued_run_of_a_batch_is_counted_and_retried(scene: CapacityOffer) -> None:
-    once = [interrupt]
-    scene.fail(0, "filter", lambda: once.pop()() if once else None)
-    scene.scheduler.run("late")
-    scene.annotate({"note": "of no use to anybody"})
-    scene.scheduler.finish(scene.offered())
-    assert not once
-    scene.scheduler.settle()
-    assert scene.placed == ["late"]
-    assert scene.errors == {("Moody", "filter"): 1}
+# A scheduler that loses leadership during a retry discards its results.
 
 
-# A scheduler that loses leadership during a batch discards its results.
-
-
-def test_a_batch_that_finishes_after_leadership_was_lost_binds_no_run(scene: CapacityOffer) -> None:
+def test_a_retry_that_finishes_after_leadership_was_lost_binds_no_run(scene: CapacityOffer) -> None:
     scene.gpus(1)
-    work = scene.offered()
+    work = scene.offered("c1-0")
     scene.scheduler.engine.stand_down(scene.scheduler.now)
     scene.scheduler.finish(work)
     scene.scheduler.settle()
@@ -513,9 +376,9 @@ def test_a_batch_that_finishes_after_leadership_was_lost_binds_no_run(scene: Cap
     assert scene.waiting == ALL
 
 
-def test_a_discarded_batch_is_planned_again_when_leadership_returns(scene: CapacityOffer) -> None:
+def test_a_discarded_retry_is_planned_again_when_leadership_returns(scene: CapacityOffer) -> None:
     scene.gpus(1)
-    work = scene.offered()
+    work = scene.offered("c1-0")
     scene.scheduler.engine.stand_down(scene.scheduler.now)
     scene.scheduler.finish(work)
     scene.scheduler.engine.lead(scene.scheduler.now)
@@ -524,10 +387,10 @@ def test_a_discarded_batch_is_planned_again_when_leadership_returns(scene: Capac
     assert scene.scheduler.engine.counters.rescues == 0
 
 
-def test_a_batch_from_an_earlier_leadership_term_does_not_overcommit_the_pod(scene: CapacityOffer) -> None:
+def test_a_retry_from_an_earlier_leadership_term_does_not_overcommit_the_pod(scene: CapacityOffer) -> None:
     """Capacity that another leader gave away meanwhile is seen, and not given again."""
     scene.gpus(1)
-    work = scene.offered()
+    work = scene.offered("c1-0")
     scene.scheduler.engine.stand_down(scene.scheduler.now)
     scene.scheduler.change("c4-2", status=ON_POD)
     scene.gpus(4)
@@ -539,24 +402,10 @@ def test_a_batch_from_an_earlier_leadership_term_does_not_overcommit_the_pod(sce
     assert scene.scheduler.usage()["gpu"] == 4
 
 
-def test_the_queued_run_of_a_discarded_batch_is_placed_when_leadership_returns(scene: CapacityOffer) -> None:
-    scene.scheduler.run("late")
-    scene.annotate({"note": "of no use to anybody"})
-    work = scene.offered()
-    assert work.next_plan is not None
-    scene.scheduler.engine.stand_down(scene.scheduler.now)
-    scene.scheduler.finish(work)
-    scene.scheduler.settle()
-    assert scene.placed == []
-    scene.scheduler.engine.lead(scene.scheduler.now)
-    scene.scheduler.settle()
-    assert scene.placed == ["late"]
-
-
 def test_two_leaders_one_after_the_other_bind_each_run_once(scene: CapacityOffer) -> None:
-    """The former leader's batch finishes after its successor has placed all Runs."""
+    """The former leader's retry finishes after its successor has placed all Runs."""
     scene.gpus(100)
-    work = scene.offered()
+    work = scene.offered("c4-0")
     scene.scheduler.engine.stand_down(scene.scheduler.now)
     successor = SteppedScheduler(scene.profiles(), server=scene.scheduler.server)
     successor.settle()
@@ -567,7 +416,7 @@ def test_two_leaders_one_after_the_other_bind_each_run_once(scene: CapacityOffer
     assert len(scene.placed) == len(ALL)
 
 
-# A reload during a batch discards the results of the former profiles.
+# A reload during a retry discards the results of the former profiles.
 
 
 def closed() -> Profiles:
@@ -575,9 +424,9 @@ def closed() -> Profiles:
     return profiles_of(fake_plugin("Closed", filter=lambda pod: Reject("Shut"), reasons=["Shut"]))
 
 
-def test_a_run_accepted_by_a_batch_from_before_a_reload_is_not_bound(scene: CapacityOffer) -> None:
+def test_a_run_accepted_by_a_retry_from_before_a_reload_is_not_bound(scene: CapacityOffer) -> None:
     scene.gpus(1)
-    work = scene.offered()
+    work = scene.offered("c1-0")
     scene.scheduler.engine.reload(closed(), scene.scheduler.now)
     scene.scheduler.finish(work)
     scene.scheduler.settle()
@@ -586,9 +435,9 @@ def test_a_run_accepted_by_a_batch_from_before_a_reload_is_not_bound(scene: Capa
     assert {scene.scheduler.status(name)["message"] for name in ALL} == {"waiting for Shut"}
 
 
-def test_a_run_rejected_by_a_batch_from_before_a_reload_is_planned_again(scene: CapacityOffer) -> None:
+def test_a_run_rejected_by_a_retry_from_before_a_reload_is_planned_again(scene: CapacityOffer) -> None:
     scene.annotate({"note": "of no use to anybody"})
-    work = scene.offered()
+    work = scene.offered("c4-0")
     scene.scheduler.engine.reload(
         profiles_of(fake_plugin("Open", filter=lambda pod: None)), scene.scheduler.now
     )
@@ -601,7 +450,7 @@ def test_a_run_rejected_by_a_batch_from_before_a_reload_is_planned_again(scene: 
 
 def test_each_run_is_tried_once_by_the_new_profile(scene: CapacityOffer) -> None:
     scene.annotate({"note": "of no use to anybody"})
-    work = scene.offered()
+    work = scene.offered("c4-0")
     scene.scheduler.engine.reload(scene.profiles(), scene.scheduler.now)
     scene.scheduler.finish(work)
     before = scene.scheduler.cycles
@@ -615,7 +464,7 @@ def test_each_run_is_tried_once_by_the_new_profile(scene: CapacityOffer) -> None
 def test_classes_of_the_former_profile_leave_nothing_behind(scene: CapacityOffer) -> None:
     sizes = scene.scheduler.engine.sizes
     scene.annotate({"note": "of no use to anybody"})
-    work = scene.offered()
+    work = scene.offered("c4-0")
     scene.scheduler.engine.reload(scene.profiles(), scene.scheduler.now)
     scene.scheduler.settle()
     scene.scheduler.finish(work)
@@ -626,12 +475,12 @@ def test_classes_of_the_former_profile_leave_nothing_behind(scene: CapacityOffer
     assert scene.placed == ["c1-0"]
 
 
-def test_a_reload_that_removes_a_hanging_plugin_lets_the_runs_of_its_batch_be_placed(
+def test_a_reload_that_removes_a_hanging_plugin_lets_the_waiting_runs_be_placed(
     scene: CapacityOffer,
 ) -> None:
     scene.moody.fails_for = 2
     scene.gpus(2)
-    work = scene.offered()
+    work = scene.offered("c2-0")
     scene.scheduler.engine.reload(profiles_of(*scene.profiles().all[0].plugins[1:]), scene.scheduler.now)
     assert not scene.finish(work)
     assert scene.settle() == 0
