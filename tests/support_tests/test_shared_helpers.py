@@ -6,7 +6,7 @@ from pathlib import Path
 ROOT = Path(__file__).parents[2]
 # An import statement, with all its lines if it has parentheses. Parsing every file would take seconds.
 IMPORT = re.compile(r"^ *(?:from [\w.]+ )?import (?:\([^)]*\)|[^#\n]*)", re.MULTILINE)
-SETUP = re.compile(r"^class (\w*(?:Cluster|Scheduler|Site|Scene)\w*)", re.MULTILINE)
+SETUP = re.compile(r"^class (\w*(?:Cluster|Scheduler|Site|Scene|FailingRuntime)\w*)", re.MULTILINE)
 ROW = re.compile(r"^\| `([A-Z]\w+)` \| `([\w.]+)` \|", re.MULTILINE)
 
 
