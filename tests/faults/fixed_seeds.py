@@ -4,6 +4,7 @@ FIXED = (
     *range(150),
     275,
     34347,
+    414,
     1000018,
     1000019,
     2000020,
@@ -15,7 +16,7 @@ FIXED = (
     3000000022,
     3000000043,
 )
-"""In 275 and 34347, a Run with a smaller queue key and a tied Run pass a hold, which few seeds reach. In the
-next five, a namespace fails, and in three of them a new leader catches up by a watch. In the next, waiting
-Runs keep getting other labels. The next two have limits for all namespaces, and in the last two an urgent
-Run keeps a seat."""
+"""In 275 and 34347, a Run with a smaller queue key and a tied Run pass a hold, which few seeds reach. In 414,
+a hold moves. In the next five, a namespace fails, and in three of them a new leader catches up by a watch. In
+the next, waiting Runs keep getting other labels. The next two have limits for all namespaces, and in the last
+two an urgent Run keeps a seat."""

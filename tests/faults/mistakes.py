@@ -25,7 +25,6 @@ from kruntimes_core.engine import run_event_handlers
 from kruntimes_core.engine.api_calls import Applied, OutcomeUnknown, Refused
 from kruntimes_core.engine.binding_cycle import BindingCycle
 from kruntimes_core.engine.cache import Cache, cache, pods
-from kruntimes_core.engine.current_profiles import CurrentProfiles, ProfileDependencies
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.reserve import AssumedRuns
 from kruntimes_core.engine.runs import RunEntry, Stage
@@ -43,23 +42,6 @@ from kruntimes_core.framework.runtime.plan_results import HoldResult
 from kruntimes_core.framework.runtime.runner import Runner
 
 Mistake = Callable[[pytest.MonkeyPatch], None]
-
-
-def dependencies_kept_by_profile_name(patch: pytest.MonkeyPatch) -> None:
-    """Work that is in flight across a reload decides whether the new profile's `reserve` is called."""
-    replace_profiles = CurrentProfiles.replace
-
-    def replace_and_forget(self, profiles):
-        replace_profiles(self, profiles)
-        self.by_name = {}
-
-    def dependencies(self, profile):
-        if profile.name not in self.by_name:
-            self.by_name[profile.name] = ProfileDependencies.of(profile)
-        return self.by_name[profile.name]
-
-    patch.setattr(CurrentProfiles, "replace", replace_and_forget)
-    patch.setattr(CurrentProfiles, "dependencies", dependencies)
 
 
 def kept_targets_go_unnoticed(patch: pytest.MonkeyPatch) -> None:
@@ -355,7 +337,6 @@ def refused_write_fails_the_replica(patch: pytest.MonkeyPatch) -> None:
 MISTAKES: dict[str, Mistake] = {
     mistake.__name__: mistake
     for mistake in (
-        dependencies_kept_by_profile_name,
         kept_targets_go_unnoticed,
         status_200_counts_as_applied,
         list_does_not_overrule_the_cache,

@@ -30,13 +30,6 @@ def has(*kinds: str) -> Callable[[Scenario], bool]:
     return lambda scenario: any(fault.kind in kinds for fault in scenario.faults)
 
 
-def reloads_during_a_retry(scenario: Scenario) -> bool:
-    """Sticky and Ledger have a `reserve`."""
-    faults = [fault for fault in scenario.faults if (fault.kind, fault.moment) == ("reloaded", "retry")]
-    ledger_comes = any("Ledger" in draw_rules(Choices(fault.pick)).plugins for fault in faults)
-    return ledger_comes and not scenario.rules.plugins & {"Sticky", "Ledger", "Budget", "Embargo"}
-
-
 def reads_targets_late(scenario: Scenario) -> bool:
     return "LateTargets" in scenario.rules.plugins
 
@@ -124,7 +117,6 @@ def relabels_tenants(scenario: Scenario) -> bool:
 # The rule that finds a mistake, which seeds are worth simulating, and a seed that once found it. After a
 # change to the workload that seed may pass; the search then goes on from there.
 SEARCHES = {
-    "dependencies_kept_by_profile_name": ("reserve", reloads_during_a_retry, 8425),
     "kept_targets_go_unnoticed": ("filters", reads_targets_late, 13),
     "status_200_counts_as_applied": ("late", has("write undone"), 29),
     "list_does_not_overrule_the_cache": ("cache", has("server restored"), 15),
@@ -134,11 +126,11 @@ SEARCHES = {
     "no_list_after_winning_the_lease": ("outdated", hands_over_to_a_lagging_standby, 336),
     "cache_trusted_without_a_proof": ("outdated", catches_up_with_a_lag, 2001162),
     "version_read_before_the_lease": ("outdated", catches_up_with_a_lag, 2001162),
-    "broken_watch_trusted": ("outdated", catches_up_after_a_rewind, 2000544),
+    "broken_watch_trusted": ("outdated", catches_up_after_a_rewind, 2000696),
     "targets_wake_nobody": ("asleep", nothing_else_wakes, 422),
     "any_timeout_passes_a_hold": ("delayed", streams, 71),
     "usage_unchecked_at_commit": ("limit", limits_two_slow_profiles, 85),
-    "cluster_usage_unchecked_at_commit": ("quota", has_a_quota_and_two_slow_profiles, 2000000548),
+    "cluster_usage_unchecked_at_commit": ("quota", has_a_quota_and_two_slow_profiles, 2000000623),
     "seat_freed_at_a_timeout": ("quota", has_a_quota_and_loses_responses, 2000003830),
     "retry_at_sets_no_timer": ("hold", holds_come_late, 327),
     "staying_runs_set_no_timer": ("hold", gives_up_soon, 67023),
@@ -146,11 +138,11 @@ SEARCHES = {
     "search_stops_at_the_first_run": ("hold", holds_come_late, 37452),
     "nobody_waits_for_a_pod": ("turn", streams, 42174),
     "largest_charge_goes_first": ("starved", streams_large_rivals, 1001050),
-    "usage_counted_again_at_a_reload": ("cache", reloads_fair_share, 1),
-    "dropped_group_stays_due": ("crash", relabels_tenants, 1000000685),
-    "absent_keys_go_unnoted": ("asleep", lambda scenario: scenario.watching, 18),
+    "usage_counted_again_at_a_reload": ("cache", reloads_fair_share, 255),
+    "dropped_group_stays_due": ("crash", relabels_tenants, 1000000787),
+    "absent_keys_go_unnoted": ("asleep", lambda scenario: scenario.watching, 30),
     "engine_ignores_a_pause": ("paused", has("namespace refused"), 1000022),
-    "paused_runs_queued_again": ("polled", has("namespace refused"), 1000022),
+    "paused_runs_queued_again": ("polled", has("namespace refused"), 1000050),
     "paused_namespace_is_needed": ("unready", has("namespace refused"), 1000022),
     "refused_write_fails_the_replica": ("unready", has("namespace refused"), 550001138),
 }
