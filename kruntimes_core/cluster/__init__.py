@@ -9,7 +9,7 @@ along this path:
 1. `informers/reflector.py` lists and watches through `client/http.py`, and lists again if a watch breaks.
 2. `informers/event_handler.py` turns the objects into events of the engine.
 3. `scheduler/scheduling_loop.py` ticks the engine, hands its work to the plugin worker and its calls to the
-   dispatcher, and sleeps until something happens. `scheduler/profile_turns.py` picks the profile.
+   dispatcher, and sleeps until something happens.
 4. `api_dispatcher.py` sends a bounded number of requests at a time, and reports each response to the engine.
    `request_shares.py` says what may be sent, and `api_responses.py` judges what a response proves.
 

@@ -2,8 +2,8 @@
 
 Every five minutes a *round* begins for each plugin that is neither supplied nor stateful, unless its last
 round is still going. `framework/runtime/recheck.py` says what a round does. It needs the profile's thread, so
-it works in *slices*, each of which ends with the first call that returns after 10 ms. A pause of nine times
-the slice's length follows. So other work waits for one slice at most, and keeps nine tenths of the thread.
+it works in *slices*, each of which ends with the first call that returns after 10 ms. So other work waits for
+one slice at most. The arbiter leaves nine tenths of the thread to that work.
 
 The next slice goes to the plugin that has used the least time lately, so a slow plugin delays only its own
 round.
@@ -30,7 +30,6 @@ from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import Snapshot
 
 _SLICE = SECOND // 100
-_PAUSE_FACTOR = 9
 _WAITING_STAGES = (
     Stage.AWAITING_QUEUE_KEY,
     Stage.QUEUED,
@@ -42,7 +41,7 @@ _WAITING_STAGES = (
 
 @dataclass(slots=True, kw_only=True, eq=False)
 class Recheck:
-    """The rounds that are under way, and the pauses between their slices."""
+    """The rounds that are under way."""
 
     clock: EngineClock
     timers: Timers
@@ -52,8 +51,6 @@ class Recheck:
     plugin_warnings: PluginWarnings
     rounds: dict[Profile, dict[int, RoundProgress]] = field(default_factory=dict)
     """The rounds of each profile that has any, by the index of their plugin."""
-    _pause_ends: dict[str, int] = field(default_factory=dict)
-    """The tick from which each profile may have its next slice, by the profile's name."""
 
     def begin(
         self, profile: Profile, snapshots: Mapping[RuntimeKey, Snapshot], waiting: Sequence[RunEntry]
@@ -85,22 +82,17 @@ class Recheck:
         self.rounds.clear()
 
     def take(self, without: Set[str]) -> RecheckWork | None:
-        """Return a slice for a profile whose pause is over, or None. Skip the profiles in `without`."""
-        now = self.clock.now.ticks
-        for profile, rounds in self.rounds.items():
-            if profile.name in without or now < self._pause_ends.get(profile.name, now):
-                continue
-            progress = min(rounds.values(), key=lambda progress: progress.ticks_used)
-            return self._slice(profile, progress)
-        return None
-
-    def _slice(self, profile: Profile, progress: RoundProgress) -> RecheckWork:
-        work = RecheckWork(profile, progress, began=self.clock.now.ticks)
-        self.timers.at(work.began + _SLICE, lambda: not work.stopped, work.stop)
+        """Return a slice for a profile that has a round, or None. Skip the profiles in `without`."""
+        profile = next((profile for profile in self.rounds if profile.name not in without), None)
+        if profile is None:
+            return None
+        progress = min(self.rounds[profile].values(), key=lambda progress: progress.ticks_used)
+        work = RecheckWork(profile, progress)
+        self.timers.at(self.clock.now.ticks + _SLICE, lambda: not work.stopped, work.stop)
         return work
 
     def finish(self, work: RecheckWork, failure: PluginFailure | None) -> None:
-        """Act on what a slice has found, and begin the pause. A `failure` ends the round."""
+        """Act on what a slice has found. A `failure` ends the round."""
         work.stop()
         # After a timeout, the abandoned thread may still add to the list.
         findings = list(work.findings)
@@ -109,7 +101,6 @@ class Recheck:
         for finding in findings:
             if isinstance(finding, PluginError):
                 self.failures.report_error(finding)
-        self._pause_after(work)
         rounds = self.rounds.get(work.profile)
         if rounds is None:  # the profile was reloaded during the slice
             return
@@ -118,16 +109,6 @@ class Recheck:
             del rounds[work.progress.plugin_index]
             if not rounds:
                 del self.rounds[work.profile]
-
-    def _pause_after(self, work: RecheckWork) -> None:
-        now = self.clock.now.ticks
-        duration = now - work.began
-        work.progress.ticks_used += duration
-        pause_end = now + _PAUSE_FACTOR * duration
-        self._pause_ends[work.profile.name] = pause_end
-        if duration:
-            # The timer only makes the driver ask for work again.
-            self.timers.at(pause_end, lambda: True, lambda: None)
 
     def _wake(self, profile: Profile, plugin_index: int, findings: Sequence[Finding]) -> None:
         """Activate the Runs whose states are outdated, and wake the classes that have gained a Pod."""

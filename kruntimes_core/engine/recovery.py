@@ -76,7 +76,7 @@ class Recovery:
 
     def _has_queued_work(self, entry: RunEntry) -> bool:
         if entry.stage is Stage.AWAITING_QUEUE_KEY:
-            return entry in self.queue.keys.awaiting
+            return entry in self.queue.active.unkeyed
         return self.calls.has_queued(entry) or self.cycles.continues(entry)
 
     def _end_cycles(self, runtimes: set[tuple[str, str]]) -> None:

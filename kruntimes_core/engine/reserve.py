@@ -19,7 +19,7 @@ other needs no capacity.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Set
+from collections.abc import Iterable
 
 from kruntimes_core.engine.cache import Allocation, Cache
 from kruntimes_core.engine.cache.pauses import PodRun
@@ -41,7 +41,7 @@ class AssumedRuns:
         self._dry_run = dry_run
         self._cache = cache
         self._clock = clock
-        self._unreserves: ProfileQueue[UnreserveWork] = ProfileQueue()
+        self.unreserves: ProfileQueue[UnreserveWork] = ProfileQueue()
 
     def assume(self, entry: RunEntry, chosen: ScheduleResult, profile: Profile) -> Assumption | None:
         """Reserve capacity for the Run on the chosen Pod, and return the new `Assumption`.
@@ -137,7 +137,7 @@ class AssumedRuns:
         for plugin in reversed(assumption.take_reserved_by()):
             if "unreserve" in plugin.hooks:
                 work = UnreserveWork(plugin=plugin, assumption=assumption, bound=bound)
-                self._unreserves.add(assumption.profile.name, work)
+                self.unreserves.add(assumption.profile.name, work)
 
     def give_back_all(self, entries: Iterable[RunEntry]) -> None:
         """Queue `unreserve` for each assumption that has not ended. Its capacity stays allocated."""
@@ -149,14 +149,10 @@ class AssumedRuns:
             bound = bool(assumption.bound_version) and self._dry_run is DryRun.OFF
             self.give_back(assumption, bound=bound)
 
-    def next_unreserve(self, without: Set[str]) -> UnreserveWork | None:
-        """Take the oldest queued `unreserve` of a profile that is not in `without`, or return None."""
-        return self._unreserves.pop(without)
-
     @property
     def profiles_due(self) -> list[Profile]:
         """The profile of each queued call of `unreserve`. The list may contain duplicates."""
-        return [work.assumption.profile for work in self._unreserves]
+        return [work.assumption.profile for work in self.unreserves]
 
 
 def _assumed_allocation(assumption: Assumption) -> Allocation:

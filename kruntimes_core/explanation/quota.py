@@ -17,7 +17,7 @@ from typing import NamedTuple
 from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass
-from kruntimes_core.engine.scheduling_queue.namespace_queue import Queued
+from kruntimes_core.engine.scheduling_queue.run_heap import Queued
 from kruntimes_core.explanation.queue_format import QuotaDocument, QuotaRowDocument, SeatRunsDocument
 from kruntimes_core.framework.limits import (
     EACH_UNLISTED,

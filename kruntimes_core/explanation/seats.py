@@ -13,7 +13,7 @@ from typing import NamedTuple
 from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue import EquivalenceClass
-from kruntimes_core.engine.scheduling_queue.namespace_queue import first_run
+from kruntimes_core.engine.scheduling_queue.run_heap import first_run
 from kruntimes_core.engine.scheduling_queue.seats import Seats
 from kruntimes_core.framework.runtime.admission import Demand, Seat, UsageReads
 from kruntimes_core.model.run import Run

@@ -183,7 +183,7 @@ class Planner:
             driver.engine.queue.backdate(entry)
         driver.engine.lead(now)
         # A Run joins its group when it has its queue key, and all keys are given before any Run is tried.
-        while len(driver.engine.queue.keys.awaiting) and driver.work_once() is not None:
+        while driver.engine.queue.active.unkeyed and driver.work_once() is not None:
             pass
         self._world.history.restore_queue(driver.engine)
         decided = 0

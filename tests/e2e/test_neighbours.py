@@ -1,9 +1,10 @@
-"""A Run for an idle Pod does not wait for the queue of another namespace.
+"""A Run for an idle Pod does not wait for the queue of another namespace or Runtime.
 
 In each row, a busy namespace gives the planner more work than it can do. Meanwhile five Runs a second arrive
-for an idle Pod in another namespace, and five for an idle Pod of another Runtime in the busy one. Only the
-former have a goal. A wait lasts from sending the Run until a watch shows it on its Pod. For the ratio, the
-same configuration is measured with a scheduler that serves only the other namespace.
+for an idle Pod in another namespace, and five for an idle Pod of another Runtime in the busy one. Both have
+the same goal, unless the busy namespace must itself take turns with 99 others. A wait lasts from sending the
+Run until a watch shows it on its Pod. For the ratio, the same configuration is measured with a scheduler that
+serves only the other namespace.
 
 Without `TIMED`, the queues are short, and the test only checks that they wake and that the neighbours are
 placed.
@@ -259,11 +260,12 @@ class Scene:
     def check(self):
         for other, same in self.rows:
             assert not other.unplaced
-            if TIMED:
-                assert median(other.seconds) <= GOAL_MEDIAN_SECONDS
-                assert max(other.seconds) <= GOAL_LONGEST_SECONDS
-            else:
-                assert not same.unplaced
+            assert not same.unplaced
+            if not TIMED:
+                continue
+            for waits in (other, same) if len(self.busy) == 1 else (other,):
+                assert median(waits.seconds) <= GOAL_MEDIAN_SECONDS
+                assert max(waits.seconds) <= GOAL_LONGEST_SECONDS
 
 
 def scaled(size):

@@ -22,7 +22,7 @@ class PacedScheduler(SteppedScheduler):
     def finish(self, work: Work) -> WorkResult:
         if isinstance(work, RecheckWork):
             # The pause is nine times as long as the slice. The clock does not move.
-            work.began -= ticks(self.pause_seconds) // 9
+            self.engine.arbiter._began[work.profile.name] -= ticks(self.pause_seconds) // 9
         return super().finish(work)
 
 

@@ -841,7 +841,7 @@ def test_a_profile_that_a_reload_has_removed_is_no_longer_due():
     scheduler.engine.reload(profiles_of(*supplied()), scheduler.now)
     scheduler.settle()
     assert scheduler.works["ReleaseWork"] == 1
-    assert not scheduler.engine._schedule_one.release.due
+    assert not scheduler.engine.arbiter.release.due
 
 
 # Slices

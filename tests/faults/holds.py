@@ -108,8 +108,7 @@ class HoldWatch:
     def judge_beginning(self, holder: RunEntry, view: View, rules: Rules) -> None:
         """Check that no earlier Run of the new holder's group waits for the Pod."""
         hold, group = self._engine.holds.of(holder), self._group(holder)
-        profile = self._engine.profiles.of(hold.run.runtime).name
-        if self._engine.queue.overload.scans(profile, hold.run.namespace):
+        if self._engine.queue.active.scan_of(hold.run) is not None:
             return  # under overload a later Run may go first, as docs/limits.md says
         (pod,) = (pod for pod in view.pods if pod.uid == hold.pod.uid)
         for entry in self._engine.runs:

@@ -314,11 +314,9 @@ def paused_runs_queued_again(patch: pytest.MonkeyPatch) -> None:
 
     def polling(self, now):
         tick(self, now)
-        self.queue.active.suspended = frozenset()
-        for namespace in self.runs.suspended:
-            if (queued := self.queue.pop(frozenset(), namespace)) is not None:
+        for lane in list(self.queue.active.lanes.values()):
+            if lane.namespace in self.runs.suspended and (queued := lane.queue.pop()) is not None:
                 (self.queue.requeue if isinstance(queued, RunEntry) else self.queue.active.push_class)(queued)
-        self.queue.active.suspended = self.runs.suspended
 
     patch.setattr(Engine, "tick", polling)
 

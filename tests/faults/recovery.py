@@ -240,8 +240,8 @@ class Recovery:
     def _remains(self) -> Iterator[str]:
         for replica in self._deployment.living:
             # A standby never looks at its queue, and drops the stale entries only in batches.
-            for queue in replica.engine.queue.active.queues.values():
-                queue.peek()
+            for lane in replica.engine.queue.active.lanes.values():
+                lane.queue.head()
             replica.engine._timers._drop_void()  # also dropped in batches, and a hold's may be minutes ahead
             sizes = replica.engine.sizes
             sizes["timers"] -= 2  # the sweep and the recheck

@@ -240,7 +240,7 @@ class Scheduler:
         self._unreadable_runs = UnreadableRuns(log)
         self._listen_to_decisions()
         self.engine.recovery.listeners.append(partial(log_stuck_run, log))
-        self.engine.queue.overload.listeners.append(partial(log_overload, RareWarning(log, self._clock)))
+        self.engine.arbiter.overload_listeners.append(partial(log_overload, RareWarning(log, self._clock)))
         report_take_backs(self.engine.stranded, log, self.metrics, self.event_recorder)
         self._register_metrics(runtime_label)
 

@@ -27,7 +27,6 @@ from kruntimes_core.cluster.clock import SLICE_TICKS, Clock
 from kruntimes_core.cluster.observability.log import Log, RareWarning
 from kruntimes_core.cluster.observability.metrics import Metrics
 from kruntimes_core.cluster.scheduler.answer_requests import AnswerRequests
-from kruntimes_core.cluster.scheduler.profile_turns import ProfileTurns
 from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.engine.counters import Counters
 from kruntimes_core.engine.engine import Engine
@@ -138,7 +137,6 @@ class SchedulingLoop:
         self._engine = engine
         self._answers = answers
         self._plugin_worker = plugin_worker
-        self._turns = ProfileTurns(engine, plugin_worker)
         self._dispatcher = dispatcher
         self._clock = clock
         self._metrics = metrics
@@ -208,7 +206,7 @@ class SchedulingLoop:
 
     def _submit_work(self, now: Now) -> bool:
         """Hand the engine's next piece of work to the plugin worker. Return False if none can begin now."""
-        work = self._turns.take(now)
+        work = self._engine.take(now, self._plugin_worker.busy)
         if work is None:
             return False
         self._plugin_worker.submit(work, partial(self._finished, work, now.ticks))
@@ -225,7 +223,6 @@ class SchedulingLoop:
         elif isinstance(work, KeepWork):
             failure = result if isinstance(result, PluginFailure) else None
             self._keep_failures.finished(work, failure)
-        self._turns.finished(work, began, now.ticks)
         self._engine.finish(work, result, now)
         self._early_retries.check()
         self._wakeup.set()

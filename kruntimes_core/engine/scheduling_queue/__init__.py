@@ -4,7 +4,7 @@ from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
 from kruntimes_core.engine.scheduling_queue.delays import SHORTEST_RETRY_WAIT
 from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
 from kruntimes_core.engine.scheduling_queue.groups import DueGroups, GroupResult, Groups
-from kruntimes_core.engine.scheduling_queue.overload import OverloadCause
+from kruntimes_core.engine.scheduling_queue.lane import Lane
 from kruntimes_core.engine.scheduling_queue.pace import Pace
 from kruntimes_core.engine.scheduling_queue.passing import Passing
 from kruntimes_core.engine.scheduling_queue.pending_index import (
@@ -14,6 +14,7 @@ from kruntimes_core.engine.scheduling_queue.pending_index import (
     PendingState,
 )
 from kruntimes_core.engine.scheduling_queue.queue_sort import QueueKey, check_key
+from kruntimes_core.engine.scheduling_queue.scan import Load, OverloadCause, Scan
 from kruntimes_core.engine.scheduling_queue.scheduling_queue import SchedulingQueue
 from kruntimes_core.engine.scheduling_queue.shares import (
     Group,
@@ -34,6 +35,8 @@ __all__ = [
     "GroupRecord",
     "GroupResult",
     "Groups",
+    "Lane",
+    "Load",
     "OverloadCause",
     "Pace",
     "Passing",
@@ -41,6 +44,7 @@ __all__ = [
     "PendingState",
     "QueueKey",
     "RunBackoff",
+    "Scan",
     "SchedulingQueue",
     "Shares",
     "SharesRecord",

@@ -11,10 +11,10 @@ from kruntimes_core.engine.clock import EngineClock, Timers
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.runs import RunEntry, Stage
+from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue
 from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
 from kruntimes_core.engine.scheduling_queue.equivalence_class import EquivalenceClass
 from kruntimes_core.engine.scheduling_queue.holds import Holds
-from kruntimes_core.engine.scheduling_queue.overload import Overload
 from kruntimes_core.engine.scheduling_queue.unschedulable_runs import UnschedulableRuns
 from kruntimes_core.framework.profile import Profile, Profiles
 from kruntimes_core.framework.runtime import NO_PODS, Held, HoldsView
@@ -34,7 +34,7 @@ class Holders:
         profiles: CurrentProfiles,
         holds: Holds,
         unschedulable: UnschedulableRuns,
-        overload: Overload,
+        active: ActiveQueue,
         backoff: RunBackoff,
         clock: EngineClock,
         timers: Timers,
@@ -42,7 +42,7 @@ class Holders:
         self._profiles = profiles
         self._holds = holds
         self._unschedulable = unschedulable
-        self._overload = overload
+        self._active = active
         self._backoff = backoff
         self._clock = clock
         self._timers = timers
@@ -71,7 +71,7 @@ class Holders:
         dependencies = self._profiles.dependencies(profile)
         may_hold: frozenset[str] | None = NO_PODS
         if waiting is not None:
-            is_scanned = self._overload.scans(profile.name, run.namespace)
+            is_scanned = self._active.scan_of(run) is not None
             may_hold = self._unschedulable.may_hold(waiting, out_of_order=is_scanned)
         return HoldsView(
             run=run,

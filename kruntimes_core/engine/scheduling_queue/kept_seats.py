@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 from kruntimes_core.engine.cache import Cache, RunKey
 from kruntimes_core.engine.clock import SECOND, EngineClock, Timers
-from kruntimes_core.engine.scheduling_queue.namespace_queue import Queued, first_run
+from kruntimes_core.engine.scheduling_queue.run_heap import Queued, first_run
 from kruntimes_core.framework.runtime.admission import Demand, Seat
 
 _FIRST_PATIENCE = 600 * SECOND

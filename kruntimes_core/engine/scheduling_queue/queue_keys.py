@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Set
+from collections.abc import Iterable
 from datetime import datetime
 from itertools import starmap
 
 from kruntimes_core.engine.clock import EngineClock
 from kruntimes_core.engine.current_profiles import CurrentProfiles
-from kruntimes_core.engine.profile_queue import RunLine
 from kruntimes_core.engine.runs import KeyedFor, RunEntry, Stage, pending_since
+from kruntimes_core.engine.scheduling_queue.active_queue import ActiveQueue
 from kruntimes_core.engine.scheduling_queue.backoff import RunBackoff
 from kruntimes_core.engine.scheduling_queue.flows import Flows
+from kruntimes_core.engine.scheduling_queue.lane import Lane
 from kruntimes_core.engine.scheduling_queue.passing import Passing
 from kruntimes_core.engine.scheduling_queue.queue_sort import (
     Clashes,
@@ -35,19 +36,23 @@ _KEYS_BYTES = 16 * MIB
 
 
 class QueueKeys:
-    """The Runs that wait for their keys, and what is remembered of the keys that were given."""
+    """Hands out the Runs that wait for their keys, and remembers the keys that were given."""
 
     def __init__(
-        self, profiles: CurrentProfiles, watched: WatchedValues, backoff: RunBackoff, clock: EngineClock
+        self,
+        profiles: CurrentProfiles,
+        active: ActiveQueue,
+        watched: WatchedValues,
+        backoff: RunBackoff,
+        clock: EngineClock,
     ) -> None:
         self._profiles = profiles
         self._watched = watched
         self._backoff = backoff
         self._clock = clock
-        self.awaiting = RunLine()
-        """The Runs that are waiting for their queue key, in order of `queued_at`."""
+        self._active = active
         self._unsorted = False
-        """Whether Runs that have waited longer may be behind others in that line."""
+        """Whether the Runs that wait for their keys may be out of the order of `queued_at`."""
         self._greatest_key: GreatestKey | None = None
         """The greatest queue key of the Runs placed so far."""
         self._greatest_keys: BoundedCache[tuple[str, str, str | None], GreatestKey] = BoundedCache(
@@ -94,19 +99,19 @@ class QueueKeys:
         return not has_current_key and self._backoff.eligible(entry)
 
     def sort_later(self) -> None:
-        """Note that Runs that have waited longer may be behind others in `awaiting`."""
+        """Note that Runs that have waited longer may be behind others in the lines for a key."""
         self._unsorted = True
 
-    def next_awaiting(self, without: Set[str], namespace: str | None = None) -> RunEntry | None:
-        """Remove and return the next Run that is waiting for a queue key, or return None if there is none.
-
-        The arguments are those of `SchedulingQueue.pop`.
-        """
+    def next_awaiting(self, lane: Lane | None) -> RunEntry | None:
+        """Remove and return the Run of one lane or of all that has waited longest for its key, or None."""
         if self._unsorted:
             self._unsorted = False
-            self.awaiting.sort(self.queued_at, self._profiles.current)
-        while (entry := self.awaiting.pop(without, namespace)) is not None:
-            # A Run stays in this line when it leaves its stage, so it may have moved on since it joined.
+            self._active.sort_unkeyed(sorted(self._active.unkeyed, key=self.queued_at))
+        line = self._active.unkeyed if lane is None else lane.unkeyed
+        while line:
+            entry = next(iter(line))
+            self._active.remove_unkeyed(entry)
+            # A Run stays in the line when it leaves its stage, so it may have moved on since it joined.
             if entry.stage is Stage.AWAITING_QUEUE_KEY:
                 return entry
         return None

@@ -21,9 +21,9 @@ from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue.dependency_index import discard
 from kruntimes_core.engine.scheduling_queue.groups import Groups
 from kruntimes_core.engine.scheduling_queue.kept_seats import KeptSeats
-from kruntimes_core.engine.scheduling_queue.namespace_queue import Queued, first_run
 from kruntimes_core.engine.scheduling_queue.need_index import NeedIndex, NeedPredicate
 from kruntimes_core.engine.scheduling_queue.queue_sort import urgency_of
+from kruntimes_core.engine.scheduling_queue.run_heap import Queued, first_run
 from kruntimes_core.engine.scheduling_queue.seat_row import SeatRow
 from kruntimes_core.framework.runtime.admission import Seat, UsageReads
 from kruntimes_core.model.need import Need

@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 
 from kruntimes_core.engine.runs import RunEntry
 from kruntimes_core.engine.scheduling_queue.groups import Groups
-from kruntimes_core.engine.scheduling_queue.namespace_queue import Queued, first_run
 from kruntimes_core.engine.scheduling_queue.need_index import NeedIndex, NeedPredicate, least
+from kruntimes_core.engine.scheduling_queue.run_heap import Queued, first_run
 from kruntimes_core.engine.scheduling_queue.shares import Group
 from kruntimes_core.model.need import Need
 
@@ -73,7 +73,7 @@ class SeatRow:
     def matching(
         self, namespace: str, accepts: NeedPredicate | None, beside: RunEntry | None = None
     ) -> Iterator[Claimant]:
-        """Yield the claimants whose need passes `accepts`, in the order of `NamespaceQueue`.
+        """Yield the claimants whose need passes `accepts`, in the order of a lane.
 
         beside: a further Run, which is yielded at its position as if it were a claimant.
         """

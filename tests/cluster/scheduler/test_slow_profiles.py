@@ -15,9 +15,13 @@ from kruntimes_core import Run
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.endpoints import probe_text
 from kruntimes_core.cluster.observability.log import Log
+from kruntimes_core.engine import arbiter
+from kruntimes_core.engine.clock import ticks
 from kruntimes_core.engine.plugin_work import PlanWork
 from kruntimes_core.explanation import AnswerOptions
 from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles
+from kruntimes_core.plugin_execution.slow_calls import SLOW_SHARE
+from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS
 from kruntimes_core.plugin_execution.worker_and_watchdog import ThreadPluginWorker
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.plugins import fake_plugin
@@ -66,6 +70,13 @@ def add_bad_runs(site: SchedulerCluster, count: int = 8) -> list[str]:
     for name in names:
         site.run(name, runtime="bad")
     return names
+
+
+def test_the_arbiter_and_the_watchdog_agree_on_a_slow_call_and_on_the_time_limit() -> None:
+    assert (ticks(LIMIT_SECONDS * SLOW_SHARE), ticks(LIMIT_SECONDS)) == (
+        arbiter._SLOW_CALL,
+        arbiter._LONGEST_CALL,
+    )
 
 
 # In virtual time

@@ -12,7 +12,6 @@ from contextvars import ContextVar
 from functools import partial
 from random import Random
 
-from kruntimes_core.cluster.scheduler.profile_turns import ProfileTurns
 from kruntimes_core.engine.clock import SECOND, ticks
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.plugin_work import (
@@ -44,7 +43,7 @@ def with_supplied(*plugins):
 
 
 class BusyScheduler(VirtualScheduler):
-    """Takes its work through `ProfileTurns`, with one piece at a time for each profile."""
+    """Does one piece of work at a time for each profile."""
 
     def __init__(self, profiles, *, plan_seconds=0.01, key_seconds=0.0, seed=1, **options):
         """Create a leading scheduler. By default it needs no heartbeats, and writes no waiting message.
@@ -59,7 +58,7 @@ class BusyScheduler(VirtualScheduler):
         self.key_seconds = key_seconds
         self.random = Random(seed)
         self.busy = frozenset()
-        """The names of the profiles that are at work. `ProfileTurns` reads this as it does of a worker."""
+        """The names of the profiles that are at work."""
         self.busy_seconds = 0.0
         self.plans = Counter()
         """How often each Run was planned, by its name. Checks do not count."""
@@ -68,7 +67,6 @@ class BusyScheduler(VirtualScheduler):
         """The second of each bind, by the Run's name and in the order of the binds."""
         self._durations = {}
         self._cost_seconds = 0.0
-        self._turns = ProfileTurns(self.engine, self)
 
     # Time
 
@@ -156,7 +154,7 @@ class BusyScheduler(VirtualScheduler):
 
     def work_once(self):
         """Begin the next piece of work, if any can begin now, and return it."""
-        work = self._turns.take(self.now)
+        work = self.engine.take(self.now, self.busy)
         if work is None:
             return None
         profile = profile_of(work).name
@@ -167,9 +165,9 @@ class BusyScheduler(VirtualScheduler):
         self._charge_for(work)
         self.busy_seconds += self._cost_seconds
         if self._cost_seconds:
-            self.later(self._cost_seconds, partial(self._hand_in, work, result, self.now.ticks))
+            self.later(self._cost_seconds, partial(self._hand_in, work, result))
         else:
-            self._hand_in(work, result, self.now.ticks)
+            self._hand_in(work, result)
         return work
 
     def charge(self, seconds):
@@ -198,7 +196,6 @@ class BusyScheduler(VirtualScheduler):
         elif isinstance(work, GroupWork | QueueKeyWork):
             self._cost_seconds += self.key_seconds
 
-    def _hand_in(self, work, result, began):
+    def _hand_in(self, work, result):
         self.busy -= {profile_of(work).name}
-        self._turns.finished(work, began, self.now.ticks)
         self.engine.finish(work, result, self.now)

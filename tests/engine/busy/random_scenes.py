@@ -24,6 +24,10 @@ NOTICING_SECONDS = 0.5
 """How long the scheduler may take to notice an overload."""
 FIRST_WITH_SEATS = 1000
 """Smaller seeds have no limit on `cluster_usage`, because tests rely on their histories."""
+FIRST_WITH_NAMES = 2000
+"""Smaller seeds have no Runtimes without Pods, for the same reason."""
+QUIET_TRIES = 20
+"""For how many tries a Run for the free Pod of the quiet place may wait. That place has other Runs too."""
 CALLS_OF_A_PLAN = 4000
 """How many function calls a scene may make for each plan, with those of the cluster and the judge."""
 
@@ -90,6 +94,8 @@ class BusyWorkload:
     """How many further namespaces have a Run of the pool `seat`. The cluster has one seat for these."""
     supplied_limit: bool
     """Whether the supplied Quota limits that pool, and not an `admit` of the user's own."""
+    names: int
+    """How many Runtimes without Pods get a Run each, all at once, in the first busy namespace."""
 
     @classmethod
     def draw(cls, seed):
@@ -114,6 +120,7 @@ class BusyWorkload:
             stream_share=random.choice([0, 0, 0, 0.25]),
             claimants=random.choice([20, 100, 200]) if seed >= FIRST_WITH_SEATS else 0,
             supplied_limit=seed % 2 == 1,
+            names=random.choice([10, 30]) if seed >= FIRST_WITH_NAMES else 0,
         )
 
     def rules_of(self, place):
@@ -141,7 +148,23 @@ class BusyWorkload:
         # If its results are always outdated, one try of the slow Run is a plan and three checks.
         slow_calls = 4 if self.profiles[0].takes_snapshot else 1
         pass_seconds = (runs * self.try_seconds + slow_calls * self.slow_seconds) / (1 - self.stream_share)
-        return NOTICING_SECONDS + PASSES * pass_seconds
+        return NOTICING_SECONDS + PASSES * pass_seconds + self._names_seconds
+
+    @property
+    def quiet_bound_seconds(self):
+        """The same for the free Pod of the quiet place, whose lane waits for no other queue."""
+        own_seconds = QUIET_TRIES * self.try_seconds + 4 * self.slow_seconds
+        if self.quiet.namespace != self.busy[0].namespace:
+            return own_seconds
+        rules = self.rules_of(self.quiet)
+        if rules.takes_snapshot or "stateful" in (rules.filter, rules.quota):
+            return self.bound_seconds  # each change in the namespace wakes this lane's own Runs too
+        return own_seconds + self._names_seconds
+
+    @property
+    def _names_seconds(self):
+        """A Run without Pods may need three plans, in the time of a namespace that may be one of three."""
+        return 3 * 3 * self.names * self.plan_seconds
 
 
 def _quota_signatures(seconds):
@@ -244,6 +267,8 @@ class JudgedScheduler(BusyScheduler):
             self._ask("slow", _Wish(self.scene.busy[0], "slow", large=False))
         if self.scene.stream_share:
             self._add_stream(seconds)
+        if self.scene.names:
+            self.later(self.random.uniform(0, seconds / 4), self._add_names)
         self.advance(seconds)
         self._judge()
         return self.needless_waits
@@ -259,6 +284,17 @@ class JudgedScheduler(BusyScheduler):
         if places:
             self.until_idle()
             self.needless_waits.clear()
+
+    def _add_names(self):
+        for number in range(self.scene.names):
+            self._ask("unknown", _Wish(Place("team-a", f"name-{number}"), "missing", large=False))
+
+    def late_runs(self):
+        """Return the needless waits so far that exceed their bound, by the names of the Runs."""
+        quiet = {_name(f"free-{number}", self.scene.quiet) for number in range(_QUEUED)}
+        bounds = dict.fromkeys(quiet, self.scene.quiet_bound_seconds)
+        waits = self.needless_waits.items()
+        return {name: wait for name, wait in waits if wait > bounds.get(name, self.scene.bound_seconds)}
 
     def _add_pods(self, place, pools=_SLOTS):
         for pool, slots in pools.items():

@@ -5,6 +5,7 @@ waiting Runs: 30 Runs at 10 ms a plan behave like 1,500 Runs at 0.2 ms.
 """
 
 from kruntimes_core.framework.profile import Profile, Profiles
+from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.plugins import supplied_plugins
 
 SECONDS = 6
@@ -35,10 +36,14 @@ def add_changing_pool(scheduler, pool="b", *, per_second=10, seconds=SECONDS, ru
     scheduler.churn(f"{pool}-0", per_second=per_second, seconds=seconds, runtime=runtime)
 
 
-def play_with_neighbour(scheduler, seconds=SECONDS, **place):
-    """Let time pass while another Runtime gets Runs for an idle Pod, and return their longest wait."""
-    scheduler.pool("n", runs=99, runtime="go", **place)
-    scheduler.stream("neighbour", per_second=1, seconds=seconds, runtime="go", labels={"pool": "n"}, **place)
+def play_with_neighbour(scheduler, seconds=SECONDS, runtime="go", namespace=NAMESPACE):
+    """Let time pass while Runs arrive for an idle Pod of the pool `n`, and return their longest wait.
+
+    By default they have a lane of their own. With the Runtime `py`, only a scan can help them.
+    """
+    place = {"runtime": runtime, "namespace": namespace}
+    scheduler.pool("n", runs=99, **place)
+    scheduler.stream("neighbour", per_second=1, seconds=seconds, labels={"pool": "n"}, **place)
     scheduler.advance(seconds)
     return scheduler.longest_wait("neighbour")
 
@@ -61,7 +66,7 @@ def play_until_bound(scheduler, name, seconds):
 
 
 def scans(scheduler):
-    return scheduler.engine.queue.overload.scans("default")
+    return any(lane.scan is not None for lane in scheduler.engine.queue.active.lanes.values())
 
 
 def until_a_scan_begins(scheduler):

@@ -4,8 +4,15 @@ from cProfile import Profile
 
 import pytest
 
-from kruntimes_core.engine.scheduling_queue.overload import Overload
-from tests.engine.busy.random_scenes import CALLS_OF_A_PLAN, FIRST_WITH_SEATS, BusyWorkload, JudgedScheduler
+from kruntimes_core.engine.arbiter import Arbiter
+from kruntimes_core.engine.scheduling_queue import Load
+from tests.engine.busy.random_scenes import (
+    CALLS_OF_A_PLAN,
+    FIRST_WITH_NAMES,
+    FIRST_WITH_SEATS,
+    BusyWorkload,
+    JudgedScheduler,
+)
 
 pytestmark = pytest.mark.heavy
 
@@ -13,9 +20,9 @@ SEEDS = range(20)
 
 
 def waits_beyond_the_bound(scene):
-    waits = JudgedScheduler(scene).play()
-    assert waits
-    return {name: seconds for name, seconds in waits.items() if seconds > scene.bound_seconds}
+    scheduler = JudgedScheduler(scene)
+    assert scheduler.play()
+    return scheduler.late_runs()
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -25,21 +32,29 @@ def test_no_run_that_could_be_placed_waits_beyond_the_bound(seed):
     assert not waits_beyond_the_bound(scene), scene
 
 
-@pytest.mark.parametrize("seed", [FIRST_WITH_SEATS, FIRST_WITH_SEATS + 3])
-def test_namespaces_that_wait_for_a_seat_delay_no_other_run_and_cost_few_calls(seed):
+@pytest.mark.parametrize(
+    "seed", [FIRST_WITH_SEATS, FIRST_WITH_SEATS + 3, FIRST_WITH_NAMES, FIRST_WITH_NAMES + 1]
+)
+def test_claimants_of_a_seat_and_runtimes_without_pods_delay_no_other_run_and_cost_few_calls(seed):
     scene = BusyWorkload.draw(seed)
     scheduler = JudgedScheduler(scene)
     with Profile() as profile:
-        waits = scheduler.play()
+        scheduler.play()
 
     calls = sum(entry.callcount for entry in profile.getstats())
     assert calls / scheduler.plans.total() < CALLS_OF_A_PLAN, scene
-    assert max(waits.values()) <= scene.bound_seconds, scene
+    assert not scheduler.late_runs(), scene
     assert len(scheduler.started("seat")) > 5
 
 
 @pytest.mark.parametrize("seed", SEEDS[1:3])
 def test_runs_wait_beyond_the_bound_if_no_overload_is_noticed(seed, monkeypatch):
-    monkeypatch.setattr(Overload, "retried_in_vain", lambda *arguments, **options: None)
+    monkeypatch.setattr(Load, "end_measurement", lambda *_: None)
 
     assert waits_beyond_the_bound(BusyWorkload.draw(seed))
+
+
+def test_the_quiet_lane_waits_beyond_its_bound_if_the_lanes_take_no_turns(monkeypatch):
+    monkeypatch.setattr(Arbiter, "_is_behind", lambda *_: False)
+
+    assert any(name.endswith("team-a-go") for name in waits_beyond_the_bound(BusyWorkload.draw(8)))

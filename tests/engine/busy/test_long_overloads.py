@@ -13,7 +13,9 @@ from tests.engine.busy.scenes import (
 def test_the_most_frequent_cause_is_reported_after_five_seconds_and_then_every_five():
     scheduler = BusyScheduler(with_supplied(pools("snapshot")), plan_seconds=0.06)
     reports = []
-    scheduler.engine.queue.overload.listeners.append(lambda cause: reports.append((scheduler.second, cause)))
+    scheduler.engine.arbiter.overload_listeners.append(
+        lambda cause: reports.append((scheduler.second, cause))
+    )
     scheduler.pool("j", runtime="js")
     add_stuck_runs(scheduler, 3)
     add_stuck_runs(scheduler, 1, runtime="js")
@@ -33,13 +35,13 @@ def test_a_scan_ends_although_new_runs_arrive_faster_than_they_are_planned():
     add_stuck_runs(scheduler, 2)
     scheduler.stream("new", per_second=12, seconds=4, labels={"pool": "b"})
     until_a_scan_begins(scheduler)
-    load = scheduler.engine.queue.overload.loads["default", "team-a"]
-    first_scan = load.scan
+    lane = scheduler.engine.queue.active.lanes["team-a", "py"]
+    first_scan = lane.scan
 
     scheduler.until(4)
 
     assert scheduler.busy
-    assert load.scan is not first_scan
+    assert lane.scan is not first_scan
 
 
 def test_a_scan_ends_when_the_lease_is_lost():

@@ -9,11 +9,11 @@ def test_a_run_that_arrives_during_a_scan_does_not_wait_for_the_next():
     scheduler = BusyScheduler(with_supplied(pools()), plan_seconds=0.02)
     add_changing_pool(scheduler, seconds=5)
     add_stuck_runs(scheduler)
-    scheduler.pool("n", runtime="go")
+    scheduler.pool("n")
     until_a_scan_begins(scheduler)
     scheduler.advance(0.5)
 
-    scheduler.submit("new", runtime="go", labels={"pool": "n"})
+    scheduler.submit("new", labels={"pool": "n"})
     while scans(scheduler):
         assert scheduler.second < 5
         scheduler.advance(0.01)

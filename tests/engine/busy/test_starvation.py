@@ -144,7 +144,7 @@ def test_a_few_stuck_runs_with_a_slow_filter_starve_nobody(idle_profile):
     add_stuck_runs(scheduler, 10)
     scheduler.stream("other", per_second=2, seconds=SECONDS, labels={"pool": "b"})
 
-    assert play_with_neighbour(scheduler) <= LONGEST_WAIT_SECONDS
+    assert play_with_neighbour(scheduler, runtime="py") <= LONGEST_WAIT_SECONDS
 
 
 @pytest.mark.parametrize("signature", [BY_STATE, "snapshot"])
@@ -154,7 +154,7 @@ def test_a_run_whose_filter_is_slower_than_the_changes_starves_nobody(signature)
     add_changing_pool(scheduler, runtime="js")
     scheduler.submit("slow", labels={"pool": "slow"})
 
-    assert play_with_neighbour(scheduler) <= LONGEST_WAIT_SECONDS
+    assert play_with_neighbour(scheduler, runtime="py") <= LONGEST_WAIT_SECONDS
 
 
 def test_keys_of_groups_that_are_always_due_starve_nobody():

@@ -1,10 +1,11 @@
-"""Once planning has fallen behind, the namespaces take turns at the planner's time."""
+"""Once planning has fallen behind, the namespaces take turns at the planner's time, and so do their lanes."""
 
 from collections import Counter
 
 import pytest
 
 from kruntimes_core import Reject
+from kruntimes_core.engine import arbiter
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin
 from tests.engine.busy.driver import BusyScheduler, spend, with_supplied
@@ -20,6 +21,7 @@ from tests.engine.busy.scenes import (
 PLAN_SECONDS = 0.01
 A_FEW_PLANS = 6 * PLAN_SECONDS
 SEAT = {"licence": "solver"}
+neighbours = pytest.mark.parametrize("namespace", ["quiet", NAMESPACE], ids=["namespace", "Runtime"])
 
 
 def with_all():
@@ -31,6 +33,16 @@ def add_backlog(scheduler, namespace, count, **fields):
     scheduler.pool(namespace, runs=count, namespace=namespace)
     for number in range(count):
         scheduler.submit(f"{namespace}-{number}", namespace=namespace, **fields)
+
+
+def add_lane(scheduler, namespace, runtime, count, **fields):
+    """Submit Runs of a Runtime without Pods, so that each costs one plan at the full price."""
+    for number in range(count):
+        scheduler.submit(f"{namespace}.{runtime}-{number}", namespace=namespace, runtime=runtime, **fields)
+
+
+def plans_by_prefix(scheduler, separator):
+    return Counter(name.rpartition(separator)[0] for name in scheduler.plans.elements())
 
 
 def seats(count):
@@ -47,22 +59,25 @@ def seats(count):
 
 
 @pytest.mark.parametrize("signature", [BY_NAME, "snapshot"])
-def test_retries_in_vain_do_not_delay_another_namespace(signature):
+@neighbours
+def test_retries_in_vain_do_not_delay_another_lane(signature, namespace):
     scheduler = BusyScheduler(with_supplied(pools(signature)))
     add_changing_pool(scheduler, seconds=2)
     add_stuck_runs(scheduler, 50)
 
-    assert play_with_neighbour(scheduler, seconds=2, namespace="quiet") <= A_FEW_PLANS
+    assert play_with_neighbour(scheduler, seconds=2, namespace=namespace) <= A_FEW_PLANS
 
 
-def test_placements_do_not_delay_another_namespace():
+@neighbours
+def test_placements_do_not_delay_another_lane(namespace):
     scheduler = BusyScheduler(with_supplied(), plan_seconds=0.05)
-    add_backlog(scheduler, "busy", 40)
+    add_backlog(scheduler, NAMESPACE, 40)
 
-    assert play_with_neighbour(scheduler, seconds=2, namespace="quiet") <= 2 * scheduler.plan_seconds
+    assert play_with_neighbour(scheduler, seconds=2, namespace=namespace) <= 2 * scheduler.plan_seconds
 
 
-def test_a_run_that_reserve_refuses_on_one_pod_after_another_does_not_delay_another_namespace():
+@neighbours
+def test_a_run_that_reserve_refuses_on_one_pod_after_another_does_not_delay_another_lane(namespace):
     def reserve(state, pod):
         return Reject("Refused") if state == "a" else None
 
@@ -71,12 +86,13 @@ def test_a_run_that_reserve_refuses_on_one_pod_after_another_does_not_delay_anot
     scheduler.pool("a", pods=40)
     scheduler.submit("refused", labels={"pool": "a"})
 
-    assert play_with_neighbour(scheduler, seconds=2, namespace="quiet") <= 3 * scheduler.plan_seconds
+    assert play_with_neighbour(scheduler, seconds=2, namespace=namespace) <= 3 * scheduler.plan_seconds
     assert scheduler.plans["refused"] > 30
 
 
 @pytest.mark.parametrize("event", ["reload", "takeover"])
-def test_new_keys_for_a_long_queue_do_not_delay_another_namespace(event):
+@neighbours
+def test_new_keys_for_a_long_queue_do_not_delay_another_lane(event, namespace):
     scheduler = BusyScheduler(with_all(), key_seconds=0.02)
     add_stuck_runs(scheduler, 60)
     scheduler.until_idle()
@@ -87,7 +103,7 @@ def test_new_keys_for_a_long_queue_do_not_delay_another_namespace(event):
         scheduler.engine.reload(with_all(), scheduler.now)
         scheduler.engine.lead(scheduler.now)
 
-    assert play_with_neighbour(scheduler, seconds=1, namespace="quiet") <= 8 * scheduler.key_seconds
+    assert play_with_neighbour(scheduler, seconds=1, namespace=namespace) <= 8 * scheduler.key_seconds
     assert scheduler.busy
 
 
@@ -122,6 +138,50 @@ def test_a_few_runs_do_not_wait_for_a_turn_of_each_long_queue_that_woke_with_the
     assert scheduler.longest_wait("neighbour") <= 50 * scheduler.plan_seconds
 
 
+def test_a_lane_that_had_no_work_does_not_wait_for_a_turn_of_each_busy_one_in_its_namespace():
+    scheduler = BusyScheduler(with_supplied())
+    for number in range(20):
+        add_lane(scheduler, NAMESPACE, f"busy{number}", 20)
+    scheduler.until(0.05)
+    scheduler.pool("n")
+
+    scheduler.submit("neighbour")
+    scheduler.advance(3 * PLAN_SECONDS)
+
+    assert "neighbour" in scheduler.bound_at
+
+
+def test_many_short_lanes_get_their_namespace_no_head_start():
+    scheduler = BusyScheduler(with_supplied())
+    add_lane(scheduler, "first", "py", 20)
+    scheduler.until(0.05)
+    for namespace in ("a", "b", "c", "d"):
+        for number in range(20):
+            add_lane(scheduler, namespace, f"r{number}", 1)
+    scheduler.pool("n", namespace="quiet")
+
+    scheduler.submit("neighbour", namespace="quiet")
+    scheduler.advance(2.5 * PLAN_SECONDS)
+
+    assert "neighbour" in scheduler.bound_at
+
+
+@neighbours
+def test_a_lane_that_keeps_its_own_thread_busy_gets_its_keys_from_the_thread_of_another(namespace):
+    plugins = [pools("snapshot"), active_plugin("PrioritySort")]
+    scheduler = BusyScheduler(two_profiles(plugins, plugins), plan_seconds=0.006)
+    add_lane(scheduler, namespace, "js", 200)
+    scheduler.until(0.1)
+    add_lane(scheduler, NAMESPACE, "py", 200)
+    scheduler.pool("n", runtime="js", namespace=namespace)
+    scheduler.until(0.203)
+
+    scheduler.submit("urgent", runtime="js", namespace=namespace, labels={"pool": "n", "priority": "9"})
+    scheduler.advance(A_FEW_PLANS)
+
+    assert "urgent" in scheduler.bound_at
+
+
 # The order
 
 
@@ -133,6 +193,72 @@ def test_the_order_of_the_whole_queue_holds_while_planning_keeps_up():
     scheduler.until_idle()
 
     assert list(scheduler.bound_at) == list(scheduler.submitted_at)
+
+
+def test_the_order_of_the_whole_queue_holds_across_runtimes_while_planning_keeps_up():
+    scheduler = BusyScheduler(with_supplied(active_plugin("PrioritySort")), plan_seconds=0.001)
+    for runtime in ("py", "js", "go"):
+        scheduler.pool(runtime, runs=9, runtime=runtime)
+    priorities = [3, 8, 1, 9, 2, 7, 5, 4, 6]
+    for priority, runtime in zip(priorities, ("py", "js", "go") * 3, strict=True):
+        scheduler.submit(str(priority), runtime=runtime, labels={"priority": str(priority)})
+
+    scheduler.until_idle()
+
+    assert "".join(scheduler.bound_at) == "987654321"
+
+
+def test_keys_are_given_in_order_of_arrival_within_each_runtime_while_planning_is_behind():
+    keyed = []
+    order = fake_plugin("Order", queue_key=lambda run: keyed.append(run.name) or 0)
+    scheduler = BusyScheduler(with_supplied(order), key_seconds=PLAN_SECONDS)
+    for runtime in ("py", "js"):
+        add_lane(scheduler, NAMESPACE, runtime, 20)
+
+    scheduler.until_idle()
+
+    assert keyed != list(scheduler.submitted_at)
+    assert sorted(keyed, key=lambda name: ".js" in name) == list(scheduler.submitted_at)
+
+
+def test_the_runtimes_of_a_namespace_share_its_time_equally():
+    def admit(state):
+        spend(2 * PLAN_SECONDS if state else 0)
+
+    plugin = fake_plugin(prefilter=lambda labels: "slow" in labels, admit=admit)
+    scheduler = BusyScheduler(with_supplied(plugin))
+    add_lane(scheduler, "one", "py", 99)
+    add_lane(scheduler, "two", "quick", 99)
+    add_lane(scheduler, "two", "slow", 99, labels={"slow": "yes"})
+
+    scheduler.until(1.22)
+
+    expected = {"one.py": 62, "two.quick": 30, "two.slow": 10}
+    assert plans_by_prefix(scheduler, "-") == pytest.approx(expected, abs=2)
+
+
+@pytest.mark.parametrize("runtimes", [100, pytest.param(10_000, marks=pytest.mark.slow)])
+def test_more_runtimes_buy_a_namespace_no_more_time(runtimes):
+    scheduler = BusyScheduler(with_supplied())
+    add_lane(scheduler, "one", "py", 100)
+    for number in range(runtimes):
+        add_lane(scheduler, "many", f"name{number}", 1)
+
+    scheduler.until(1.02)
+
+    assert plans_by_prefix(scheduler, ".") == pytest.approx({"one": 52, "many": 50}, abs=2)
+
+
+def test_the_accounts_of_runtimes_that_are_gone_do_not_pile_up(monkeypatch):
+    monkeypatch.setattr(arbiter, "_MOST_IDLE_ACCOUNTS", 10)
+    scheduler = BusyScheduler(with_supplied())
+    add_lane(scheduler, NAMESPACE, "py", 99)
+    scheduler.repeat(lambda number: add_lane(scheduler, NAMESPACE, f"r{number}", 1), per_second=50, seconds=1)
+
+    scheduler.until(1)
+
+    assert scheduler.busy
+    assert 0 < len(scheduler.engine.arbiter._accounts) <= 25
 
 
 def test_namespaces_get_equal_time_and_not_equally_many_turns():

@@ -19,7 +19,7 @@ def test_a_push_costs_the_same_in_a_long_queue():
 
     def lines_each(runs):
         profiles = CurrentProfiles(profiles_of())
-        queue = ActiveQueue(profiles, Groups(profiles, clock=None, reranked=None), clock=None)
+        queue = ActiveQueue(profiles, Groups(profiles, clock=None, reranked=None))
         with counted_lines() as lines:
             for _ in range(runs):
                 queue.push(RunEntry(seen))

@@ -43,7 +43,7 @@ def test_a_seat_that_is_freed_while_planning_is_behind_costs_little_however_many
         for number in range(20):
             scheduler.submit(f"burst-{number}")
         scheduler.advance(0.022)
-        assert scheduler.engine.queue.turns.is_behind("default")
+        assert scheduler.engine.arbiter._has_fallen_behind("default")
         with counted_lines() as counted:
             scheduler.end(names[0], names[0])
             scheduler.until_idle()

@@ -9,7 +9,7 @@ from kruntimes_core.engine.engine import Engine
 from kruntimes_core.engine.runs import Stage
 from kruntimes_core.engine.scheduling_queue.dependency_index import DependencyIndex
 from kruntimes_core.engine.scheduling_queue.equivalence_class import WakesAt
-from kruntimes_core.engine.scheduling_queue.namespace_queue import first_run
+from kruntimes_core.engine.scheduling_queue.run_heap import first_run
 
 
 def check_indexes(engine: Engine) -> None:
@@ -23,7 +23,7 @@ def check_indexes(engine: Engine) -> None:
     _check_wakeups(waiting_runs, classes)
     _check_seats(engine.queue.seats, classes)
     _check_estimates(waiting_runs, classes)
-    queued = {target for queue in engine.queue.active.queues.values() for target in queue}
+    queued = {target for lane in engine.queue.active.lanes.values() for target in lane.queue}
     assert {one for one in classes if one.awake and not one.in_cycle} <= queued, (
         "an awake class is not queued"
     )

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from harness import SteppedScheduler
-from kruntimes_core.engine.scheduling_queue import active_queue, equivalence_class, namespace_queue
+from kruntimes_core.engine.scheduling_queue import active_queue, equivalence_class, run_heap
 from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_plugins
 
 
@@ -14,7 +14,7 @@ from kruntimes_core.testing.plugins import active_plugin, profiles_of, supplied_
 )
 @pytest.mark.parametrize("stage", ["queued", "waiting"])
 def test_the_remaining_runs_start_in_their_order(stage, plugins, monkeypatch):
-    for module in (active_queue, equivalence_class, namespace_queue):
+    for module in (active_queue, equivalence_class, run_heap):
         monkeypatch.setattr(module, "_CLEANED_EVERY", 2)
     scheduler = SteppedScheduler(profiles_of(*supplied_plugins(), *map(active_plugin, plugins)))
     remaining = {"low": 1, "high": 8, "middle": 4}

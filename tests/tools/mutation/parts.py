@@ -10,9 +10,9 @@ PARTS = {
     "binds": "engine/reserve.py engine/binding_cycle.py engine/outcome_resolver.py engine/schedule_one.py"
     " engine/api_calls.py engine/call_line.py",
     "wakeups": f"{_QUEUE}/unschedulable_runs.py {_QUEUE}/dependency_index.py {_QUEUE}/capacity_offer.py"
-    f" {_QUEUE}/need_index.py {_QUEUE}/waiting_classes.py {_QUEUE}/scheduling_queue.py {_QUEUE}/overload.py"
+    f" {_QUEUE}/need_index.py {_QUEUE}/waiting_classes.py {_QUEUE}/scheduling_queue.py {_QUEUE}/scan.py"
     f" {_QUEUE}/delays.py {_QUEUE}/queue_keys.py",
-    "turns": f"{_QUEUE}/turns.py {_QUEUE}/namespace_order.py {_QUEUE}/active_queue.py",
+    "turns": f"engine/arbiter.py engine/lane_order.py {_QUEUE}/active_queue.py {_QUEUE}/run_heap.py",
     "seats": f"{_QUEUE}/seats.py {_QUEUE}/seat_line.py {_QUEUE}/seat_row.py {_QUEUE}/kept_seats.py",
     "holds": f"{_QUEUE}/holds.py {_QUEUE}/hold_search.py model/hold.py framework/runtime/postfilter.py"
     f" {_QUEUE}/holders.py {_PLUGIN}-backfill/src",

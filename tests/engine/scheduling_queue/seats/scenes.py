@@ -8,7 +8,6 @@ from itertools import count, product
 from random import Random
 
 from kruntimes_core import Reject
-from kruntimes_core.cluster.scheduler.profile_turns import ProfileTurns
 from kruntimes_core.engine.clock import ticks
 from kruntimes_core.engine.engine import Engine, Settings
 from kruntimes_core.engine.runners import Runners
@@ -257,7 +256,6 @@ class SeatScene(BusyScheduler):
             self.until_idle()
             self.engine = Engine(_profiles(self.account.rules), _SETTINGS, self.now)
             self.runners = Runners()
-            self._turns = ProfileTurns(self.engine, self)
             self.watches = WatchStreams(self.server, self.tell)
             self.relist(PODS, WORKSPACES, RUNS)
             self.account.paused.clear()

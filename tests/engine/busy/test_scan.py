@@ -17,7 +17,7 @@ from tests.engine.busy.scenes import (
     until_a_scan_begins,
 )
 
-NEIGHBOUR = {"runtime": "go", "labels": {"pool": "n"}}
+NEIGHBOUR = {"labels": {"pool": "n"}}
 
 
 class WaitingScheduler(BusyScheduler):
@@ -97,7 +97,7 @@ def test_a_scan_gets_as_much_time_as_a_slow_head_and_not_as_many_turns(pool):
     scheduler = behind_a_slow_head()
     for number in range(20):
         scheduler.submit(f"cheap-{number}", labels={"pool": pool}, requests={"memory": number + 1})
-    scheduler.pool("n", runtime="go")
+    scheduler.pool("n")
     scheduler.submit("last", **NEIGHBOUR)
 
     scheduler.until(2)
@@ -134,7 +134,7 @@ def test_a_time_as_a_standby_does_not_count_against_the_head():
 
 def test_one_very_long_turn_does_not_stop_the_scan_for_as_long():
     scheduler = behind_a_slow_head(seconds=9)
-    scheduler.pool("n", runtime="go")
+    scheduler.pool("n")
     add_stuck_runs(scheduler, 1, cost="2.5")
     scheduler.submit("next", **NEIGHBOUR)
     until_planned(scheduler, "stuck-py-0")
@@ -147,16 +147,16 @@ def test_one_very_long_turn_does_not_stop_the_scan_for_as_long():
 
 def test_a_slot_that_is_freed_during_a_scan_goes_to_the_head():
     scheduler = behind_a_slow_head(active_plugin("PrioritySort"))
-    scheduler.pool("n", runtime="go")
-    scheduler.pool("other", runtime="go")
-    scheduler.run("occupant", runtime="go", pod="n-0", pod_uid="")
-    scheduler.submit("urgent", runtime="go", labels={"pool": "n", "priority": "10"})
+    scheduler.pool("n")
+    scheduler.pool("other")
+    scheduler.run("occupant", pod="n-0", pod_uid="")
+    scheduler.submit("urgent", labels={"pool": "n", "priority": "10"})
     for number in range(40):
         scheduler.submit(f"later-{number}", requests={"memory": number + 1}, **NEIGHBOUR)
     until_a_scan_begins(scheduler)
     # After two retries in vain, the scan skips the urgent Run for good.
     for number in range(2):
-        scheduler.pool(f"new-{number}", runtime="go")
+        scheduler.pool(f"new-{number}")
         until_planned(scheduler, "urgent")
     until_planned(scheduler, f"later-{sum(name.startswith('later') for name in scheduler.plans)}")
 
@@ -168,12 +168,12 @@ def test_a_slot_that_is_freed_during_a_scan_goes_to_the_head():
 
 def test_a_run_that_lacked_capacity_earlier_in_the_scan_keeps_its_priority():
     scheduler = behind_a_slow_head(active_plugin("PrioritySort"), seconds=5)
-    scheduler.pool("n", runtime="go")
-    scheduler.run("occupant", runtime="go", pod="n-0", pod_uid="")
+    scheduler.pool("n", capacity={"gpu": 2})
+    scheduler.run("occupant", pod="n-0", pod_uid="")
     for name in ("high-0", "high-1"):
-        scheduler.submit(name, runtime="go", labels={"pool": "n", "priority": "5"}, lasts=0.5)
+        scheduler.submit(name, labels={"pool": "n", "priority": "5"}, requests={"gpu": 1}, lasts=0.5)
     add_stuck_runs(scheduler, 12, priority="3", cost="0.1")
-    scheduler.submit("low", runtime="go", labels={"pool": "n", "priority": "1"}, requests={"memory": 1})
+    scheduler.submit("low", labels={"pool": "n", "priority": "1"}, requests={"gpu": 2})
     until_a_scan_begins(scheduler)
     scheduler.advance(0.7)
 
@@ -186,11 +186,11 @@ def test_a_run_that_lacked_capacity_earlier_in_the_scan_keeps_its_priority():
 
 def test_a_scan_follows_the_shares_as_they_change():
     scheduler = behind_a_slow_head(active_plugin("FairShare"))
-    scheduler.pool("n", runs=99, runtime="go")
+    scheduler.pool("n", runs=99)
     for tenant in "ab":
         for number in range(4):
             labels = {"pool": "n", "tenant": tenant, "cost": "0.05"}
-            scheduler.submit(f"{tenant}-{number}", runtime="go", labels=labels)
+            scheduler.submit(f"{tenant}-{number}", labels=labels)
     until_a_scan_begins(scheduler)
 
     scheduler.until(3)
@@ -255,26 +255,19 @@ def test_a_busy_profile_is_scanned_only_if_much_of_its_time_is_in_vain(cost, ove
     assert not scans(scheduler)
 
 
-@pytest.mark.parametrize(("plans_per_retry", "overloaded"), [(4, False), (2, True)])
-def test_retries_between_useful_plans_are_an_overload_only_if_they_take_much_of_the_time(
-    plans_per_retry, overloaded
-):
-    scheduler = BusyScheduler(with_supplied(pools()), plan_seconds=0.0625)
-    scheduler.pool("b", runs=99, runtime="js")
-    add_stuck_runs(scheduler, 1)
-    for number in range(12):
-        scheduler.submit(f"fresh-{number}", runtime="js", labels={"pool": "b"})
-    scheduler.advance(scheduler.plan_seconds / 2)
+def test_a_lane_is_overloaded_by_its_own_time_however_much_useful_work_another_has():
+    scheduler = BusyScheduler(with_supplied(pools("snapshot")))
+    add_changing_pool(scheduler, seconds=2)
+    add_stuck_runs(scheduler, 5)
+    scheduler.until(0.1)
+    scheduler.pool("j", runs=999, runtime="js")
+    for number in range(150):
+        scheduler.submit(f"fresh-{number}", runtime="js", labels={"pool": "j"})
 
-    seen = []
-    for number in range(4):
-        # A new Pod wakes the stuck Run, whose retry goes before the plan of the next fresh Run.
-        scheduler.pool(f"new-{number}")
-        scheduler.advance(plans_per_retry * scheduler.plan_seconds)
-        seen.append(scans(scheduler))
+    scheduler.until(1)
 
-    assert scheduler.plans["stuck-py-0"] >= 4
-    assert any(seen) is overloaded
+    lanes = scheduler.engine.queue.active.lanes.values()
+    assert {lane.runtime: lane.scan is not None for lane in lanes} == {"py": True, "js": False}
 
 
 def test_first_plans_that_find_no_pod_are_no_overload_but_first_retries_are():
@@ -320,7 +313,7 @@ def test_a_cycle_gives_way_if_the_usage_that_admit_reads_keeps_changing(verdict)
     scheduler.pool("j", runtime="js", runs=99)
     scheduler.churn("j-0", per_second=10, seconds=4, runtime="js", labels={"tenant": "a"})
     scheduler.submit("slow", labels={"tenant": "a"})
-    scheduler.pool("n", runtime="go")
+    scheduler.pool("n")
     scheduler.submit("next", **NEIGHBOUR)
 
     scheduler.until(3.8)
@@ -334,7 +327,7 @@ def test_a_cycle_gives_way_if_each_check_of_its_pod_is_outdated():
     scheduler.pool("slow")
     add_changing_pool(scheduler, runtime="js", seconds=4)
     scheduler.submit("slow", labels={"pool": "slow"})
-    scheduler.pool("n", runtime="go")
+    scheduler.pool("n")
     scheduler.submit("next", **NEIGHBOUR)
 
     scheduler.until(3.8)
@@ -366,7 +359,7 @@ def test_a_scan_gives_a_run_four_plans_if_they_are_outdated(outdated, in_one_sca
     def admit(state, namespace_usage):
         if state:
             namespace_usage.of("tenant", "a")
-            plans.append(scheduler.engine.queue.overload.loads["default", "team-a"].scan)
+            plans.append(scheduler.engine.queue.active.lanes["team-a", "py"].scan)
             if len(plans) <= outdated:
                 scheduler.end(f"old-{len(plans)}")
 
