@@ -186,12 +186,15 @@ class Scene:
                 watch.end()
                 follower.join()
 
-    def warm_up(self, scheduler, namespace, seconds):
-        """Wait until a Run behind the namespace's queue is placed, but at most `seconds`."""
+    def warm_up(self, scheduler, namespace):
+        """Wait until a Run of the namespace is placed and each Run has been tried, or the patience ends."""
         scheduler.says("deciding", 240)
         with self.arrivals() as arrivals:
             arrivals.send(namespace)
-            arrivals.wait(seconds)
+            arrivals.wait(PATIENCE_SECONDS)
+        deadline = time.monotonic() + PASS_SECONDS
+        while scheduler.metric("pending_runs", state="queued") and time.monotonic() < deadline:
+            time.sleep(STEP_SECONDS)
 
     def wake(self, namespaces):
         """Give a Pod of each namespace more slots, so that its queue is tried again."""
@@ -219,7 +222,7 @@ class Scene:
         if not TIMED:
             return None
         with self.scheduler([], **rules) as scheduler, self.arrivals() as arrivals:
-            self.warm_up(scheduler, self.other, PATIENCE_SECONDS)
+            self.warm_up(scheduler, self.other)
             for _ in range(STEPS // 4):
                 arrivals.send(self.other)
                 time.sleep(STEP_SECONDS)
@@ -234,7 +237,7 @@ class Scene:
         alone = self.alone(plugin=plugin)
         turns = cycle(self.busy)
         with self.scheduler(self.busy, plugin=plugin) as scheduler, self.arrivals() as arrivals:
-            self.warm_up(scheduler, self.busy[-1], PATIENCE_SECONDS)
+            self.warm_up(scheduler, self.busy[-1])
             self.wake(self.busy)
             cores = self.play(
                 scheduler,
@@ -325,7 +328,7 @@ def test_a_takeover_and_a_reload(scene):
     with scene.scheduler(scene.busy, *flags, configuration=COMPETING) as former:
         former.says("leading", 240)
         with scene.scheduler(scene.busy, *flags, configuration=COMPETING) as scheduler:
-            scene.warm_up(former, scene.busy[0], PATIENCE_SECONDS)
+            scene.warm_up(former, scene.busy[0])
             standby(scheduler)
             with scene.arrivals() as arrivals:
                 former.send(signal.SIGTERM)
