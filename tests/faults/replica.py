@@ -18,6 +18,7 @@ from kruntimes_core.engine.decisions import Decision, Outcome
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.runs import RunEntry, Stage
 from kruntimes_core.engine.scheduling_queue import SHORTEST_RETRY_WAIT
+from kruntimes_core.engine.scheduling_queue.run_heap import RunHeap
 from tests.faults.cluster import FaultCluster
 from tests.faults.holds import HoldWatch
 from tests.faults.loop import Process, WatchfulClock
@@ -230,19 +231,27 @@ class Replica:
             self._listed_in["runs", listed.namespace] = self.network.last_list_in["runs", listed.namespace]
 
     def _watch_queue(self) -> None:
-        pop = self.engine.queue.pop
+        looked = self.network.pauses.looked
+        lane_for_work = self.engine.queue.active._lane_for_work
 
-        def popped(without, namespace=None):
-            first = pop(without, namespace)
-            if isinstance(first, RunEntry):
-                # Each change of a Run queues it again.
-                version = first.observation.version
-                self.network.pauses.looked(first.run.namespace, f"pop {first.run.uid} in version {version}")
-            elif first is not None:
-                self.network.pauses.looked(first.key.namespace, f"pop {first.key}")
-            return first
+        class WatchedHeap(RunHeap):
+            __slots__ = ()
 
-        self.engine.queue.pop = popped
+            def pop(self):
+                first = super().pop()
+                if isinstance(first, RunEntry):
+                    # Each change of a Run queues it again.
+                    looked(first.run.namespace, f"pop {first.run.uid} in version {first.observation.version}")
+                elif first is not None:
+                    looked(first.key.namespace, f"pop {first.key}")
+                return first
+
+        def watched_lane(namespace, runtime):
+            lane = lane_for_work(namespace, runtime)
+            lane.queue.__class__ = WatchedHeap
+            return lane
+
+        self.engine.queue.active._lane_for_work = watched_lane
 
     def _view(self, namespace: str) -> View:
         return shown_to(self.engine, namespace, self.clock.now(), self._cluster.specs, self.holds.since)

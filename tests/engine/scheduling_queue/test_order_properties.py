@@ -88,7 +88,7 @@ def test_a_run_whose_plan_is_outdated_does_not_pass_the_queue_of_its_tenant(prof
 def plan_again_without_the_queue(monkeypatch):
     def begin_again(cycles, cycle, excuses):
         plan = cycles.begin(cycles.new(cycle.entry))
-        cycles._due.add(plan.profile.name, plan)
+        cycles.go_on(plan)
 
     monkeypatch.setattr(SchedulingCycles, "_requeue", begin_again)
 
