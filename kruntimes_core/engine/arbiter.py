@@ -31,7 +31,7 @@ from kruntimes_core.engine.clock import SECOND, EngineClock, Timers
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.cycle import Cycle
 from kruntimes_core.engine.keep_work import KeepWork
-from kruntimes_core.engine.lane_order import LaneOrder, Position, first_lane
+from kruntimes_core.engine.lane_order import LaneOrder, Position, first_of_all
 from kruntimes_core.engine.plugin_work import (
     GroupWork,
     PlanWork,
@@ -84,8 +84,8 @@ _LanePosition = Callable[[str, Lane], Position | None]
 class _Deferral(NamedTuple):
     until: int
     is_slow: bool
-    """Whether the profile also waits for work of others that is under way. Beside a plugin that computes,
-    every other thread waits 5 ms for the interpreter after each system call.
+    """Whether the profile also waits for work of others that is under way, and for binds to be sent. Beside
+    a plugin that computes, every other thread waits 5 ms for the interpreter after each system call.
     """
 
 
@@ -97,7 +97,11 @@ class _Account:
     last_turn: int = 0
     """The tick at which its latest turn began. It breaks ties, which are common at the level."""
     level: int = 0
-    """The most that any of its parts had used when it got a turn. No part saves up time behind this."""
+    """The most that any of its parts had used when it got a turn. No part saves up time behind this.
+
+    If a busy namespace began its latest turn at 900 ms, a long queue that wakes elsewhere begins at 900 ms too,
+    and a single Run at 875 ms.
+    """
 
 
 @dataclass(slots=True, kw_only=True, eq=False)
@@ -206,8 +210,8 @@ class Arbiter:
         if self.recheck.rounds and (work := self._recheck(without)):
             return work
 
-        # 5. The keys decide which Run is next. So while planning keeps up, all Runs get theirs before any
-        # is tried, the oldest first.
+        # 5. The keys decide which Run is next. So while planning keeps up, and the thread that gives them is
+        # free, all Runs get theirs before any is tried, the oldest first.
         is_behind = bool(self._busy_since) and self._is_behind(busy)
         gives_keys = bool(self.queue.active.unkeyed) and self._can_give_keys(busy)
         if gives_keys and not is_behind and (work := self.schedule_one.key_call(lane=None)):
@@ -253,6 +257,8 @@ class Arbiter:
         """Return the lane that is next by the order of the queue, or by turns if planning is behind."""
         active = self.queue.active
         if len(active.lanes) == 1:
+            if self._orders:  # they would never learn that this lane is dropped
+                self._orders.clear()
             (lane,) = active.lanes.values()
             return lane if self._has_work(lane, without, gives_keys) else None
         now = self.clock.now.ticks
@@ -267,7 +273,7 @@ class Arbiter:
         free = [profile.name for profile in self.profiles.current.all if profile.name not in without]
         if is_behind:
             return self._begin_turn(free, gives_keys)
-        return first_lane([self._order(profile, self._lane_in_queue) for profile in free])
+        return first_of_all([self._order(profile, self._lane_in_queue) for profile in free])
 
     def _begin_turn(self, free: list[str], gives_keys: bool) -> Lane | None:
         """Give a turn to the lane that is first by time, and return it.
@@ -279,7 +285,9 @@ class Arbiter:
         owner = self.profiles.current.queue_profile
         if gives_keys and owner is not None:
             orders.setdefault(owner.name, []).append(self._order(owner.name, self._lane_with_keys))
-        firsts = [(profile, lane) for profile in orders if (lane := first_lane(orders[profile])) is not None]
+        firsts = [
+            (profile, lane) for profile in orders if (lane := first_of_all(orders[profile])) is not None
+        ]
         if not firsts:
             return None
         profile, lane = min(firsts, key=lambda first: self._account(first[0], first[1].namespace).last_turn)
@@ -307,7 +315,7 @@ class Arbiter:
             # Each change also restarts the capacity offer and the hold search, which may never reach a class.
             self.queue.unschedulable.wake_untried(lane.namespace, lane.runtime)
             lane.scan = Scan(lane.queue, cause, now)
-        if lane.scan is not None and lane.scan.take_turn():
+        if lane.scan is not None and lane.scan.takes_next_try():
             queued = lane.scan.pop(now)
             if queued is not None:
                 return queued
@@ -368,7 +376,8 @@ class Arbiter:
     def _lane_in_queue(self, profile: str, lane: Lane) -> Position | None:
         """Return the position of a lane's next Run: by its urgency, the key of its group, and its own order.
 
-        Charges do not count between Runtimes, so a group whose Runs share a limit keeps its order there.
+        Charges do not count between Runtimes, so a group whose Runs share a limit keeps its order there. The
+        further plans of cycles need no position, because they wait in a lane only while planning is behind.
         """
         head = lane.queue.head() if lane.profile == profile and self._has_plans(lane) else None
         if head is None:
@@ -385,6 +394,7 @@ class Arbiter:
         is_urgent = position[0] == -inf
         head = lane.queue.head() if self.profiles.counts_cluster_usage and not is_urgent else None
         first = first_run(head.queued) if head is not None else None
+        # Like an order, this begins with 0, so that the urgent Runs of other profiles are smaller.
         return position if first is None else (0, (0, seniority(first, self.clock.now)))
 
     def _lane_with_plans(self, profile: str, lane: Lane) -> Position | None:

@@ -108,7 +108,7 @@ class LaneOrder:
         return self._position_of_namespace(lane, position)
 
 
-def first_lane(orders: Sequence[LaneOrder]) -> Lane | None:
+def first_of_all(orders: Sequence[LaneOrder]) -> Lane | None:
     """Return the first lane of the first namespace in any of these orders, or None if none has work."""
     namespace = _least([order.first_namespace() for order in orders])
     if namespace is None:

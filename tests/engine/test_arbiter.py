@@ -1,5 +1,8 @@
 """Which work is next while work takes no time. `busy/test_turns.py` has the rest."""
 
+from itertools import count
+from weakref import WeakSet
+
 from harness import SteppedScheduler
 from kruntimes_core.engine.plugin_work import GroupWork, PlanWork, QueueKeyWork, ReserveWork
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin, profiles_of, supplied_plugins
@@ -70,3 +73,18 @@ def next_plan(scheduler):
     while not isinstance(work := scheduler.work_once(), PlanWork):
         assert work is not None
     return work.run.name
+
+
+def test_lanes_that_are_gone_are_not_kept_if_newer_runs_always_go_first():
+    keys = count(step=-1)
+    scheduler = scheduler_with(fake_plugin(queue_key=lambda: next(keys)))
+    scheduler.pod("js-0", runtime="js", runs=100)
+    lanes = WeakSet()
+    for number in range(10):
+        scheduler.run(f"py{number}")
+        scheduler.run(f"js{number}", runtime="js")
+        scheduler.observe()
+        while scheduler.work_once() is not None:
+            lanes.update(scheduler.engine.queue.active.lanes.values())
+
+    assert len(lanes) <= 1

@@ -14,9 +14,9 @@ from kruntimes_core.engine.scheduling_queue.run_heap import RunHeap
 from kruntimes_core.engine.scheduling_queue.scan import Load, Scan
 
 
-@dataclass(slots=True, eq=False)
+@dataclass(slots=True, weakref_slot=True, eq=False)
 class Lane:
-    """The work of one Runtime. A lane exists only while it has any."""
+    """The work of one Runtime. The arbiter drops a lane when it finds that there is none left."""
 
     namespace: str
     runtime: str

@@ -62,7 +62,7 @@ class RunHeap:
             self.drop_stale()
 
     def extend(self, group: Group | None, runs: Sequence[tuple[Order, RunEntry]]) -> None:
-        """Add an item for each of these Runs, with its order. Call `drop_stale` next, which sorts them in."""
+        """Add an item for each of these Runs, with its order. `drop_stale` must then sort and count them."""
         numbered = enumerate(runs, self._number + 1)
         self._heap_of(group).extend([(order, number, run, run.token) for number, (order, run) in numbered])
         self._number += len(runs)

@@ -122,13 +122,16 @@ class Scan:
         self._skipped: set[int] = set()
         self._excused: Counter[int] = Counter()
         self._credit_ticks: float = 0
-        """The time that the head has spent in vain, less what the scan has paid for its tries."""
+        """The time that the head has spent in vain, less what the scan has paid for its tries.
+
+        If this is positive, the head is in debt to the scan.
+        """
         self._head_tries = 0
         """How many of its `_HEAD_TRIES` the head has left since anything was last queued."""
         self._is_trying = False
         """Whether the try that is under way comes from the scan, and not from the head."""
 
-    def take_turn(self) -> bool:
+    def takes_next_try(self) -> bool:
         """Return whether the next try is the scan's and not the head's, and note who pays for it."""
         if self._head_tries == _HEAD_TRIES:
             self._is_trying = self._credit_ticks >= _LARGEST_DEBT
