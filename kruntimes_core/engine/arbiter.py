@@ -99,8 +99,8 @@ class _Account:
     level: int = 0
     """The most that any of its parts had used when it got a turn. No part saves up time behind this.
 
-    If a busy namespace began its latest turn at 900 ms, a long queue that wakes elsewhere begins at 900 ms too,
-    and a single Run at 875 ms.
+    If a busy namespace began its latest turn at 900 ms, a long queue that wakes elsewhere begins at 900 ms
+    too, and a single Run at 875 ms.
     """
 
 

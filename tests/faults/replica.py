@@ -169,10 +169,11 @@ class Replica:
             handle(event, now)
             self._note_early_list(event)
 
-        def taken(now, busy=frozenset(), later=frozenset()):
-            work = take(now, busy, later)
+        def taken(now, busy=frozenset()):
+            work = take(now, busy)
             self.network.pauses.judge_work(work)
-            if work is None and self.engine.deciding and not (busy or later):
+            is_deferred = any(deferral.is_slow for deferral in self.engine.arbiter._deferrals.values())
+            if work is None and self.engine.deciding and not (busy or is_deferred):
                 for namespace in self._record.scenario.namespaces:
                     self._idle(namespace)
             return work
