@@ -3,6 +3,8 @@
 from itertools import count
 from weakref import WeakSet
 
+import pytest
+
 from harness import SteppedScheduler
 from kruntimes_core.engine.plugin_work import GroupWork, PlanWork, QueueKeyWork, ReserveWork
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin, profiles_of, supplied_plugins
@@ -88,3 +90,18 @@ def test_lanes_that_are_gone_are_not_kept_if_newer_runs_always_go_first():
             lanes.update(scheduler.engine.queue.active.lanes.values())
 
     assert len(lanes) <= 1
+
+
+@pytest.mark.parametrize(
+    ("limited", "priority", "first"), [(False, "9", "younger"), (True, "9", "older"), (True, "10", "younger")]
+)
+def test_keys_count_between_namespaces_only_without_a_limit_on_the_cluster(limited, priority, first):
+    quota = [active_plugin("Quota", {"limits": {"licence": {"solver": {"runs": 9}}}})] * limited
+    scheduler = SteppedScheduler(
+        profiles_of(*supplied_plugins(), active_plugin("PrioritySort", {"urgentFrom": 10}), *quota)
+    )
+    scheduler.run("older", namespace="a", labels={"priority": "1"})
+    scheduler.run("younger", namespace="b", labels={"priority": priority})
+    scheduler.observe()
+
+    assert next_plan(scheduler) == first

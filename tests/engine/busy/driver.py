@@ -199,3 +199,10 @@ class BusyScheduler(VirtualScheduler):
     def _hand_in(self, work, result):
         self.busy -= {profile_of(work).name}
         self.engine.finish(work, result, self.now)
+
+
+class WaitingScheduler(BusyScheduler):
+    """Waits for each piece of work, as the real worker does for a quick one. No profile shows as busy."""
+
+    def work_once(self):
+        return None if self.busy else super().work_once()

@@ -6,7 +6,7 @@ import pytest
 
 from kruntimes_core import Reject
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin
-from tests.engine.busy.driver import BusyScheduler, spend, with_supplied
+from tests.engine.busy.driver import BusyScheduler, WaitingScheduler, spend, with_supplied
 from tests.engine.busy.rules import backfill, pools
 from tests.engine.busy.scenes import (
     add_changing_pool,
@@ -18,13 +18,6 @@ from tests.engine.busy.scenes import (
 )
 
 NEIGHBOUR = {"labels": {"pool": "n"}}
-
-
-class WaitingScheduler(BusyScheduler):
-    """Waits for each piece of work, as the real worker does for a quick one. No profile shows as busy."""
-
-    def work_once(self):
-        return None if self.busy else super().work_once()
 
 
 def costs():

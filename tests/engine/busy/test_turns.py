@@ -1,6 +1,8 @@
 """Once planning has fallen behind, the namespaces take turns at the planner's time, and so do their lanes."""
 
 from collections import Counter
+from itertools import groupby
+from weakref import WeakSet
 
 import pytest
 
@@ -8,7 +10,7 @@ from kruntimes_core import Reject
 from kruntimes_core.engine import arbiter
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin
-from tests.engine.busy.driver import BusyScheduler, spend, with_supplied
+from tests.engine.busy.driver import BusyScheduler, WaitingScheduler, spend, with_supplied
 from tests.engine.busy.rules import BY_NAME, BY_STATE, PREFILTERS, backfill, pools
 from tests.engine.busy.scenes import (
     add_changing_pool,
@@ -195,6 +197,48 @@ def test_the_order_of_the_whole_queue_holds_while_planning_keeps_up():
     assert list(scheduler.bound_at) == list(scheduler.submitted_at)
 
 
+@pytest.mark.parametrize("end", ["catching up", "a lost Lease"])
+def test_the_order_of_the_whole_queue_holds_again_after(end):
+    scheduler = BusyScheduler(with_supplied(), plan_seconds=0.001)
+    add_backlog(scheduler, "earlier", 30)
+    if end == "catching up":
+        scheduler.until_idle()
+    else:
+        scheduler.until(0.0255)
+        scheduler.engine.stand_down(scheduler.now)
+        scheduler.engine.lead(scheduler.now)
+    add_backlog(scheduler, "a", 4)
+    add_backlog(scheduler, "b", 4)
+
+    scheduler.until_idle()
+
+    assert list(scheduler.bound_at) == list(scheduler.submitted_at)
+
+
+def test_a_turn_lasts_for_two_milliseconds_of_short_plans():
+    scheduler = BusyScheduler(with_supplied(), plan_seconds=0.0005)
+    add_lane(scheduler, "first", "py", 60)
+    scheduler.until(0.021)
+    add_lane(scheduler, "second", "py", 20)
+    scheduler.plans.clear()
+
+    scheduler.advance(0.015)
+
+    turns = [len(list(plans)) for _, plans in groupby(name.partition(".")[0] for name in scheduler.plans)]
+    assert turns[1:5] == [4, 4, 4, 4]
+
+
+def test_two_namespaces_that_place_runs_alternate_although_their_plans_are_short():
+    scheduler = BusyScheduler(with_supplied(), plan_seconds=0.0005)
+    add_backlog(scheduler, "a", 80)
+    scheduler.until(0.0212)
+    add_backlog(scheduler, "b", 30)
+
+    scheduler.advance(0.005)
+
+    assert "".join(name[0] for name in scheduler.bound_at)[-6:] in ("ababab", "bababa")
+
+
 def test_the_order_of_the_whole_queue_holds_across_runtimes_while_planning_keeps_up():
     scheduler = BusyScheduler(with_supplied(active_plugin("PrioritySort")), plan_seconds=0.001)
     for runtime in ("py", "js", "go"):
@@ -247,6 +291,22 @@ def test_more_runtimes_buy_a_namespace_no_more_time(runtimes):
     scheduler.until(1.02)
 
     assert plans_by_prefix(scheduler, ".") == pytest.approx({"one": 52, "many": 50}, abs=2)
+
+
+def test_the_order_of_the_queue_keeps_no_lanes_that_are_gone_while_planning_is_behind():
+    scheduler = BusyScheduler(with_supplied())
+    for runtime in ("py", "js"):
+        add_lane(scheduler, NAMESPACE, runtime, 50)
+    scheduler.repeat(lambda number: add_lane(scheduler, f"n{number}", "py", 1), per_second=40, seconds=1)
+    lanes = WeakSet()
+    scheduler.repeat(
+        lambda _: lanes.update(scheduler.engine.queue.active.lanes.values()), per_second=200, seconds=1
+    )
+
+    scheduler.until(1)
+
+    assert scheduler.busy
+    assert len(lanes) <= 10
 
 
 def test_the_accounts_of_runtimes_that_are_gone_do_not_pile_up(monkeypatch):
@@ -330,6 +390,38 @@ def test_a_resumed_namespace_takes_turns_at_once():
     scheduler.advance(3 * PLAN_SECONDS)
 
     assert scheduler.started("paused")
+
+
+# Profiles
+
+
+def beside_a_long_call(seconds):
+    """Return a scheduler that does one piece of work at a time, and has just begun a long plan for `js`."""
+    slow = fake_plugin(prefilter=lambda labels: "slow" in labels, admit=lambda state: spend(state * seconds))
+    scheduler = WaitingScheduler(two_profiles([], [slow]), plan_seconds=0.005)
+    add_lane(scheduler, "slow", "js", 2, labels={"slow": "yes"})
+    scheduler.settle()
+    return scheduler
+
+
+@pytest.mark.parametrize("seconds", [0.005, 0.045])
+def test_after_a_long_call_the_other_profiles_go_first_for_nine_times_as_long(seconds):
+    scheduler = beside_a_long_call(seconds)
+    add_lane(scheduler, "quick", "py", 120)
+    took = seconds + scheduler.plan_seconds
+
+    scheduler.until(10 * took - 0.001)
+    assert not scheduler.plans["slow.js-1"]
+    scheduler.advance(3 * scheduler.plan_seconds)
+    assert scheduler.plans["slow.js-1"]
+
+
+def test_a_profile_with_a_long_call_goes_on_at_once_if_no_other_has_work():
+    scheduler = beside_a_long_call(2)
+
+    scheduler.until(2.01)
+
+    assert scheduler.plans["slow.js-1"]
 
 
 # Seats
