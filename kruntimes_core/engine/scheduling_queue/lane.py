@@ -2,6 +2,8 @@
 
 A Runtime shares no Pods with another, and has one profile. A lane knows neither the other lanes nor the time:
 `engine/arbiter.py` chooses between lanes.
+
+Tests: `tests/engine/busy/test_turns.py`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Queue keys: which Runs need a call of `queue_key`, what that call gets, and what becomes of its result."""
+"""Queue keys: which Runs need a call of `queue_key`, what that call gets, and what becomes of its result.
+
+Tests: `tests/engine/scheduling_queue/test_queue_key.py`.
+"""
 
 from __future__ import annotations
 
