@@ -26,7 +26,7 @@ FIRST_WITH_SEATS = 1000
 """Smaller seeds have no limit on `cluster_usage`, because tests rely on their histories."""
 FIRST_WITH_NAMES = 2000
 """Smaller seeds have no Runtimes without Pods, for the same reason."""
-QUIET_TRIES = 20
+QUIET_TRIES = 30
 """For how many tries a Run for the free Pod of the quiet place may wait. That place has other Runs too."""
 CALLS_OF_A_PLAN = 4000
 """How many function calls a scene may make for each plan, with those of the cluster and the judge."""

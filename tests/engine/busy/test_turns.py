@@ -416,6 +416,22 @@ def test_after_a_long_call_the_other_profiles_go_first_for_nine_times_as_long(se
     assert scheduler.plans["slow.js-1"]
 
 
+@pytest.mark.parametrize(("seconds", "waits"), [(0.5, False), (1, True)])
+def test_after_a_slow_call_a_profile_also_waits_for_the_work_that_another_has_begun(seconds, waits):
+    slow = fake_plugin(
+        prefilter=lambda labels: float(labels.get("cost", 0)), admit=lambda state: spend(state)
+    )
+    scheduler = BusyScheduler(two_profiles([slow], [slow]), plan_seconds=0)
+    add_lane(scheduler, "slow", "js", 2, labels={"cost": str(seconds)})
+    scheduler.until(seconds - 0.1)
+    add_lane(scheduler, "other", "py", 1, labels={"cost": "0.3"})
+
+    scheduler.advance(0.2)
+    assert scheduler.plans["slow.js-1"] == (0 if waits else 1)
+    scheduler.advance(0.2)
+    assert scheduler.plans["slow.js-1"] == 1
+
+
 def test_a_profile_with_a_long_call_goes_on_at_once_if_no_other_has_work():
     scheduler = beside_a_long_call(2)
 
