@@ -77,6 +77,8 @@ class _LimitedRuns(NamedTuple):
     tenant: _Tenant
     message: WaitingMessage
     runs: int
+    bucket: Bucket
+    """Other threads may only compare it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,8 +100,15 @@ class Standings:
             "pausedPods": paused_pod_documents(self.paused),
             "holds": [_hold_document(hold, _pod_key(hold) in self.passable, now) for hold in holds],
             "shares": [_share_document(share) for share in shares],
-            "limits": _limit_documents(self.limited),
+            "limits": list(map(_limit_document, _by_limit(self.limited))),
         }
+
+    def limits_by_bucket(self) -> dict[Bucket, LimitDocument]:
+        """Return the entry of `limits` that counts the Runs of each bucket, if a limit blocks them."""
+        found: dict[Bucket, LimitDocument] = {}
+        for entries in _by_limit(self.limited):
+            found.update(dict.fromkeys([entry.bucket for entry in entries], _limit_document(entries)))
+        return found
 
     def uses(self) -> dict[_Tenant, list[str]]:
         """Return what each tenant uses of each resource, as in `cpu=2 of 8`."""
@@ -304,7 +313,7 @@ def _waiting_runs(bucket: Bucket) -> list[_LimitedRuns]:
         return []
     tenant = (*waiting.key.runtime_key, waiting.group)
     name = oldest.entry.run.name
-    return [_LimitedRuns(oldest.since, oldest.arrival, name, tenant, waiting.message, bucket.size)]
+    return [_LimitedRuns(oldest.since, oldest.arrival, name, tenant, waiting.message, bucket.size, bucket)]
 
 
 def _pod_key(hold: Hold) -> tuple[str, str]:
@@ -351,20 +360,23 @@ def _share_document(share: _Share) -> ShareDocument:
     }
 
 
-def _limit_documents(limited: Iterable[_LimitedRuns]) -> list[LimitDocument]:
-    """Return one document for each tenant, plugin, reason and limit, beginning with the oldest Run's.
+def _by_limit(limited: Iterable[_LimitedRuns]) -> list[list[_LimitedRuns]]:
+    """Group the Runs by tenant, plugin, reason and limit, beginning with the oldest Run.
 
-    Details that differ only in their figures are about one limit. A document has those of its oldest Run.
+    Details that differ only in their figures are about one limit.
     """
     alike: dict[tuple[object, ...], list[_LimitedRuns]] = {}
     for entry in sorted(limited, key=lambda entry: (entry.since, entry.arrival)):
         message = entry.message
         words = [word for word in (message.limit or "").split() if not word[0].isdigit()]
         alike.setdefault((entry.tenant, message.plugin, message.reason, *words), []).append(entry)
-    return [_limit_document(entries[0], sum(entry.runs for entry in entries)) for entries in alike.values()]
+    return list(alike.values())
 
 
-def _limit_document(first: _LimitedRuns, runs: int) -> LimitDocument:
+def _limit_document(entries: Sequence[_LimitedRuns]) -> LimitDocument:
+    """Return the document of one limit, with the details of its oldest Run."""
+    first = entries[0]
+    runs = sum(entry.runs for entry in entries)
     namespace, runtime, tenant = first.tenant
     message = first.message
     if tenant is None:

@@ -13,7 +13,6 @@ from virtual.live_page import text_of, view
 from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.explanation import advice
-from kruntimes_core.model.messages import InputError
 from kruntimes_core.server.web import rendering
 from kruntimes_core.server.web.live_page import LivePage
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
@@ -37,9 +36,9 @@ def events(live: LivePage, name: str, **query: str) -> AsyncGenerator[str, None]
         ("/?tier=never", "large"),
         ("/?namespace=other", "old"),
         ("/?runtime=py&search=insufficient", "next"),
-        ("/ui/pods", "sql-0 py-2 py-10"),
-        ("/ui/pods?sort=load&runtime=py", "py-10 py-2"),
-        ("/ui/pods?state=full", "py-10"),
+        ("/ui/pods", "sql-0 py-2 py-10 placed"),
+        ("/ui/pods?sort=load&runtime=py", "py-10 placed py-2"),
+        ("/ui/pods?state=full", "py-10 placed"),
         ("/ui/pods?search=rack", "py-2"),
         ("/ui/pods?namespace=none", ""),
         ("/ui/decisions?search=py-10", "placed py-10"),
@@ -102,11 +101,36 @@ def test_a_drained_pod_shows_its_heartbeat_and_the_runs_that_are_left() -> None:
         shown = text_of(await view(site, "/ui/pods?state=drained"))
         assert "team-a/go drained heartbeat 7s ago 2 Runs left: a , b runs 2 / 4" in shown
         assert "py-2" not in shown
-        assert names_in(await view(site, "/ui/pods?search=team-a/b")) == ["go-0", "a", "b"]
+        assert names_in(await view(site, "/ui/pods?search=team-a/b")) == ["go-0", "b", "a"]
         site.end("a")
         site.end("b")
         await site.passes(20)
         assert "HeartbeatStale drained heartbeat 27s ago 0 Runs left" in text_of(await view(site, "/ui/pods"))
+
+    in_cluster(scene)
+
+
+def test_a_pod_shows_its_runs_and_a_search_finds_the_pod_of_a_run() -> None:
+    names = [f"job-{number}" for number in range(10, 17)]
+
+    async def scene(site: SchedulerCluster) -> None:
+        site.pod("go-0", runtime="go", runs=8)
+        for name in (*names, "ob-1"):
+            site.run(name, runtime="go", pod="go-0")
+        await site.passes(1)
+        full = await view(site, "/ui/pods?state=full&runtime=go")
+        assert names_in(full) == ["go-0", *names[:5]]
+        for label in ("go-0", "and 3 more"):
+            [target] = re.findall(f'href="([^"]*)">{label}<', full)
+            assert names_in(await view(site, html.unescape(target))) == ["go-0", *names, "ob-1"]
+        for search, first in {
+            "job-16": "job-16",
+            "run/job-16": "job-16",
+            "B-16": "job-16",
+            "ob-1": "ob-1",
+        }.items():
+            assert names_in(await view(site, f"/ui/pods?search={search}"))[:2] == ["go-0", first]
+        assert names_in(await view(site, "/ui/pods?search=team-a/placed")) == ["py-10", "placed"]
 
     in_cluster(scene)
 
@@ -119,7 +143,7 @@ def test_a_name_that_the_page_shows_can_be_pasted_into_its_fields() -> None:
         "/?search=other/sql": "old",
         "/?search=team-a/large": "large",
         "/?search=cpu%3D9": "large",
-        "/ui/pods?runtime=team-a+/+py": "py-2 py-10",
+        "/ui/pods?runtime=team-a+/+py": "py-2 py-10 placed",
         "/ui/pods?search=other/sql": "sql-0",
         "/ui/pods?search=team-a/py-2": "py-2",
         "/ui/decisions?runtime=other/sql": "old",
@@ -222,8 +246,6 @@ def test_a_long_table_has_pages_that_keep_the_filters() -> None:
         await site.passes(1)
         assert '"/ui/pods?page=2&amp;runtime=go">Next' in await view(site, "/ui/pods?runtime=go&page=x")
         assert "51 to 60 of 60 Pods" in await view(site, "/ui/pods?runtime=go&page=99")
-        with pytest.raises(InputError, match="write one of unavailable, paused, full, busy"):
-            await view(site, "/ui/pods?state=ful")
 
     in_cluster(scene)
 

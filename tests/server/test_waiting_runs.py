@@ -7,10 +7,12 @@ import re
 
 import pytest
 from virtual.live_page import text_of, view
-from virtual.scheduler_cluster import SchedulerCluster
+from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.engine import pending_runs
 from kruntimes_core.engine.runs import RunEntry
+from kruntimes_core.framework.configuration import Configuration, build_profiles
+from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.server.web.views.waiting import WaitingView
 from tests.server.small_cluster import in_cluster, names_in
 
@@ -39,14 +41,57 @@ def test_each_row_lists_exactly_its_runs_in_pages() -> None:
     in_cluster(scene)
 
 
-def test_a_search_for_a_name_keeps_to_the_other_filters() -> None:
+def test_the_fields_choose_among_the_runs_that_a_search_finds() -> None:
     found = {"search=old": 2, "search=other/old": 1, "search=er/ol": 1, "search=ol&runtime=sql": 1}
-    found |= {"search=old&namespace=other": 1, "search=old&tier=never": 0, "search=none/old": 0}
+    found |= {"search=old&namespace=other": 1, "search=old&tier=never": 2, "search=none/old": 0}
 
     async def scene(site: SchedulerCluster) -> None:
         assert {query: len(await runs_at(site, f"/?{query}")) for query in found} == found
 
     in_cluster(scene)
+
+
+def test_a_search_shows_its_run_first_whatever_tile_or_split_is_chosen() -> None:
+    split = "namespace=team-a&runtime=py&tier=never&rows=groups"
+
+    async def scene(site: SchedulerCluster) -> None:
+        site.run("far", namespace="other", runtime="sql")
+        await site.passes(1)
+        for chosen in ("tier=never", split):
+            for search, name in {"next": "next", "nex": "next", "far": "far", "other/fa": "far"}.items():
+                page = await view(site, f"/?{chosen}&search={search}")
+                assert page.index('id="runs"') < page.index("<table")
+                assert names_in(page) == [name]
+                assert "not now" in page.partition("<tbody>")[2].partition("</tbody>")[0]
+        assert 'class="waiting"' in await view(site, f"/?{split}&search=far")
+        assert await runs_at(site, "/?namespace=other&search=placed") == []
+
+    in_cluster(scene)
+
+
+def test_a_searched_run_keeps_its_limit_and_gets_no_advice_to_add_pods() -> None:
+    limits = {"red": {"cpu": 1}, "blue": {"runs": 1}}
+    plugins = {"enabled": [{"name": "FairShare", "arguments": {"limits": limits}}]}
+
+    async def scene(site: SchedulerCluster) -> None:
+        site.pod("py-0", runs=8, capacity={"cpu": 2})
+        site.start()
+        for name in ("r-0", "b-0", "r-1", "r-2nd", "b-1", "g-0"):
+            tenant = {"r": "red", "b": "blue", "g": "green"}[name[0]]
+            site.run(name, labels={"tenant": tenant}, requests={"cpu": 1})
+            await site.passes(1)
+        await site.scheduler.missing_pods.refresh(await site.scheduler.read_pending_groups())
+        for search in ("r-1", "r-2nd", "2nd"):
+            text = text_of(await view(site, f"/?search={search}"))
+            assert "Oldest 2 LimitReached from FairShare cpu: 1 in use + 1 requested > limit 1 red" in text
+            assert "tenant=red from FairShare team-a cpu 1 of 1" in text
+            assert "blue" not in text
+            assert "more Pod" not in text
+        text = text_of(await view(site, "/?search=g-0"))
+        assert "1 more Pod like py-0" in text
+        assert "FairShare" not in text
+
+    play(build_profiles(Configuration.model_validate({"plugins": plugins}), PluginRegistry()), scene)
 
 
 def test_a_search_finds_a_run_that_is_newer_than_the_rows(monkeypatch: pytest.MonkeyPatch) -> None:

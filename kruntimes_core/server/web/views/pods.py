@@ -19,6 +19,7 @@ from kruntimes_core.server.web.views.view import (
     Values,
     View,
     qualified,
+    searchable,
 )
 
 _RunsByPod = dict[tuple[str, str], list[str]]
@@ -52,8 +53,12 @@ class PodsView(View):
         pods = [pod for key in sorted(runtimes) if self._in_scope(*key) for pod in _by_name(runtimes[key])]
         if self.filters["pod"]:
             pods = [pod for pod in pods if pod.name == self.filters["pod"]]
-        remaining = _remaining_runs(pods, allocations)
-        found = self._search(pods, partial(_texts_of_pod, remaining))
+        search = searchable(self.filters["search"])
+        found_runs: _RunsByPod = {}
+        if search:
+            matches = [one for one in allocations if search in f"{one.namespace}/{one.run_name}".lower()]
+            found_runs = _runs_by_pod(pods, matches) if matches else {}
+        found = self._search(pods, partial(_texts_of_pod, found_runs))
         # These lists have plain values, as an object for each of 5,000 Pods would set off the garbage
         # collector.
         loads = _loads(found)
@@ -64,29 +69,41 @@ class PodsView(View):
         urgency = loads if self.filters["sort"] else [_URGENCY.get(state, 0) for state in states]
         rows = Rows(sorted(wanted, key=urgency.__getitem__, reverse=True), self.page)
         page = [(found[index], states[index]) for index in rows.shown]
-        shown = [_pod_row(pod, state, cached(pod.namespace, pod.name), remaining) for pod, state in page]
+        runs = _runs_by_pod([pod for pod, _ in page], allocations)
+        shown = [
+            _pod_row(pod, state, cached(pod.namespace, pod.name), _found_first(pod, runs, search))
+            for pod, state in page
+        ]
         return {"counts": counts, "rows": rows, "pods": shown, "about_replacing": ABOUT_REPLACING}
 
 
-def _remaining_runs(pods: Iterable[RuntimePod], allocations: Iterable[Allocation]) -> _RunsByPod:
-    """Return the names of the Runs that are left on each drained Pod."""
-    drained = {(pod.namespace, pod.name): pod for pod in pods if pod.drained}
-    remaining: _RunsByPod = {}
-    if not drained:
-        return remaining
+def _runs_by_pod(pods: Iterable[RuntimePod], allocations: Iterable[Allocation]) -> _RunsByPod:
+    """Return the names of the Runs on each of these Pods that has any."""
+    by_key = {(pod.namespace, pod.name): pod for pod in pods}
+    runs: _RunsByPod = {}
     for allocation in allocations:
         key = (allocation.namespace, allocation.pod_name)
-        if key in drained and allocation.is_on(drained[key]):
-            remaining.setdefault(key, []).append(allocation.run_name)
-    return remaining
+        if key in by_key and allocation.is_on(by_key[key]):
+            runs.setdefault(key, []).append(allocation.run_name)
+    return runs
 
 
-def _texts_of_pod(remaining: _RunsByPod, pod: RuntimePod) -> list[str | None]:
-    runs = remaining.get((pod.namespace, pod.name), ())
-    return [*qualified(pod.namespace, pod.runtime, pod.name, *runs), pod.node, pod.unavailable]
+def _texts_of_pod(runs: _RunsByPod, pod: RuntimePod) -> list[str | None]:
+    names = runs.get((pod.namespace, pod.name), ())
+    return [*qualified(pod.namespace, pod.runtime, pod.name, *names), pod.node, pod.unavailable]
 
 
-def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, remaining: _RunsByPod) -> Values:
+def _found_first(pod: RuntimePod, runs: _RunsByPod, search: str) -> list[str]:
+    """List a Pod's Runs by name, but begin with the one that the search names, and then those it finds."""
+
+    def rank(name: str) -> tuple[bool, bool, str]:
+        whole = searchable(*qualified(pod.namespace, name))
+        return search not in (name, whole), search not in whole, name
+
+    return sorted(runs.get((pod.namespace, pod.name), ()), key=rank)
+
+
+def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, run_names: list[str]) -> Values:
     return {
         "pod": pod,
         "state": state,
@@ -96,7 +113,7 @@ def _pod_row(pod: RuntimePod, state: str, cached: CachedPod, remaining: _RunsByP
         "ended": cached.observation.ended,
         "heartbeat": max(cached.heartbeat_age, 0) / SECOND if cached.observation.probed_at else None,
         "runs": pod.targets.total(),
-        "remaining": sorted(remaining.get((pod.namespace, pod.name), ())),
+        "run_names": run_names,
         "resources": _resources(pod),
     }
 

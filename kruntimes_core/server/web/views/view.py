@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import ClassVar, Generic, TypeVar
 
 import click
@@ -53,6 +54,10 @@ class View(ABC):
         self._name_problem: str | None = None
         """Why a filter cannot name an object of its kind, if that is so."""
         self._split_qualified_names()
+        if self.filters.get("search"):
+            # A search that begins with another kind is an ordinary text.
+            with suppress(click.BadParameter):
+                self.filters["search"] = self._without_kind("search", RUN)
         for name, values in self.choices.items():
             given = self.filters[name]
             if given and given not in values:

@@ -5,12 +5,10 @@ from __future__ import annotations
 import heapq
 from collections import Counter
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from datetime import datetime
 from functools import partial
+from operator import itemgetter
 from typing import ClassVar
-
-import click
 
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.engine.clock import Now
@@ -33,8 +31,8 @@ from kruntimes_core.explanation.queue_format import (
     ShareDocument,
 )
 from kruntimes_core.framework.limits import limited_runs
+from kruntimes_core.framework.runtime import SEAT_HELD
 from kruntimes_core.model.run import Run
-from kruntimes_core.server.object_names import RUN
 from kruntimes_core.server.web.views.view import (
     ROWS,
     Rows,
@@ -45,13 +43,14 @@ from kruntimes_core.server.web.views.view import (
 
 _NEEDS_IN_ADDRESS = 200
 """How many characters of a row's needs the link to its Runs has, because an address must stay short."""
+_QUOTA_KEY = itemgetter("plugin", "namespace", "label", "value")
 
 
 class WaitingView(View):
     """Why Runs wait: the rows of the queue document, by Runtime and reason or one by one.
 
-    A second table lists Runs: those whose names the search finds, or with the parameter `reason` all Runs of
-    the rows that are shown.
+    Another table lists Runs: those whose names the search finds, or with the parameter `reason` all Runs of
+    the rows that are shown. No filter hides every Run that the search finds, because links set filters too.
     """
 
     name = "waiting"
@@ -63,42 +62,47 @@ class WaitingView(View):
         """Read the filters from a query. Only the link of a row sets `reason` and `needs`."""
         super().__init__(scheduler, query)
         self.filters.update(reason=query.get("reason", ""), needs=query.get("needs", ""))
-        # A search that begins with another kind is an ordinary text.
-        with suppress(click.BadParameter):
-            self.filters["search"] = self._without_kind("search", RUN)
 
     async def read(self, now: Now) -> Callable[[], Values]:
         """Read the rows of the queue, the missing Pods, the holds, shares and limits, and the quota."""
         namespace = self.filters["namespace"] or None
-        groups = await self._scheduler.read_pending_groups(namespace=namespace) or []
+        runtime = self.filters["runtime"] or None
+        search = self.filters["search"]
+        groups = await self._scheduler.read_pending_groups(None if search else namespace) or []
+        named = self._named_runs(groups)
+        if not all(self._in_scope(run.namespace, run.runtime) for run in named):
+            namespace = runtime = None
         missing = [
             shortage
             for shortage in self._scheduler.missing_pods.latest(groups)
-            if self._matches_filter("runtime", shortage["runtime"])
+            if namespace in (None, shortage["namespace"]) and runtime in (None, shortage["runtime"])
         ]
-        standings = await self._scheduler.read_standings(namespace, self.filters["runtime"] or None)
+        standings = await self._scheduler.read_standings(namespace, runtime)
         quota = await self._scheduler.read_quota(namespace)
-        lists_runs = self.filters["search"] or self.filters["reason"]
         # This only copies references. The rendering thread visits the Runs.
-        members = self._scheduler.engine.pending.members() if lists_runs else []
-        return partial(
-            self._values, groups, members, self._named_runs(groups), missing, standings, quota, now.wall
-        )
+        members = self._scheduler.engine.pending.members() if search or self.filters["reason"] else []
+        return partial(self._values, groups, members, named, missing, standings, quota, now.wall)
 
     def _named_runs(self, groups: list[PendingGroup]) -> list[Run]:
-        """Return the Runs that have exactly the name in the search, whether they wait or not."""
+        """Return the Runs that have exactly the name in the search, whether they wait or not.
+
+        If none of them waits in the chosen namespace and Runtime, those that wait elsewhere count too.
+        """
         if not self.filters["search"]:
             return []
         engine = self._scheduler.engine
         namespace, _, name = self.filters["search"].rpartition("/")
         known = {group.namespace for group in groups}.union(key[0] for key in engine.cache.runtimes())
         entries = [engine.find(searched, name) for searched in ([namespace] if namespace else sorted(known))]
-        runs = [entry.run for entry in entries if entry]
-        return [run for run in runs if self._in_scope(run.namespace, run.runtime)]
+        chosen = [one.run for one in entries if one and self._in_scope(one.run.namespace, one.run.runtime)]
+        waiting = [one.run for one in entries if one and engine.queue.index.member(one)]
+        if any(self._in_scope(run.namespace, run.runtime) for run in waiting):
+            return chosen
+        return chosen + waiting
 
     def _values(
         self,
-        groups: list[PendingGroup],
+        all_groups: list[PendingGroup],
         members: list[BucketMember],
         named: list[Run],
         missing: list[MissingPodsDocument],
@@ -106,13 +110,13 @@ class WaitingView(View):
         quota: list[QuotaRowDocument],
         now: datetime,
     ) -> Values:
-        outage = outage_text(groups)
+        outage = outage_text([one for one in all_groups if self._matches_filter("namespace", one.namespace)])
         found = self._found_members(members, named)
-        groups = self._found_groups(groups, found, by_name_only=bool(named))
+        groups = self._found_groups(all_groups, found, by_name_only=bool(named))
         counts: Counter[str] = Counter()
         for group in groups:
             counts[group.tier or "none"] += group.count
-        wanted = [group for group in groups if self._matches_filter("tier", group.tier or "none")]
+        wanted = [group for group in groups if named or self._matches_filter("tier", group.tier or "none")]
         groups_by_row = [[group] for group in wanted] if self.filters["rows"] else by_reason(wanted)
         if self.filters["sort"] == "size":
             groups_by_row.sort(key=lambda row: -sum([group.count for group in row]))
@@ -125,19 +129,22 @@ class WaitingView(View):
             )
             for row in rows.shown
         ]
-        shortages = self._found_shortages(missing, groups)
-        shortages.sort(key=lambda shortage: -shortage["pods"])
         competing = standings.document(now)
+        shortages = self._found_shortages(missing, groups, competing["limits"])
+        shortages.sort(key=lambda shortage: -shortage["pods"])
         holds = self._search(competing["holds"], _texts_of_hold)
         shares = self._search(competing["shares"], _texts_of_share)
-        limits = self._search(competing["limits"], _texts_of_limit)
+        limits, quota = self._found_limits(standings, quota, found, by_name_only=bool(named))
         names = {(run.namespace, run.name) for run in named}
         if names:
             holds = [hold for hold in holds if (hold["namespace"], hold["run"]) in names]
-            limits = [limit for limit in limits if (limit["namespace"], limit["oldest"]) in names]
         waiting = {member.entry.run.namespace for member in found} if named else set()
+        if self.filters["reason"]:
+            run_table = self._run_table(members, wanted, now)
+        else:
+            run_table = self._run_table(found, all_groups, now)
         return {
-            **self._run_table(members if self.filters["reason"] else found, wanted, now),
+            **run_table,
             "not_waiting": [run for run in named if run.namespace not in waiting],
             "row_filters": [self._filters_of_row(row) for row in rows.shown],
             "counts": counts,
@@ -150,7 +157,7 @@ class WaitingView(View):
             "shares": Rows(shares, 1),
             "uses": standings.uses(),
             "limits": Rows(limits, 1),
-            "quota": Rows(sorted(self._search(quota, _texts_of_quota), key=_fullest_first), 1),
+            "quota": Rows(sorted(quota, key=_fullest_first), 1),
         }
 
     def _found_members(self, members: list[BucketMember], named: list[Run]) -> list[BucketMember]:
@@ -166,7 +173,8 @@ class WaitingView(View):
             search = f"{namespace}/{name}"
             found = [one for one in found if search in f"{one.entry.run.namespace}/{one.entry.run.name}"]
         if self.filters["namespace"] or self.filters["runtime"]:
-            found = [one for one in found if self._in_scope(one.entry.run.namespace, one.entry.run.runtime)]
+            chosen = [one for one in found if self._in_scope(one.entry.run.namespace, one.entry.run.runtime)]
+            return chosen or found
         return found
 
     def _found_groups(
@@ -176,7 +184,7 @@ class WaitingView(View):
         groups = [
             group
             for group in groups
-            if self._matches_filter("runtime", group.runtime)
+            if (by_name_only or self._in_scope(group.namespace, group.runtime))
             and self._matches_filter("reason", group.reason or group.state)
             and (not self.filters["needs"] or self.filters["needs"] == _short_needs(group))
         ]
@@ -189,11 +197,39 @@ class WaitingView(View):
             wanted.update(map(id, self._search(groups, _texts_of_group)))
         return [group for group in groups if id(group) in wanted]
 
+    def _found_limits(
+        self,
+        standings: Standings,
+        quota: list[QuotaRowDocument],
+        found: list[BucketMember],
+        *,
+        by_name_only: bool,
+    ) -> tuple[list[LimitDocument], list[QuotaRowDocument]]:
+        """Return the limits that block a found Run or that the search finds, and the use of such limits."""
+        by_bucket = standings.limits_by_bucket()
+        # The Runs of a bucket are equal in all that a plugin reads, so one stands for them.
+        blocked = {member.bucket: member.entry.run for member in found if member.bucket in by_bucket}
+        limits = {id(limit): limit for limit in by_bucket.values()}
+        wanted = {id(by_bucket[bucket]) for bucket in blocked}
+        labels = {row["label"] for row in quota}
+        applying = {
+            (by_bucket[bucket]["plugin"], namespace, label, run.labels.get(label, ""))
+            for bucket, run in blocked.items()
+            for namespace in (None, run.namespace)
+            for label in labels
+        }
+        wanted.update(id(row) for row in quota if _QUOTA_KEY(row) in applying)
+        if not by_name_only:
+            wanted.update(map(id, self._search(limits.values(), _texts_of_limit)))
+            wanted.update(map(id, self._search(quota, _texts_of_quota)))
+        found_limits = [limit for limit in limits.values() if id(limit) in wanted]
+        return found_limits, [row for row in quota if id(row) in wanted]
+
     def _run_table(self, members: list[BucketMember], groups: list[PendingGroup], now: datetime) -> Values:
         """Return one page of these Runs, oldest first, each with its group and its age in seconds."""
         row_of = row_finder(groups if members else ())
         # Rows may be some seconds old, and a search must also find a Run that has no row yet.
-        if self.filters["reason"] or self.filters["tier"]:
+        if self.filters["reason"]:
             members = [member for member in members if row_of(member)]
         page = self.page if self.filters["reason"] else 1
         # Other threads cannot run during a sort, so this sorts only as many Runs as it needs.
@@ -217,10 +253,21 @@ class WaitingView(View):
         }
 
     def _found_shortages(
-        self, missing: list[MissingPodsDocument], found_groups: list[PendingGroup]
+        self,
+        missing: list[MissingPodsDocument],
+        found_groups: list[PendingGroup],
+        limits: list[LimitDocument],
     ) -> list[MissingPodsDocument]:
-        """Return the counts of missing Pods that the search finds, or in whose Runtime it has found Runs."""
-        runtimes = {(group.namespace, group.runtime) for group in found_groups}
+        """Return the counts of missing Pods that the search finds, or in whose Runtime it has found Runs.
+
+        Runs that wait for a limit do not count, because no new Pod would start them.
+        """
+        causes = {(limit["plugin"], limit["reason"]) for limit in limits}
+        runtimes = {
+            (group.namespace, group.runtime)
+            for group in found_groups
+            if group.reason != SEAT_HELD and (group.plugin, group.reason) not in causes
+        }
         for shortage in self._search(missing, lambda shortage: [shortage["text"]]):
             runtimes.add((shortage["namespace"], shortage["runtime"]))
         return [shortage for shortage in missing if (shortage["namespace"], shortage["runtime"]) in runtimes]
