@@ -5,12 +5,13 @@ A scheduler does not know how a user reaches it, so the commands in its document
 
 from __future__ import annotations
 
-import re
 import shlex
 from collections.abc import Iterator, Sequence
+from functools import partial
 
 from kruntimes_core.cli.options import ClusterOptions
 from kruntimes_core.explanation.answer_format import AnswerDocument
+from kruntimes_core.explanation.answer_reading import with_completed_commands
 from kruntimes_core.explanation.paused_pods import ABOUT_REPLACING, replace_command
 from kruntimes_core.explanation.question import BasisSource
 from kruntimes_core.explanation.queue_format import PausedPodDocument
@@ -19,8 +20,6 @@ from kruntimes_core.model.messages import kubeconfig_variable
 
 _ASK_THE_SCHEDULER = ("why", "queue", "ui")
 _READ_NO_CLUSTER = ("config", "plugins")
-_QUOTED_COMMAND = re.compile(r"(?<=`)kubectl [a-z0-9. -]+ -n [a-z0-9-]+(?=`)")
-"""A whole command within a sentence, such as a later step of the advice."""
 _CURRENT_CONTEXT = "the suggested commands act on your current context, which may be another cluster"
 
 
@@ -53,14 +52,8 @@ def answer_on_cluster(answer: AnswerDocument, cluster: ClusterOptions) -> Answer
     If the cluster is unknown, a note says that they act on the current context.
     """
     explanation = answer["explanation"].copy()
-    explanation["actions"] = [
-        {
-            **action,
-            "text": _QUOTED_COMMAND.sub(lambda match: on_cluster(match[0], cluster), action["text"]),
-            "command": action["command"] and on_cluster(action["command"], cluster),
-        }
-        for action in explanation["actions"]
-    ]
+    complete = partial(on_cluster, cluster=cluster)
+    explanation["actions"] = [with_completed_commands(action, complete) for action in explanation["actions"]]
     basis = answer["basis"].copy()
     if any(action["command"] for action in explanation["actions"]) and _cluster_is_unknown(
         basis["source"], cluster

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from datetime import datetime
 
 from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY, Tier
-from kruntimes_core.explanation.answer_format import AnswerDocument, SuggestionDocument
+from kruntimes_core.explanation.answer_format import ActionDocument, AnswerDocument, SuggestionDocument
 from kruntimes_core.explanation.changes import Job
 from kruntimes_core.explanation.question import POD_GONE, QUEUED, START_DUE_SECONDS, WAITS
 from kruntimes_core.explanation.queue_format import PausedPodDocument
@@ -26,6 +26,8 @@ UNAVAILABLE_WORDS = {
     Unavailability.HEARTBEAT_STALE.value: "without a fresh heartbeat",
     POD_GONE: "gone, has ended, or is no longer a Runtime Pod",
 }
+_QUOTED_COMMAND = re.compile(r"(?<=`)kubectl [a-z0-9. -]+ -n [a-z0-9-]+(?=`)")
+"""A whole command within a sentence, such as a later step of the advice."""
 
 
 def waiting_helps(answer: AnswerDocument) -> bool:
@@ -101,6 +103,14 @@ def raised_capacity(suggestion: SuggestionDocument) -> Mapping[str, int]:
 def action_sentences(text: str) -> list[str]:
     """Split the `text` of an action into its first sentence, which is the instruction, and its cautions."""
     return re.split(r"(?<=\.) (?=[A-Z])", text)
+
+
+def with_completed_commands(action: ActionDocument, complete: Callable[[str], str]) -> ActionDocument:
+    """Return a copy of an action in which each command, also within the text, has passed `complete`."""
+    return {
+        "text": _QUOTED_COMMAND.sub(lambda match: complete(match[0]), action["text"]),
+        "command": action["command"] and complete(action["command"]),
+    }
 
 
 def amounts_text(amounts: Mapping[str, int]) -> str:

@@ -45,7 +45,7 @@ from kruntimes_core.server.error_codes import (
     NAMESPACE_PAUSED,
 )
 from kruntimes_core.server.options import NAMESPACES_API_VERSION
-from kruntimes_core.server.web.live_page import LivePage
+from kruntimes_core.server.web.live_page import LivePage, OnCluster
 
 REPORT_PATH = "/dry-run"
 _MAX_CHANGES = 32
@@ -57,7 +57,9 @@ InForce = Callable[[], tuple[Configuration, PluginRegistry, Profiles]]
 _TextPage = Callable[[Mapping[str, str]], tuple[str, str]]
 
 
-def endpoints_of(scheduler: Scheduler, clock: Clock, in_force: InForce, log: Log) -> Endpoints:
+def endpoints_of(
+    scheduler: Scheduler, clock: Clock, in_force: InForce, log: Log, on_cluster: OnCluster | None = None
+) -> Endpoints:
     """Create the endpoints for a scheduler's probes, metrics and debug pages. They do not listen yet."""
     counts: dict[str, Page] | None = None
     if scheduler.comparer:
@@ -67,12 +69,14 @@ def endpoints_of(scheduler: Scheduler, clock: Clock, in_force: InForce, log: Log
         ready=scheduler.ready,
         metrics=PluginMetrics(scheduler.scrape, scheduler.metrics.count_error, log).scrape,
         problems=RequestProblems(log, clock),
-        debug=debug_pages(scheduler, clock, in_force),
+        debug=debug_pages(scheduler, clock, in_force, on_cluster),
         counts=counts,
     )
 
 
-def debug_pages(scheduler: Scheduler, clock: Clock, in_force: InForce) -> dict[str, Page]:
+def debug_pages(
+    scheduler: Scheduler, clock: Clock, in_force: InForce, on_cluster: OnCluster | None
+) -> dict[str, Page]:
     """Create the debug pages of `kruntimes scheduler` and `kruntimes dev`, and return them by path."""
     pages: dict[str, Page] = {
         "/queue": queue_page(scheduler, clock),
@@ -80,7 +84,7 @@ def debug_pages(scheduler: Scheduler, clock: Clock, in_force: InForce) -> dict[s
         "/answer": answer_page(scheduler),
         "/namespaces": lambda _: _namespaces_page(scheduler),
         **decider_pages(in_force),
-        **LivePage(scheduler, clock).pages(),
+        **LivePage(scheduler, clock, on_cluster).pages(),
         "/dump": lambda _: (dump_chunks(scheduler, clock, *in_force()[:2]), "application/json"),
         "/cache-comparison": lambda _: _cache_comparison(scheduler),
     }

@@ -7,7 +7,11 @@ from playwright.sync_api import Page, expect
 from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, NotSentError
+from kruntimes_core.engine.cache.pauses import PodRun
 from kruntimes_core.engine.decisions import Outcome
+from kruntimes_core.framework.configuration import Configuration, build_profiles
+from kruntimes_core.framework.plugin_registry import PluginRegistry
+from tests.browser.accessibility import check_accessible
 from tests.browser.conftest import Served, until
 
 DRAINED = {"kruntimes.io/unschedulable": "true"}
@@ -53,8 +57,9 @@ def test_a_click_on_a_pod_shows_only_that_pod(page: Page, served: Served) -> Non
     pods = page.locator("td:last-child a")
     expect(pods).to_have_count(2)
     page.get_by_role("link", name="go-1", exact=True).click()
-    expect(page.locator("td.wide a")).to_have_text(["go-1"])
-    page.get_by_role("link", name="go-1", exact=True).click()
+    expect(page.locator("td.wide > a")).to_have_text(["go-1"])
+    expect(page.locator("tbody")).to_contain_text("1 Run: like-go-1")
+    page.get_by_role("link", name="Latest decisions").click()
     expect(page.get_by_role("heading", level=1)).to_have_text("Latest decisions")
     expect(pods).to_have_text(["go-1"])
 
@@ -96,3 +101,72 @@ def test_the_first_banner_says_that_the_api_server_is_down(page: Page, served: S
     expect(page.locator("#view")).not_to_contain_text("standby")
     served.on_loop(lambda site: site.api.faults.clear())
     expect(page.locator("#view")).not_to_contain_text("The API server is unavailable.")
+
+
+BROKEN_WORDS = """() => {
+    const broken = [];
+    const texts = document.createTreeWalker(document.getElementById("view"), NodeFilter.SHOW_TEXT);
+    while (texts.nextNode()) {
+        const node = texts.currentNode;
+        // In a sentence, a line may end after a hyphen.
+        const isName = node.parentElement.closest("code, td a, #limits [data-label], #quota [data-label]");
+        const words = isName ? /\\S+/g : /[^\\s-]+/g;
+        for (const word of node.data.matchAll(words)) {
+            const range = new Range();
+            range.setStart(node, word.index);
+            range.setEnd(node, word.index + word[0].length);
+            const parts = [...range.getClientRects()];
+            const fits = parts.reduce((width, part) => width + part.width, 0) < 190;
+            if (fits && parts.length > 1) broken.push(word[0]);
+        }
+    }
+    return broken;
+}"""
+
+
+def test_a_narrow_window_keeps_words_whole(page: Page, served: Served) -> None:
+    limits = {"machine-learning-research": {"cpu": 1, "ephemeral-storage": "100Gi"}}
+    plugins = {"enabled": [{"name": "FairShare", "arguments": {"limits": limits}}]}
+    profiles = build_profiles(Configuration.model_validate({"plugins": plugins}), PluginRegistry())
+
+    def add(site: SchedulerCluster) -> None:
+        site.scheduler.reload(profiles)
+        site.pod("go-0", runtime="go", runs=4, capacity={"cpu": 4, "ephemeral-storage": "100Gi"})
+        for number in range(3):
+            request = {"cpu": 1, "ephemeral-storage": "10Gi"}
+            site.run(
+                f"nightly-training-{number}",
+                runtime="go",
+                labels={"tenant": "machine-learning-research"},
+                requests=request,
+            )
+        site.run("x" * 200, runtime="y" * 60, labels={"tenant": "z" * 60}, requests={"w" * 60: 1})
+        now = site.clock.now().wall
+        failure = PodRun(now, now, failed=True, blames_pod=True)
+        site.scheduler.engine.cache.pauses.restore(("data", "sql-1"), [failure] * 20)
+
+    served.on_loop(add)
+    page.goto("/")
+    expect(page.locator("#limits")).to_be_visible()
+    broken = {}
+    for path in ("/", "/ui/pods", "/ui/decisions", "/ui/run?run=train-0", "/ui/run?run=nightly-training-2"):
+        page.goto(path)
+        for width in (320, 340, 360, 380):
+            page.set_viewport_size({"width": width, "height": 640})
+            if words := page.evaluate(BROKEN_WORDS):
+                broken[path, width] = words
+            assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+    assert not broken, str(broken)
+
+
+@pytest.mark.parametrize(
+    ("path", "status", "heading"),
+    [("/ui/pods?state=unready", 400, "Runtime Pods"), ("/ui/pod", 404, "Why Runs wait")],
+)
+def test_an_invalid_address_has_a_way_back(page: Page, path: str, status: int, heading: str) -> None:
+    response = page.goto(path)
+    assert response is not None
+    assert response.status == status
+    check_accessible(page, f"problem-{status}")
+    page.get_by_role("link", name="Show the").click()
+    expect(page.get_by_role("heading", level=1)).to_have_text(heading)

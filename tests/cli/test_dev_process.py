@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import html
 import json
 import os
 import re
+import shlex
 import signal
 import socket
 import subprocess
@@ -12,6 +14,7 @@ from pathlib import Path
 from urllib.request import urlopen
 
 import pytest
+from virtual.live_page import text_of
 
 from devcluster import ended, environment, running
 from realcluster.scheduler import COMMAND
@@ -57,6 +60,19 @@ def test_it_serves_the_live_page_and_an_open_page_does_not_disturb_its_end(tmp_p
         with urlopen(f"http://{address}ui/events/pods", timeout=30) as events:
             assert any(b">py-2</a>" in line for line in events)
             assert (dev.end(), dev.errors.whole()) == (0, "")
+
+
+@pytest.mark.heavy
+def test_a_command_on_the_live_page_has_the_kubeconfig(tmp_path: Path) -> None:
+    with running(tmp_path, "--runs", "1", "--duration", "10m") as dev:
+        printed = dev.out.wait(lambda text: "plugins:" in text)
+        address = printed.partition("live page: http://")[2].split()[0]
+        path = printed.partition("export KUBECONFIG=")[2].splitlines()[0]
+        with urlopen(f"http://{address}ui/events/decisions", timeout=30) as events:
+            link = next(filter(None, (re.search(r'"/ui/run\?([^"]+)"', line.decode()) for line in events)))
+        with urlopen(f"http://{address}ui/run?{html.unescape(link[1])}", timeout=30) as page:
+            words = text_of(page.read().decode())
+        assert f" -n default {shlex.quote('--kubeconfig=' + shlex.split(path)[0])} " in words
 
 
 @pytest.mark.slow

@@ -5,13 +5,19 @@ from __future__ import annotations
 import asyncio
 import html
 import re
+import shlex
 from collections.abc import AsyncGenerator
+from functools import partial
 from typing import Any
 
 import pytest
 from virtual.live_page import text_of, view
 from virtual.scheduler_cluster import SchedulerCluster, play
 
+from kruntimes_core.cli.options import ClusterOptions
+from kruntimes_core.cli.printed_commands import on_cluster
+from kruntimes_core.cluster.observability.endpoints import HtmlPageError
+from kruntimes_core.engine.cache.pauses import PodRun
 from kruntimes_core.explanation import advice
 from kruntimes_core.server.web import rendering
 from kruntimes_core.server.web.live_page import LivePage
@@ -81,7 +87,7 @@ def test_groups_of_one_reason_share_a_row_until_they_are_asked_for() -> None:
         await site.passes(1)
         page = await view(site, "/?tier=never")
         assert page.count("PodTooSmall</strong>") == 1
-        assert "3 kinds, such as cpu=9" in page
+        assert "3 kinds, such as cpu=9" in text_of(page)
         [details] = re.findall(r'href="([^"]*)">Split by needs', page)
         assert re.findall(r"<code>(.*)</code>", await view(site, html.unescape(details))) == [
             f"cpu={cpu}" for cpu in (9, 10, 11)
@@ -217,6 +223,52 @@ def test_advice_has_its_command_before_its_cautions_and_no_backticks() -> None:
         assert "undoes the patch." in page
         assert "the command after <code>--</code>." in page
         assert "`" not in page
+
+    in_cluster(scene)
+
+
+def test_each_command_leads_to_the_cluster_if_the_page_knows_it() -> None:
+    with_kubeconfig = partial(on_cluster, cluster=ClusterOptions(kubeconfig="/dev's/config"))
+
+    async def scene(site: SchedulerCluster) -> None:
+        now = site.clock.now().wall
+        failure = PodRun(now, now, failed=True, blames_pod=True)
+        site.scheduler.engine.cache.pauses.restore(("team-a", "py-2"), [failure] * 20)
+        await site.passes(1)
+        for address in ("/ui/run?run=large", "/ui/pods"):
+            assert "context" in await view(site, address)
+            page = await view(site, address, with_kubeconfig)
+            assert "context" not in page
+            commands = [
+                text_of(code) for code in re.findall("<code>(.*?)</code>", page) if " -n " in text_of(code)
+            ]
+            assert commands
+            for words in map(shlex.split, commands):
+                programs = words.count("kruntimes") + words.count("kubectl")
+                assert words.count("--kubeconfig=/dev's/config") == programs
+
+    in_cluster(scene)
+
+
+@pytest.mark.parametrize(
+    ("address", "problem", "way_back"),
+    [
+        (
+            "/ui/pods?state=unready&runtime=py",
+            "write one of unavailable, paused, full",
+            "/ui/pods?runtime=py",
+        ),
+        ("/?tier=<b>&sort=up&rows=groups", "tier='<b>' is not valid", "/?rows=groups"),
+        ("/ui/decisions?outcome=won", "write one of Scheduled", "/ui/decisions"),
+    ],
+)
+def test_an_invalid_choice_gives_a_page_with_a_way_back(address: str, problem: str, way_back: str) -> None:
+    async def scene(site: SchedulerCluster) -> None:
+        with pytest.raises(HtmlPageError) as raised:
+            await view(site, address)
+        assert raised.value.status == 400
+        assert problem in text_of(raised.value.html)
+        assert f'href="{way_back}">Show' in raised.value.html
 
     in_cluster(scene)
 

@@ -12,7 +12,7 @@ import shutil
 import signal
 import sys
 from collections.abc import AsyncIterator, Coroutine, Iterable, Iterator, Mapping
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
@@ -26,8 +26,9 @@ import click
 from kruntimes_core.cli.commands import Exit, say_slow_load
 from kruntimes_core.cli.dev.reloading import PluginFileWatcher
 from kruntimes_core.cli.dev.screen import Display, Lines, LivePicture, can_be_redrawn
-from kruntimes_core.cli.options import DurationRange
+from kruntimes_core.cli.options import ClusterOptions, DurationRange
 from kruntimes_core.cli.plugin_command import plugin_output
+from kruntimes_core.cli.printed_commands import on_cluster
 from kruntimes_core.cluster.clock import Clock, SystemClock
 from kruntimes_core.cluster.event_recorder.recorder import EventSettings
 from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddress
@@ -148,13 +149,11 @@ async def _serve(
 ) -> Exit:
     settings = _settings(options)
     profiles = scheduling.profiles
-    async with (
-        dev_cluster(settings, scheduling, clock, log) as cluster,
-        _serve_debug_pages(
-            endpoints_of(cluster.scheduler, clock, lambda: watcher.in_force, log), options
-        ) as debug,
-    ):
+    async with dev_cluster(settings, scheduling, clock, log) as cluster, AsyncExitStack() as stack:
         path = _kubeconfig_path(options, environment, cluster)
+        with_kubeconfig = partial(on_cluster, cluster=ClusterOptions(kubeconfig=str(path)))
+        endpoints = endpoints_of(cluster.scheduler, clock, lambda: watcher.in_force, log, with_kubeconfig)
+        debug = await stack.enter_async_context(_serve_debug_pages(endpoints, options))
         # Handle signals before the kubeconfig exists, so that it is always removed.
         # SIGHUP says that the terminal is gone.
         stop_on_signals(lambda _: cluster.stop(), signal.SIGTERM, signal.SIGINT, signal.SIGHUP)

@@ -67,6 +67,8 @@ Exposition = Callable[[str], tuple[bytes, str] | Awaitable[tuple[bytes, str]]]
 """A function that takes an `Accept` header, and returns the metrics and their media type."""
 _Pages = Mapping[str, RequestFunction]
 NO_SUCH_PAGE = "404: Not Found\n"
+OTHER_PATHS = "/*"
+"""The key of the page that a browser gets for an unknown path. Programs get `NO_SUCH_PAGE`."""
 ERROR_CODE_HEADER = "Kruntimes-Error-Code"
 _METHODS = ("GET", "HEAD")
 _DEBUG_HEADERS = {
@@ -90,6 +92,15 @@ class PageError(InputError):
         super().__init__(problem)
         self.status = status
         self.code = code
+
+
+class HtmlPageError(PageError):
+    """An error of a page for browsers, which is sent as a whole page."""
+
+    def __init__(self, status: int, problem: str, html: str) -> None:
+        """Create the error with an HTTP status, a one-line message, and the page that shows it."""
+        super().__init__(status, problem)
+        self.html = html
 
 
 class Endpoints:
@@ -200,6 +211,8 @@ def _other_origin(request: web.BaseRequest) -> str | None:
 
 async def _respond(pages: _Pages, request: web.BaseRequest) -> web.StreamResponse:
     page = pages.get(request.path)
+    if page is None and "text/html" in request.headers.get("Accept", ""):
+        page = pages.get(OTHER_PATHS)
     if page is None:
         return web.Response(text=NO_SUCH_PAGE, status=404)
     if request.method not in _METHODS:
@@ -245,6 +258,10 @@ def _page_handler(page: Page) -> RequestFunction:
         try:
             content = page(request.query)
             text, content_type = content if isinstance(content, tuple) else await content
+        except HtmlPageError as error:
+            return web.Response(
+                text=error.html, status=error.status, content_type="text/html", headers=_DEBUG_HEADERS
+            )
         except InputError as error:
             status, code = (error.status, error.code) if isinstance(error, PageError) else (400, "")
             headers = {**_DEBUG_HEADERS, ERROR_CODE_HEADER: code} if code else _DEBUG_HEADERS

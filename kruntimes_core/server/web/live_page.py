@@ -7,26 +7,31 @@ them, so that the loop can go on placing Runs.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
 from kruntimes_core import __version__
 from kruntimes_core.cluster.clock import Clock
-from kruntimes_core.cluster.observability.endpoints import Page, PageContent
+from kruntimes_core.cluster.observability.endpoints import OTHER_PATHS, HtmlPageError, Page, PageContent
 from kruntimes_core.cluster.scheduler.scheduler import Scheduler
-from kruntimes_core.server.web.rendering import ASSETS, asset, render
+from kruntimes_core.model.messages import InputError
+from kruntimes_core.server.web.rendering import ASSETS, asset, link, render
 from kruntimes_core.server.web.views import VIEWS, View
 
 UPDATE_SECONDS = 1.0
 FULL_RATE_VIEWERS = 5
 """Beyond this many viewers, updates slow down, so that open pages cannot hog the scheduler's CPU."""
+OnCluster = Callable[[str], str]
+"""Adds to a command line the options that lead to the scheduler's cluster. Any thread may call it."""
 
 
 class LivePage:
     """The live page of one scheduler. It has no task or listener, and works only during a request."""
 
-    def __init__(self, scheduler: Scheduler, clock: Clock) -> None:
+    def __init__(self, scheduler: Scheduler, clock: Clock, on_cluster: OnCluster | None = None) -> None:
+        """Prepare the page. Without `on_cluster`, its commands act on the reader's current context."""
+        self._on_cluster = on_cluster
         self._scheduler = scheduler
         self._clock = clock
         # The loop's default executor must stay free, because the API client resolves host names in it.
@@ -40,12 +45,26 @@ class LivePage:
         for view_class in VIEWS:
             pages[view_class.path] = partial(self._page, view_class)
             pages[f"/ui/events/{view_class.name}"] = partial(self._events, view_class)
+        pages[OTHER_PATHS] = self._unknown_page
         return pages
 
     async def _page(self, view_class: type[View], query: Mapping[str, str]) -> PageContent:
         runtimes = self._scheduler.engine.cache.runtimes()
-        view = view_class(self._scheduler, query)
+        try:
+            view = view_class(self._scheduler, query)
+        except InputError as error:
+            way_back = link(view_class.path, **view_class.valid_part(query))
+            raise await self._error(400, str(error), way_back, "Show the page without it.") from error
         return await self._render(view, "live_page", runtimes=runtimes), "text/html"
+
+    async def _unknown_page(self, _: Mapping[str, str]) -> PageContent:
+        raise await self._error(404, "There is no page at this address", "/", "Show the waiting Runs.")
+
+    async def _error(self, status: int, problem: str, way_back: str, label: str) -> HtmlPageError:
+        """Return an error whose page has a link with this address and label, and links to the views."""
+        page = partial(render, "problem", views=VIEWS, problem=problem, way_back=way_back, label=label)
+        html = await asyncio.get_running_loop().run_in_executor(self._renderer, page)
+        return HtmlPageError(status, problem, html)
 
     def _events(self, view_class: type[View], query: Mapping[str, str]) -> PageContent:
         return self._updates(view_class(self._scheduler, query)), "text/event-stream"
@@ -73,6 +92,8 @@ class LivePage:
             "views": VIEWS,
             "filters": view.filters,
             "now": now.wall,
+            "knows_cluster": self._on_cluster is not None,
+            "on_cluster": self._on_cluster or str,
             "version": __version__,
             "deciding": scheduler.deciding,
             "server_unavailable": scheduler.server_unavailable,

@@ -65,6 +65,11 @@ class View(ABC):
         page = query.get("page", "")[:9]
         self.page = max(int(page), 1) if page.isdecimal() else 1
 
+    @classmethod
+    def valid_part(cls, query: Mapping[str, str]) -> dict[str, str]:
+        """Return a query without its unknown choices."""
+        return {name: value for name, value in query.items() if value in cls.choices.get(name, [value])}
+
     def _split_qualified_names(self) -> None:
         """Let each field for a name take `NAMESPACE/NAME`, which is how the page shows Runtimes and Runs."""
         self.filters["namespace"] = self.filters["namespace"].partition("/")[0].strip()
