@@ -12,6 +12,7 @@ RUN --mount=type=bind,source=requirements.txt,target=/mnt/requirements.txt \
     --mount=type=bind,source=wheels,target=/mnt/wheels \
     pip install --target /plugins --require-hashes --no-deps --only-binary :all: --no-cache-dir \
       --no-index --find-links /mnt/wheels --requirement /mnt/requirements.txt \
+    && pip check \
     && kruntimes plugins list
 
 FROM scratch

@@ -12,5 +12,6 @@ RUN --mount=type=bind,source=requirements.txt,target=/mnt/requirements.txt \
     --mount=type=bind,source=wheels,target=/mnt/wheels \
     pip --python /opt/kruntimes install --require-hashes --no-deps --only-binary :all: --no-cache-dir \
       --no-index --find-links /mnt/wheels --requirement /mnt/requirements.txt \
+    && pip check \
     && kruntimes plugins list
 USER 65532:65532

@@ -59,6 +59,11 @@ def test_nothing_is_installed_without_a_hash_or_from_source(path: Path) -> None:
         assert not re.search(r"\b(apt-get|apk|curl|wget|gcc|make|sudo)\b", one.value)
 
 
+@pytest.mark.parametrize("path", EXAMPLES, ids=lambda path: path.name)
+def test_an_example_checks_the_requirements_that_its_installation_ignores(path: Path) -> None:
+    assert re.search(r" install .*&& pip check\b", commands(path)[-1].value)
+
+
 @pytest.mark.parametrize("path", [HOST, DERIVED], ids=lambda path: path.name)
 def test_the_image_runs_as_a_numeric_non_root_user(path: Path) -> None:
     *_, last = stages(path)

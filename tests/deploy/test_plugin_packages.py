@@ -134,6 +134,20 @@ def test_an_example_builds_with_a_list_that_has_another_version_of_a_package_of_
     assert any(built.root.rglob("tzdata-1.0.dist-info"))
 
 
+@pytest.mark.parametrize("example", ["with-plugins", "plugins-volume"])
+def test_an_unmet_requirement_fails_the_build_of_an_example(
+    example: str, image: Image, tmp_path: Path
+) -> None:
+    context = tmp_path / "context"
+    context.mkdir()
+    wheel = write_wheel(context / "wheels", "library", "1.0", "kubernetes<37")
+    digest = hashlib.sha256(wheel.read_bytes()).hexdigest()
+    (context / "requirements.txt").write_text(f"library==1.0 --hash=sha256:{digest}\n")
+    builder = Builder(context, tmp_path / "root", {"HOST_IMAGE": HOST}, {HOST: image})
+    with pytest.raises(BuildError, match="has requirement kubernetes<37"):
+        builder.build(DEPLOY / "examples" / f"{example}.Dockerfile")
+
+
 def test_an_init_container_that_is_run_again_does_the_same(pod: Image, wheels: Wheels) -> None:
     rendered = at_start(wheels.requirements)
     start(rendered, pod, wheels)

@@ -17,7 +17,7 @@ from kruntimes_core.cluster.client.oidc import oidc_login
 from kruntimes_core.cluster.client.tls import REREAD_TICKS, RotatingTls, TlsSettings, read_regular_file
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.engine.clock import SECOND
-from kruntimes_core.model.messages import InputError
+from kruntimes_core.model.messages import PIP_CHECK, InputError
 
 _EARLY = timedelta(minutes=5)
 """How long before they expire credentials are fetched again, every `_EARLY_TICKS`."""
@@ -191,7 +191,7 @@ async def _configuration(context: Context) -> Any:
     except RuntimeError as error:  # it looks for the home folder of the user
         raise InputError("this user has no home folder: set HOME") from error
     except ImportError as error:  # the installation of a plugin may have replaced it with an old version
-        advice = "install the version that kruntimes-core requires, which `kruntimes plugins list` reports"
+        advice = f"{PIP_CHECK}, and install the version that it asks for"
         raise InputError(f"the package kubernetes cannot be imported ({error}): {advice}") from error
 
     def entry(kind: str, fields: Mapping[str, Any]) -> list[dict[str, Any]]:

@@ -457,7 +457,7 @@ def test_an_official_client_that_is_too_old_is_an_error_with_advice(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(sys.modules, "kubernetes.aio.client", None)
-    with pytest.raises(InputError, match="install the version that kruntimes-core requires"):
+    with pytest.raises(InputError, match=r"run `pip check` .*, and install the version that it asks for$"):
         by_kubeconfig(kubeconfig(tmp_path))
 
 
