@@ -179,7 +179,7 @@ networkPolicy:
   metricsFrom: []
   # The ports of the API server, also those behind its Service.
   apiServerPorts: [443, 6443]
-  # The addresses of the API server and its Service, as CIDR. Empty: any address. With Cilium, read docs/operate/install.md first.
+  # The addresses of the API server and its Service, as CIDR. Empty: any address. With Cilium, read docs/reference/scheduler.md first.
   apiServerCIDRs: []
   # Other connections that the scheduler and the guard may open, as NetworkPolicyEgressRule: for example to a package index, or a proxy.
   extraEgress: []
