@@ -46,7 +46,7 @@ def count_clauses(
         yield f"{counted(starting.pods, 'starting Pod')} should take {counted(starting.runs, 'waiting Run')}"
     if to_add.pods:
         runs = counted(to_add.runs, "other Run" if starting.runs else "waiting Run")
-        yield f"{counted(to_add.pods, 'more Pod')} like {new.like} would start {runs}{new.with_warm_up}"
+        yield f"{counted(to_add.pods, 'more Pod')}{new.like_model} would start {runs}{new.with_warm_up}"
     if not finished and to_add.pods:
         yield "this is an estimate, because the queue is very long"
     elif not finished:
@@ -56,7 +56,7 @@ def count_clauses(
     elif unplaced and (to_add.pods or starting.runs):
         yield f"{counted(unplaced, 'other Run')} would still wait for something else"
     elif unplaced:
-        yield f"adding Pods like {new.like} does not help the waiting Runs"
+        yield f"adding Pods{new.like_model} does not help the waiting Runs"
     elif finished and not to_add.pods:
         yield "it needs no more Pods"
 

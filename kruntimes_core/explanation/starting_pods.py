@@ -13,7 +13,7 @@ from kruntimes_core.explanation.node_loads import joining_its_node
 from kruntimes_core.explanation.replay import QueueTooLongError, Replay, Replays
 from kruntimes_core.explanation.survey import in_time
 from kruntimes_core.framework.profile import PluginError
-from kruntimes_core.model.pod import Unavailability, is_leaving
+from kruntimes_core.model.pod import has_broken_down, is_leaving
 from kruntimes_core.model.snapshot import Snapshot
 from kruntimes_core.model.steps import Steps
 
@@ -22,12 +22,11 @@ _LONGEST_START_SECONDS = 600
 
 
 def starting_pods(snapshot: Snapshot) -> list[str]:
-    """Return the sorted names of the young, idle Pods that only have to become ready to take Runs."""
+    """Return the sorted names of the young, idle Pods that only have to become ready for the first time."""
     return sorted(
         pod.name
         for pod in snapshot.pods.values()
-        if pod.unavailable not in (None, Unavailability.HEARTBEAT_STALE)
-        and not (is_leaving(pod) or pod.drained or pod.usage)
+        if not (pod.available or has_broken_down(pod) or is_leaving(pod) or pod.drained or pod.usage)
         and pod.created is not None
         and (snapshot.now - pod.created).total_seconds() < _LONGEST_START_SECONDS
     )

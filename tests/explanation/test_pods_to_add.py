@@ -8,6 +8,7 @@ from harness import SteppedScheduler
 from kruntimes_core import Reject
 from kruntimes_core.explanation import missing_pods, replay, starting_pods
 from kruntimes_core.model.metadata import UNSCHEDULABLE
+from kruntimes_core.testing.harness import PODS
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of, supplied_plugins
 from tests.explanation.asking import ask, helps, run_for
 from tests.explanation.untidy import add_pod, advised_pods, check_asking_twice, counted_pods, used_up
@@ -88,6 +89,47 @@ def test_an_unready_pod_with_runs_is_not_starting():
     scheduler.ready("young", False)
     scheduler.settle()
     assert "starting" not in str(ask(scheduler))
+
+
+@pytest.mark.parametrize("failure", ["unready", "silent"])
+def test_a_pod_that_was_ready_and_has_failed_is_neither_starting_nor_copied(failure):
+    scheduler = full_pods(pods=1, waiting=1)
+    scheduler.end("r", phase="Cancelled")
+    for name in ("a-young", "b-young"):  # Their names and their number would both make them the model.
+        add_pod(scheduler, name, runs=1, node="other")
+        scheduler.silence(name)
+    scheduler.advance(5)
+    for name in ("a-young", "b-young"):
+        scheduler.ready(name, failure != "unready")
+    scheduler.advance(20)
+    scheduler.run("late")
+    run_for(scheduler, 60)
+    answer = ask(scheduler, "late")
+    assert "starting" not in str(answer)
+    assert answer["missingPods"]["text"] == "1 more Pod like py-0 would start 1 waiting Run"
+    assert [text for text in helps(answer) if " like " in text] == [
+        "the fleet: one more Pod like py-0 starts"
+    ]
+
+
+def test_the_only_pod_is_not_called_a_model_after_it_has_failed(scheduler):
+    add_pod(scheduler, "py-0", runs=1)
+    scheduler.advance(5)
+    scheduler.ready("py-0", False)
+    scheduler.run("r")
+    scheduler.settle()
+    answer = ask(scheduler)
+    assert answer["explanation"]["actions"][0]["text"] == "Find out why py-0 is not ready:"
+    assert answer["missingPods"]["text"] == "1 more Pod would start 1 waiting Run"
+    assert "the fleet: one more Pod starts" in helps(answer)
+
+
+def test_a_pod_is_still_starting_if_its_first_heartbeat_comes_before_it_is_ready():
+    scheduler = full_pods(waiting=1)
+    add_pod(scheduler, "young", state="Pending", runs=1, node="good")
+    scheduler.server.change(PODS, "team-a", "young", {"status": {"phase": "Running"}})
+    scheduler.advance(20)
+    assert ask(scheduler)["missingPods"]["text"].startswith("1 starting Pod should take 1 waiting Run")
 
 
 @pytest.mark.parametrize(("starting", "advised"), [(0, 3), (1, 2), (3, 0), (4, 0)])

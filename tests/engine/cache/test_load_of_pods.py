@@ -25,7 +25,7 @@ def test_adding_allocations_to_a_pod_keeps_every_other_field() -> None:
         capacity={"runs": 7},
         unavailable=Unavailability.NOT_READY,
     )
-    pod = replace(pod, _ended=True, _failures=Failures(8, 8), _node_load=NO_NODE)
+    pod = replace(pod, _ended=True, _was_ready=True, _failures=Failures(8, 8), _node_load=NO_NODE)
     default = RuntimePod(namespace="", name="", uid="", runtime="")
     carried = ("usage", "targets", "runs", "latest_ends")
     named = [field.name for field in fields(RuntimePod) if field.name not in carried]
