@@ -15,7 +15,8 @@ from statistics import fmean
 from kruntimes_core.engine.cache import Allocation
 from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.decisions import INSUFFICIENT_CAPACITY
-from kruntimes_core.explanation.backlog import Backlog
+from kruntimes_core.engine.scheduling_queue.queue_sort import urgency_of
+from kruntimes_core.explanation.backlog import Backlog, Waiter
 from kruntimes_core.explanation.changes import FreeLimit, Situation, carried
 from kruntimes_core.explanation.question import DELETION_DUE_SECONDS, Question, age_order, on_pods
 from kruntimes_core.explanation.seats import keeping_out
@@ -28,7 +29,7 @@ from kruntimes_core.framework.runtime import Held, HoldsView, InvalidRunResult, 
 from kruntimes_core.model.active_runs import Stay, never_ends
 from kruntimes_core.model.hold import queued_resources
 from kruntimes_core.model.metadata import DRAIN_MARK, SCALE_MARK, is_retired
-from kruntimes_core.model.pod import RuntimePod, Unavailability, fits, offers_capacity
+from kruntimes_core.model.pod import Capacity, RuntimePod, Unavailability, fits, offers_capacity
 from kruntimes_core.model.run import Run
 from kruntimes_core.model.snapshot import named_workspace
 from kruntimes_core.model.steps import Steps
@@ -100,10 +101,12 @@ class Obstacles:
     holds_enabled: bool = False
     long_queue: bool = False
     """There is no estimate, and the Runs ahead will probably take long."""
-    later_first: int = 0
-    """How many of the Runs that start before it in a replay are behind it in the queue."""
     urgent_ahead: int = 0
-    """See `Question`."""
+    """How many urgent Runs are before it in the queue and would start first, whatever they request."""
+    tenant_ahead: int = 0
+    """The same for the other Runs of its tenant. If no plugin orders tenants, all Runs have one tenant."""
+    others_ahead: int = 0
+    """The same for the remaining Runs."""
     kept_for: str | None = None
     """The name of the urgent Run that keeps seats which it needs, or "" if that is of another namespace."""
     keeps_seats: bool = False
@@ -151,10 +154,16 @@ class ObstacleSearch:
         if survey.admission.rejection:
             limiting_plugin, _ = survey.admission.rejection
             self._other_rules.discard(limiting_plugin.name)
+        self._capacity_rules = {
+            plugin.name
+            for plugin in surveyor.profile.plugins
+            if CAPACITY in plugin.provides or "postfilter" in plugin.hooks
+        }
         self._allocations: Sequence[Allocation] = ()
         self._runs_on: dict[str, list[Allocation]] = {}
         self._possible_pods: list[RuntimePod] = []
         """The Pods on which the Run could start if the Runs there ended."""
+        self._possible_sizes: set[Capacity] = set()
         self._refusing_pods: list[RuntimePod] = []
         """The Pods with Runs that another rule rejects. That rule may depend on those Runs."""
         self._rejected_by_other_rule = False
@@ -181,8 +190,8 @@ class ObstacleSearch:
         if self._rejected_by_other_rule:
             self._obstacles.elsewhere = yield from targets_elsewhere(self._situation, self._allocations)
         earlier, later = yield from self._split_by_position(set(first or ()))
-        yield from self._count_later_ahead(None if first is None else set(first))
-        self._obstacles.later_first = len(later)
+        self._possible_sizes = {pod.capacity for pod in self._possible_pods}
+        yield from self._count_ahead(None if first is None else set(first))
         # If a Pod will soon take the Run although no Run ends, then no active Run is in its way.
         needs_runs_to_end = opens_at is None or opens_at - self._now > _SOON
         try:
@@ -290,30 +299,51 @@ class ObstacleSearch:
                 yield
         return earlier, later
 
-    def _count_later_ahead(self, first: set[str] | None) -> Steps[None]:
-        """Record how many Runs the queue's plugin has put before the Run, although they arrived after it.
+    def _count_ahead(self, first: set[str] | None) -> Steps[None]:
+        """Record how many of the Runs that compete with this one are before it, whatever they request.
 
         first: see `obstacles`.
         """
-        if self._question.queue_plugin is None or self._backlog.own is None:
-            return
-        own_position, own = self._backlog.own
+        obstacles = self._obstacles
+        own = self._backlog.own
+        holders = {held.hold.run.uid for held in self._backlog.standing.holds}
         tenant_of = ProfileDependencies.of(self._surveyor.profile).group_of
-        capacities = {pod.capacity for pod in self._possible_pods}
         for line in self._backlog.lines:
             yield
             _, head = line[0]
-            if tenant_of(head.run) != tenant_of(own.run):
-                continue  # The order between tenants comes from their shares, and not from this plugin.
-            # Without a replay, assume that Runs compete if they wait for one plugin and fit the same Pods.
-            fits_same_pods = any(fits(capacity, {}, head.run.request) for capacity in capacities)
-            line_competes = head.blocked_by == own.blocked_by and fits_same_pods
+            if first is None and not self._seems_to_compete(head):
+                continue
+            same_tenant = tenant_of(head.run) == tenant_of(self._run)
             for position, other in line:
-                competes = line_competes if first is None else other.run.name in first
-                in_backoff = other.due is not None
-                if competes and position < own_position and other.arrival > own.arrival and not in_backoff:
-                    self._obstacles.later_ahead += 1
                 yield
+                competes = other.due is None if first is None else other.run.name in first
+                is_before = own is None or position < own[0]
+                if not competes or not (is_before or other.run.uid in holders):
+                    continue
+                if urgency_of(other.order):
+                    obstacles.urgent_ahead += 1
+                elif same_tenant:
+                    obstacles.tenant_ahead += 1
+                else:
+                    obstacles.others_ahead += 1
+                # The order between tenants comes from their shares, and not from the queue's plugin.
+                if own and is_before and same_tenant and other.due is None and other.arrival > own[1].arrival:
+                    obstacles.later_ahead += 1
+
+    def _seems_to_compete(self, other: Waiter) -> bool:
+        """Return whether a Run fits the same Pods and waits for the same thing. This replaces a replay."""
+        if self._backlog.own is None:
+            return False
+        _, own = self._backlog.own
+        if not any(fits(capacity, {}, other.run.request) for capacity in self._possible_sizes):
+            return False
+        admission = self._survey.admission
+        if admission.rejection and admission.reads:
+            return FreeLimit((), frozenset(admission.reads)).covers(other.run)
+        # One Run may be told of full Pods and the next of a hold, although both wait for capacity.
+        return (
+            other.blocked_by == own.blocked_by or {own.blocked_by, other.blocked_by} <= self._capacity_rules
+        )
 
     # Runs that stay
 

@@ -212,3 +212,14 @@ def test_a_run_that_is_too_large_is_not_told_to_wait_for_a_stateful_admit(profil
     summary = ask(scheduler)["summary"]
     assert "which is more than a Pod of Runtime py has. Waiting does not help." in summary
     assert "matlab" not in summary
+
+
+@pytest.mark.parametrize("refusing", ["admit", "reserve"])
+def test_a_stale_heartbeat_is_reported_beside_a_rate_limit(profiles: Profiles, refusing: str) -> None:
+    hooks: dict[str, Any] = {"reserve": lambda now: None, refusing: lambda now: Reject("RateLimited")}
+    scheduler, _ = scheduler_with(profiles, fake_plugin("Rate", reasons=["RateLimited"], **hooks))
+    scheduler.silence("b")
+    scheduler.advance(20)
+    scheduler.run("r")
+    scheduler.settle()
+    assert "waiting for RateLimited. The last heartbeat of b is dated 20s ago." in ask(scheduler)["summary"]

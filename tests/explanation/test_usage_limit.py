@@ -6,6 +6,7 @@ from harness import SteppedScheduler
 from kruntimes_core import Reject
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 from tests.explanation.asking import ask
+from tests.explanation.obstacles import with_plugins
 
 
 def advice(profiles, admit, *active, **declared):
@@ -40,3 +41,39 @@ def test_the_runs_that_use_the_seats_are_awaited(profiles, active):
 def test_nothing_is_claimed_about_what_a_stateful_plugin_counts(profiles):
     expected = "Wait for the plugin Seats, which decides by its own state."
     assert advice(profiles, seats(free=0), stateful=True) == expected
+
+
+def fair_share(limits):
+    return f"{{name: FairShare, arguments: {{limits: {{y: {limits}}}}}}}"
+
+
+def quota(team="{}", licence="{}"):
+    return f"{{name: Quota, arguments: {{limits: {{team: {{ml: {team}}}, licence: {{x: {licence}}}}}}}}}"
+
+
+@pytest.mark.parametrize(
+    ("plugins", "expected"),
+    [
+        (
+            [fair_share("{cpu: 2}"), quota(team="{cpu: 3}")],
+            "both limits that the Run alone exceeds: the limit 2 of cpu for tenant=y in the plugin FairShare,"
+            " and the limit 3 of cpu for team=ml in the plugin Quota",
+        ),
+        (
+            [quota(team="{cpu: 3, runs: 1}", licence="{cpu: 1}")],
+            "all 3 limits that the Run alone exceeds: the limit 3 of cpu for team=ml in the plugin Quota,"
+            " the limit 1 of runs for team=ml in the plugin Quota,"
+            " and the limit 1 of cpu for licence=x in the plugin Quota",
+        ),
+        (
+            [fair_share("{cpu: 2}"), quota(team="{cpu: 4}")],
+            "the limit of the tenant y in the plugin FairShare",
+        ),
+    ],
+    ids=["two plugins", "one plugin", "one limit"],
+)
+def test_each_limit_that_blocks_a_run_for_good_is_to_be_raised(plugins, expected):
+    scheduler = with_plugins(", ".join(plugins))
+    scheduler.run("r", requests={"cpu": 4, "runs": 2}, labels={"tenant": "y", "team": "ml", "licence": "x"})
+    scheduler.settle()
+    assert ask(scheduler)["explanation"]["actions"][0]["text"] == f"Ask an operator to raise {expected}."

@@ -226,7 +226,7 @@ def check_rejection(plugin: ActivePlugin, result: Any, hook: str = "filter") -> 
         retry_at,
         result.pinned_elsewhere,
         permanent=result.permanent,
-        _limit=result._limit,
+        _limits=result._limits,
     )
 
 
