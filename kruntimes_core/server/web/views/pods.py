@@ -54,11 +54,7 @@ class PodsView(View):
         if self.filters["pod"]:
             pods = [pod for pod in pods if pod.name == self.filters["pod"]]
         search = searchable(self.filters["search"])
-        found_runs: _RunsByPod = {}
-        if search:
-            matches = [one for one in allocations if search in f"{one.namespace}/{one.run_name}".lower()]
-            found_runs = _runs_by_pod(pods, matches) if matches else {}
-        found = self._search(pods, partial(_texts_of_pod, found_runs))
+        found = _found_pods(pods, allocations, search) if search else pods
         # These lists have plain values, as an object for each of 5,000 Pods would set off the garbage
         # collector.
         loads = _loads(found)
@@ -88,9 +84,16 @@ def _runs_by_pod(pods: Iterable[RuntimePod], allocations: Iterable[Allocation]) 
     return runs
 
 
-def _texts_of_pod(runs: _RunsByPod, pod: RuntimePod) -> list[str | None]:
-    names = runs.get((pod.namespace, pod.name), ())
-    return [*qualified(pod.namespace, pod.runtime, pod.name, *names), pod.node, pod.unavailable]
+def _found_pods(pods: list[RuntimePod], allocations: Iterable[Allocation], search: str) -> list[RuntimePod]:
+    """Return the Pods that have the search in their text, or in the name of one of their Runs."""
+    matches = [one for one in allocations if search in f"{one.namespace}/{one.run_name}".lower()]
+    runs = _runs_by_pod(pods, matches) if matches else {}
+    return [pod for pod in pods if search in _text_of_pod(pod).lower() or (pod.namespace, pod.name) in runs]
+
+
+def _text_of_pod(pod: RuntimePod) -> str:
+    namespace = pod.namespace
+    return f"{namespace}/{pod.runtime}\n{namespace}/{pod.name}\n{pod.node or ''}\n{pod.unavailable or ''}"
 
 
 def _found_first(pod: RuntimePod, runs: _RunsByPod, search: str) -> list[str]:
