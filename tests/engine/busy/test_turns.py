@@ -348,6 +348,29 @@ def test_placements_get_most_of_the_time_beside_retries_in_vain_but_not_all():
     assert 75 <= len(scheduler.bound_at) <= 92
 
 
+@pytest.mark.parametrize("end", ["catching up", "a reload"])
+def test_a_namespace_does_not_pay_for_a_slow_plan_after(end):
+    def profiles():
+        plugin = fake_plugin(prefilter=lambda labels: "slow" in labels, admit=lambda state: spend(state))
+        return with_supplied(plugin)
+
+    scheduler = BusyScheduler(profiles())
+    add_lane(scheduler, "first", "slow", 1, labels={"slow": "yes"})
+    if end == "a reload":
+        add_lane(scheduler, "second", "js", 20)
+    scheduler.until(1.025)
+    scheduler.delete("first.slow-0", "first")
+    if end == "a reload":
+        scheduler.engine.reload(profiles(), scheduler.now)
+    for namespace in ("first", "second"):
+        add_lane(scheduler, namespace, "py", 30)
+    scheduler.plans.clear()
+
+    scheduler.advance(0.3)
+
+    assert plans_by_prefix(scheduler, ".")["first"] >= 12
+
+
 def test_a_namespace_saves_up_no_time_while_it_has_no_work():
     scheduler = BusyScheduler(with_supplied())
     add_backlog(scheduler, "first", 60)
