@@ -1,4 +1,4 @@
-"""The reference of the live bench matches the code: its JSON and its placeholders."""
+"""The reference of the live bench matches the code: its JSON, its rules and its placeholders."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from kruntimes_core.bench.live.load import BenchLoad
 from kruntimes_core.bench.live.results import Results, RoundResult
 from kruntimes_core.bench.live.scheduler import PLACEHOLDERS
 from kruntimes_core.cli.bench.report import ROWS
+from kruntimes_core.fake_cluster.invariants import Invariant
 from tests.docs.pages import first_column, page
 
 DOCUMENT = page("docs/reference/formats.md")
@@ -60,6 +61,10 @@ def test_the_documented_keys_match_the_json_of_the_bench(document: dict[str, Any
     assert set(ROWS) <= set(round_)
     named = re.findall(r"`(\w+)`", DOCUMENT.section("Bench").partition("\n###")[0])
     assert {"passed", "summary"} <= set(named) <= {*document, *document["summary"]["perSecond"]}
+
+
+def test_the_documented_placement_rules_match_the_invariants_in_the_code() -> None:
+    assert first_column(HOW_TO.section("Rules of placement")) == [rule.value for rule in Invariant]
 
 
 @pytest.mark.parametrize("name", PLACEHOLDERS)

@@ -11,7 +11,7 @@ from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.main import main
 from kruntimes_core.engine.decisions import Outcome
 from kruntimes_core.framework.configuration import ActivationState
-from reference.commands import OPTIONS_ONLY_IN_HELP, contexts
+from reference.commands import contexts
 from tests.docs.pages import ROOT, first_column, page, rows
 
 COMMAND = page("docs/reference/cli.md")
@@ -61,7 +61,7 @@ def test_the_documented_reasons_of_the_scheduler_appear_in_its_code() -> None:
 
 def test_each_option_is_explained_in_its_commands_section_or_where_that_refers() -> None:
     for context in contexts():
-        if tuple(context.command_path.split()[1:]) in {("scheduler",), *OPTIONS_ONLY_IN_HELP}:
+        if context.info_name == "scheduler":
             continue
         section = COMMAND.section(context.command_path)
         explained = first_column(section)

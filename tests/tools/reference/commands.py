@@ -22,8 +22,6 @@ _COMMON_FROM_COMMANDS = 5
 """An option is explained only once if this many commands have it with the same help text."""
 _SIMILAR_COMMANDS = {("compare",): "simulate", ("plan",): "why", ("queue",): "why", ("quota",): "queue"}
 """Commands that share many options with an earlier one, whose section explains them."""
-OPTIONS_ONLY_IN_HELP = {("bench",), ("bench", "engine"), ("guard",)}
-"""Commands that few users run themselves: two measure the scheduler, and the chart starts the third."""
 
 
 def contexts(parent: click.Context | None = None) -> Iterator[click.Context]:
@@ -42,8 +40,6 @@ def command(*words: str) -> str:
     """The usage, description and options of `kruntimes WORDS`."""
     context = _context(words)
     found = context.command
-    if words in OPTIONS_ONLY_IN_HELP:
-        return paragraphs(_description(found), f"`{context.command_path} --help` lists the options.")
     own = _options(context)
     references = []
     for link, explained in _explained_elsewhere(words).items():

@@ -8,8 +8,6 @@ from kruntimes_core.framework.configuration import SUPPLIED
 from reference.markup import paragraphs
 
 _PLUGINS = Path(__file__).parents[3] / "plugins"
-_WAITING_MESSAGES = re.compile(r"(?:## Reasons\n\n)?\| reason \| waiting for \|\n(?:\|.*\n)+\n?")
-"""The table that `plugins info` prints. Another page lists each reason with what helps."""
 
 
 def plugin_readmes(which: str) -> str:
@@ -28,6 +26,6 @@ def _plugin_name(folder: Path) -> str:
 def _section(name: str, folder: Path) -> str:
     # The first line is the title, and the last one leads to this page.
     text = "\n".join((folder / "README.md").read_text().splitlines()[1:-1])
-    text = _WAITING_MESSAGES.sub("", text).replace("](../../docs/", "](../")
+    text = text.replace("](../../docs/", "](../")
     lowered = re.sub(r"^##", "####", text.strip(), flags=re.MULTILINE)
     return paragraphs(f"### {name}", f"Distribution: `{folder.name}`.", lowered)
