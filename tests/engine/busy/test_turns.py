@@ -362,7 +362,7 @@ def test_a_namespace_does_not_pay_for_a_slow_plan_after(end):
     scheduler.delete("first.slow-0", "first")
     if end == "a reload":
         scheduler.engine.reload(profiles(), scheduler.now)
-    for namespace in ("first", "second"):
+    for namespace in ("second", "first"):
         add_lane(scheduler, namespace, "py", 30)
     scheduler.plans.clear()
 
