@@ -455,6 +455,34 @@ def test_after_a_slow_call_a_profile_also_waits_for_the_work_that_another_has_be
     assert scheduler.plans["slow.js-1"] == 1
 
 
+def test_a_busy_profile_gets_no_further_plan_when_its_lane_has_a_turn_for_a_key():
+    order = active_plugin("PrioritySort")
+    refusing = fake_plugin(reasons=["Refused"], reserve=lambda pod: Reject("Refused"))
+    scheduler = BusyScheduler(two_profiles([order], [order, refusing]), plan_seconds=0.005)
+    scheduler.pool("j", pods=30, runtime="js")
+    scheduler.submit("refused", runtime="js")
+    add_lane(scheduler, "other", "js", 40)
+    scheduler.later(0.002, lambda: add_lane(scheduler, "other", "py", 60))
+    scheduler.stream("new", per_second=100, seconds=0.2, runtime="js")
+
+    scheduler.until(0.2)  # the driver fails if a profile gets two pieces of work at once
+
+    assert scheduler.plans["refused"] > 10
+
+
+def test_a_run_waits_for_its_key_while_the_profile_that_gives_the_keys_is_busy():
+    order = [active_plugin("PrioritySort")]
+    scheduler = BusyScheduler(two_profiles(order, order))
+    add_lane(scheduler, NAMESPACE, "py", 1)
+    scheduler.advance(PLAN_SECONDS / 2)
+
+    add_lane(scheduler, NAMESPACE, "js", 1)
+    scheduler.settle()
+    assert scheduler.busy == {"default"}
+    scheduler.until_idle()
+    assert scheduler.plans.total() == 2
+
+
 def test_a_profile_with_a_long_call_goes_on_at_once_if_no_other_has_work():
     scheduler = beside_a_long_call(2)
 
