@@ -1,6 +1,6 @@
 """What operators look up about Events is what the code sends."""
 
-from kruntimes_core.cluster.event_recorder.event import CONTROLLER, EventOutcome, EventReason, Lane
+from kruntimes_core.cluster.event_recorder.event import CONTROLLER, EventLane, EventOutcome, EventReason
 from tests.docs.pages import first_column, page, rows
 
 EVENTS = page("docs/reference/metrics-and-events.md")
@@ -20,4 +20,4 @@ def test_the_outcomes_are_those_that_are_counted() -> None:
 
 
 def test_every_event_lane_is_documented_under_event_metrics() -> None:
-    assert all(f"`{lane.value}`" in EVENTS.section("Event metrics") for lane in Lane)
+    assert all(f"`{lane.value}`" in EVENTS.section("Event metrics") for lane in EventLane)

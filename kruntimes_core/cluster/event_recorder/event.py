@@ -94,7 +94,7 @@ class EventOutcome(StrEnum):
     """It was not sent: too many wait, it was tried too often, or this scheduler no longer decides."""
 
 
-class Lane(StrEnum):
+class EventLane(StrEnum):
     """Where an Event waits to be sent; a label of `kruntimes_scheduler_event_queue_length`."""
 
     AT_ONCE = "at_once"

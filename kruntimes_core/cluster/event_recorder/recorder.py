@@ -30,7 +30,13 @@ from kruntimes_core.cluster.client.lasting_refusal import RefusalTimer
 from kruntimes_core.cluster.client.resources import EVENTS
 from kruntimes_core.cluster.client.transport import Call, Gate, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock, RetryBackoff, TimeSlices
-from kruntimes_core.cluster.event_recorder.event import EventContent, EventOutcome, EventReason, Lane, series
+from kruntimes_core.cluster.event_recorder.event import (
+    EventContent,
+    EventLane,
+    EventOutcome,
+    EventReason,
+    series,
+)
 from kruntimes_core.cluster.event_recorder.event_correlator import (
     CorrelatedEvent,
     EndingNamespaces,
@@ -60,7 +66,7 @@ class QueuedEvent:
     """An Event to send. `shared` is its cause, if that cause may end before the Event is sent."""
 
     content: EventContent
-    lane: Lane
+    lane: EventLane
     shared: SharedCause | None = None
     tries: int = 0
 
@@ -83,19 +89,24 @@ class EventQueue:
         """
         self._conditions = conditions
         self._evaluate = evaluate
-        self._queues: dict[Lane, deque[QueuedEvent]] = {Lane.AT_ONCE: deque(), Lane.PLACEMENTS: deque()}
-        self._urgent = deque([partial(self._pop_lane, Lane.AT_ONCE), partial(self._pop_cause, urgent=True)])
+        self._queues: dict[EventLane, deque[QueuedEvent]] = {
+            EventLane.AT_ONCE: deque(),
+            EventLane.PLACEMENTS: deque(),
+        }
+        self._urgent = deque(
+            [partial(self._pop_lane, EventLane.AT_ONCE), partial(self._pop_cause, urgent=True)]
+        )
         self._others = deque(
-            [partial(self._pop_cause, urgent=False), partial(self._pop_lane, Lane.PLACEMENTS)]
+            [partial(self._pop_cause, urgent=False), partial(self._pop_lane, EventLane.PLACEMENTS)]
         )
 
     @property
-    def lengths(self) -> dict[Lane, int]:
+    def lengths(self) -> dict[EventLane, int]:
         """The number of entries in each lane."""
         queued = {lane: len(queue) for lane, queue in self._queues.items()}
-        return {Lane.LASTING: len(self._conditions), **queued}
+        return {EventLane.LASTING: len(self._conditions), **queued}
 
-    def add(self, lane: Lane, content: EventContent) -> bool:
+    def add(self, lane: EventLane, content: EventContent) -> bool:
         """Queue an Event. Return False, and queue nothing, if its lane is full."""
         queue = self._queues[lane]
         if len(queue) >= _MOST_QUEUED:
@@ -150,16 +161,16 @@ class EventQueue:
             case found:
                 self._conditions.end(condition.key)
                 if isinstance(found, EventContent):
-                    self._queues[Lane.AT_ONCE].append(QueuedEvent(found, Lane.AT_ONCE))
+                    self._queues[EventLane.AT_ONCE].append(QueuedEvent(found, EventLane.AT_ONCE))
 
-    def _pop_lane(self, lane: Lane) -> QueuedEvent | None:
+    def _pop_lane(self, lane: EventLane) -> QueuedEvent | None:
         queue = self._queues[lane]
         return queue.popleft() if queue else None
 
     def _pop_cause(self, *, urgent: bool) -> QueuedEvent | None:
         """Take the next cause that is due and return its Event, or None if no cause is due."""
         shared = self._conditions.take(urgent=urgent)
-        return QueuedEvent(shared.content(), Lane.LASTING, shared) if shared is not None else None
+        return QueuedEvent(shared.content(), EventLane.LASTING, shared) if shared is not None else None
 
 
 _PATCH = "application/merge-patch+json"
@@ -381,7 +392,7 @@ class EventRecorder:
         )
 
     @property
-    def lengths(self) -> dict[Lane, int]:
+    def lengths(self) -> dict[EventLane, int]:
         """The number of entries in each lane."""
         return self._queue.lengths
 
@@ -483,7 +494,7 @@ class EventRecorder:
         elif outcome is EventOutcome.FAILED and not self._queue.retry(event):
             self._dropped(event.content.reason)
 
-    def _add(self, lane: Lane, content: EventContent) -> None:
+    def _add(self, lane: EventLane, content: EventContent) -> None:
         if not self._queue.add(lane, content):
             self._dropped(content.reason)
         self._woken.set()

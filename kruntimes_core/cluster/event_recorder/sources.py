@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.event_recorder.event import (
     EventContent,
+    EventLane,
     EventReason,
-    Lane,
     pod_reference,
     reference_to_run,
     run_reference,
@@ -60,7 +60,7 @@ class EventSources:
         conditions: PendingConditions,
         clock: Clock,
         may_record: Callable[[], bool],
-        add: Callable[[Lane, EventContent], None],
+        add: Callable[[EventLane, EventContent], None],
         dropped: Callable[[EventReason], None],
         placements: bool,
     ) -> None:
@@ -119,12 +119,12 @@ class EventSources:
             note = "its runs request more than it advertises"
             related = run_reference(run) if run is not None else None
             content = EventContent(EventReason.RUNTIME_POD_OVERSOLD, pod_reference(pod), note, related)
-            self._add(Lane.AT_ONCE, content)
+            self._add(EventLane.AT_ONCE, content)
 
     def paused(self, pod: RuntimePod) -> None:
         """Queue the Event for a paused Pod. The note has no count, so that repetitions form one series."""
         note = "runs fail on it far more often than on the other pods: drain it and replace it"
-        self._add(Lane.AT_ONCE, EventContent(EventReason.RUNTIME_POD_PAUSED, pod_reference(pod), note))
+        self._add(EventLane.AT_ONCE, EventContent(EventReason.RUNTIME_POD_PAUSED, pod_reference(pod), note))
 
     def taken_back(self, write: Write) -> None:
         """Queue the Event for a stranded Run that was taken back or failed."""
@@ -132,7 +132,7 @@ class EventSources:
         note = "the assigned runtime pod went away before the run started: it will be scheduled again"
         if abandons(write):
             note = ABANDONED_MESSAGE
-        self._add(Lane.AT_ONCE, EventContent(EventReason.STRANDED_RUN, run, note))
+        self._add(EventLane.AT_ONCE, EventContent(EventReason.STRANDED_RUN, run, note))
 
     # Helpers
 
@@ -141,13 +141,13 @@ class EventSources:
         pending = write.pending
         if isinstance(pending, PendingTerminal) and pending.phase is Phase.FAILED:
             self._add(
-                Lane.AT_ONCE, _invalid_run_event(write.namespace, write.name, write.uid, pending.reason)
+                EventLane.AT_ONCE, _invalid_run_event(write.namespace, write.name, write.uid, pending.reason)
             )
         elif isinstance(pending, PendingBind) and self._placements:
             run = reference_to_run(write.namespace, write.name, write.uid)
             pod = pod_reference(pending.assumption.pod)
             scheduled = EventContent(EventReason.SCHEDULED, run, "assigned to a runtime pod", pod)
-            self._add(Lane.PLACEMENTS, scheduled)
+            self._add(EventLane.PLACEMENTS, scheduled)
 
     def _note_blocked(
         self, key: RunKey, name: str, kind: ConditionKind, refusal: str = "", server_message: str = ""

@@ -10,7 +10,7 @@ from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.cluster.client.transport import Call, NotSentError, Response
 from kruntimes_core.cluster.dry_run.comparer import DryRunSettings
-from kruntimes_core.cluster.event_recorder.event import EventOutcome, EventReason, Lane
+from kruntimes_core.cluster.event_recorder.event import EventLane, EventOutcome, EventReason
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.testing.builders import make_pod, make_run
 from tests.cluster.event_recorder.scene import AFTER, REPEAT, EventWay
@@ -143,7 +143,7 @@ async def test_losing_the_lease_drops_queued_events_but_keeps_the_series_of_a_wa
     await site.passes(3)
     leader.lease_wire.after.clear()
     await site.until(lambda: leader.scheduler.deciding, 30)
-    assert recorder.lengths[Lane.AT_ONCE] == 0
+    assert recorder.lengths[EventLane.AT_ONCE] == 0
     await site.passes(REPEAT)
     assert first.of("r1")[0]["series"]["count"] == 2
 

@@ -9,7 +9,7 @@ import pytest
 
 from harness import SteppedScheduler
 from kruntimes_core.cluster import clock
-from kruntimes_core.cluster.event_recorder.event import Lane
+from kruntimes_core.cluster.event_recorder.event import EventLane
 from kruntimes_core.cluster.event_recorder.pending_conditions import PendingConditions
 from kruntimes_core.cluster.event_recorder.recorder import EventQueue
 from kruntimes_core.cluster.event_recorder.sources import ConditionEvents
@@ -85,13 +85,13 @@ async def test_a_scheduler_that_stops_deciding_in_a_round_sends_nothing_and_keep
     await long_queue(site)
     await site.passes(AFTER - 1.5)
     recorder = recorder_of(site)
-    assert recorder.lengths[Lane.LASTING] == ROWS
+    assert recorder.lengths[EventLane.LASTING] == ROWS
     shorten_slices(monkeypatch)
     turns = count_rows_a_turn(monkeypatch)
     with monkeypatch.context() as patch:
         patch.setattr(recorder, "_may_record", lambda: len(turns) < ROWS // 2)
         await site.passes(2)
-        assert (way.calls, recorder.lengths[Lane.LASTING]) == ([], 0)
+        assert (way.calls, recorder.lengths[EventLane.LASTING]) == ([], 0)
         site.run("later", runtime="rt-0")
         await site.passes(1)
     await site.passes(1.5)
@@ -145,7 +145,7 @@ def test_runs_that_have_all_left_are_dropped_in_steps_and_get_no_event(profiles)
         scheduler.delete(f"r{number}")
     scheduler.settle()
     assert queue.look(scheduler.now)
-    assert queue.lengths[Lane.LASTING] == 9
+    assert queue.lengths[EventLane.LASTING] == 9
     assert next_event(scheduler, queue) is None
 
 

@@ -12,9 +12,9 @@ from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.event_recorder.event import (
     EventContent,
+    EventLane,
     EventOutcome,
     EventReason,
-    Lane,
     reference_to_run,
 )
 from kruntimes_core.cluster.event_recorder.event_correlator import EventCorrelator, TokenBucket
@@ -78,12 +78,12 @@ async def test_events_that_overflow_the_queue_are_dropped_and_counted(
     recorder = recorder_of(site)
     for number in range(1_300):
         recorder.sources.overcommitted(make_pod("py-0"), make_run(f"r{number:04}"))
-    assert recorder.lengths[Lane.AT_ONCE] == 1_000
+    assert recorder.lengths[EventLane.AT_ONCE] == 1_000
     assert recorder.counts[EventReason.RUNTIME_POD_OVERSOLD, EventOutcome.DROPPED] == 300
     await site.passes(4)
     told = recorder.counts[EventReason.RUNTIME_POD_OVERSOLD, EventOutcome.CREATED]
     assert told == len(way.events)
-    under_way = 1_000 - recorder.lengths[Lane.AT_ONCE] - told
+    under_way = 1_000 - recorder.lengths[EventLane.AT_ONCE] - told
     assert under_way in (0, 1)
 
 

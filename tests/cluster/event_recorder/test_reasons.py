@@ -9,7 +9,7 @@ from virtual.calls import status, target
 from virtual.scheduler_cluster import SchedulerCluster
 
 from kruntimes_core.cluster.client.transport import Call, MaybeSentError, Response
-from kruntimes_core.cluster.event_recorder.event import EventReason, Lane
+from kruntimes_core.cluster.event_recorder.event import EventLane, EventReason
 from kruntimes_core.framework.hook_results import InvalidRun
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.harness.object_tracker import PODS
@@ -117,7 +117,7 @@ def test_a_status_write_that_keeps_failing_gets_an_event(announced: Play, code: 
         site.api.faults.clear()
         await site.passes(61)
         assert site.pod_of("r1") == "py-0"
-        assert recorder_of(site).lengths[Lane.LASTING] == 0
+        assert recorder_of(site).lengths[EventLane.LASTING] == 0
 
     announced(scene)
 

@@ -12,8 +12,8 @@ from virtual.scheduler_cluster import SchedulerCluster
 from kruntimes_core.cluster.client.transport import Call, Response
 from kruntimes_core.cluster.event_recorder.event import (
     EventContent,
+    EventLane,
     EventReason,
-    Lane,
     reference_to_run,
     shared_note,
 )
@@ -400,7 +400,10 @@ def test_urgent_and_immediate_events_alternate_and_precede_all_others() -> None:
     observe(conditions, *causes)
     looked_through(queue, SECOND)
     run = reference_to_run("a", "r", "U")
-    for lane, reason in ((Lane.PLACEMENTS, EventReason.SCHEDULED), (Lane.AT_ONCE, EventReason.INVALID_RUN)):
+    for lane, reason in (
+        (EventLane.PLACEMENTS, EventReason.SCHEDULED),
+        (EventLane.AT_ONCE, EventReason.INVALID_RUN),
+    ):
         for number in range(2):
             queue.add(lane, EventContent(reason, run, str(number)))
     sent = [event.content.reason for event in iter(queue.pop, None)]
@@ -431,6 +434,6 @@ async def test_the_recorder_forgets_a_cause_when_its_runs_are_placed(
         site.pod(f"py-{number}", runtime=f"rt-{number}", runs=10)
     await site.passes(2 * AFTER)
     recorder = recorder_of(site)
-    assert recorder.lengths[Lane.LASTING] == 0
+    assert recorder.lengths[EventLane.LASTING] == 0
     assert recorder._conditions._causes == {}
     assert len(way.calls) == 3

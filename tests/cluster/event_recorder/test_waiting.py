@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from virtual.scheduler_cluster import SchedulerCluster
 
-from kruntimes_core.cluster.event_recorder.event import CONTROLLER, Lane
+from kruntimes_core.cluster.event_recorder.event import CONTROLLER, EventLane
 from kruntimes_core.testing.objects import affinity_object, term_object
 from scraping import scraped
 from tests.cluster.event_recorder.scene import AFTER, REPEAT, EventWay, recorder_of
@@ -94,7 +94,7 @@ async def test_a_deleted_run_gets_no_event(site: SchedulerCluster, way: EventWay
         site.api.oldest = 0
     await site.passes(AFTER + 2)
     assert way.calls == []
-    assert recorder_of(site).lengths[Lane.LASTING] == 0
+    assert recorder_of(site).lengths[EventLane.LASTING] == 0
 
 
 @event_scene()
