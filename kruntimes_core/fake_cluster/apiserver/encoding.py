@@ -17,7 +17,7 @@ import yaml
 
 from kruntimes_core.fake_cluster.apiserver.errors import ApiError, not_acceptable
 from kruntimes_core.fake_cluster.apiserver.kinds.strategy import Resource
-from kruntimes_core.fake_cluster.apiserver.objects import metadata_of, version_of, without
+from kruntimes_core.fake_cluster.apiserver.objects import metadata_of, without
 from kruntimes_core.fake_cluster.apiserver.storage import Stored
 from kruntimes_core.fake_cluster.apiserver.watch_cache import Event, Page
 from kruntimes_core.model.fields import ObjectDict
@@ -130,7 +130,7 @@ class Renderer:
             raise ApiError(500, "", "a single object has no list of metadata")
         if self.form is Form.METADATA:
             return encode(self._partial_metadata(stored.object))
-        return encode(self._table_of(stored))
+        return encode(self._table_of(stored, with_columns=True))
 
     def page(self, page: Page) -> bytes:
         """Encode a page of a list. Raises `ApiError` (406) if the client asked for one object's metadata."""
@@ -152,9 +152,7 @@ class Renderer:
         """Encode an event as a line of a watch. Only the `first` line of a table defines its columns."""
         if self.form is not Form.TABLE:
             return encode_event(event.type, self.one(event.stored))
-        metadata = {"resourceVersion": version_of(event.stored.object)}
-        table = self._table(metadata, [self._row(event.stored)], with_columns=first)
-        return encode_event(event.type, encode(table))
+        return encode_event(event.type, encode(self._table_of(event.stored, with_columns=first)))
 
     def bookmark(self, version: int, *, initial_end: bool = False) -> bytes:
         """Encode a bookmark as a line of a watch. With `initial_end`, it ends the initial events."""
@@ -181,8 +179,9 @@ class Renderer:
     def _partial_metadata(self, obj: ObjectDict) -> ObjectDict:
         return {"kind": Form.METADATA.value, "apiVersion": META, "metadata": metadata_of(obj)}
 
-    def _table_of(self, stored: Stored) -> ObjectDict:
-        return self._table({"resourceVersion": str(stored.version)}, [self._row(stored)], with_columns=True)
+    def _table_of(self, stored: Stored, *, with_columns: bool) -> ObjectDict:
+        metadata = {"resourceVersion": str(stored.version)}
+        return self._table(metadata, [self._row(stored)], with_columns=with_columns)
 
     def _table(self, metadata: ObjectDict, rows: Sequence[ObjectDict], *, with_columns: bool) -> ObjectDict:
         columns = [column.as_object() for column in self.resource.columns] if with_columns else None

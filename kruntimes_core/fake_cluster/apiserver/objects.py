@@ -8,8 +8,7 @@ gives out is the object itself, not a copy: copy it before you change it.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from datetime import UTC, datetime
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from kruntimes_core.model.fields import ObjectDict
@@ -46,9 +45,14 @@ def without(obj: Mapping[str, Any], *names: str) -> ObjectDict:
     return {name: value for name, value in obj.items() if name not in names}
 
 
-def micro_time(moment: datetime) -> str:
-    """Format an aware time as a MicroTime, such as `2006-01-02T15:04:05.000000Z`."""
-    return moment.astimezone(UTC).replace(tzinfo=None).isoformat(timespec="microseconds") + "Z"
+def value_at(obj: Any, steps: Iterable[str | int]) -> Any:
+    """Follow a path of field names and list indexes, and return the value at its end, or None."""
+    for step in steps:
+        if isinstance(step, int):
+            obj = obj[step] if isinstance(obj, list) and step < len(obj) else None
+        else:
+            obj = obj.get(step) if isinstance(obj, dict) else None
+    return obj
 
 
 def status_of(obj: ObjectDict) -> ObjectDict:

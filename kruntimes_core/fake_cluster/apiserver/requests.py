@@ -204,29 +204,21 @@ _COLLECTION_VERBS = {"GET": "list", "POST": "create", "DELETE": "deletecollectio
 
 @dataclass(frozen=True, slots=True)
 class RequestInfo:
-    """One request for a resource. namespace and name are empty where the path has none."""
+    """One request for a resource. `name` and `subresource` are empty where the path has none."""
 
     verb: str
     resource: Resource
-    namespace: str
+    namespace: str | None
+    """None for all namespaces, and for a cluster-scoped resource."""
     name: str
     subresource: str
-    continued: bool = False
-    """Whether it asks for a later page of a list."""
-
-    @property
-    def namespace_or_none(self) -> str | None:
-        """The namespace, or None for all namespaces and for a cluster-scoped resource."""
-        return self.namespace or None
 
 
 class PlainNotFound(Exception):  # noqa: N818 - a response, not a fault of ours
     """A 404 that is sent as plain text instead of a Status, as for an API group that is not served."""
 
 
-def request_info(
-    resources: Resources, method: str, segments: list[str], *, watch: bool, continued: bool
-) -> RequestInfo:
+def request_info(resources: Resources, method: str, segments: list[str], *, watch: bool) -> RequestInfo:
     """Find the verb, the resource and the object that a request addresses.
 
     segments: the parts of a path that begins with `api` or `apis` and goes beyond the API version.
@@ -259,7 +251,7 @@ def request_info(
     verb = _verb(resource, method, namespace, name, subresource, watch=watch)
     if watch_in_path and verb == "get":
         verb = "watch"
-    return RequestInfo(verb, resource, namespace, name, subresource, continued)
+    return RequestInfo(verb, resource, namespace or None, name, subresource)
 
 
 def _split_path(segments: list[str]) -> tuple[str, str, list[str]]:

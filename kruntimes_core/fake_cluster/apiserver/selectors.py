@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from kruntimes_core.fake_cluster.apiserver.errors import bad_request
 from kruntimes_core.fake_cluster.apiserver.metadata import problems_of_key, problems_of_value
-from kruntimes_core.fake_cluster.apiserver.objects import metadata_of
+from kruntimes_core.fake_cluster.apiserver.objects import value_at
 from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.selectors import Operator, written_requirements
 
@@ -76,17 +76,15 @@ def at(*path: str) -> ReadField:
     """Return a function that reads the field at `path` as a string, which is empty for a missing field."""
 
     def read(obj: ObjectDict) -> str:
-        value: object = obj
-        for name in path:
-            value = value.get(name) if isinstance(value, dict) else None
+        value = value_at(obj, path)
         return "" if value is None else str(value)
 
     return read
 
 
 METADATA: Readers = {
-    "metadata.name": lambda obj: metadata_of(obj).get("name", ""),
-    "metadata.namespace": lambda obj: metadata_of(obj).get("namespace", ""),
+    "metadata.name": at("metadata", "name"),
+    "metadata.namespace": at("metadata", "namespace"),
 }
 """The fields by which objects can be selected, unless their kind lists others."""
 

@@ -7,9 +7,10 @@ call it. It returns the objects of the store themselves, so copy an object befor
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
+from typing import Any
 
 from kruntimes_core.crds import crds
 from kruntimes_core.fake_cluster.apiserver.decoding import read, read_patched, warnings_of
@@ -71,6 +72,7 @@ from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.times import format_time
 
 Observer = Callable[[AcceptedWrite], None]
+_DEFAULTS = WriteOptions()
 
 
 class ApiServer:
@@ -108,15 +110,9 @@ class ApiServer:
         self.resources = Resources(builtin_resources())
         self.observers: list[Observer] = []
         """The functions that are called with each accepted write, before the client gets the response."""
-        self.validating = True
-        """Whether objects are validated. A test sets False to store objects that no API server would accept.
-        """
-        self._create_initial_objects(crds() if definitions_served is None else definitions_served)
-
-    def _create_initial_objects(self, served: Sequence[ObjectDict]) -> None:
         for name in ("default", "kube-system"):
             self.create(self.resources.named("namespaces"), None, {"metadata": {"name": name}})
-        for definition in served:
+        for definition in crds() if definitions_served is None else definitions_served:
             self.create(self.resources.named("customresourcedefinitions"), None, definition)
 
     # Reading
@@ -181,16 +177,16 @@ class ApiServer:
         self._notify_observers(AcceptedWrite(resource.plural, resource.group, "", obj, None))
         return removed
 
-    def identity(self, resource: Resource, namespace: str, metadata: ObjectDict) -> tuple[str, str]:
-        """Return a UID and a name for a new object. Generate the name if only `generateName` is given."""
+    def _new_name(self, resource: Resource, namespace: str, metadata: Mapping[str, Any]) -> str:
+        """Return the name of a new object. Generate it if only `generateName` is given."""
         name = metadata.get("name") or ""
         if not name and metadata.get("generateName"):
             # With 4,500 generated names, a collision has even odds. A kube-apiserver also tries 8 times.
             for _ in range(8):
                 name = generated(metadata["generateName"], self._random)
-                if self.table(resource).get((namespace if resource.namespaced else "", name)) is None:
+                if self.table(resource).get((namespace, name)) is None:
                     break
-        return self._uid(), name
+        return name
 
     def check_namespace(self, resource: Resource, namespace: str, name: str) -> None:
         """Check that objects can be created in a namespace. Raises `ApiError`: 404; 403 if Terminating."""
@@ -208,14 +204,9 @@ class ApiServer:
     # Creating and changing
 
     def create(
-        self,
-        resource: Resource,
-        namespace: str | None,
-        body: ObjectDict,
-        options: WriteOptions | None = None,
+        self, resource: Resource, namespace: str | None, body: ObjectDict, options: WriteOptions = _DEFAULTS
     ) -> ApiResponse:
         """Create an object. Raises `ApiError`: 400, 403, 404 (namespace), 409 (exists), 422."""
-        options = options or WriteOptions()
         namespace = namespace or ""
         if "create" not in resource.verbs:
             raise method_not_allowed()
@@ -233,14 +224,14 @@ class ApiServer:
         """Complete a decoded object with the fields that the server sets, validate it, and store it."""
         strategy = resource.strategy
         given_metadata = metadata_of(decoded.object)
-        uid, name = self.identity(resource, namespace, dict(given_metadata))
-        now = format_time(self.now())
-        metadata = metadata_of_new(given_metadata, namespace if resource.namespaced else "", uid, now, name)
+        namespace = namespace if resource.namespaced else ""
+        name = self._new_name(resource, namespace, given_metadata)
+        metadata = metadata_of_new(given_metadata, namespace, self._uid(), format_time(self.now()), name)
         obj = strategy.to_storage({**decoded.object, "metadata": metadata})
         obj = strategy.prepare_create(obj)
         warnings = (*warnings_of(decoded, options), *strategy.warnings(obj, None))
-        self._raise_if_invalid(resource, obj, strategy.problems_of_new(obj), warnings)
-        if self.table(resource).get((namespace if resource.namespaced else "", name)) is not None:
+        _raise_if_invalid(resource, obj, strategy.problems_of_new(obj), warnings)
+        if self.table(resource).get((namespace, name)) is not None:
             raise already_exists(resource.group, resource.plural, name)
         stored = self.accept(resource, "", None, obj)
         return ApiResponse(strategy.from_storage(stored.object), 201, warnings)
@@ -252,10 +243,9 @@ class ApiServer:
         name: str,
         body: ObjectDict,
         subresource: str = "",
-        options: WriteOptions | None = None,
+        options: WriteOptions = _DEFAULTS,
     ) -> ApiResponse:
         """Replace an object, or its status. Raises `ApiError`: 400, 404, 409 (stale), 422."""
-        options = options or WriteOptions()
         namespace = namespace or ""
         if "update" not in resource.verbs:
             raise method_not_allowed()
@@ -281,10 +271,9 @@ class ApiServer:
         name: str,
         patch: Patch,
         subresource: str = "",
-        options: WriteOptions | None = None,
+        options: WriteOptions = _DEFAULTS,
     ) -> ApiResponse:
         """Patch an object, or its status. Raises `ApiError`: 400, 404, 409 (stale), 415, 422."""
-        options = options or WriteOptions()
         namespace = namespace or ""
         check_patch(patch, resource.patch_types)
         old = self.stored(resource, namespace, name).object
@@ -314,7 +303,7 @@ class ApiServer:
         warnings = (*warnings_of(decoded, options), *strategy.warnings(obj, old))
         if obj == old:
             return ApiResponse(strategy.from_storage(old), 200, warnings)
-        self._raise_if_invalid(resource, obj, problems, warnings)
+        _raise_if_invalid(resource, obj, problems, warnings)
         return ApiResponse(self._store_or_remove(resource, subresource, old, obj), 200, warnings)
 
     def _store_or_remove(
@@ -329,19 +318,6 @@ class ApiServer:
         if "deletionTimestamp" in metadata_of(obj):
             self._finish_namespace(metadata_of(obj).get("namespace"))
         return resource.strategy.from_storage(kept)
-
-    def _raise_if_invalid(
-        self, resource: Resource, obj: ObjectDict, problems: Iterable[FieldError], warnings: tuple[str, ...]
-    ) -> None:
-        """Raise `ApiError` (422) if there are problems, unless validation is turned off."""
-        if not self.validating:
-            return
-        errors = list(problems)
-        if errors:
-            kind = obj.get("kind", resource.kind)
-            # A kind in two groups is validated in the first one; a custom resource reports its own group.
-            group = obj["apiVersion"].rpartition("/")[0] if resource.strategy.table != "events" else ""
-            raise invalid_object(group, kind, metadata_of(obj).get("name", ""), errors, warnings)
 
     # Deleting
 
@@ -456,7 +432,19 @@ class ApiServer:
         ]
 
 
-# Preconditions of an update
+# Checks of a write
+
+
+def _raise_if_invalid(
+    resource: Resource, obj: ObjectDict, problems: Iterable[FieldError], warnings: tuple[str, ...]
+) -> None:
+    """Raise `ApiError` (422) if there are problems."""
+    errors = list(problems)
+    if errors:
+        kind = obj.get("kind", resource.kind)
+        # A kind in two groups is validated in the first one; a custom resource reports its own group.
+        group = obj["apiVersion"].rpartition("/")[0] if resource.strategy.table != "events" else ""
+        raise invalid_object(group, kind, metadata_of(obj).get("name", ""), errors, warnings)
 
 
 def _check_uid(resource: Resource, obj: ObjectDict, old: ObjectDict) -> None:

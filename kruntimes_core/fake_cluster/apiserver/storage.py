@@ -72,10 +72,6 @@ class History:
         """Return the changes after `version`, which must not be below `forgotten`."""
         return self._changes[bisect_right(self._versions, version) :]
 
-    def forget(self, version: int) -> None:
-        """Forget all changes up to `version`, as a compaction of etcd does."""
-        self.forgotten = max(self.forgotten, version)
-
 
 HISTORY_LIMIT = 10_000
 """How many changes of each kind are kept by default. A kube-apiserver keeps a few minutes of them."""
@@ -132,7 +128,7 @@ class Table:
 class Store:
     """The tables by name; each begins empty when it is first used."""
 
-    def __init__(self, history_limit: int = HISTORY_LIMIT) -> None:
+    def __init__(self, history_limit: int) -> None:
         self._history_limit = history_limit
         self.version = 1
         """The version of the last write."""
@@ -150,10 +146,10 @@ class Store:
         self.version += 1
         return self.version
 
-    def forget(self, up_to: int | None = None) -> None:
-        """Forget the changes up to a version, by default all: old watches and lists get a 410."""
+    def forget(self) -> None:
+        """Forget all changes, as a compaction of etcd does: old watches and lists get a 410."""
         for table in self._tables.values():
-            table.history.forget(self.version if up_to is None else up_to)
+            table.history.forgotten = self.version
 
 
 def _sorted_by_key(objects: Mapping[Key, Stored]) -> list[Stored]:

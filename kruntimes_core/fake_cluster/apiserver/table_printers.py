@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
-from kruntimes_core.fake_cluster.apiserver.objects import metadata_of, spec_of, status_of
+from kruntimes_core.fake_cluster.apiserver.objects import metadata_of, spec_of, status_of, value_at
 from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.model.times import format_duration, parse_time
 
@@ -78,22 +78,12 @@ def _custom_column(entry: Mapping[str, Any]) -> PrinterColumn:
     format_cell = _CELL_FORMATTERS[entry["type"]]
     return PrinterColumn(
         entry["name"],
-        lambda obj, now: format_cell(_value_at(obj, steps), now),
+        lambda obj, now: format_cell(value_at(obj, steps), now),
         entry["type"],
         entry.get("format", ""),
         description,
         entry.get("priority", 0),
     )
-
-
-def _value_at(obj: Any, steps: list[str | int]) -> Any:
-    """Follow a path of field names and list indexes, and return the value at its end, or None."""
-    for step in steps:
-        if isinstance(step, int):
-            obj = obj[step] if isinstance(obj, list) and step < len(obj) else None
-        else:
-            obj = obj.get(step) if isinstance(obj, dict) else None
-    return obj
 
 
 def _string_cell(value: Any, _: datetime) -> str | None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import base64
 import json
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from kruntimes_core.fake_cluster.apiserver.errors import (
@@ -18,7 +18,7 @@ from kruntimes_core.fake_cluster.apiserver.errors import (
     too_large_version,
 )
 from kruntimes_core.fake_cluster.apiserver.kinds.strategy import Resource
-from kruntimes_core.fake_cluster.apiserver.objects import key_of, metadata_of
+from kruntimes_core.fake_cluster.apiserver.objects import key_of, metadata_of, with_metadata
 from kruntimes_core.fake_cluster.apiserver.requests import ListOptions
 from kruntimes_core.fake_cluster.apiserver.selectors import field_requirements, label_requirements
 from kruntimes_core.fake_cluster.apiserver.storage import StorageEvent, Stored, Table
@@ -140,11 +140,10 @@ def read_token(token: str) -> tuple[int, str]:
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """`ADDED`, `MODIFIED` or `DELETED`, with the object as stored at `version`."""
+    """`ADDED`, `MODIFIED` or `DELETED`, with the object in the version of that change."""
 
     type: str
     stored: Stored
-    version: int
 
 
 class CacheWatcher:
@@ -172,7 +171,8 @@ class CacheWatcher:
         """Everything up to this version has been sent."""
         self.advanced = False
         """Whether an object of the kind has changed since the watch began, selected or not."""
-        self._initial = list(self._initial_events()) if since is None else []
+        existing = table.now() if since is None else []
+        self._initial = [Event("ADDED", stored) for stored in existing if selection.matches(stored.object)]
         if self.version < table.history.forgotten:
             raise self._expired_error()
         table.history.listeners.add(wake)
@@ -200,28 +200,17 @@ class CacheWatcher:
     def _expired_error(self) -> ApiError:
         return expired(f"too old resource version: {self.version} ({self._table.history.forgotten})")
 
-    def _initial_events(self) -> Iterator[Event]:
-        for stored in self._table.now():
-            if self._selection.matches(stored.object):
-                yield Event("ADDED", stored, stored.version)
-
     def _event_for(self, change: StorageEvent) -> Event | None:
         """Convert a change to an event, or return None if it does not concern this watch.
 
-        An object that enters the selection is ADDED, and one that leaves it is DELETED.
+        An object that enters the selection is ADDED. One that leaves it is DELETED, as it was before.
         """
         was_selected = change.before is not None and self._selection.matches(change.before.object)
-        is_selected = change.after is not None and self._selection.matches(change.after.object)
-        if is_selected and change.after is not None:
-            return Event("MODIFIED" if was_selected else "ADDED", change.after, change.version)
+        if change.after is not None and self._selection.matches(change.after.object):
+            return Event("MODIFIED" if was_selected else "ADDED", change.after)
         if not was_selected or change.before is None:
             return None
         if change.after is None:
-            return Event("DELETED", change.reported, change.version)
-        return Event("DELETED", _last_selected_state(change.before, change.version), change.version)
-
-
-def _last_selected_state(before: Stored, version: int) -> Stored:
-    """Return the last selected state of an object that left the selection, with the change's version."""
-    metadata = {**before.object["metadata"], "resourceVersion": str(version)}
-    return Stored({**before.object, "metadata": metadata}, version)
+            return Event("DELETED", change.reported)
+        last_state = with_metadata(change.before.object, resourceVersion=str(change.version))
+        return Event("DELETED", Stored(last_state, change.version))

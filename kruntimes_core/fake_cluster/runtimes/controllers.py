@@ -17,10 +17,11 @@ from math import ceil
 from typing import Any
 
 from kruntimes_core.cluster.client.resources import PODS, RUNTIMES, WORKSPACES
-from kruntimes_core.engine.clock import SECOND, ticks
+from kruntimes_core.engine.clock import ticks
 from kruntimes_core.fake_cluster.runtimes import pod_life
 from kruntimes_core.fake_cluster.runtimes.behaviour import Behaviour
 from kruntimes_core.fake_cluster.runtimes.objects import (
+    POD_WATCH_LAG,
     KnownObject,
     NextRequest,
     ObjectIndex,
@@ -29,21 +30,14 @@ from kruntimes_core.fake_cluster.runtimes.objects import (
     patch_status,
 )
 from kruntimes_core.fake_cluster.runtimes.pod_life import TEMPLATE_HASH
-from kruntimes_core.model.fields import Object
+from kruntimes_core.model.fields import Object, condition
 from kruntimes_core.model.metadata import CAPACITY_PREFIX, DELETION_COST, is_retired
-from kruntimes_core.model.pod import RUNTIME_LABEL
+from kruntimes_core.model.pod import RUNTIME_LABEL, RUNTIMED_READY, has_ended
 from kruntimes_core.model.times import format_time
 
-HEARTBEAT = "kruntimes.io/RuntimedReady"
-_TERMINAL_PHASES = frozenset({"Succeeded", "Failed"})
 
-
-def condition(obj: Object, kind: str) -> Object:
-    """Return a copy of the object's condition of this type, or an empty mapping if it has none."""
-    for candidate in obj.get("status", {}).get("conditions", ()):
-        if candidate["type"] == kind:
-            return dict(candidate)
-    return {}
+def _condition(obj: Object, kind: str) -> Mapping[str, object]:
+    return condition(obj.get("status", {}).get("conditions"), kind)
 
 
 def is_ready(pod: Object) -> bool:
@@ -51,14 +45,14 @@ def is_ready(pod: Object) -> bool:
     return (
         "deletionTimestamp" not in pod["metadata"]
         and pod.get("status", {}).get("phase") == "Running"
-        and condition(pod, "Ready").get("status") == condition(pod, HEARTBEAT).get("status") == "True"
+        and _condition(pod, "Ready").get("status") == _condition(pod, RUNTIMED_READY).get("status") == "True"
     )
 
 
 def pod_stage(pod: Object) -> Hashable:
     """Return a Pod's stage. Each heartbeat begins a new stage, so that the next is timed from it."""
     metadata = pod["metadata"]
-    probed = condition(pod, HEARTBEAT).get("lastProbeTime")
+    probed = _condition(pod, RUNTIMED_READY).get("lastProbeTime")
     retired = is_retired(metadata.get("labels", {}))
     return metadata["uid"], is_ready(pod), "deletionTimestamp" in metadata, retired, probed
 
@@ -72,7 +66,7 @@ def pod_step(behaviour: Behaviour, seen: KnownObject, world: ObjectIndex) -> Nex
         )
     if _is_orphaned(pod, world):
         return NextRequest(seen.since, lambda _: delete(PODS, pod))
-    if pod.get("status", {}).get("phase") in _TERMINAL_PHASES:
+    if has_ended(pod):
         return None
     wait = behaviour.heartbeat_seconds if is_ready(pod) else behaviour.start_seconds
     return NextRequest(seen.since + ticks(wait), lambda now: _heartbeat_request(pod, now))
@@ -156,7 +150,7 @@ def _deletion_priority(pod: Object) -> tuple[bool, int, int, str]:
     """
     name = pod["metadata"]["name"]
     cost = pod["metadata"].get("annotations", {}).get(DELETION_COST, "")
-    unready = condition(pod, "Ready").get("status") != "True"
+    unready = _condition(pod, "Ready").get("status") != "True"
     parsed_cost = int(cost) if re.fullmatch(r"-?[0-9]{1,10}", cost) else 0
     return unready, -parsed_cost, len(name), name
 
@@ -193,10 +187,6 @@ def _with_images(spec: Mapping[str, Any]) -> dict[str, Any]:
     return {**spec, "containers": containers}
 
 
-# The Pods are followed by another watch, which may be behind.
-_POD_WATCH_LAG = 1 * SECOND
-
-
 def workspace_stage(workspace: Object) -> Hashable:
     """Return a workspace's stage, which changes with its phase."""
     return workspace["metadata"]["uid"], _phase(workspace)
@@ -214,7 +204,7 @@ def workspace_step(seen: KnownObject, world: ObjectIndex) -> NextRequest | None:
     bound_to = workspace.get("status", {}).get("boundPod", "")
     if _phase(workspace) == "Bound" and world.object(PODS, namespace, bound_to) is None:
         return NextRequest(
-            seen.since + _POD_WATCH_LAG, lambda _: patch_status(WORKSPACES, workspace, {"phase": "Lost"})
+            seen.since + POD_WATCH_LAG, lambda _: patch_status(WORKSPACES, workspace, {"phase": "Lost"})
         )
     return None
 

@@ -8,11 +8,14 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from kruntimes_core.cluster.client.resources import PODS, RUNS, RUNTIMES, WORKSPACES, ApiResource
+from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.model.fields import Object
 from kruntimes_core.model.pod import RUNTIME_LABEL
 
 FOLLOWED = (RUNTIMES, PODS, RUNS, WORKSPACES)
 """The resources that the simulation lists and watches."""
+POD_WATCH_LAG = 1 * SECOND
+"""How long a rule waits before it takes a Pod as gone, because the watch of Pods may be behind."""
 
 
 class ObjectRef(NamedTuple):

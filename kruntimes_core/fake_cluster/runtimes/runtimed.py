@@ -7,10 +7,11 @@ from datetime import datetime
 from functools import partial
 
 from kruntimes_core.cluster.client.resources import PODS, RUNS
-from kruntimes_core.engine.clock import SECOND, ticks
+from kruntimes_core.engine.clock import ticks
 from kruntimes_core.fake_cluster.runtimes import run_life
 from kruntimes_core.fake_cluster.runtimes.behaviour import LONG_RUN, LONG_RUN_SECONDS, Behaviour
 from kruntimes_core.fake_cluster.runtimes.objects import (
+    POD_WATCH_LAG,
     KnownObject,
     NextRequest,
     ObjectIndex,
@@ -24,9 +25,6 @@ from kruntimes_core.model.run import ACTIVE_PHASES, TERMINAL_PHASES
 from kruntimes_core.model.times import parse_time
 
 _Step = Callable[[Object, datetime], run_life.Status]
-
-# The Pods are followed by another watch, which may be behind.
-_POD_WATCH_LAG = 1 * SECOND
 
 
 def run_stage(run: Object) -> Hashable:
@@ -50,7 +48,7 @@ def run_step(behaviour: Behaviour, seen: KnownObject, world: ObjectIndex) -> Nex
             # Only the runtimed of its Pod moves a Scheduled Run on. The scheduler takes this one back.
             return None
         lose_pod = partial(run_life.lose_pod, reason="PodGone" if pod is None else "PodUnhealthy")
-        return NextRequest(seen.since + _POD_WATCH_LAG, partial(_status_request, lose_pod, run))
+        return NextRequest(seen.since + POD_WATCH_LAG, partial(_status_request, lose_pod, run))
     if "deletionTimestamp" in run["metadata"]:
         # runtimed drops a Run that is being deleted, and leaves its status as it is.
         return None

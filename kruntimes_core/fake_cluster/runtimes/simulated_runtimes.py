@@ -22,6 +22,7 @@ from kruntimes_core.fake_cluster.runtimes.simulation import RuntimeSimulation
 
 _TIMEOUT_SECONDS = 10.0
 _MAX_WAIT_SECONDS = 1.0
+_MAX_IN_FLIGHT = 16
 _MERGE_PATCH = {"content-type": "application/merge-patch+json"}
 
 
@@ -29,25 +30,16 @@ class SimulatedRuntimes:
     """Simulates the Pods of an API server and the Runs that are bound to them, until it is cancelled."""
 
     def __init__(
-        self,
-        *,
-        behaviour: Behaviour,
-        transport: Transport,
-        clock: Clock,
-        random: Random,
-        log: Log,
-        in_flight: int = 16,
+        self, *, behaviour: Behaviour, transport: Transport, clock: Clock, random: Random, log: Log
     ) -> None:
         """Create the simulation, and a reflector for each resource that it watches.
 
         random: the source of jitter for retries.
-        in_flight: the greatest number of concurrent requests.
         """
         self._simulation = RuntimeSimulation(behaviour)
         self._transport = transport
         self._clock = clock
         self._log = log
-        self._max_in_flight = in_flight
         self._sending: set[asyncio.Task[None]] = set()
         self._wakeup = asyncio.Event()
         self._reflectors = [
@@ -72,7 +64,7 @@ class SimulatedRuntimes:
                 await self._wait_for_work()
 
     def _send_due(self, group: asyncio.TaskGroup) -> None:
-        while len(self._sending) < self._max_in_flight:
+        while len(self._sending) < _MAX_IN_FLIGHT:
             due = self._simulation.take(self._clock.now())
             if due is None:
                 return
@@ -84,7 +76,7 @@ class SimulatedRuntimes:
         """Wait until an event or a response arrives, or the next request is due."""
         seconds = _MAX_WAIT_SECONDS
         wake_at = self._simulation.wake_at
-        if wake_at is not None and len(self._sending) < self._max_in_flight:
+        if wake_at is not None and len(self._sending) < _MAX_IN_FLIGHT:
             seconds = min(max((wake_at - self._clock.now().ticks) / SECOND, 0.0), seconds)
         timer = asyncio.get_running_loop().call_later(seconds, self._wakeup.set)
         await self._wakeup.wait()

@@ -184,11 +184,6 @@ def test_metadata_of_a_wrong_type_cannot_be_read(
     assert error.message.endswith(said)
 
 
-def test_an_invalid_object_is_accepted_when_validation_is_off(runs: ResourceClient) -> None:
-    runs.api.validating = False
-    assert runs.create(run_body(spec={"mode": None}))["spec"] == {"runtime": "py"}
-
-
 def test_a_generate_name_that_ends_with_a_dot_is_refused(runs: ResourceClient) -> None:
     error = refusal(lambda: runs.create({**run_body(), "metadata": {"generateName": "r."}}))
     assert "metadata.generateName" in {at for at, _ in causes(error)}

@@ -73,10 +73,10 @@ class DirectTransport:
 
     def _received(self, call: Call, *, watch: bool) -> tuple[ReceivedRequest, RequestInfo]:
         segments = call.path.strip("/").split("/")
-        info = request_info(self._api.resources, call.method, segments, watch=watch, continued=False)
+        info = request_info(self._api.resources, call.method, segments, watch=watch)
         content_type = call.headers.get("content-type", "application/json")
         query, body = dict(call.query), call.body or b""
-        request = ReceivedRequest(call.method, call.path, query, info, content_type=content_type, body=body)
+        request = ReceivedRequest(call.method, query, content_type=content_type, body=body)
         return request, info
 
     async def close(self) -> None:

@@ -10,7 +10,6 @@ from collections.abc import Iterable, Mapping
 
 from kruntimes_core.fake_cluster.apiserver.encoding import encode
 from kruntimes_core.fake_cluster.apiserver.errors import (
-    ApiError,
     method_not_allowed,
     no_such_path,
     not_acceptable,
@@ -25,7 +24,6 @@ from kruntimes_core.fake_cluster.apiserver.http.serving import (
     ReceivedRequest,
     Sent,
     in_encoding_of,
-    sent_error,
     sent_object,
     sent_text,
 )
@@ -228,24 +226,16 @@ _HEALTH = ("healthz", "livez", "readyz")
 NOT_FOUND = "404 page not found\n"
 
 
-def about(resources: Resources, segments: list[str], request: ReceivedRequest, address: str) -> Sent | None:
-    """Return the response for a path about the server itself, or None for the path of a resource."""
+def about(resources: Resources, segments: list[str], request: ReceivedRequest, address: str) -> Sent:
+    """Return the response for a path that addresses no resource. Raises `ApiError` (404, 405, 406)."""
     first = segments[0] if segments else ""
-    rest = segments[1:]
     if first in _HEALTH:
         return sent_text("ok")
     if first == "openapi":
-        return _openapi(resources, rest, request.accept)
+        return _openapi(resources, segments[1:], request.accept)
     if first not in ("api", "apis") and segments != ["version"]:
         return sent_text(NOT_FOUND, 404)
-    # A path that goes on after the group and version addresses a resource. The core group has no name.
-    discovery_depth = 1 if first == "api" else 2
-    if len(rest) > discovery_depth:
-        return None
-    try:
-        return _serve_document(resources, segments, request, address)
-    except ApiError as error:
-        return in_encoding_of(sent_error(error), request.accept)
+    return _serve_document(resources, segments, request, address)
 
 
 def _serve_document(

@@ -1,4 +1,4 @@
-"""Runs the in-memory API server on a TCP port, by default on the loopback interface."""
+"""Runs the in-memory API server on a TCP port of the loopback interface."""
 
 from __future__ import annotations
 
@@ -6,12 +6,10 @@ import random
 import sys
 import uuid
 from datetime import UTC, datetime
-from types import TracebackType
 
 from aiohttp import web
 
 from kruntimes_core.cluster.clock import SystemClock
-from kruntimes_core.cluster.loopback import is_loopback
 from kruntimes_core.cluster.observability.http_server import (
     BoundedServer,
     RequestProblems,
@@ -38,7 +36,6 @@ class EmbeddedServer:
         api: ApiServer | None = None,
         *,
         authorizer: Authorizer | None = None,
-        host: str = "127.0.0.1",
         port: int = 0,
         bookmark_seconds: float = 60.0,
         log: Log | None = None,
@@ -46,13 +43,12 @@ class EmbeddedServer:
         """Prepare to serve `api`, or a new `ApiServer`.
 
         authorizer: decides which requests are allowed. None allows all.
-        host: the address to listen on. On a loopback address, requests from web pages are refused.
         port: the port to listen on, or 0 for any free one.
         bookmark_seconds: the time between bookmarks, for watches that ask for them.
         log: reports the requests that got no response. None means standard error.
         """
         self.api = api if api is not None else new_server()
-        self._handler = Handler(self.api, authorizer, bookmark_seconds, loopback=is_loopback(host))
+        self._handler = Handler(self.api, authorizer, bookmark_seconds)
         clock = SystemClock()
         self._server = BoundedServer(
             self._handler.handle,
@@ -61,21 +57,18 @@ class EmbeddedServer:
             silence_seconds=_SILENCE_SECONDS,
         )
         self._runner: web.ServerRunner | None = None
-        self._host = host
         self._port = port
         self.url = ""
         """The server's URL, without a trailing slash. It is empty until the context is entered."""
 
     async def __aenter__(self) -> EmbeddedServer:
         """Listen. Raises `OSError` when the port is taken."""
-        self._runner = await listen(self._server, self._host, self._port)
+        self._runner = await listen(self._server, "127.0.0.1", self._port)
         host, port = self._runner.addresses[0][:2]
         self.url = f"http://{host}:{port}"
         return self
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
+    async def __aexit__(self, *_: object) -> None:
         """End all watches and close all connections."""
         await self._handler.stop(_SHUTDOWN_SECONDS)
         if self._runner is not None:

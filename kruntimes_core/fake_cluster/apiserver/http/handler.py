@@ -40,19 +40,10 @@ class Authorizer(Protocol):
 
 
 class Handler:
-    """Handles all requests of one server."""
+    """Handles all requests of one server. It refuses those that a web page could have sent."""
 
-    def __init__(
-        self,
-        api: ApiServer,
-        authorizer: Authorizer | None,
-        bookmark_seconds: float,
-        *,
-        loopback: bool,
-    ) -> None:
-        """Create a handler. With `loopback`, it refuses requests that a web page could have sent."""
+    def __init__(self, api: ApiServer, authorizer: Authorizer | None, bookmark_seconds: float) -> None:
         self._api = api
-        self._loopback = loopback
         self._authorizer = authorizer
         self._bookmark_seconds = bookmark_seconds
         self._watches: dict[WatchHandler, asyncio.Task[None]] = {}
@@ -68,21 +59,22 @@ class Handler:
         """Handle one request, and return its response."""
         request = ReceivedRequest(
             http.method,
-            http.path,
             http.query,
             accept=http.headers.get("Accept", ""),
             # Without the header aiohttp would say application/octet-stream, which the server refuses.
             content_type=http.content_type if http.headers.get("Content-Type") else "",
         )
         try:
-            refusal = foreign_page(http) if self._loopback else None
-            if refusal:
+            if refusal := foreign_page(http):
                 raise ApiError(403, "Forbidden", refusal)
             request = replace(request, body=await _body_of(http))
-            request = replace(request, info=self._parse_and_authorize(http))
-            if request.info is not None and request.info.verb == "watch":
-                return await self._watch(http, request, request.info)
-            sent = self._serve(http, request)
+            info = self._parse_and_authorize(http)
+            if info is None:
+                sent = about(self._api.resources, _segments_of(http), request, http.host)
+            elif info.verb == "watch":
+                return await self._watch(http, request, info)
+            else:
+                sent = in_encoding_of(serve(self._api, request, info), request.accept)
         except ApiError as error:
             sent = in_encoding_of(sent_error(error), request.accept)
         except PlainNotFound:
@@ -99,19 +91,10 @@ class Handler:
         resource_depth = 3 if segments[0] == "api" else 4
         if len(segments) < resource_depth:
             return None
-        watch = is_set(http.query, "watch")
-        continued = bool(http.query.get("continue"))
-        resources = self._api.resources
-        info = request_info(resources, http.method, segments, watch=watch, continued=continued)
+        info = request_info(self._api.resources, http.method, segments, watch=is_set(http.query, "watch"))
         if self._authorizer is not None:
             self._authorizer.check(user, info)
         return info
-
-    def _serve(self, http: web.BaseRequest, request: ReceivedRequest) -> Sent:
-        if request.info is not None:
-            return serve(self._api, request, request.info)
-        response = about(self._api.resources, _segments_of(http), request, http.host)
-        return response if response is not None else sent_text(NOT_FOUND, 404)
 
     async def _watch(
         self, http: web.BaseRequest, request: ReceivedRequest, info: RequestInfo

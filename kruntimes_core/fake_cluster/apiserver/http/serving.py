@@ -28,12 +28,10 @@ from kruntimes_core.model.fields import ObjectDict
 
 @dataclass(frozen=True, slots=True)
 class ReceivedRequest:
-    """The parts of an HTTP request. `info` is its parsed path, or None if that addresses no resource."""
+    """The parts of an HTTP request other than its path."""
 
     method: str
-    path: str
     query: Mapping[str, str] = field(default_factory=dict)
-    info: RequestInfo | None = None
     accept: str = ""
     content_type: str = ""
     body: bytes = b""
@@ -60,12 +58,9 @@ def sent_text(text: str, code: int = 200) -> Sent:
     return Sent(code, text.encode(), "text/plain; charset=utf-8")
 
 
-def sent_error(error: ApiError, retry_after: str | None = None) -> Sent:
-    """Return the response for an error.
-
-    retry_after: replaces the error's own value of that header.
-    """
-    wait = retry_after if retry_after is not None else (error.details or {}).get("retryAfterSeconds")
+def sent_error(error: ApiError) -> Sent:
+    """Return the response for an error."""
+    wait = (error.details or {}).get("retryAfterSeconds")
     headers = {"Retry-After": str(wait)} if wait is not None else {}
     return Sent(error.code, encode(error.as_object()), headers=headers, warnings=error.warnings)
 
@@ -78,25 +73,16 @@ def in_encoding_of(sent: Sent, accept: str) -> Sent:
 
 
 def serve(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> Sent:
-    """Return the response to a request for a resource. Watches are not served here."""
-    try:
-        return in_encoding_of(_dispatch(api, request, info), request.accept)
-    except ApiError as error:
-        return in_encoding_of(sent_error(error), request.accept)
-
-
-def _dispatch(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> Sent:
+    """Return the response to a request for a resource, except a watch, in JSON. Raises `ApiError`."""
     renderer = renderer_of(api, request, info)
     if info.verb == "get":
-        return Sent(200, renderer.one(api.stored(info.resource, info.namespace_or_none, info.name)))
+        return Sent(200, renderer.one(api.stored(info.resource, info.namespace, info.name)))
     if info.verb == "list":
-        return Sent(
-            200, renderer.page(api.page(info.resource, info.namespace_or_none, list_options(request.query)))
-        )
+        return Sent(200, renderer.page(api.page(info.resource, info.namespace, list_options(request.query))))
     if info.verb == "deletecollection":
         options = delete_options(request.query, request.content_type, request.body)
         selected = list_options(request.query)
-        deleted = api.delete_collection(info.resource, info.namespace_or_none, selected, options)
+        deleted = api.delete_collection(info.resource, info.namespace, selected, options)
         return Sent(200, renderer.page(deleted))
     return _render_write(renderer, _write(api, request, info))
 
@@ -128,7 +114,7 @@ def _render_write(renderer: Renderer, response: ApiResponse) -> Sent:
 def _write(api: ApiServer, request: ReceivedRequest, info: RequestInfo) -> ApiResponse:
     """Carry out a delete, a patch, a create or an update."""
     resource = info.resource
-    namespace = info.namespace_or_none
+    namespace = info.namespace
     name = info.name
     body = request.body
     if info.verb == "delete":

@@ -36,14 +36,13 @@ class WatchHandler:
         self._initial_end_due = from_now and options.allow_bookmarks
         self._bookmarked_version: int | None = None
         self._ended = False
-        self._watch: CacheWatcher | None = None
-        self._expired_error: ApiError | None = None
+        self._watch: CacheWatcher | ApiError
         try:
-            self._watch = api.watch(info.resource, info.namespace_or_none, options, self._wakeup.set)
+            self._watch = api.watch(info.resource, info.namespace, options, self._wakeup.set)
         except ApiError as error:
             if error.code != 410:
                 raise
-            self._expired_error = error
+            self._watch = error
 
     def end(self) -> None:
         """End the stream cleanly."""
@@ -52,68 +51,55 @@ class WatchHandler:
 
     async def serve(self, send: Send) -> None:
         """Send events until the timeout, a call of `end`, an exception from `send`, or a 410 error."""
+        watch = self._watch
+        if isinstance(watch, ApiError):
+            await send(_error_line(watch))
+            return
         try:
             async with asyncio.timeout(self._options.timeout_seconds or DEFAULT_TIMEOUT_SECONDS):
-                await self._serve(send)
+                await self._serve(watch, send)
+        except ApiError as error:
+            await send(_error_line(error))
         except TimeoutError:
             # The API promises no last bookmark. A real server may have none until the resource changes.
-            if (
-                self._watch is not None
-                and self._watch.advanced
-                and self._watch.version != self._bookmarked_version
-            ):
-                await self._send_bookmark(send)
+            if self._options.allow_bookmarks and watch.advanced and watch.version != self._bookmarked_version:
+                await send(self._bookmark(watch))
         finally:
-            if self._watch is not None:
-                self._watch.close()
+            watch.close()
 
-    async def _serve(self, send: Send) -> None:
+    async def _serve(self, watch: CacheWatcher, send: Send) -> None:
         while True:
             self._wakeup.clear()
-            lines = self._pending_lines()
+            lines = self._encode_new_events(watch)
             if lines:
                 await send(lines)
-            if self._ended or self._expired_error is not None:
+            if self._ended:
                 return
-            await self._wait(send)
-
-    def _pending_lines(self) -> bytes:
-        """Return the lines that are ready to be sent, ending with an error if the watch has expired."""
-        lines = self._encode_new_events(self._watch) if self._watch is not None else b""
-        if self._expired_error is not None:
-            return lines + encode_event("ERROR", encode(self._expired_error.as_object()))
-        return lines
+            await self._wait(watch, send)
 
     def _encode_new_events(self, watch: CacheWatcher) -> bytes:
-        """Encode the new events. If some have left the history, record the error and return no lines."""
-        try:
-            events = watch.pending()
-        except ApiError as error:
-            self._expired_error = error
-            return b""
+        """Encode the new events. Raises `ApiError` (410) if some have left the history."""
         lines = []
-        for event in events:
+        for event in watch.pending():
             lines.append(self._renderer.event(event, first=self._is_first_event))
             self._is_first_event = False
         if self._initial_end_due:
             self._initial_end_due = False
-            lines.append(self._bookmark(initial_end=True))
+            lines.append(self._bookmark(watch, initial_end=True))
         return b"".join(lines)
 
-    def _bookmark(self, *, initial_end: bool = False) -> bytes:
-        if self._watch is None:
-            return b""
-        self._bookmarked_version = self._watch.version
-        return self._renderer.bookmark(self._watch.version, initial_end=initial_end)
+    def _bookmark(self, watch: CacheWatcher, *, initial_end: bool = False) -> bytes:
+        self._bookmarked_version = watch.version
+        return self._renderer.bookmark(watch.version, initial_end=initial_end)
 
-    async def _wait(self, send: Send) -> None:
+    async def _wait(self, watch: CacheWatcher, send: Send) -> None:
         """Wait for a change. If the client wants bookmarks and one is due first, send it and return."""
         try:
             async with asyncio.timeout(self._bookmark_seconds if self._options.allow_bookmarks else None):
                 await self._wakeup.wait()
         except TimeoutError:
-            await self._send_bookmark(send)
+            await send(self._bookmark(watch))
 
-    async def _send_bookmark(self, send: Send) -> None:
-        if self._options.allow_bookmarks:
-            await send(self._bookmark())
+
+def _error_line(error: ApiError) -> bytes:
+    return encode_event("ERROR", encode(error.as_object()))

@@ -6,7 +6,7 @@ leader election does.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 
 from kruntimes_core.fake_cluster.apiserver.errors import FieldError, forbidden_request, invalid
 from kruntimes_core.fake_cluster.apiserver.kinds.config_maps import ConfigMapStrategy
@@ -17,8 +17,13 @@ from kruntimes_core.fake_cluster.apiserver.kinds.pods import PodStrategy
 from kruntimes_core.fake_cluster.apiserver.kinds.strategy import Decoded, Resource
 from kruntimes_core.fake_cluster.apiserver.kinds.typed import TypedStrategy, read_schemas
 from kruntimes_core.fake_cluster.apiserver.metadata import NameProblems, problems_of_label
-from kruntimes_core.fake_cluster.apiserver.objects import metadata_of, spec_of, status_of, without
-from kruntimes_core.fake_cluster.apiserver.schema import SchemaNode
+from kruntimes_core.fake_cluster.apiserver.objects import (
+    metadata_of,
+    spec_of,
+    status_of,
+    with_metadata,
+    without,
+)
 from kruntimes_core.fake_cluster.apiserver.selectors import METADATA, at
 from kruntimes_core.fake_cluster.apiserver.table_printers import (
     CONFIG_MAP_COLUMNS,
@@ -93,7 +98,7 @@ def _with_name_label(obj: ObjectDict) -> ObjectDict:
     if not name:
         return obj
     labels = {**metadata.get("labels", {}), "kubernetes.io/metadata.name": name}
-    return {**obj, "metadata": {**metadata, "labels": labels}}
+    return with_metadata(obj, labels=labels)
 
 
 _COORDINATED_ELECTION_FIELDS = ("strategy", "preferredHolder")
@@ -144,10 +149,6 @@ _NODE_FIELDS = {
 def builtin_resources() -> tuple[Resource, ...]:
     """Create the resources of all built-in kinds, those of the core API group first."""
     schemas = read_schemas()
-    return (*_core_resources(schemas), *_named_group_resources(schemas))
-
-
-def _core_resources(schemas: Mapping[str, SchemaNode]) -> tuple[Resource, ...]:
     return (
         Resource(
             *("", "v1", "configmaps", "configmap", "ConfigMap"),
@@ -191,11 +192,6 @@ def _core_resources(schemas: Mapping[str, SchemaNode]) -> tuple[Resource, ...]:
             categories=("all",),
             fields=_POD_FIELDS,
         ),
-    )
-
-
-def _named_group_resources(schemas: Mapping[str, SchemaNode]) -> tuple[Resource, ...]:
-    return (
         Resource(
             *("events.k8s.io", "v1", "events", "event", "Event"),
             NewEventStrategy("events", schemas["NewEvent"]),

@@ -9,13 +9,8 @@ from typing import Any
 
 from kruntimes_core.fake_cluster.apiserver.errors import OMITTED, FieldError, invalid, not_supported, required
 from kruntimes_core.fake_cluster.apiserver.kinds.strategy import Decoded, Resource, Strategy, next_generation
-from kruntimes_core.fake_cluster.apiserver.metadata import (
-    Misshapen,
-    clean_metadata,
-    problems_of_changed,
-    problems_of_new,
-)
-from kruntimes_core.fake_cluster.apiserver.objects import metadata_of, without
+from kruntimes_core.fake_cluster.apiserver.metadata import Misshapen, clean_metadata
+from kruntimes_core.fake_cluster.apiserver.objects import metadata_of, with_metadata, without
 from kruntimes_core.fake_cluster.apiserver.schema import SchemaNode, fill, prune, read_schema
 from kruntimes_core.fake_cluster.apiserver.table_printers import custom_columns
 from kruntimes_core.fake_cluster.apiserver.validation import (
@@ -34,8 +29,6 @@ _SCOPES = ("Cluster", "Namespaced")
 class DefinitionStrategy(Strategy):
     """The strategy for CustomResourceDefinitions, which are established as soon as they are created."""
 
-    updates_unconditionally = False
-
     def decode(self, obj: ObjectDict, old: ObjectDict | None) -> Decoded:
         """Clean the metadata, and fill in the default names and conversion. Keep the schema as it is."""
         spec = obj.get("spec")
@@ -51,12 +44,8 @@ class DefinitionStrategy(Strategy):
 
     def prepare_create(self, obj: ObjectDict) -> ObjectDict:
         """Mark a new definition as established, and set its generation to 1."""
-        metadata = {**metadata_of(obj), "generation": 1}
-        return {
-            **obj,
-            "metadata": metadata,
-            "status": _established_status(obj, metadata["creationTimestamp"]),
-        }
+        status = _established_status(obj, metadata_of(obj)["creationTimestamp"])
+        return {**with_metadata(obj, generation=1), "status": status}
 
     def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Rebuild the status from the new spec, and raise the generation if the spec has changed."""
@@ -140,10 +129,9 @@ class CustomStrategy(Strategy):
 
     def prepare_create(self, obj: ObjectDict) -> ObjectDict:
         """Set the generation to 1, and drop the status if it has a subresource of its own."""
-        metadata = {**metadata_of(obj), "generation": 1}
         if self._has_status:
             obj = without(obj, "status")
-        return {**obj, "metadata": metadata}
+        return with_metadata(obj, generation=1)
 
     def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Keep the stored status. The generation counts changes outside the metadata."""
@@ -161,18 +149,12 @@ class CustomStrategy(Strategy):
     def problems_of_new(self, obj: ObjectDict) -> Iterable[FieldError]:
         """Validate a new object: its kind, metadata, schema and list keys, and then the CEL rules."""
         type_errors = list(self._type_problems(obj))
-        if type_errors:
-            return type_errors
-        metadata_errors = problems_of_new(metadata_of(obj), self.name_problems)
-        return self._with_rule_errors([*metadata_errors, *self.problems(obj, None)], obj, None)
+        return type_errors or self._with_rule_errors(list(super().problems_of_new(obj)), obj, None)
 
     def problems_of_update(self, obj: ObjectDict, old: ObjectDict) -> Iterable[FieldError]:
         """Validate an update in the same order as a new object."""
         type_errors = list(self._type_problems(obj))
-        if type_errors:
-            return type_errors
-        metadata_errors = problems_of_changed(metadata_of(obj), metadata_of(old))
-        return self._with_rule_errors([*metadata_errors, *self.problems(obj, old)], obj, old)
+        return type_errors or self._with_rule_errors(list(super().problems_of_update(obj, old)), obj, old)
 
     def problems_of_status(self, obj: ObjectDict, old: ObjectDict) -> Iterable[FieldError]:
         """Validate a write to the status subresource, to which only the schema of the status applies."""

@@ -16,7 +16,7 @@ from kruntimes_core.fake_cluster.apiserver.errors import (
 from kruntimes_core.fake_cluster.apiserver.kinds.strategy import Decoded, next_generation
 from kruntimes_core.fake_cluster.apiserver.kinds.typed import TypedStrategy
 from kruntimes_core.fake_cluster.apiserver.metadata import problems_of_label
-from kruntimes_core.fake_cluster.apiserver.objects import metadata_of, without
+from kruntimes_core.fake_cluster.apiserver.objects import metadata_of, with_metadata, without
 from kruntimes_core.model.fields import ObjectDict
 
 _PROBES = ("livenessProbe", "readinessProbe", "startupProbe")
@@ -110,13 +110,8 @@ class PodStrategy(TypedStrategy):
         known = {toleration.get("key") for toleration in kept}
         added = [dict(toleration) for toleration in _TOLERATIONS if toleration["key"] not in known]
         status = {"phase": "Pending", "qosClass": _qos_class(spec)}
-        metadata = {**metadata_of(obj), "generation": 1}
-        return {
-            **obj,
-            "metadata": metadata,
-            "spec": {**spec, "tolerations": [*kept, *added]},
-            "status": status,
-        }
+        spec = {**spec, "tolerations": [*kept, *added]}
+        return {**with_metadata(obj, generation=1), "spec": spec, "status": status}
 
     def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Keep the stored status."""
@@ -125,14 +120,9 @@ class PodStrategy(TypedStrategy):
 
     def prepare_status(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Keep the stored spec and owners; labels and annotations may be changed along with the status."""
-        metadata = {**metadata_of(obj)}
-        metadata.pop("ownerReferences", None)
-        if "ownerReferences" in metadata_of(old):
-            metadata["ownerReferences"] = metadata_of(old)["ownerReferences"]
+        obj = with_metadata(obj, ownerReferences=metadata_of(old).get("ownerReferences"))
         status = {"qosClass": old["status"].get("qosClass"), **_with_addresses(obj.get("status", {}))}
-        return next_generation(
-            {**obj, "metadata": metadata, "spec": old["spec"], "status": status}, old, False
-        )
+        return {**obj, "spec": old["spec"], "status": status}
 
     def problems(self, obj: ObjectDict, old: ObjectDict | None) -> Iterator[FieldError]:
         """Yield the errors in those parts of the spec that matter to this system."""

@@ -16,10 +16,9 @@ import yaml
 
 from kruntimes_core.fake_cluster.apiserver.kinds.strategy import Decoded, Strategy
 from kruntimes_core.fake_cluster.apiserver.metadata import Misshapen, clean_metadata
-from kruntimes_core.fake_cluster.apiserver.objects import micro_time
 from kruntimes_core.fake_cluster.apiserver.schema import SchemaNode, child, index, json_type, read_schema
 from kruntimes_core.model.fields import ObjectDict
-from kruntimes_core.model.times import format_time, parse_time
+from kruntimes_core.model.times import format_time, micro_time, parse_time
 
 _LIMITS = {"int32": 2**31, "int64": 2**63}
 _MICRO_TIME = "micro-time"
