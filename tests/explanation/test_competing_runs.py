@@ -82,7 +82,7 @@ def test_a_large_run_behind_small_ones_learns_how_many_pods_it_needs(scheduler: 
     answer = ask(behind_small_runs(scheduler, requests={"cpu": 16}))
     assert helps(answer)[0] == (
         "the fleet: 26 more Pods like py-0 start one after another with cpu=16;"
-        " 100 other Runs would start before it"
+        " after that change, 100 other Runs would start before it"
     )
     assert answer["missingPods"]["text"] == (
         "25 more Pods like py-0 would start 100 waiting Runs; 1 other Run would still wait for something else"
@@ -184,7 +184,7 @@ def test_changes_are_named_in_the_order_in_which_they_must_happen(scheduler: Ste
     scheduler.settle()
     assert helps(ask(scheduler))[-1] == (
         "an operator, wait: the annotation kruntimes.io/unschedulable is removed from py-0"
-        " and 1 Run on py-0 ends; 1 other Run would start before it"
+        " and 1 Run on py-0 ends; after that change, 1 other Run would start before it"
     )
 
 
@@ -211,7 +211,7 @@ def test_runs_that_a_broken_plugin_blocks_compete_once_it_is_disabled(profiles: 
     scheduler.settle()
     assert helps(ask(scheduler))[0] == (
         "an operator, wait: the plugin Broken is disabled and 1 Run on py-0 ends;"
-        " 1 other Run would start before it"
+        " after that change, 1 other Run would start before it"
     )
 
 

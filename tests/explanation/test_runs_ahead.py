@@ -39,6 +39,14 @@ def test_the_sentence_and_the_suggestion_have_the_same_number(plugins, whose):
 def test_the_runs_of_another_tenant_are_not_counted():
     scheduler = two_sizes("FairShare", tenants="xy")
     assert f"About {waiting(scheduler, 'y')} Runs of its tenant are ahead of it" in said(scheduler)
+    assert " other Runs of any tenant would start before it" in waiting_suggestion(ask(scheduler))["text"]
+
+
+def test_a_suggestion_to_add_pods_says_that_its_number_is_for_after_the_change():
+    suggestions = ask(two_sizes(""))["help"]["suggestions"]
+    (more_pods,) = (one for one in suggestions if one["jobs"] == ["the fleet"])
+    count = more_pods["first"]["count"]
+    assert more_pods["text"].endswith(f"; after that change, {count} other Runs would start before it")
 
 
 @pytest.mark.parametrize(

@@ -38,7 +38,9 @@ def test_a_forbidden_watch_is_reported_as_the_cause_and_not_the_rejection_of_its
     )
     assert answer["missingPods"] is None
     assert "NoGpu" not in str(answer["candidates"])
-    assert helps(answer) == ["an operator: the plugin Gpu is disabled; 1 other Run would start before it"]
+    assert helps(answer) == [
+        "an operator: the plugin Gpu is disabled; after that change, 1 other Run would start before it"
+    ]
     assert ask(scheduler, pods=["like=py-0"])["reason"] == "WatchForbidden"
     assert ask(scheduler, without=["Gpu"])["pod"] == "py-1"
 
