@@ -189,9 +189,8 @@ class ObstacleSearch:
         yield
         if self._rejected_by_other_rule:
             self._obstacles.elsewhere = yield from targets_elsewhere(self._situation, self._allocations)
-        earlier, later = yield from self._split_by_position(set(first or ()))
         self._possible_sizes = {pod.capacity for pod in self._possible_pods}
-        yield from self._count_ahead(None if first is None else set(first))
+        earlier, later = yield from self._count_ahead(None if first is None else set(first))
         # If a Pod will soon take the Run although no Run ends, then no active Run is in its way.
         needs_runs_to_end = opens_at is None or opens_at - self._now > _SOON
         try:
@@ -281,29 +280,15 @@ class ObstacleSearch:
         """Return whether the waiting Run's required anti-affinity excludes the other Run."""
         return any(other.labels.satisfies(term.selector) for term in self._run.affinity.required_anti)
 
-    def _split_by_position(self, names: set[str]) -> Steps[tuple[list[Run], list[Run]]]:
-        """Return the waiting Runs with these names: those ahead of the Run or with a hold, and the others."""
-        own = self._backlog.own
-        holders = {held.hold.run.uid for held in self._backlog.standing.holds}
-        earlier: list[Run] = []
-        later: list[Run] = []
-        if not names:
-            return earlier, later
-        for line in self._backlog.lines:
-            for position, waiter in line:
-                if waiter.run.name in names:
-                    if own is None or position < own[0] or waiter.run.uid in holders:
-                        earlier.append(waiter.run)
-                    else:
-                        later.append(waiter.run)
-                yield
-        return earlier, later
-
-    def _count_ahead(self, first: set[str] | None) -> Steps[None]:
+    def _count_ahead(self, first: set[str] | None) -> Steps[tuple[list[Run], list[Run]]]:
         """Record how many of the Runs that compete with this one are before it, whatever they request.
+
+        Returns the Runs in `first`, divided into those that are before it or have a hold, and the others.
 
         first: see `obstacles`.
         """
+        earlier: list[Run] = []
+        later: list[Run] = []
         obstacles = self._obstacles
         own = self._backlog.own
         holders = {held.hold.run.uid for held in self._backlog.standing.holds}
@@ -318,7 +303,10 @@ class ObstacleSearch:
                 yield
                 competes = other.due is None if first is None else other.run.name in first
                 is_before = own is None or position < own[0]
-                if not competes or not (is_before or other.run.uid in holders):
+                goes_first = is_before or other.run.uid in holders
+                if competes and first is not None:
+                    (earlier if goes_first else later).append(other.run)
+                if not (competes and goes_first):
                     continue
                 if urgency_of(other.order):
                     obstacles.urgent_ahead += 1
@@ -329,6 +317,7 @@ class ObstacleSearch:
                 # The order between tenants comes from their shares, and not from the queue's plugin.
                 if own and is_before and same_tenant and other.due is None and other.arrival > own[1].arrival:
                     obstacles.later_ahead += 1
+        return earlier, later
 
     def _seems_to_compete(self, other: Waiter) -> bool:
         """Return whether a Run fits the same Pods and waits for the same thing. This replaces a replay."""
@@ -447,10 +436,11 @@ class ObstacleSearch:
     def _staying_at_limit(self) -> Steps[dict[str, Stay | Run]]:
         """Return the staying Runs that count against the limit, or none if they leave enough of it."""
         counting = self._counting_against_limit()
+        # An explanation may name only the Runs of its own namespace.
         staying: dict[str, Stay | Run] = {
             allocation.run_name: allocation.stay
-            for allocation in self._in_own_namespace(counting)
-            if allocation.stay and self._stays(allocation)
+            for allocation in counting
+            if allocation.namespace == self._run.namespace and allocation.stay and self._stays(allocation)
         }
         if not staying:
             return {}
@@ -472,10 +462,6 @@ class ObstacleSearch:
             return []
         limit = FreeLimit((), frozenset(admission.reads))
         return list(filter(limit.covers, self._allocations))
-
-    def _in_own_namespace(self, allocations: Sequence[Allocation]) -> list[Allocation]:
-        """Return those of the Runs that an explanation may name."""
-        return [allocation for allocation in allocations if allocation.namespace == self._run.namespace]
 
     # Runs that pass
 
