@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 import time
 from collections import deque
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Container, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -20,7 +20,7 @@ from kruntimes_core.cluster.garbage_collection import (
 from kruntimes_core.engine.api_calls import Applied, Write, WriteKind
 from kruntimes_core.engine.dry_run import DryRun
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.engine.events import ObjectsGiven, PodsListed, RunsListed, WorkspacesListed
+from kruntimes_core.engine.events import Event, ObjectsGiven, PodsListed, RunsListed, WorkspacesListed
 from kruntimes_core.engine.plugin_work import RunWork
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.framework.profile import CurrentCall
@@ -131,6 +131,13 @@ class EngineDriver(VirtualTimeDriver):
         """Make the engine the leader, so that it starts to decide."""
         self.engine.lead(self.now)
 
+    def tell_timed(self, events: Sequence[Event], stopwatch: Stopwatch, part: str) -> None:
+        """Start the stopwatch, and time the engine's handling of these events as a part."""
+        stopwatch.start()
+        for event in events:
+            self.tell(event)
+        stopwatch.lap(part)
+
     def work_for(self, names: Container[str], stopwatch: Stopwatch) -> None:
         """Do all work, timing the work for these Runs (`decide`) apart from that for others (`offer`)."""
         while (work := self.work_once()) is not None:
@@ -174,10 +181,7 @@ class EngineDriver(VirtualTimeDriver):
 
     def free(self, ending: BenchRun, stopwatch: Stopwatch) -> list[BenchRun]:
         """End a Run and delete it, timing the engine's work. Return the Runs that got its capacity."""
-        ended = ending.ended()
-        stopwatch.start()
-        self.tell(ended)
-        stopwatch.lap("end")
+        self.tell_timed([ending.ended()], stopwatch, "end")
         self.work()
         stopwatch.lap("decide")
         written = self.send_all()

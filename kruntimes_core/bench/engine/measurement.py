@@ -6,6 +6,7 @@ import platform
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from math import log, log1p
+from statistics import linear_regression
 from typing import Any
 
 from kruntimes_core import __version__
@@ -154,12 +155,7 @@ def exponent(sizes: Sequence[float], values: Sequence[float]) -> float:
     This is the least-squares slope of log(1 + value) over log(size). Adding 1 allows values of 0, and hardly
     matters for nanoseconds or many calls. The sizes must be positive, and not all equal.
     """
-    log_sizes = [log(size) for size in sizes]
-    log_values = [log1p(value) for value in values]
-    mean_x = sum(log_sizes) / len(log_sizes)
-    mean_y = sum(log_values) / len(log_values)
-    covariation = sum((x - mean_x) * (y - mean_y) for x, y in zip(log_sizes, log_values, strict=True))
-    return covariation / sum((x - mean_x) ** 2 for x in log_sizes)
+    return linear_regression([log(size) for size in sizes], [log1p(value) for value in values]).slope
 
 
 def grown_figures(sizes: Sequence[int], found: Sequence[Figures]) -> list[Document]:

@@ -144,7 +144,8 @@ def one_by_one(arrive: Arrive) -> Callable[[EngineDriver, Stopwatch], int]:
         number = driver.cluster.shape.runs
         for index in range(number):
             run = arrive(driver, index)
-            running.append(_place(driver, stopwatch, run))
+            _place(driver, stopwatch, [run])
+            running.append(run)
             if len(running) > _CONCURRENT_RUNS:
                 _end_and_delete(driver, stopwatch, running.popleft())
         for run in running:
@@ -156,50 +157,28 @@ def one_by_one(arrive: Arrive) -> Callable[[EngineDriver, Stopwatch], int]:
 
 def burst(driver: EngineDriver, stopwatch: Stopwatch) -> int:
     """Let all Runs of a repeat arrive at once, place them and end them. Return their number."""
-    runs = driver.known([plain(driver, index) for index in range(driver.cluster.shape.runs)])
-    run_events = [run.seen() for run in runs]
-    stopwatch.start()
-    for event in run_events:
-        driver.tell(event)
-    stopwatch.lap("arrive")
-    driver.work_for({run.name for run in runs}, stopwatch)
-    written = driver.send_all()
-    stopwatch.lap("send")
-    echoes = [run.seen() for run in driver.bound(written)]
-    stopwatch.start()
-    for event in echoes:
-        driver.tell(event)
-    stopwatch.lap("echo")
+    runs = [plain(driver, index) for index in range(driver.cluster.shape.runs)]
+    _place(driver, stopwatch, runs)
     for run in runs:
         _end_and_delete(driver, stopwatch, run)
     return len(runs)
 
 
-def _place(driver: EngineDriver, stopwatch: Stopwatch, run: BenchRun) -> BenchRun:
-    """Time the arrival of a Run, its decision, its bind and the bind's watch event. Return the Run."""
-    driver.known([run])
-    run_event = run.seen()
-    stopwatch.start()
-    driver.tell(run_event)
-    stopwatch.lap("arrive")
-    driver.work_for((run.name,), stopwatch)
+def _place(driver: EngineDriver, stopwatch: Stopwatch, runs: list[BenchRun]) -> None:
+    """Time the arrival of Runs, their decisions, their binds and the watch events of the binds."""
+    names = {run.name for run in runs}
+    driver.tell_timed([run.seen() for run in driver.known(runs)], stopwatch, "arrive")
+    driver.work_for(names, stopwatch)
     written = driver.send_all()
     stopwatch.lap("send")
-    for bound in driver.bound(written):
-        echo = bound.seen()
-        stopwatch.start()
-        driver.tell(echo)
-        stopwatch.lap("echo")
-    return run
+    if echoes := [run.seen() for run in driver.bound(written)]:
+        driver.tell_timed(echoes, stopwatch, "echo")
 
 
 def _end_and_delete(driver: EngineDriver, stopwatch: Stopwatch, run: BenchRun) -> None:
     """Delete a Run. If it was bound, first time its success and the offer of its capacity to other Runs."""
     if run.pod is not None:
-        ended = run.ended()
-        stopwatch.start()
-        driver.tell(ended)
-        stopwatch.lap("end")
+        driver.tell_timed([run.ended()], stopwatch, "end")
         driver.work()
         stopwatch.lap("offer")
     driver.tell(run.gone())
@@ -247,10 +226,7 @@ def heartbeats(driver: EngineDriver, stopwatch: Stopwatch) -> int:
     driver.pass_time(_HEARTBEAT_SECONDS)
     driver.settle()
     events = [PodObserved(observation) for observation in driver.cluster.pods(driver.now.wall)]
-    stopwatch.start()
-    for event in events:
-        driver.tell(event)
-    stopwatch.lap("observe")
+    driver.tell_timed(events, stopwatch, "observe")
     driver.work()
     stopwatch.lap("decide")
     return len(events)
@@ -265,9 +241,7 @@ def restart(driver: EngineDriver, stopwatch: Stopwatch) -> int:
     """Time one start of the scheduler, with all waiting Runs and `shape.runs` more that fit."""
     pods, runs = _lists(driver)
     driver.restart()
-    stopwatch.start()
-    driver.tell(pods)
-    stopwatch.lap("list pods")
+    driver.tell_timed([pods], stopwatch, "list pods")
     driver.tell(WorkspacesListed(observations=()))
     driver.tell(runs)
     stopwatch.lap("list runs")
