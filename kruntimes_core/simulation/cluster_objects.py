@@ -12,7 +12,7 @@ from itertools import cycle
 
 from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.messages import InputError, counted, plural, similar_object
-from kruntimes_core.model.pod import DEFAULT_RUNS, RuntimePod
+from kruntimes_core.model.pod import DEFAULT_RUNS
 from kruntimes_core.model.quantity import capacity_amount
 from kruntimes_core.model.workspace import Workspace
 from kruntimes_core.planner.manifest_reader import Reader, ReplayGaps
@@ -27,6 +27,7 @@ from kruntimes_core.simulation.workload import (
     Workload,
     WorkloadPod,
     equal_pods,
+    pods_by_pool,
 )
 
 Note = Callable[[str], None]
@@ -80,7 +81,7 @@ class ClusterObjects:
 
     def note_missing(self, pools: Sequence[Pool], note: Note) -> None:
         """Warn if some Runs have no Pod at all. The cause is often a namespace that was left out."""
-        present = {(workload_pod.pod.namespace, workload_pod.pod.runtime) for workload_pod in self.pods}
+        present = pods_by_pool(self.pods)
         missing = [pool for pool in pools if pool not in present]
         if missing:
             namespace, runtime = missing[0]
@@ -98,9 +99,7 @@ class ClusterObjects:
         if len(pools) * (number or _DEFAULT_PODS) > MOST_PODS:
             most = f"{MOST_PODS:,} {plural(MOST_PODS, 'Pod')}"
             raise InputError(f"a simulation has at most {most} in all: lower --pods")
-        present: defaultdict[Pool, list[RuntimePod]] = defaultdict(list)
-        for workload_pod in self.pods:
-            present[workload_pod.pod.namespace, workload_pod.pod.runtime].append(workload_pod.pod)
+        present = pods_by_pool(self.pods)
         if any(pool not in present for pool in pools):
             if number is None:
                 note(f"simulating {counted(_DEFAULT_PODS, 'Pod')} for each Runtime: choose with --pods or -f")
@@ -115,7 +114,8 @@ class ClusterObjects:
                 note(f"--capacity names no runs, so each Pod takes {counted(DEFAULT_RUNS, 'Run')} at a time")
         pods: list[WorkloadPod] = []
         for pool in pools:
-            known = model_pods([pod for pod in present[pool] if pod.available] or present[pool])
+            own = present.get(pool, [])
+            known = model_pods([pod for pod in own if pod.available] or own)
             if not given and len({pod.capacity for pod in known}) > 1:
                 note(f"the Pods of {'/'.join(pool)} differ, so all are simulated like {known[0].name}")
             offered = given or (known[0].capacity if known else _DEFAULT_CAPACITY)
@@ -177,10 +177,7 @@ def read_dump(filenames: Sequence[str], note: Note) -> ClusterObjects:
     watched = replace(
         world.watched,
         follows_dump=False,
-        simulated_pods={
-            f"{workload_pod.pod.namespace}/{workload_pod.pod.name}": workload_pod.pod.uid
-            for workload_pod in pods
-        },
+        simulated_pods={f"{pod.namespace}/{pod.name}": pod.uid for pod, _, _ in pods},
         left_out_runs=[f"{observation.run.namespace}/{observation.run.name}" for observation in world.runs],
     )
     workspaces = [observation.workspace for observation in world.workspaces]

@@ -86,22 +86,19 @@ def rows_of(document: Simulation, ambiguous: Collection[str]) -> dict[str, list[
 
 def figures_of(document: Simulation, ambiguous: Collection[str]) -> Figures:
     """Return each figure of the document by its name, which has the namespace of an `ambiguous` Runtime."""
-    return dict(_figures(document, ambiguous))
-
-
-def _figures(document: Simulation, ambiguous: Collection[str]) -> Iterator[tuple[Figure, float | None]]:
-    for path, value in _of_runs(document):
-        yield Figure(path), value
+    figures = {Figure(path): value for path, value in _of_runs(document)}
     if "seconds" in document:
-        yield Figure(SECONDS), document["seconds"]
+        figures[Figure(SECONDS)] = document["seconds"]
     for use in document.get("utilization", ()):
-        yield Figure("mean", UTILIZATION, f"{runtime_name(use, ambiguous)}/{use['resource']}"), use["mean"]
+        resource = f"{runtime_name(use, ambiguous)}/{use['resource']}"
+        figures[Figure("mean", UTILIZATION, resource)] = use["mean"]
     for breakdown, rows in rows_of(document, ambiguous).items():
         for name, row in rows:
             for path, value in _of_runs(row):
-                yield Figure(path, breakdown, name or ""), value
+                figures[Figure(path, breakdown, name or "")] = value
             if "slotShare" in row:
-                yield Figure(SLOT_SHARE, breakdown, name or ""), row["slotShare"]["contended"]
+                figures[Figure(SLOT_SHARE, breakdown, name or "")] = row["slotShare"]["contended"]
+    return figures
 
 
 def _of_runs(part: RunFigures) -> Iterator[tuple[str, float | None]]:

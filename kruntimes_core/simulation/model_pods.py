@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from itertools import cycle
 
-from kruntimes_core.model.pod import RuntimePod, typical_pods
+from kruntimes_core.model.pod import RuntimePod, typical_pods, undrained
 
 
 def model_pods(pods: Sequence[RuntimePod]) -> list[RuntimePod]:
@@ -21,3 +21,8 @@ def model_pods(pods: Sequence[RuntimePod]) -> list[RuntimePod]:
         return typical
     placed = [pod for pod in typical if pod.node or pod.available]
     return placed or [replace(pod, node=node) for pod, node in zip(typical, cycle(nodes))]
+
+
+def as_available(pod: RuntimePod) -> RuntimePod:
+    """Return a copy of a Pod that is ready and not drained."""
+    return replace(undrained(pod), unavailable=None)

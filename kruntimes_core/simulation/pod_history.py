@@ -7,7 +7,6 @@ rollout or a scale-down the earlier Runs would find too few Pods, or none.
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -16,11 +15,11 @@ from math import inf
 from typing import NamedTuple
 
 from kruntimes_core.model.messages import counted
-from kruntimes_core.model.pod import RuntimePod, offers_capacity, undrained
+from kruntimes_core.model.pod import RuntimePod, offers_capacity
 from kruntimes_core.model.times import format_time
 from kruntimes_core.simulation.cluster_objects import ClusterObjects, Note
-from kruntimes_core.simulation.model_pods import model_pods
-from kruntimes_core.simulation.workload import Arrival, Pool, WorkloadPod
+from kruntimes_core.simulation.model_pods import as_available, model_pods
+from kruntimes_core.simulation.workload import Arrival, Pool, WorkloadPod, pods_by_pool
 
 _RESOLUTION_SECONDS = 1
 """A cluster cuts its times to whole seconds, so each was really up to this much later."""
@@ -47,15 +46,12 @@ def pods_over_time(
     A Runtime keeps its Pods as they are, unless some have a creation time and some Runs have a real Pod.
     """
     uses = _uses(rows)
-    given: defaultdict[Pool, list[RuntimePod]] = defaultdict(list)
-    for workload_pod in cluster.pods:
-        given[workload_pod.pod.namespace, workload_pod.pod.runtime].append(workload_pod.pod)
     # The Pods may have been listed long after the Runs, and a waiting Run should not wait for that long.
     last = max(row.at + (row.real_wait or 0) for row in rows)
     created = {uid: min((time - began).total_seconds(), last) for uid, time in cluster.pods_created.items()}
     names = {(workload_pod.pod.namespace, workload_pod.pod.name) for workload_pod in cluster.pods}
     found: list[WorkloadPod] = []
-    for pool, pods in given.items():
+    for pool, pods in pods_by_pool(cluster.pods).items():
         if pool not in uses or not any(pod.uid in created for pod in pods):
             found += map(WorkloadPod, pods)
             continue
@@ -94,23 +90,19 @@ def _existing_pod(pod: RuntimePod, created: float, use: _Use | None) -> Workload
     joins = max(0.0, min(created, use.first_known_start if use else inf))
     if use is None or offers_capacity(pod):
         return WorkloadPod(pod, joins)
-    return WorkloadPod(_as_available(pod), joins, max(joins, use.last_start) + _RESOLUTION_SECONDS)
+    return WorkloadPod(as_available(pod), joins, max(joins, use.last_start) + _RESOLUTION_SECONDS)
 
 
 def _deleted_pods(existing: Sequence[RuntimePod], uses: Mapping[str, _Use]) -> list[WorkloadPod]:
     """Model each deleted Pod as a copy of an existing one, which is present only while real Runs used it."""
     return [
         WorkloadPod(
-            replace(_as_available(model), name=name, uid=f"{model.namespace}/{name}"),
+            replace(as_available(model), name=name, uid=f"{model.namespace}/{name}"),
             use.first_start,
             use.last_end + _RESOLUTION_SECONDS,
         )
         for (name, use), model in zip(uses.items(), cycle(model_pods(existing)))
     ]
-
-
-def _as_available(pod: RuntimePod) -> RuntimePod:
-    return replace(undrained(pod), unavailable=None)
 
 
 def _notes(
@@ -133,11 +125,7 @@ def _notes(
             f"added {counted(len(late), 'Pod')} of the Runtime {runtime} later than the start,"
             f" by creation time (first: {first.pod.name}, simulated from {time(first.joins)})"
         )
-    left = [
-        uses[workload_pod.pod.name]
-        for workload_pod in (*existing, *deleted)
-        if workload_pod.leaves is not None
-    ]
+    left = [uses[pod.name] for pod, _, leaves in (*existing, *deleted) if leaves is not None]
     if left:
         since = min(use.first_start for use in left)
         until = max(use.last_end for use in left)

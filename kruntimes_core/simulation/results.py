@@ -103,12 +103,7 @@ def simulation_document(
 
 def real_waits_by_tenant(document: Simulation) -> dict[str | None, RealWaits]:
     """Return the `realWaits` of each tenant that has some. A result of an earlier release has none."""
-    by_tenant: dict[str | None, RealWaits] = {}
-    for row in document.get("byTenant", ()):
-        waits = row.get("realWaits")
-        if waits:
-            by_tenant[row["tenant"]] = waits
-    return by_tenant
+    return {row["tenant"]: waits for row in document.get("byTenant", ()) if (waits := row.get("realWaits"))}
 
 
 def absent_label_warnings(documents: Iterable[Simulation]) -> list[str]:

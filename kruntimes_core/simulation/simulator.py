@@ -215,7 +215,7 @@ class Simulator(VirtualTimeDriver):
         """Do a piece of work, and raise `InputError` for a failure outside a decision, as in `unreserve`."""
         result = super().finish(work)
         if isinstance(result, PluginFailure):
-            raise _as_input_error(result.error)
+            _stop(result.error)
         return result
 
     def _cut_off_endless_runs(self) -> None:
@@ -227,9 +227,7 @@ class Simulator(VirtualTimeDriver):
 
     def _note_unplaced(self, run: Run) -> None:
         entry = self.engine.find(run.namespace, run.name)
-        if entry is None:
-            return
-        decision = entry.decision
+        decision = entry.decision if entry is not None else None
         if decision is not None:
             self.runs[int(run.uid)].unplaced = Unplaced(
                 decision.plugin or HOST, decision.reason, decision.message
@@ -365,12 +363,8 @@ def _stop_at_error(decision: Decision) -> None:
 
 
 def _stop(error: PluginError) -> None:
-    raise _as_input_error(error)
-
-
-def _as_input_error(error: PluginError) -> InputError:
-    """Build the error that ends a simulation when a plugin fails.
+    """End a simulation in which a plugin has failed, by raising `InputError`.
 
     After a failure the Runs would be in backoff, so the result would say nothing about the plugin's rule.
     """
-    return InputError(f"{error.with_place}: correct it, or disable it with --config")
+    raise InputError(f"{error.with_place}: correct it, or disable it with --config")

@@ -12,7 +12,7 @@ from itertools import accumulate, count, cycle, islice
 from math import ceil, inf
 
 from kruntimes_core.model.messages import InputError, counted, quoted
-from kruntimes_core.model.pod import RuntimePod, nameless_order, undrained
+from kruntimes_core.model.pod import RuntimePod, nameless_order
 from kruntimes_core.simulation.conditions import Condition, check_rows, labels_for, parse_condition
 from kruntimes_core.simulation.figures import (
     SLOT_SHARE,
@@ -24,7 +24,7 @@ from kruntimes_core.simulation.figures import (
     figures_of,
 )
 from kruntimes_core.simulation.limit_use import reached_limits
-from kruntimes_core.simulation.model_pods import model_pods
+from kruntimes_core.simulation.model_pods import as_available, model_pods
 from kruntimes_core.simulation.results import simulation_document, tenant_label_of
 from kruntimes_core.simulation.simulation_format import Simulation, Sizing, SizingTrial, UnplacedRuns
 from kruntimes_core.simulation.simulator import Simulator
@@ -35,6 +35,7 @@ from kruntimes_core.simulation.workload import (
     Pool,
     Workload,
     WorkloadPod,
+    pods_by_pool,
 )
 
 Simulate = Callable[[Workload, str], Simulator]
@@ -88,15 +89,13 @@ def _searches(
 ) -> list[_Search]:
     """Prepare a search for each Runtime that has a figure to which a condition applies."""
     arrivals: defaultdict[Pool, list[Arrival]] = defaultdict(list)
-    pods: defaultdict[Pool, list[RuntimePod]] = defaultdict(list)
     for arrival in workload.arrivals:
         arrivals[arrival.template.pool].append(arrival)
-    for workload_pod in workload.pods:
-        pods[_pool(workload_pod.pod)].append(workload_pod.pod)
+    pods = pods_by_pool(workload.pods)
     searches = []
     known: set[Figure] = set()
     for pool in sorted(arrivals):
-        models = [WorkloadPod(replace(undrained(pod), unavailable=None)) for pod in model_pods(pods[pool])]
+        models = [WorkloadPod(as_available(pod)) for pod in model_pods(pods.get(pool, []))]
         alone = replace(workload, arrivals=arrivals[pool], pods=models)
         figures = _figures(empty_result(alone, tenant_label, labels_for(conditions)), pool)
         known.update(figures)

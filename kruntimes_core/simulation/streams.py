@@ -21,7 +21,6 @@ from kruntimes_core.model.run import Request
 from kruntimes_core.model.selectors import LabelSet
 from kruntimes_core.simulation.start_time import start_time_at
 from kruntimes_core.simulation.traces import Trace, read_trace
-from kruntimes_core.simulation.traces.trace import NO_DURATION
 from kruntimes_core.simulation.workload import Arrival, Pool, RunTemplate
 
 
@@ -178,7 +177,7 @@ class TraceStream(Stream):
             note(f"{path} has durations, so the given duration is not used")
         if not trace.has_durations and durations is None:
             note(f"{path} lacks durations, so such Runs take 2s: choose with --duration, or in the stream")
-        spread = _is_cut_to_seconds(trace.arrivals(float))
+        spread = _is_cut_to_seconds(trace.rows)
         return cls(trace=trace, durations=durations or USUAL_DURATION, spread=spread)
 
     @property
@@ -186,11 +185,6 @@ class TraceStream(Stream):
         """When the simulation must start for these Runs to arrive at their real times, if they have any."""
         first = self.trace.first_arrival
         return None if first is None else start_time_at(first.since_epoch - timedelta(seconds=self.start))
-
-    @property
-    def recorded(self) -> Sequence[Arrival]:
-        """Its rows as the file has them."""
-        return self.trace.arrivals(lambda: NO_DURATION)
 
     @property
     def random(self) -> bool:
@@ -205,7 +199,7 @@ class TraceStream(Stream):
     @property
     def expected(self) -> float:
         """The number of its rows."""
-        return len(self.trace.arrivals(float))
+        return len(self.trace.rows)
 
     def arrivals(self, seed: int) -> Iterator[Arrival]:
         """Yield the trace's Runs in order of time, shifted by `start` and cut off at `until`."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from fractions import Fraction
@@ -73,6 +73,14 @@ class WorkloadPod(NamedTuple):
     pod: RuntimePod
     joins: float = 0.0
     leaves: float | None = None
+
+
+def pods_by_pool(pods: Iterable[WorkloadPod]) -> dict[Pool, list[RuntimePod]]:
+    """Group Pods by namespace and Runtime."""
+    pools: dict[Pool, list[RuntimePod]] = {}
+    for pod, _, _ in pods:
+        pools.setdefault((pod.namespace, pod.runtime), []).append(pod)
+    return pools
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -59,7 +59,7 @@ class Workloads:
         if self.start_latency is not None:
             return self
         estimate = estimate_start_latency(
-            stream.recorded for stream in self.streams if isinstance(stream, TraceStream)
+            stream.trace.rows for stream in self.streams if isinstance(stream, TraceStream)
         )
         if estimate is None:
             return self
@@ -104,7 +104,7 @@ class Workloads:
         """
         match self.streams:
             case [TraceStream(start_time=datetime() as began) as stream] if self.cluster.pods_created:
-                pods = pods_over_time(self.cluster, stream.recorded, began, note)
+                pods = pods_over_time(self.cluster, stream.trace.rows, began, note)
                 return replace(self, cluster=replace(self.cluster, pods=pods))
         return self
 

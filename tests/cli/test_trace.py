@@ -79,8 +79,8 @@ def test_a_list_becomes_a_trace_with_estimates_for_runs_without_an_end(trace, tm
     ]
     (tmp_path / "t.csv").write_text(out)
     read = read_trace(str(tmp_path / "t.csv"), columns={}, pool=("other", "other"))
-    assert (read.pools, [one.duration for one in read.arrivals(None)]) == ([("a", "py")], [4, 0, 34, 2])
-    assert [one.real_wait for one in read.arrivals(None)] == [1, 0, 1, None]
+    assert (read.pools, [one.duration for one in read.rows]) == ([("a", "py")], [4, 0, 34, 2])
+    assert [one.real_wait for one in read.rows] == [1, 0, 1, None]
 
 
 def test_the_real_wait_is_known_for_a_first_attempt_that_has_started(trace):
@@ -146,8 +146,8 @@ def runs_of_a_cluster(draw):
 def test_what_trace_writes_is_read_back_unchanged_and_without_a_note(trace, tmp_path, runs):
     (tmp_path / "t.csv").write_text(trace(runs)[1])
     read = read_trace(str(tmp_path / "t.csv"), columns={}, pool=("other", "other"))
-    assert (read.notes, len(read.arrivals(None))) == ([], len(runs))
-    arrivals = {one.name: one for one in read.arrivals(None)}
+    assert (read.notes, len(read.rows)) == ([], len(runs))
+    arrivals = {one.name: one for one in read.rows}
     first = min(Decoder().run(one).run.created for one in runs)
     for one in runs:
         seen = Decoder().run(one)

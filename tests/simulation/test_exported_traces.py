@@ -226,7 +226,7 @@ def test_kubectls_none_is_an_empty_cell(read):
         "c,2026-01-31T10:00:00Z,<none>,<none>,py,1m,1,red\n",
         **KUBECTL,
     )
-    (run,) = trace.arrivals(None)
+    (run,) = trace.rows
     assert (run.timeout, run.template.runtime) == (None, "py")
     assert (dict(run.template.request), dict(run.template.labels)) == ({"runs": 1}, {})
 
@@ -292,7 +292,7 @@ def test_seconds_in_a_column_runtime_are_refused_until_the_user_says_what_they_a
 
 def test_seconds_in_a_column_runtime_can_be_the_durations(read):
     trace = read("arrival,runtime\n0,0.25\n1,1.5\n", duration="runtime")
-    assert ([run.duration for run in trace.arrivals(None)], len(trace.pools)) == ([0.25, 1.5], 1)
+    assert ([run.duration for run in trace.rows], len(trace.pools)) == ([0.25, 1.5], 1)
 
 
 @pytest.mark.parametrize(

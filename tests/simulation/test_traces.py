@@ -75,7 +75,7 @@ SAVED = {
 @pytest.mark.parametrize("way", SAVED)
 def test_every_way_of_saving_a_trace_gives_the_same_runs(read, way):
     trace = read(SAVED[way])
-    assert (trace.arrivals(None), trace.notes) == (RUNS, [])
+    assert (trace.rows, trace.notes) == (RUNS, [])
     assert trace.pools == [("default", "node"), ("default", "py")]
 
 
@@ -96,12 +96,12 @@ def test_every_way_of_saving_a_trace_gives_the_same_runs(read, way):
 )
 def test_skipped_lines_and_assumptions_are_reported_in_a_note(read, content, note):
     trace = read(content)
-    assert (trace.arrivals(None), trace.notes) == (RUNS, [f"t.csv: {note}"])
+    assert (trace.rows, trace.notes) == (RUNS, [f"t.csv: {note}"])
 
 
 def test_beside_a_time_with_a_unit_the_numbers_without_one_are_listed(read):
     trace = read("arrival,duration,Timeout (ms),real_wait\n0,2,60000,1s\n")
-    assert trace.arrivals(None) == [Arrival(0, 2, "1", template(), 60, 1)]
+    assert trace.rows == [Arrival(0, 2, "1", template(), 60, 1)]
     assert trace.notes == [
         "t.csv: read the numbers in the columns 'arrival', 'duration' as seconds:"
         " if that is wrong, give the unit, as in --column 'duration (ms)=HEADER'",
@@ -112,7 +112,7 @@ def test_beside_a_time_with_a_unit_the_numbers_without_one_are_listed(read):
 @pytest.mark.parametrize("encoding", ["utf-8", "cp1252", "utf-16-le"])
 @pytest.mark.parametrize("name", ["€5", "ÄÖÜ", "ñ"])
 def test_a_short_text_keeps_its_letters(read, name, encoding):
-    (run,) = read(f"arrival,duration,name\n0,1,{name}\n".encode(encoding)).arrivals(None)
+    (run,) = read(f"arrival,duration,name\n0,1,{name}\n".encode(encoding)).rows
     assert run.name == name
 
 
@@ -155,8 +155,6 @@ def test_headers_are_mapped_and_missing_durations_are_drawn(read):
     assert (trace.has_durations, [run.duration for run in runs]) == (False, [7, 0.5, 8])
     assert runs[0].template is runs[2].template
     assert runs[0].template == template(tenant="a")
-    with pytest.raises(InputError, match=r"t.csv:2: column 'took_ms': the cell is empty: .* --duration"):
-        trace.arrivals(None)
     with pytest.raises(InputError, match=r"no column 'arival'.*did you mean arrival"):
         read(CLEAN, arival="name")
     with pytest.raises(InputError, match=r"t.csv:1: no column 'took' for duration: the header has 'name', "):
@@ -225,7 +223,7 @@ def test_a_request_is_in_the_unit_of_its_header(read, title, resource, cell, amo
     ],
 )
 def test_a_unit_in_a_cell_is_a_whole_word(read, cell, seconds):
-    (run,) = read(f"arrival;duration (h)\n0;{cell}\n").arrivals(None)
+    (run,) = read(f"arrival;duration (h)\n0;{cell}\n").rows
     assert run.duration == seconds
 
 
@@ -244,7 +242,7 @@ def test_a_unit_in_a_cell_is_a_whole_word(read, cell, seconds):
 )
 def test_a_mapped_title_gives_its_unit_or_is_listed(read, title, seconds, listed):
     trace = read(f"arrival,{title}\n0,2\n", duration=title)
-    assert trace.arrivals(None)[0].duration == seconds
+    assert trace.rows[0].duration == seconds
     assert any(f"'{title}' as seconds" in note for note in trace.notes) == listed
 
 
@@ -259,7 +257,7 @@ def test_a_mapped_request_without_a_known_unit_is_listed_with_the_option_that_gi
     (note,) = read(content, **{"request.cpu": "cpu (m)"}).notes
     assert "read the numbers in the column 'cpu (m)' without a unit" in note
     trace = read(content, **dict.fromkeys(advised(note), "cpu (m)"))
-    assert trace.arrivals(None) == [Arrival(0, 1, "1", template(cpu=2))]
+    assert trace.rows == [Arrival(0, 1, "1", template(cpu=2))]
     assert not any("without a unit" in note for note in trace.notes)
 
 
@@ -273,7 +271,7 @@ def test_the_refusal_of_a_word_that_is_no_unit_names_the_option_that_reads_the_c
             read(content, **columns)
         columns |= advised(refusal.value)
     trace = read(content, **columns)
-    assert [(run.at, run.duration) for run in trace.arrivals(None)] == [(0, 90), (5, 3600)]
+    assert [(run.at, run.duration) for run in trace.rows] == [(0, 90), (5, 3600)]
     assert trace.notes == []
 
 
@@ -286,13 +284,13 @@ def test_no_unit_is_asked_for_if_it_is_given_or_not_needed(read):
 
 def test_a_rarer_or_unknown_unit_counts_only_if_no_other_column_has_the_time(read):
     trace = read("arrival,arrival_hour,duration_s,duration_days,duration (p95),timeout (d)\n0,9,5,7,8,1\n")
-    assert trace.arrivals(None) == [Arrival(0, 5, "1", template(), 86_400)]
+    assert trace.rows == [Arrival(0, 5, "1", template(), 86_400)]
     assert "t.csv: ignored the columns 'arrival_hour', 'duration_days', 'duration (p95)'" in trace.notes
 
 
 def test_a_mapping_can_give_the_unit_that_a_header_lacks(read):
     trace = read("arrival,took,mem\n0,500,2\n", duration_ms="took", **{"request.memory (GiB)": "mem"})
-    assert trace.arrivals(None) == [Arrival(0, 0.5, "1", template(memory=2 << 30))]
+    assert trace.rows == [Arrival(0, 0.5, "1", template(memory=2 << 30))]
 
 
 def test_a_unit_in_brackets_is_no_part_of_the_name_of_a_resource(read):
@@ -314,7 +312,7 @@ SACCT = """JobID|Submit|Elapsed|Timelimit|TimelimitRaw
 @pytest.mark.parametrize("limit", ["Timelimit", "TimelimitRaw"])
 def test_sacct_gives_each_job_once_with_its_time_limit(read, limit):
     trace = read(SACCT, name="sacct.txt", arrival="Submit", duration="Elapsed", timeout=limit)
-    runs = [(run.at, run.duration, run.timeout) for run in trace.arrivals(None)]
+    runs = [(run.at, run.duration, run.timeout) for run in trace.rows]
     assert runs == [(0, 86_405, None), (30, 120, None), (60, 180, 3600)]
     assert {
         "sacct.txt: skipped 3 lines with a step of a Slurm job (first on line 3)",
@@ -338,7 +336,7 @@ def test_a_slurm_job_that_never_started_is_left_out(read, title, ran, never_ran)
     header, columns = f"JobID|Submit|Elapsed|{title}\n", {"arrival": "Submit", "duration": "Elapsed"}
     left_out = f"7|2026-01-31T09:00:00|00:00:00|{never_ran}\n"
     trace = read(f"{header}{left_out}8|2026-01-31T10:00:00|00:00:00|{ran}\n", **columns)
-    assert [(run.at, run.duration) for run in trace.arrivals(None)] == [(0, 0)]
+    assert [(run.at, run.duration) for run in trace.rows] == [(0, 0)]
     assert "t.csv: left out 1 line with a Slurm job that has not started (first on line 2)" in trace.notes
     with pytest.raises(InputError, match="has no job to simulate: none of its Slurm jobs has started"):
         read(header + left_out, **columns)
@@ -355,12 +353,12 @@ def test_a_slurm_job_that_never_started_is_left_out(read, title, ran, never_ran)
 )
 def test_a_slurm_job_that_may_have_run_is_kept(read, title, cell, elapsed, note):
     trace = read(f"Submit|Elapsed|{title}\n0|{elapsed}|{cell}\n", arrival="Submit", duration="Elapsed")
-    assert len(trace.arrivals(None)) == 1
+    assert len(trace.rows) == 1
     assert [note in line for line in trace.notes if "Slurm" in line] == [True] * bool(note)
 
 
 def test_slurm_states_do_not_drop_rows_of_other_traces(read):
-    assert len(read("arrival,duration,start,state\n0,0,None,PENDING\n").arrivals(None)) == 1
+    assert len(read("arrival,duration,start,state\n0,0,None,PENDING\n").rows) == 1
 
 
 def test_an_id_with_a_dot_is_not_a_slurm_step_without_its_parent_job(read):
@@ -462,7 +460,7 @@ def test_a_gzip_bomb_is_refused_before_its_end(read, monkeypatch, piece, problem
 def test_the_limits_on_rows_and_cells_are_exact(read, monkeypatch):
     monkeypatch.setattr(trace_file, "MOST_RUNS", 3)
     monkeypatch.setattr(delimited, "MOST_CELLS", 28)
-    assert read(CLEAN).arrivals(None) == RUNS
+    assert read(CLEAN).rows == RUNS
     with pytest.raises(InputError, match=r"more than 3 rows"):
         read("arrival\n1\n2\n3\n4\n")
     with pytest.raises(InputError, match=r"more than 28 cells"):
@@ -481,7 +479,7 @@ def test_swf_gives_the_jobs_that_are_known_and_counts_the_others(read, name):
     trace = read(
         "; Version: 2.2\n" + unknown + job(5, 100, run=70) + job(6, 103, requested=-1, user=-1), name
     )
-    runs = trace.arrivals(None)
+    runs = trace.rows
     assert runs == [
         Arrival(0, 70, "5", template(tenant="7", cpu=8), 60),
         Arrival(3, 10, "6", template(cpu=4), 60),
@@ -494,7 +492,7 @@ def test_swf_gives_the_jobs_that_are_known_and_counts_the_others(read, name):
 
 def test_a_job_without_a_requested_time_has_no_timeout(read):
     trace = read(job(1, 0, run="1e+05", time=-1) + job(2, ".5", time=0), "log")
-    runs = trace.arrivals(None)
+    runs = trace.rows
     assert [(run.at, run.lasts, run.timeout) for run in runs] == [(0, 100_000, None), (0.5, 10, None)]
     assert trace.notes == []
 
@@ -503,7 +501,7 @@ def test_a_job_without_a_requested_time_has_no_timeout(read):
 def test_an_interrupted_job_counts_once(read, whole, parts):
     lines = job(1, 0, run=5, status=2) + job(1, -1, run=10, status=2) + job(1, -1, run=15, status=3)
     trace = read(whole + lines + job(2, 4, status=4) + job(3, 5, status=5), "t.swf")
-    runs = trace.arrivals(None)
+    runs = trace.rows
     assert [(run.name, run.at, run.duration) for run in runs] == [("1", 0, 30), ("2", 4, 10), ("3", 5, 10)]
     assert trace.notes == [
         f"t.swf: read {parts} as part of the job above, which was interrupted (first on line 2)"
@@ -535,4 +533,4 @@ def test_written_runs_contain_no_formula_and_are_read_back(read, tmp_path):
     shown = ("arrival", "start", "end", "pod", "wait", "reason")
     assert [rows[1][key] for key in shown] == ["1", "2", "2.5", "'=pod", "1", ""]
     assert [rows[-1][key] for key in shown] == ["12", "", "", "", "", "PodTooSmall"]
-    assert read((tmp_path / "out.csv").read_bytes()).arrivals(None) == arrivals
+    assert read((tmp_path / "out.csv").read_bytes()).rows == arrivals

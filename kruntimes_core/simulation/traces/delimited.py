@@ -130,7 +130,7 @@ class _Table:
         real_pods = self._texts(REAL_POD, None)
         rows = map(Arrival, times, durations, names, self._templates(pool), timeouts, real_waits, real_pods)
         notes = list(dict.fromkeys(self._file.notes))
-        return Trace(rows, notes, self._missing_durations(), first, self._doubtful_arrivals)
+        return Trace(rows, notes, first, self._doubtful_arrivals)
 
     def _slurm_counts(self) -> dict[str, int]:
         """Return the indexes of the columns by which Slurm's memory may have to be multiplied."""
@@ -502,20 +502,6 @@ class _Table:
                     )
                 raise self._error(column, cells.index(cell), problem) from error
         return list(map(values.__getitem__, cells))
-
-    def _missing_durations(self) -> str | None:
-        """Return the error message about rows that lack a duration, or None if all have one."""
-        if DURATION in self._measured:
-            return None
-        if DURATION not in self._cells:
-            return (
-                f"{self._file.name} has no column {DURATION}:"
-                f" give --duration, or name the column with --column {DURATION}=HEADER"
-            )
-        cells = self._cells[DURATION]
-        if "" not in cells:
-            return None
-        return str(self._error(DURATION, cells.index(""), "the cell is empty: fill it, or give --duration"))
 
     def _error(self, column: str, row: int, problem: str) -> InputError:
         title = quoted(self._header.title(column))
