@@ -25,7 +25,7 @@ from kruntimes_core.model.messages import counted
 from kruntimes_core.model.times import format_duration
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.output.table import table
-from kruntimes_core.output.text import printable, wrapped
+from kruntimes_core.output.text import printable
 from kruntimes_core.server.answer_query import QuestionOptions
 
 OUTCOME_COLOURS = {
@@ -61,8 +61,8 @@ def answer_lines(
     explanation = answer["explanation"]
     colour = "red" if answer["tier"] in ("never", "error") else OUTCOME_COLOURS.get(answer["outcome"])
     first, *others = explanation["sentences"]
-    yield from (screen.painted(line, colour) for line in _wrap(first, screen))
-    yield from (line for sentence in others for line in _wrap(sentence, screen))
+    yield from (screen.painted(line, colour) for line in screen.wrap(first))
+    yield from (line for sentence in others for line in screen.wrap(sentence))
     sections = [_action_lines(explanation["actions"], screen)]
     if wide:
         sections += [_suggestion_lines(answer, screen), _competition_lines(answer, screen)]
@@ -111,7 +111,7 @@ def _action_lines(actions: Sequence[ActionDocument], screen: Screen) -> Iterator
 
 def _indented(text: str, prefix: str, screen: Screen) -> Iterator[str]:
     """Wrap a text, and yield its first line after a prefix and the other lines aligned with it."""
-    first, *others = _wrap(text, replace(screen, columns=screen.columns and screen.columns - len(prefix)))
+    first, *others = replace(screen, columns=screen.columns and screen.columns - len(prefix)).wrap(text)
     yield prefix + first
     yield from (" " * len(prefix) + line for line in others)
 
@@ -146,13 +146,13 @@ def _suggestion_lines(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
         yield "What would help:"
         yield from _table(("ACTION", "THE RUN STARTS IF"), advised, screen)
     if missing := answer["missingPods"]:
-        yield from _wrap(f"For the whole queue of Runtime {missing['runtime']}: {missing['text']}.", screen)
+        yield from screen.wrap(f"For the whole queue of Runtime {missing['runtime']}: {missing['text']}.")
     yield from _notes(advice["notes"], screen)
 
 
 def _competition_lines(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
     for label, sentence in competition_sentences(answer):
-        yield from _wrap(f"{label}: {sentence}.", screen)
+        yield from screen.wrap(f"{label}: {sentence}.")
 
 
 def _filter_lines(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
@@ -160,7 +160,7 @@ def _filter_lines(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
     if not answer["funnel"] or not answer["pods"]:
         return
     pods = f"{counted(answer['pods'], 'Pod')} of the Runtime {answer['runtime']}"
-    yield from _wrap(f"Filters, on {pods}:", screen)
+    yield from screen.wrap(f"Filters, on {pods}:")
     rows = [
         (
             step["plugin"],
@@ -182,7 +182,7 @@ def _candidate_lines(answer: AnswerDocument, screen: Screen, all_pods: bool) -> 
     # The rows still show what such a plugin said when the Run was last tried.
     shown = {group["text"].partition(":")[0] for group in groups}
     names = ", ".join(f"{plugin} again" if plugin in shown else plugin for plugin in unasked)
-    yield from _wrap(f"Candidates, without asking {names}:" if names else "Candidates:", screen)
+    yield from screen.wrap(f"Candidates, without asking {names}:" if names else "Candidates:")
     yield from candidate_table(
         groups, answer["pods"], screen, totals=any(group["total"] is not None for group in groups)
     )
@@ -194,7 +194,7 @@ def _candidate_lines(answer: AnswerDocument, screen: Screen, all_pods: bool) -> 
 def _single_pod_lines(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
     """Yield the result of every filter and scorer for the Pod that `--pod` selects."""
     for candidate in answer["candidates"]:
-        yield from _wrap(f"{candidate['pod']} {_verdict_text(candidate, answer['groups'][0])}:", screen)
+        yield from screen.wrap(f"{candidate['pod']} {_verdict_text(candidate, answer['groups'][0])}:")
         filters = [
             (result["plugin"], result["verdict"], _rejection(result)) for result in candidate["filters"]
         ]
@@ -251,8 +251,8 @@ def _history_lines(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
 def _basis_lines(answer: AnswerDocument, screen: Screen) -> Iterator[str]:
     """Yield the source, time and profile of the answer, followed by the notes about them."""
     basis = answer["basis"]
-    yield from _wrap(
-        f"Basis: {_SOURCES[basis['source']]}, at {basis['at']}, profile {basis['profile']}.", screen
+    yield from screen.wrap(
+        f"Basis: {_SOURCES[basis['source']]}, at {basis['at']}, profile {basis['profile']}."
     )
     yield from _notes(basis["notes"], screen)
 
@@ -263,9 +263,4 @@ def _table(headings: Sequence[str], rows: Iterable[Sequence[object]], screen: Sc
 
 def _notes(notes: Iterable[str], screen: Screen) -> Iterator[str]:
     for note in notes:
-        yield from _wrap(f"Note: {note}" + ("" if note.endswith("?") else "."), screen)
-
-
-def _wrap(text: str, screen: Screen) -> list[str]:
-    """Make a text printable, and wrap it if the screen has a width."""
-    return [printable(text)] if screen.columns is None else wrapped(printable(text), screen.columns)
+        yield from screen.wrap(f"Note: {note}" + ("" if note.endswith("?") else "."))

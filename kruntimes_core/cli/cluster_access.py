@@ -199,6 +199,12 @@ class ClusterAccess:
             self.disconnect()
         self._run_namespace = namespace
 
+    def choose_namespace(self, given: str | None, all_namespaces: bool) -> str | None:
+        """Return the namespace that `-n` and `-A` select, or None for all, and `ask_about` it."""
+        namespace = None if all_namespaces else given or self.namespace
+        self.ask_about(namespace)
+        return namespace
+
     def get(self, path: str, query: Mapping[str, str] | None = None) -> Any:
         """Fetch a debug page of the leader, and return its JSON document.
 

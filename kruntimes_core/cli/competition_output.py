@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 from kruntimes_core.explanation.competition import tenant_text
 from kruntimes_core.explanation.queue_format import (
@@ -16,7 +16,6 @@ from kruntimes_core.explanation.queue_format import (
 from kruntimes_core.explanation.waiting_words import HAS_HAD
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.output.table import table
-from kruntimes_core.output.text import printable, wrapped
 
 _HEADINGS = ("RUNTIME", "TENANT", "WAITING", "HAS HAD", "USES")
 _MAX_SHOWN = 10
@@ -54,9 +53,8 @@ def _sentences(
     if entries:
         shown = entries if wide else entries[:_MAX_SHOWN]
         yield ""
-        yield from _wrap(
-            (f"{label} in {runtime_text(entry, namespace)}: {entry['text']}" for entry in shown), screen
-        )
+        for entry in shown:
+            yield from screen.wrap(f"{label} in {runtime_text(entry, namespace)}: {entry['text']}")
         yield from _omission_note(entries, shown, f"{label.lower()}s")
 
 
@@ -79,8 +77,3 @@ def runtime_text(document: InRuntime, namespace: str | None) -> str:
 def _omission_note(entries: Sequence[object], shown: Sequence[object], noun: str) -> Iterator[str]:
     if len(entries) > len(shown):
         yield f"{len(shown)} of {len(entries)} {noun}: -o wide lists all"
-
-
-def _wrap(texts: Iterable[str], screen: Screen) -> Iterator[str]:
-    for text in map(printable, texts):
-        yield from wrapped(text, screen.columns) if screen.columns else [text]

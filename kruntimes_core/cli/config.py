@@ -57,12 +57,11 @@ def validate(file: str, plugin_files: tuple[PluginFile, ...]) -> Exit:
 
     Exit codes: 0 the scheduler would start with this configuration, 2 it would not, or values have a secret.
     """
+    from kruntimes_core.cli.plan_setup import build_plugins
     from kruntimes_core.framework.configuration import (
-        build_profiles,
         configuration_or_values_from,
         load_configuration_or_values,
     )
-    from kruntimes_core.framework.plugin_registry import PluginRegistry
     from kruntimes_core.model.yaml_files import SETTINGS_BYTES, read_stream
 
     if file == "-":
@@ -73,8 +72,7 @@ def validate(file: str, plugin_files: tuple[PluginFile, ...]) -> Exit:
     else:
         name = file
         configuration = configuration_or_values_from(file, plugin_files)
-    registry = PluginRegistry(files=plugin_files)
-    profiles = with_time_limit(registry.current).call(lambda: build_profiles(configuration, registry))
+    registry, _, profiles = build_plugins(configuration, plugin_files)
     if configuration.origin.key:
         _refuse_secrets(configuration, registry)
         name = f"config in {name}"
@@ -132,27 +130,23 @@ def show(config: str | None, plugin_files: tuple[PluginFile, ...], form: str) ->
 
     Exit codes: 0 success, 2 the scheduler would not start with this configuration.
     """
+    from kruntimes_core.cli.plan_setup import build_plugins
     from kruntimes_core.framework.configuration import (
         active_entries,
-        build_profiles,
         configuration_or_values_from,
         effective_document,
         effective_settings,
     )
-    from kruntimes_core.framework.plugin_registry import PluginRegistry
-    from kruntimes_core.output.documents import write_json, write_yaml
+    from kruntimes_core.output.documents import write_document
 
     configuration = configuration_or_values_from(config, plugin_files)
-    registry = PluginRegistry(files=plugin_files)
-    with_time_limit(registry.current).call(lambda: build_profiles(configuration, registry))
+    registry, calls, _ = build_plugins(configuration, plugin_files)
     entries = list(active_entries(configuration, registry))
     if form == "table":
         screen = standard_output()
         print_lines(_tables(effective_settings(configuration), entries, screen), screen)
     else:
-        write = {"json": write_json, "yaml": write_yaml}[form]
-        calls = with_time_limit(registry.current)
-        write(calls.call(lambda: effective_document(configuration, registry, defaults=True)))
+        write_document(calls.call(lambda: effective_document(configuration, registry, defaults=True)), form)
     if hidden := dict.fromkeys(entry.name for entry in entries if entry.masked):
         print_note(f"secrets are masked (of {', '.join(hidden)}): a file with masks is refused")
     return Exit.DONE
@@ -201,17 +195,15 @@ def rbac(
 
     Exit codes: 0 success, 2 the scheduler would not start with this configuration.
     """
+    from kruntimes_core.cli.plan_setup import build_plugins
     from kruntimes_core.cluster.plugin_rbac import chart_values, grants_for, manifests
-    from kruntimes_core.framework.configuration import build_profiles, configuration_or_values_from
-    from kruntimes_core.framework.plugin_registry import PluginRegistry
+    from kruntimes_core.framework.configuration import configuration_or_values_from
     from kruntimes_core.output.documents import write_yaml
 
     if account is not None and form == "values":
         raise click.UsageError("--serviceaccount needs -o manifests: the chart binds its own ServiceAccount")
     configuration = configuration_or_values_from(config, plugin_files)
-    registry = PluginRegistry(files=plugin_files)
-    profiles = with_time_limit(registry.current).call(lambda: build_profiles(configuration, registry))
-    grants = grants_for(profiles.sources)
+    grants = grants_for(build_plugins(configuration, plugin_files).profiles.sources)
     namespace, name = account or _ACCOUNT.split(":")
     write_yaml(chart_values(grants) if form == "values" else manifests(grants, namespace, name))
     if not grants:

@@ -12,11 +12,11 @@ import click
 
 from kruntimes_core.cli.commands import USER_ENVIRONMENT, Exit
 from kruntimes_core.cli.options import (
-    NAMESPACE,
     ClusterOptions,
     RuntimeName,
     examples,
     kubeconfig_options,
+    namespace_option,
     timeout_option,
 )
 from kruntimes_core.cli.short_options import KubectlStyleCommand
@@ -67,9 +67,7 @@ def _node_names(ctx: click.Context, param: click.Parameter, values: Sequence[str
 
 @click.command(cls=_WithCommand, epilog=_EXAMPLES)
 @click.argument("runtimes", metavar="[RUNTIME]...", nargs=-1, type=RuntimeName())
-@click.option(
-    "-n", "--namespace", type=NAMESPACE, metavar="NAME", help="Their namespace. Default: the context's."
-)
+@namespace_option("Their namespace. Default: the context's.")
 @click.option("-A", "--all-namespaces", is_flag=True, help="Drain all Runtimes of all namespaces.")
 @click.option(
     "--pod",

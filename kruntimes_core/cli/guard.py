@@ -7,13 +7,10 @@ import click
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import examples
 from kruntimes_core.cli.process_options import (
-    LOG_FORMAT,
     address_option,
-    connection_options,
+    connection_and_log_options,
     duration_option,
-    namespaces_option,
     probe_options,
-    verbosity_option,
 )
 from kruntimes_core.cli.short_options import KubectlStyleCommand
 from kruntimes_core.output.screen import own_errors
@@ -35,10 +32,10 @@ from kruntimes_core.server.options import GuardOptions
 @address_option("--webhook-bind-address", ":10250", "Where to serve the webhook.")
 @duration_option("--time-limit", "0", "Delete a retired Pod after this time, with its Runs; 0 is no limit.")
 @probe_options
-@connection_options
-@namespaces_option("Watch these namespaces only, which must be those of the webhook's configuration.")
-@verbosity_option("0: each Pod that is retired or deleted, 1: also each list.")
-@LOG_FORMAT
+@connection_and_log_options(
+    about_namespaces="Watch these namespaces only, which must be those of the webhook's configuration.",
+    about_levels="0: each Pod that is retired or deleted, 1: also each list.",
+)
 def guard(**options: object) -> Exit:
     """Let the Runs of a Runtime Pod end before it is deleted.
 

@@ -78,17 +78,10 @@ def version(form: str) -> Exit:
         return Exit.DONE
     # Imported late: help needs neither YAML nor the framework.
     from kruntimes_core.framework.plugin_registry.errors import HOST_API
-    from kruntimes_core.output.documents import write_json, write_yaml
+    from kruntimes_core.output.documents import write_document
 
-    write = write_json if form == "json" else write_yaml
-    write(
-        {
-            "apiVersion": "kruntimes.io/version/v1",
-            "version": __version__,
-            "hostAPI": HOST_API,
-            "python": python,
-        }
-    )
+    versions = {"version": __version__, "hostAPI": HOST_API, "python": python}
+    write_document({"apiVersion": "kruntimes.io/version/v1", **versions}, form)
     return Exit.DONE
 
 

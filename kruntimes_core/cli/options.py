@@ -16,7 +16,7 @@ import click
 from kruntimes_core.model.fields import is_dns_label, is_label_value, is_subdomain
 from kruntimes_core.model.messages import cluster_flags
 from kruntimes_core.model.times import parse_duration
-from kruntimes_core.server.object_names import NAMESPACE_KIND, RUNTIME
+from kruntimes_core.server.object_names import NAMESPACE_KIND, RUNTIME, Kind
 
 if TYPE_CHECKING:
     from kruntimes_core.framework.plugin_registry import PluginFile
@@ -73,6 +73,17 @@ def examples(*commands: str) -> str:
     return "\n  ".join(("\b\nExamples:", *commands))
 
 
+def in_order(*options: Callable[..., Any]) -> Callable[[Command], Command]:
+    """Join options into one decorator. The help lists them in this order."""
+
+    def add(command: Command) -> Command:
+        for option in reversed(options):
+            command = option(command)
+        return command
+
+    return add
+
+
 def with_default(about: str, default: object) -> str:
     """Append an option's default to its help text, if it has a default."""
     return about if default is None else f"{about} Default: {default}."
@@ -125,33 +136,52 @@ def number_option(
 
 
 class NameType(click.ParamType[str]):
-    """A DNS label of at most `longest` characters. `problem` completes the error for an invalid name."""
+    """An object's name: a DNS label of at most `longest` characters. `problem` ends the error for another."""
 
     name = "name"
 
-    def __init__(self, longest: int, problem: str) -> None:
+    def __init__(self, kind: Kind, longest: int, problem: str) -> None:
+        self._kind = kind
         self._longest = longest
         self._problem = problem
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """Return the name if it is valid, or raise a usage error."""
-        if len(value) > self._longest or not is_dns_label(value):
-            self.fail(f"{value!r} is not a valid {self._problem}", param, ctx)
-        return value
+        """Return the name without its kind, or raise a usage error."""
+        name = self._kind.without_kind(value)
+        if len(name) > self._longest or not is_dns_label(name):
+            self.fail(f"{name!r} is not a valid {self._problem}", param, ctx)
+        return name
 
 
-class _NamespaceName(NameType):
-    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        return super().convert(NAMESPACE_KIND.without_kind(value), param, ctx)
+NAMESPACE = NameType(NAMESPACE_KIND, 63, "namespace name")
 
 
-NAMESPACE = _NamespaceName(63, "namespace name")
+def namespace_option(about: str) -> Callable[[Command], Command]:
+    """Create `-n` with the help `about`."""
+    return click.option("-n", "--namespace", type=NAMESPACE, metavar="NAME", help=about)
 
 
-def check_namespace_options(namespace: str | None, *, all_namespaces: bool) -> None:
-    """Raise a usage error if both `-n` and `-A` were given."""
-    if all_namespaces and namespace is not None:
-        raise click.UsageError("-n and -A exclude each other: choose one")
+def namespace_options(about_one: str, about_all: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
+    """Create `-n` and `-A`, which exclude each other, with these two help texts."""
+
+    def add(command: Callable[..., Any]) -> Callable[..., Any]:
+        @namespace_option(about_one)
+        @click.option("-A", "--all-namespaces", is_flag=True, help=about_all)
+        @wraps(command)
+        def checked(**options: Any) -> Any:
+            if options["all_namespaces"] and options["namespace"] is not None:
+                raise click.UsageError("-n and -A exclude each other: choose one")
+            return command(**options)
+
+        return checked
+
+    return add
+
+
+def filename_option(about: str, metavar: str = "FILE") -> Callable[[Command], Command]:
+    """Create `-f`, whose values a command gets as its argument `filenames`."""
+    about += " May be given many times."
+    return click.option("-f", "--filename", "filenames", metavar=metavar, multiple=True, help=about)
 
 
 class RuntimeName(click.ParamType[str]):
@@ -231,17 +261,21 @@ class ClusterOptions(NamedTuple):
         return cluster_flags(self.kubeconfig, self.context)
 
 
+KUBECONFIG = click.option(
+    "--kubeconfig",
+    metavar="FILE",
+    help="How to reach the cluster. Default: $KUBECONFIG, else ~/.kube/config, else in-cluster config.",
+)
+CONTEXT = click.option(
+    "--context", metavar="NAME", help="The context of the kubeconfig. Default: the current one."
+)
+
+
 def kubeconfig_options(command: Callable[..., Any]) -> Callable[..., Any]:
     """Add `--kubeconfig` and `--context` to a command, which gets them as `cluster: ClusterOptions`."""
 
-    @click.option(
-        "--kubeconfig",
-        metavar="FILE",
-        help="How to reach the cluster. Default: $KUBECONFIG, else ~/.kube/config, else in-cluster config.",
-    )
-    @click.option(
-        "--context", metavar="NAME", help="The context of the kubeconfig. Default: the current one."
-    )
+    @KUBECONFIG
+    @CONTEXT
     @wraps(command)
     def with_cluster(**options: Any) -> Any:
         cluster = ClusterOptions(*(options.pop(name, None) for name in ClusterOptions._fields))

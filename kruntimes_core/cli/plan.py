@@ -16,12 +16,12 @@ import click
 from kruntimes_core.cli.commands import Exit, UnlimitedCalls
 from kruntimes_core.cli.options import (
     FORMS,
-    NAMESPACE,
     PLUGIN,
     ClusterOptions,
-    check_namespace_options,
     examples,
+    filename_option,
     kubeconfig_options,
+    namespace_options,
     output_option,
 )
 from kruntimes_core.cli.plugin_command import PluginCommand
@@ -68,14 +68,8 @@ Each takes a function that looks up a namespace and a name, and returns what tha
     options_metavar="-f FILE [OPTIONS]",
 )
 @click.argument("runs", nargs=-1, metavar="[--explain RUN...]")
-@click.option(
-    "-f",
-    "--filename",
-    "filenames",
-    metavar="FILE",
-    multiple=True,
-    help="YAML or JSON manifests: a file, a folder (its *.yaml, *.yml and *.json), or - for standard input."
-    " May be given many times.",
+@filename_option(
+    "YAML or JSON manifests: a file, a folder (its *.yaml, *.yml and *.json), or - for standard input."
 )
 @click.option("-R", "--recursive", is_flag=True, help="Also read the folders below a folder that -f names.")
 @click.option(
@@ -84,19 +78,10 @@ Each takes a function that looks up a namespace and a name, and returns what tha
     help="Plan the objects of a cluster instead of files: those of the context's namespace, or of -n or -A.",
 )
 @kubeconfig_options
-@click.option(
-    "-n",
-    "--namespace",
-    type=NAMESPACE,
-    metavar="NAME",
-    help="Show only the Runs of this namespace, which the input must have. Objects that name no namespace"
+@namespace_options(
+    "Show only the Runs of this namespace, which the input must have. Objects that name no namespace"
     " belong to it.",
-)
-@click.option(
-    "-A",
-    "--all-namespaces",
-    is_flag=True,
-    help="Show all namespaces, which is the default for files, and always name them. Not together with -n.",
+    "Show all namespaces, which is the default for files, and always name them. Not together with -n.",
 )
 @click.option(
     "--now",
@@ -152,7 +137,6 @@ def plan(
     if runs and not (explain and (filenames or live)):
         raise click.UsageError(f"unexpected argument {runs[0]!r}: did you mean -f {quote(runs[0])}?")
     _check_source(filenames, live, cluster)
-    check_namespace_options(namespace, all_namespaces=all_namespaces)
     if explain and form == "name":
         raise click.UsageError("--explain does not work with -o name: leave one of them out")
     if question.pod and not runs:

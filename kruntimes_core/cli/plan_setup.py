@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
-from kruntimes_core.cli.commands import with_time_limit
+from kruntimes_core.cli.commands import UnlimitedCalls, with_time_limit
 from kruntimes_core.cli.scheduler_configuration import (
     dumped_configuration,
     fetch_configuration,
@@ -24,6 +24,22 @@ from kruntimes_core.model.messages import InputError
 
 if TYPE_CHECKING:
     from kruntimes_core.cli.cluster_access import ClusterAccess
+    from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
+
+
+class BuiltPlugins(NamedTuple):
+    """New instances of the plugins, and the thread that built them, which must also make their calls."""
+
+    registry: PluginRegistry
+    calls: AttendedCalls | UnlimitedCalls
+    profiles: Profiles
+
+
+def build_plugins(configuration: Configuration, plugin_files: Sequence[PluginFile]) -> BuiltPlugins:
+    """Import and build the plugins of a configuration. Raise `InputError` if that fails or hangs."""
+    registry = PluginRegistry(files=plugin_files)
+    calls = with_time_limit(registry.current)
+    return BuiltPlugins(registry, calls, calls.call(lambda: build_profiles(configuration, registry)))
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,15 +6,16 @@ from collections.abc import Callable
 
 import click
 
-from kruntimes_core.cli.options import NAMESPACE, Command, Count, with_default
-from kruntimes_core.model.times import parse_duration
-
-LOG_FORMAT = click.option(
-    "--log-format",
-    type=click.Choice(["text", "json"]),
-    default="text",
-    help="Format of the log lines. Default: text.",
+from kruntimes_core.cli.options import (
+    CONTEXT,
+    NAMESPACE,
+    Command,
+    Count,
+    in_order,
+    number_option,
+    with_default,
 )
+from kruntimes_core.model.times import parse_duration
 
 
 class GoDuration(click.ParamType[float]):
@@ -38,24 +39,6 @@ def _namespace_names(ctx: click.Context, param: click.Parameter, values: tuple[s
     if not all(names):
         raise click.BadParameter("a name is empty: leave the option out for all namespaces")
     return tuple(dict.fromkeys(NAMESPACE.convert(name, param, ctx) for name in names))
-
-
-def namespaces_option(about: str) -> Callable[[Command], Command]:
-    """Create `--namespaces`, with `about` as the first sentence of its help."""
-    return click.option(
-        "--namespaces",
-        metavar="NAMES",
-        multiple=True,
-        callback=_namespace_names,
-        help=f"{about} Separated by commas, or given many times. Default: all namespaces.",
-    )
-
-
-def verbosity_option(levels: str) -> Callable[[Command], Command]:
-    """Create `-v`, with the help `levels`, which says what each level logs."""
-    return click.option(
-        "-v", "--v", "verbosity", metavar="LEVEL", type=Count(0), default=0, help=f"{levels} Default: 0."
-    )
 
 
 def duration_option(name: str, default: str, about: str) -> Callable[[Command], Command]:
@@ -82,14 +65,27 @@ def probe_options(command: Command) -> Command:
     return metrics(probes(command))
 
 
-def connection_options(command: Command) -> Command:
-    """Add the options that say how to reach the cluster."""
+def connection_and_log_options(*, about_namespaces: str, about_levels: str) -> Callable[[Command], Command]:
+    """Create the options that say how to reach the cluster, which namespaces to serve, and what to log."""
     kubeconfig = click.option(
         "--kubeconfig",
         metavar="FILE",
         help="How to reach the cluster. Default: $KUBECONFIG, else in-cluster config, else ~/.kube/config.",
     )
-    context = click.option(
-        "--context", metavar="NAME", help="The context of the kubeconfig. Default: the current one."
+    namespaces = click.option(
+        "--namespaces",
+        metavar="NAMES",
+        multiple=True,
+        callback=_namespace_names,
+        help=f"{about_namespaces} Separated by commas, or given many times. Default: all namespaces.",
     )
-    return kubeconfig(context(command))
+    verbosity = number_option(
+        "-v", "--v", "verbosity", kind=Count(0), default=0, unit="LEVEL", about=about_levels
+    )
+    log_format = click.option(
+        "--log-format",
+        type=click.Choice(["text", "json"]),
+        default="text",
+        help="Format of the log lines. Default: text.",
+    )
+    return in_order(kubeconfig, CONTEXT, namespaces, verbosity, log_format)

@@ -8,12 +8,12 @@ import click
 
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import (
-    NAMESPACE,
     ClusterOptions,
     Count,
     RuntimeName,
     examples,
     kubeconfig_options,
+    namespace_option,
     timeout_option,
 )
 from kruntimes_core.cli.short_options import KubectlStyleCommand
@@ -47,9 +47,7 @@ _EXAMPLES = examples(
     help="How many Pods to add to the Runtime's replicas, instead of --replicas. It never removes a Pod. If"
     " Pods are already missing, for example under a quota, it adds nothing and says why.",
 )
-@click.option(
-    "-n", "--namespace", type=NAMESPACE, metavar="NAME", help="Its namespace. Default: the context's."
-)
+@namespace_option("Its namespace. Default: the context's.")
 @click.option(
     "--pod",
     "pods",

@@ -11,14 +11,15 @@ import click
 
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import (
-    NAMESPACE,
     ClusterOptions,
-    check_namespace_options,
     examples,
+    filename_option,
     kubeconfig_options,
+    namespace_options,
 )
 from kruntimes_core.cli.short_options import KubectlStyleCommand
 from kruntimes_core.model.messages import InputError, counted, quoted
+from kruntimes_core.output.screen import print_notes, write_output
 
 if TYPE_CHECKING:
     from kruntimes_core.simulation.traces.run_history import RecordedRun
@@ -31,24 +32,12 @@ _EXAMPLES = examples(
 
 
 @click.command(cls=KubectlStyleCommand, epilog=_EXAMPLES)
-@click.option(
-    "-f",
-    "--filename",
-    "filenames",
-    metavar="FILE",
-    multiple=True,
-    help="Read the Runs from YAML or JSON instead of a cluster: a file, a folder, or - for standard input."
-    " May be given many times.",
+@filename_option(
+    "Read the Runs from YAML or JSON instead of a cluster: a file, a folder, or - for standard input."
 )
-@click.option(
-    "-n",
-    "--namespace",
-    type=NAMESPACE,
-    metavar="NAME",
-    help="Only the Runs of this namespace. Default: the context's; with -f all namespaces.",
-)
-@click.option(
-    "-A", "--all-namespaces", is_flag=True, help="The Runs of all namespaces. Not together with -n."
+@namespace_options(
+    "Only the Runs of this namespace. Default: the context's; with -f all namespaces.",
+    "The Runs of all namespaces. Not together with -n.",
 )
 @kubeconfig_options
 def trace(
@@ -61,11 +50,9 @@ def trace(
 
     Exit codes: 0 the trace was printed, 2 bad input, no Runs, or the cluster cannot be read.
     """
-    check_namespace_options(namespace, all_namespaces=all_namespaces)
     if filenames and cluster != ClusterOptions():
         raise click.UsageError("-f reads no cluster: remove -f, or --kubeconfig and --context")
     # Imported late: help needs neither the API client nor YAML.
-    from kruntimes_core.output.screen import print_notes, write_output
     from kruntimes_core.simulation.traces.run_history import write_history
 
     runs = (
@@ -82,7 +69,6 @@ def trace(
 
 
 def _read_saved_runs(filenames: tuple[str, ...], namespace: str | None) -> list[RecordedRun]:
-    from kruntimes_core.output.screen import print_notes
     from kruntimes_core.planner.sources import read_sources
     from kruntimes_core.simulation.traces.run_history import recorded_in
 
@@ -107,7 +93,7 @@ def _list_live_runs(
 
     decoder = Decoder()
     with ClusterAccess(cluster) as access:
-        namespace = None if all_namespaces else namespace or access.namespace
+        namespace = access.choose_namespace(namespace, all_namespaces)
         if runs := access.list_runs(namespace, lambda obj: RecordedRun.of(obj, decoder)):
             return runs
     if namespace is None:

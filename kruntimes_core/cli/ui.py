@@ -13,11 +13,11 @@ import click
 
 from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import (
-    NAMESPACE,
     ClusterOptions,
     Count,
     cluster_options,
     examples,
+    namespace_option,
     number_option,
 )
 from kruntimes_core.cli.short_options import KubectlStyleCommand
@@ -41,9 +41,7 @@ _CHECKED_PAGE = "/plugins"
     ),
 )
 @click.argument("run", type=RUN.without_kind, required=False)
-@click.option(
-    "-n", "--namespace", type=NAMESPACE, metavar="NAME", help="Begin with this namespace. Default: all."
-)
+@namespace_option("Begin with this namespace. Default: all.")
 @number_option(
     "--port",
     kind=Count(0, 65535),

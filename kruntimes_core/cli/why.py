@@ -10,16 +10,16 @@ from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import (
     LIVE,
     LIVE_CONFIG,
-    NAMESPACE,
     PLUGIN,
     ClusterOptions,
     cluster_options,
     examples,
+    namespace_option,
     output_option,
 )
 from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.cli.question_options import find_run, question_options
-from kruntimes_core.output.screen import print_lines, print_notes, standard_output
+from kruntimes_core.output.screen import print_notes
 from kruntimes_core.server.answer_query import QuestionOptions
 
 if TYPE_CHECKING:
@@ -38,13 +38,7 @@ if TYPE_CHECKING:
     ),
 )
 @click.argument("run")
-@click.option(
-    "-n",
-    "--namespace",
-    type=NAMESPACE,
-    metavar="NAME",
-    help="The namespace of the Run. Default: the context's.",
-)
+@namespace_option("The namespace of the Run. Default: the context's.")
 @question_options
 @LIVE
 @LIVE_CONFIG
@@ -79,7 +73,7 @@ def why(
     from kruntimes_core.cli.cluster_answers import ClusterAnswers
     from kruntimes_core.cli.plan_setup import defaults_warning, usage_warning
     from kruntimes_core.cli.printed_commands import answer_on_cluster
-    from kruntimes_core.output.documents import write_json, write_yaml
+    from kruntimes_core.output.documents import show_result
 
     with ClusterAccess(cluster) as access:
         answers = ClusterAnswers(access, question, config, plugin_files)
@@ -88,11 +82,6 @@ def why(
         answer = answer_on_cluster(found, access.reached)
     print_notes(defaults_warning(answer["basis"].get("configurationProblem")))
     print_notes(usage_warning(answer["basis"].get("usageProblem")))
-    if form in ("table", "wide"):
-        screen = standard_output()
-        print_lines(answer_lines(answer, screen, question, wide=form == "wide"), screen)
-    else:
-        write = write_json if form == "json" else write_yaml
-        write(answer)
+    show_result(answer, form, lambda screen: answer_lines(answer, screen, question, wide=form == "wide"))
     placed = answer["outcome"] == "Scheduled" and answer["tier"] is None
     return Exit.DONE if placed else Exit.NEGATIVE_RESULT

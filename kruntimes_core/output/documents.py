@@ -1,10 +1,11 @@
-"""Writes documents for other programs as JSON or YAML. The encoding is UTF-8, and keys keep their order."""
+"""Writes documents as JSON or YAML, and reports as HTML. The encoding is UTF-8, and keys keep their order."""
 
 from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
+from pathlib import Path
 from typing import Any
 
 import yaml
@@ -14,8 +15,9 @@ try:
 except ImportError:  # pragma: no cover - depends on how PyYAML was built
     from yaml import SafeDumper as BaseDumper  # type: ignore[assignment]
 
+from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.resources import ImpossibleName
-from kruntimes_core.output.screen import write_output
+from kruntimes_core.output.screen import Screen, print_lines, standard_output, write_output
 
 # Text that other readers of YAML (Go's among them) take for a number or a truth value, and PyYAML does not.
 _NEEDS_QUOTES = re.compile(r"[-+]?\.?[0-9][0-9_.]*([eE][-+]?[0-9]+)?|0[xob][0-9a-fA-F_]+|[yYnN]")
@@ -50,6 +52,31 @@ def write_json(document: Mapping[str, Any]) -> None:
 def write_yaml(document: Mapping[str, Any]) -> None:
     """Write a document as YAML to standard output."""
     _write(_yaml(document))
+
+
+def write_document(document: Mapping[str, Any], form: str) -> None:
+    """Write a document in the form `json` or `yaml`."""
+    write = {"json": write_json, "yaml": write_yaml}[form]
+    write(document)
+
+
+def show_result(
+    document: Mapping[str, Any], form: str | None, lines: Callable[[Screen], Iterable[str]]
+) -> None:
+    """Write a document in the form `json` or `yaml`. For any other form of `-o`, print its `lines`."""
+    if form in ("json", "yaml"):
+        write_document(document, form)
+    else:
+        screen = standard_output()
+        print_lines(lines(screen), screen)
+
+
+def write_report(path: Path, html: str) -> None:
+    """Write the file of `--html`. Raise `InputError` if that fails."""
+    try:
+        path.write_bytes(html.encode())
+    except OSError as error:
+        raise InputError(f"--html {path}: cannot be written: {error.strerror}: name another file") from error
 
 
 def _yaml(value: Any) -> str:

@@ -17,7 +17,7 @@ from typing import IO, TYPE_CHECKING, TextIO
 
 import click
 
-from kruntimes_core.output.text import printable
+from kruntimes_core.output.text import printable, wrapped
 
 if TYPE_CHECKING:
     from rich.progress import Progress
@@ -40,6 +40,10 @@ class Screen:
     def painted(self, text: str, colour: str | None) -> str:
         """Colour `text` if this screen has colours. `colour` is one of click's colour names."""
         return click.style(text, fg=colour) if self.colour and colour else text
+
+    def wrap(self, text: str) -> list[str]:
+        """Make a text printable, and wrap it if this screen has a width."""
+        return [printable(text)] if self.columns is None else wrapped(printable(text), self.columns)
 
 
 def standard_output() -> Screen:

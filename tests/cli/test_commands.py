@@ -18,7 +18,6 @@ import click
 import pytest
 
 from kruntimes_core.cli import plan_setup
-from kruntimes_core.cli.bench import engine_tables as bench_answer
 from kruntimes_core.cli.commands import with_time_limit
 from kruntimes_core.cli.main import main
 from kruntimes_core.framework import configuration
@@ -64,7 +63,7 @@ def file(tmp_path: Path) -> str:
 
 def install(monkeypatch: pytest.MonkeyPatch, plugin: ActivePlugin) -> None:
     """Let this be the only plugin."""
-    for module in (configuration, plan_setup, bench_answer):
+    for module in (configuration, plan_setup):
         monkeypatch.setattr(module, "build_profiles", lambda *_: profiles_of(plugin))
 
 

@@ -17,6 +17,7 @@ from tests.cli.workstation import here
 __all__ = ["here"]
 MATLAB = {"licence": "matlab"}
 QUOTA = {"name": "Quota", "arguments": {"limits": {"licence": {"matlab": {"runs": 1}}}}}
+FAIR_SHARE = {"name": "FairShare", "arguments": {"limits": {"ml": {"runs": 1}}}}
 WARNING = "warning: this plan may differ from the scheduler: "
 every_command = pytest.mark.parametrize(
     "line", ["plan --live", "plan --live --explain ours", "why ours --live", "queue --live"]
@@ -156,3 +157,26 @@ def test_quota_and_why_read_the_limit_from_a_message_if_they_cannot_count(here, 
     main(["why", "ours", "--live", "-o", "json"])
     answer = json.loads(capsys.readouterr().out)
     assert (answer["reason"], answer["message"]) == ("LimitReached", message)
+
+
+@pytest.mark.parametrize(
+    ("plugin", "selection", "has_hint"),
+    [
+        (FAIR_SHARE, "-n typo", True),
+        (FAIR_SHARE, "-n team-a", False),
+        (FAIR_SHARE, "-A", False),
+        (QUOTA, "-n typo", False),
+    ],
+)
+def test_quota_says_if_the_limits_of_its_namespace_are_unused(
+    here, pages, capsys, plugin, selection, has_hint
+):
+    enable(pages, plugin)
+    here.runtime_pod()
+    here.create("runs", "team-a", run_body("ours", labels={"tenant": "ml"}))
+    status = {"phase": "Running", "assignedPod": "py-0"}
+    ResourceClient(here.api, "runs").merge("ours", {"status": status}, "status")
+    assert main(["quota", "--live", *selection.split()]) == 0
+    out = capsys.readouterr().out
+    assert out.endswith("no limit of the namespace typo is in use: -A shows all\n") == has_hint
+    assert ("no limit" in out) == has_hint

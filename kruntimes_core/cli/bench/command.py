@@ -10,6 +10,8 @@ from click.core import ParameterSource
 
 from kruntimes_core.cli.commands import Exit, LazyGroup
 from kruntimes_core.cli.options import (
+    CONTEXT,
+    KUBECONFIG,
     TABLE_OR_DOCUMENT,
     Count,
     DurationType,
@@ -123,12 +125,8 @@ class StayType(DurationType):
     unit="SECONDS",
     about="The length of the time windows for which rates are reported.",
 )
-@click.option(
-    "--kubeconfig",
-    metavar="FILE",
-    help="How to reach the cluster. Default: $KUBECONFIG, else ~/.kube/config, else in-cluster config.",
-)
-@click.option("--context", metavar="NAME", help="The context of the kubeconfig. Default: the current one.")
+@KUBECONFIG
+@CONTEXT
 @click.option(
     "--yes-load-this-cluster",
     "anywhere",

@@ -10,14 +10,15 @@ from kruntimes_core.bench.engine.measurement import Document, EngineBench
 from kruntimes_core.bench.engine.shape import Shape
 from kruntimes_core.bench.engine.workloads import WHOLE, WORKLOADS, Timed
 from kruntimes_core.bench.figures import MICROSECONDS
-from kruntimes_core.cli.commands import Exit, with_time_limit
+from kruntimes_core.cli.commands import Exit
+from kruntimes_core.cli.plan_setup import build_plugins
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.framework.configuration import build_profiles, configuration_or_values_from
-from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
+from kruntimes_core.framework.configuration import configuration_or_values_from
+from kruntimes_core.framework.plugin_registry import PluginFile
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.watch import source_of
-from kruntimes_core.output.documents import write_json
-from kruntimes_core.output.screen import Screen, follow, print_lines, print_notes, standard_output
+from kruntimes_core.output.documents import show_result
+from kruntimes_core.output.screen import Screen, follow, print_notes
 from kruntimes_core.output.table import table
 from kruntimes_core.planner.watched_input import declared_watches
 
@@ -57,9 +58,7 @@ def measure_and_show(
     Raises: `InputError` for a bad configuration or a broken plugin.
     """
     configuration = configuration_or_values_from(config, plugin_files)
-    registry = PluginRegistry(files=plugin_files)
-    calls = with_time_limit(registry.current)
-    profiles = calls.call(lambda: build_profiles(configuration, registry))
+    registry, calls, profiles = build_plugins(configuration, plugin_files)
     setup = EngineSetup(
         profiles, Settings.of(configuration), processor_clock, fine_clock, config, registry.current
     )
@@ -73,11 +72,7 @@ def measure_and_show(
     chosen = [workload for workload in WORKLOADS if not workloads or workload.name in workloads]
     bench = EngineBench(chosen, shape, setup, repeat, growth)
     follow(calls.values(bench.run()), "measuring", bench.steps)
-    if form == "json":
-        write_json(bench.document())
-    else:
-        screen = standard_output()
-        print_lines(tables(bench, screen), screen)
+    show_result(bench.document(), form, lambda screen: tables(bench, screen))
     print_notes(notes(bench))
     return Exit.DONE
 

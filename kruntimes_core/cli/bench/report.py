@@ -23,8 +23,8 @@ from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.observability.log import Level, Log
 from kruntimes_core.fake_cluster.invariants import Invariant
 from kruntimes_core.model.messages import InputError, counted, plural
-from kruntimes_core.output.documents import write_json
-from kruntimes_core.output.screen import Screen, print_lines, print_note, print_notes, standard_output
+from kruntimes_core.output.documents import show_result, write_report
+from kruntimes_core.output.screen import Screen, print_note, print_notes
 from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable
 from kruntimes_core.server.process_setup import stop_on_signals
@@ -53,13 +53,9 @@ def measure_and_show(options: Mapping[str, Any], window: float, form: str, html:
             raise
         except asyncio.CancelledError:
             return Exit.INTERRUPTED
-    if form == "json":
-        write_json(results.document(window))
-    else:
-        screen = standard_output()
-        print_lines(report(results, window, screen), screen)
+    show_result(results.document(window), form, lambda screen: report(results, window, screen))
     if html is not None:
-        write_page(Path(html), results)
+        write_report(Path(html), page(results))
     return Exit.DONE if results.passed else Exit.NEGATIVE_RESULT
 
 
@@ -213,14 +209,6 @@ def check_page(path: Path) -> None:
     """Raise `InputError` if it is clear before the measurement that the HTML file cannot be written."""
     if path.is_dir() or not os.access(path.parent, os.W_OK):
         raise InputError(f"--html {path}: cannot be written: name a file in a folder that exists")
-
-
-def write_page(path: Path, results: Results) -> None:
-    """Write the HTML report. Raise `InputError` if the file cannot be written."""
-    try:
-        path.write_text(page(results), encoding="utf-8")
-    except OSError as error:
-        raise InputError(f"--html {path}: cannot be written: {error.strerror}: name another file") from error
 
 
 def page(results: Results) -> str:

@@ -21,14 +21,8 @@ from kruntimes_core.cli.options import (
 from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.server.object_names import RUNTIME
 
-
-class _RuntimeName(NameType):
-    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        return super().convert(RUNTIME.without_kind(value), param, ctx)
-
-
 # The name must be short enough to be a part of the names of the Runtime's Pods.
-_RUNTIME = _RuntimeName(50, "name: use at most 50 of a-z, 0-9 and -, with no - at either end")
+_RUNTIME = NameType(RUNTIME, 50, "name: use at most 50 of a-z, 0-9 and -, with no - at either end")
 
 
 def _refuse_duplicates(ctx: click.Context, param: click.Parameter, names: tuple[str, ...]) -> tuple[str, ...]:

@@ -104,12 +104,10 @@ def _startup_problem(
 
 def _show(states: Sequence[PluginState], form: str) -> None:
     from kruntimes_core.framework.configuration import plugins_document
-    from kruntimes_core.output.documents import write_json, write_yaml
+    from kruntimes_core.output.documents import write_document
 
-    if form == "json":
-        write_json(plugins_document(states))
-    elif form == "yaml":
-        write_yaml(plugins_document(states))
+    if form in ("json", "yaml"):
+        write_document(plugins_document(states), form)
     elif form == "name":
         for name in dict.fromkeys(state.name for state in states):
             write_output(printable(name))

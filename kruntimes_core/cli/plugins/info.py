@@ -14,7 +14,7 @@ from kruntimes_core.cli.options import PLUGIN, examples, output_option
 from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.watch import declaration_of
-from kruntimes_core.output.screen import Screen, print_lines, standard_output
+from kruntimes_core.output.screen import Screen
 from kruntimes_core.output.table import table
 from kruntimes_core.output.text import printable, wrapped
 
@@ -50,7 +50,7 @@ def info(wanted: str | None, plugin_files: tuple[PluginFile, ...], form: str) ->
     Exit codes: 0 done, 2 the plugin was not found or cannot be loaded.
     """
     from kruntimes_core.cli.plugins.selection import select_plugins
-    from kruntimes_core.output.documents import write_json, write_yaml
+    from kruntimes_core.output.documents import show_result
 
     if wanted is None and not plugin_files:
         raise click.UsageError("Missing argument 'NAME | PATH'.")
@@ -60,12 +60,7 @@ def info(wanted: str | None, plugin_files: tuple[PluginFile, ...], form: str) ->
     if len(names) > 1:
         raise InputError(f"{wanted} has the plugins {', '.join(names)}: install it, and name one")
     document = with_time_limit(registry.current).call(lambda: _document(registry.load(names[0])))
-    if form == "table":
-        screen = standard_output()
-        print_lines(_lines(document, screen), screen)
-    else:
-        write = write_json if form == "json" else write_yaml
-        write(document)
+    show_result(document, form, lambda screen: _lines(document, screen))
     return Exit.DONE
 
 

@@ -53,7 +53,6 @@ class _Source(ABC, Generic[_Document]):
 
     def documents(self, *, live: bool, watch: bool) -> Iterable[_Document]:
         """Return the present document, and with `watch` each changed one. `live` asks for a plan."""
-        self.access.ask_about(self.namespace)
         read = self.by_plan if live or self.planner.is_trial else self.by_scheduler
         return changes(read) if watch else [read()]
 

@@ -5,8 +5,7 @@ Both ask the leader, or plan on live objects.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
@@ -14,13 +13,14 @@ from kruntimes_core.cli.commands import Exit
 from kruntimes_core.cli.options import (
     LIVE,
     LIVE_CONFIG,
-    NAMESPACE,
     PLUGIN,
     ClusterOptions,
     Count,
-    check_namespace_options,
     cluster_options,
     examples,
+    in_order,
+    namespace_options,
+    number_option,
     output_option,
 )
 from kruntimes_core.cli.plugin_command import PluginCommand
@@ -31,56 +31,41 @@ if TYPE_CHECKING:
 _EXAMPLES = examples("kruntimes queue -A", "kruntimes queue -n team-a -o wide", "kruntimes queue --watch")
 
 
-def _options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Add the options that both commands have."""
-    options: list[Callable[..., Any]] = [
-        click.option(
-            "-n",
-            "--namespace",
-            type=NAMESPACE,
-            metavar="NAME",
-            help="Show this namespace. Default: the context's.",
-        ),
-        click.option(
-            "-A", "--all-namespaces", is_flag=True, help="Show all namespaces. Not together with -n."
-        ),
-        click.option(
-            "-w", "--watch", is_flag=True, help="Show the result again whenever it changes, until Ctrl-C."
-        ),
-        output_option(
-            ("table", "wide", "json", "yaml"), "How to show the result. All but table list the Runs in order."
-        ),
-        click.option(
-            "--max-runs",
-            type=Count(0),
-            default=1000,
-            metavar="N",
-            help="List only the first N Runs. Default: 1000.",
-        ),
-        LIVE,
-        LIVE_CONFIG,
-        PLUGIN,
-        cluster_options,
-    ]
-    for option in reversed(options):
-        command = option(command)
-    return command
+_OPTIONS = in_order(
+    namespace_options(
+        "Show this namespace. Default: the context's.", "Show all namespaces. Not together with -n."
+    ),
+    click.option(
+        "-w", "--watch", is_flag=True, help="Show the result again whenever it changes, until Ctrl-C."
+    ),
+    output_option(
+        ("table", "wide", "json", "yaml"), "How to show the result. All but table list the Runs in order."
+    ),
+    number_option("--max-runs", kind=Count(0), default=1000, about="List only the first N Runs."),
+    LIVE,
+    LIVE_CONFIG,
+    PLUGIN,
+    cluster_options,
+)
+
+
+class _Given(NamedTuple):
+    """The values of the options that both commands have."""
+
+    namespace: str | None
+    all_namespaces: bool
+    watch: bool
+    form: str
+    max_runs: int
+    live: bool
+    config: str | None
+    plugin_files: tuple[PluginFile, ...]
+    cluster: ClusterOptions
 
 
 @click.command(cls=PluginCommand, epilog=_EXAMPLES)
-@_options
-def queue(
-    *,
-    namespace: str | None,
-    all_namespaces: bool,
-    watch: bool,
-    form: str,
-    max_runs: int,
-    live: bool,
-    config: str | None,
-    plugin_files: tuple[PluginFile, ...],
-    cluster: ClusterOptions,
-) -> Exit:
+@_OPTIONS
+def queue(**options: Any) -> Exit:
     """Show which Runs wait, and for what.
 
     There is a row for each Runtime and reason, and -o wide splits it by what the Runs need. Rows that need an
@@ -93,39 +78,26 @@ def queue(
 
     Exit codes: 0 the queue was shown, whether Runs wait or not, 2 bad input, or the cluster cannot be read.
     """
-    check_namespace_options(namespace, all_namespaces=all_namespaces)
     # Imported late: help needs neither the API client nor the engine.
     from kruntimes_core.cli.cluster_access import ClusterAccess
     from kruntimes_core.cli.live_planner import LivePlanner
     from kruntimes_core.cli.queue.cluster_queue import ClusterQueue
     from kruntimes_core.cli.queue.output import show_queue
 
-    with ClusterAccess(cluster) as access:
-        namespace = None if all_namespaces else namespace or access.namespace
-        source = ClusterQueue(
-            access, LivePlanner(config, plugin_files), namespace, 0 if form == "table" else max_runs
-        )
-        for document in source.documents(live=live, watch=watch):
-            show_queue(document, form, namespace, access.reached, watching=watch)
+    given = _Given(**options)
+    runs = 0 if given.form == "table" else given.max_runs
+    with ClusterAccess(given.cluster) as access:
+        namespace = access.choose_namespace(given.namespace, given.all_namespaces)
+        source = ClusterQueue(access, LivePlanner(given.config, given.plugin_files), namespace, runs)
+        for document in source.documents(live=given.live, watch=given.watch):
+            show_queue(document, given.form, namespace, access.reached, watching=given.watch)
     return Exit.DONE
 
 
 @click.command(cls=PluginCommand, epilog=examples("kruntimes quota -A", "kruntimes quota licence=matlab"))
 @click.argument("limit", metavar="[LABEL=VALUE]", required=False)
-@_options
-def quota(
-    limit: str | None,
-    *,
-    namespace: str | None,
-    all_namespaces: bool,
-    watch: bool,
-    form: str,
-    max_runs: int,
-    live: bool,
-    config: str | None,
-    plugin_files: tuple[PluginFile, ...],
-    cluster: ClusterOptions,
-) -> Exit:
+@_OPTIONS
+def quota(limit: str | None, **options: Any) -> Exit:
     """Show how much of each limit is in use, and by which Runs.
 
     There is a row for each limit and resource. A limit for "*" has a row for each value that uses or awaits
@@ -138,7 +110,6 @@ def quota(
 
     Exit codes: 0 the limits were shown, 2 bad input, or the cluster cannot be read.
     """
-    check_namespace_options(namespace, all_namespaces=all_namespaces)
     # Imported late, as in `queue`.
     from kruntimes_core.cli.cluster_access import ClusterAccess
     from kruntimes_core.cli.live_planner import LivePlanner
@@ -146,11 +117,12 @@ def quota(
     from kruntimes_core.cli.queue.quota_output import show_quota
     from kruntimes_core.explanation.quota import label_and_value
 
+    given = _Given(**options)
     only = None if limit is None else label_and_value(limit)
-    with ClusterAccess(cluster) as access:
-        namespace = None if all_namespaces else namespace or access.namespace
-        runs = 0 if form == "table" and not only else max_runs
-        source = ClusterQuota(access, LivePlanner(config, plugin_files), namespace, runs, only)
-        for document in source.documents(live=live, watch=watch):
-            show_quota(document, form, watching=watch)
+    runs = 0 if given.form == "table" and not only else given.max_runs
+    with ClusterAccess(given.cluster) as access:
+        namespace = access.choose_namespace(given.namespace, given.all_namespaces)
+        source = ClusterQuota(access, LivePlanner(given.config, given.plugin_files), namespace, runs, only)
+        for document in source.documents(live=given.live, watch=given.watch):
+            show_quota(document, given.form, namespace, watching=given.watch)
     return Exit.DONE

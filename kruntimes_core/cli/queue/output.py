@@ -17,10 +17,9 @@ from kruntimes_core.explanation.queue_document import RowDocument, by_reason, ro
 from kruntimes_core.explanation.queue_format import GroupDocument, QueueDocument, QuotaDocument
 from kruntimes_core.explanation.waiting_words import FITS, about, counted_ago
 from kruntimes_core.model.times import format_duration
-from kruntimes_core.output.documents import write_json, write_yaml
-from kruntimes_core.output.screen import Screen, print_lines, print_notes, standard_output, write_output
+from kruntimes_core.output.documents import show_result
+from kruntimes_core.output.screen import Screen, print_notes, write_output
 from kruntimes_core.output.table import table
-from kruntimes_core.output.text import printable, wrapped
 
 _Row = dict[str, object]
 """The cells of a row, by heading."""
@@ -58,15 +57,11 @@ def show(
     """Print the warnings of a document, then the document or its `lines`, and then its notes."""
     print_notes(defaults_warning(document["basis"].get("configurationProblem")))
     print_notes(usage_warning(document["basis"].get("usageProblem")))
-    if form == "json":
-        write_json(document)
-    elif form == "yaml":
-        if watching:
-            write_output("---")
-        write_yaml(document)
-    else:
-        screen = standard_output()
-        print_lines([document["now"], *lines(screen), ""] if watching else lines(screen), screen)
+    if watching and form == "yaml":
+        write_output("---")
+    show_result(
+        document, form, lambda screen: [document["now"], *lines(screen), ""] if watching else lines(screen)
+    )
     print_notes(document["basis"]["notes"])
 
 
@@ -106,7 +101,7 @@ def queue_lines(
     lines = list(_lines(document, screen, namespace, wide=wide))
     yield from lines
     if len(lines) > _LINES_IN_SIGHT and any(cause["outage"] for cause in document["groups"]):
-        yield from ("", *_wrap(summary_parts(document)[0], screen))
+        yield from ("", *screen.wrap(summary_parts(document)[0]))
 
 
 def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wide: bool) -> Iterator[str]:
@@ -115,7 +110,7 @@ def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wi
     where = f" in the namespace {namespace}: -A shows all" if namespace and not causes else ""
     *outage, counts = summary_parts(document)
     for part in (*outage, counts + where):
-        yield from _wrap(part, screen)
+        yield from screen.wrap(part)
     if causes:
         shown = causes if wide else _by_reason(causes)
         estimates = any(cause["lastExpectedStartSeconds"] is not None for cause in shown)
@@ -124,10 +119,10 @@ def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wi
         optional = {"ALL START IN": estimates, "NEXT TRY": wide or timers, "URGENCY": _has_urgent(rows)}
         yield from table_of(rows, optional, screen, _KEPT_COLUMNS)
         if estimates:
-            yield from _wrap("Start times are estimates, from the recent pace of similar Runs.", screen)
+            yield from screen.wrap("Start times are estimates, from the recent pace of similar Runs.")
     for missing in document["missingPods"]:
         text = missing["text"] + counted_ago(missing["at"], now)
-        yield from _wrap(f"Runtime {runtime_text(missing, namespace)}: {text}", screen)
+        yield from screen.wrap(f"Runtime {runtime_text(missing, namespace)}: {text}")
     yield from competition_lines(document, screen, namespace, wide=wide)
     if wide:
         yield from _messages(causes, screen, namespace)
@@ -187,7 +182,7 @@ def _messages(causes: Sequence[GroupDocument], screen: Screen, namespace: str | 
     )
     for message in messages:
         yield ""
-        yield from _wrap(message, screen)
+        yield from screen.wrap(message)
 
 
 def _source(cause: GroupDocument) -> str:
@@ -227,13 +222,9 @@ def _run_lines(
         yield ""
         if has_tenants:
             rule = "Each tenant has its own queue. The tenant that has had the least goes first"
-            yield from _wrap(f"{rule}, after the urgent Runs." if _has_urgent(rows) else f"{rule}.", screen)
+            yield from screen.wrap(f"{rule}, after the urgent Runs." if _has_urgent(rows) else f"{rule}.")
         optional = {"TENANT": has_tenants, "URGENCY": _has_urgent(rows), "STARTS IN": has_estimates}
         yield from table_of(rows, optional, screen, ("PLACE", "RUN"))
         omitted = sum(document["states"].values()) - len(rows)
         if omitted:
             yield f"and {omitted} more: raise --max-runs"
-
-
-def _wrap(text: str, screen: Screen) -> list[str]:
-    return wrapped(printable(text), screen.columns) if screen.columns else [printable(text)]

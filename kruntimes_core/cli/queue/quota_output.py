@@ -19,19 +19,23 @@ from kruntimes_core.output.text import printable
 _HEADINGS = ("FOR", "NAMESPACE", "PLUGIN", "RESOURCE", "USED", "LIMIT", "WAITING")
 
 
-def show_quota(document: QuotaDocument, form: str, *, watching: bool) -> None:
-    """Print a quota document in the given form, followed by its notes."""
-    show(document, form, lambda screen: _lines(document, screen), watching)
+def show_quota(document: QuotaDocument, form: str, namespace: str | None, *, watching: bool) -> None:
+    """Print the quota document of a namespace, or of all for None, followed by its notes."""
+    show(document, form, lambda screen: _lines(document, screen, namespace), watching)
 
 
-def _lines(document: QuotaDocument, screen: Screen) -> Iterator[str]:
+def _lines(document: QuotaDocument, screen: Screen, namespace: str | None) -> Iterator[str]:
     rows = document["limits"]
-    if not rows:
+    if rows:
+        yield from table(
+            _HEADINGS, map(_cells, rows), screen, keep=("FOR", "RESOURCE", "USED", "LIMIT", "WAITING")
+        )
+    # A mistyped namespace has rows too. Only those for all namespaces do not depend on it.
+    own = [row for row in rows if row["namespace"]]
+    if namespace and (own or not rows) and not any(row["used"] or row["waiting"] for row in own):
+        yield f"no limit of the namespace {namespace} is in use: -A shows all"
+    elif not rows:
         yield "no limit is in use"
-        return
-    yield from table(
-        _HEADINGS, map(_cells, rows), screen, keep=("FOR", "RESOURCE", "USED", "LIMIT", "WAITING")
-    )
     now = datetime.fromisoformat(document["now"])
     for row in rows:
         if "active" in row and "claimants" in row:

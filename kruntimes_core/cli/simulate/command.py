@@ -16,12 +16,11 @@ from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.cli.simulate.live_options import LiveOptions, live_options
 from kruntimes_core.cli.simulate.output_files import checked_outputs, is_in
 from kruntimes_core.cli.simulate.workload_options import BY, WorkloadOptions, workload_options
-from kruntimes_core.output.screen import print_lines, print_notes, standard_output
+from kruntimes_core.output.screen import print_notes
 
 if TYPE_CHECKING:
     from kruntimes_core.cli.plan_setup import Setup
     from kruntimes_core.framework.plugin_registry import PluginFile
-    from kruntimes_core.simulation.simulation_format import Simulation
     from kruntimes_core.simulation.workloads import Workloads
 
 
@@ -108,9 +107,11 @@ def simulate(
     from kruntimes_core.cli.scheduler_configuration import SCHEDULERS
     from kruntimes_core.cli.simulate.input_checks import check_arrivals, check_saved_input
     from kruntimes_core.cli.simulate.plugin_notes import plugin_lines
+    from kruntimes_core.cli.simulate.result_table import result_lines
     from kruntimes_core.cli.simulate.running import SimulationRunner
-    from kruntimes_core.cli.simulate.sizing_output import unsized_note
+    from kruntimes_core.cli.simulate.sizing_output import sizing_lines, unsized_note
     from kruntimes_core.framework.configuration import configuration_or_values_from
+    from kruntimes_core.output.documents import show_result
     from kruntimes_core.simulation.cluster_objects import lacking_resources
     from kruntimes_core.simulation.conditions import labels_for
     from kruntimes_core.simulation.fingerprint import fingerprint
@@ -189,7 +190,10 @@ def simulate(
 
         said = notes.without_folders([*workloads.files, *workload.filenames])
         write_page(outputs["--html"], document, simulator, workloads, rule_files, said)
-    _show(document, form)
+    show_result(
+        document, form, lambda screen: [*result_lines(document, screen), *sizing_lines(findings, screen)]
+    )
+    print_notes(f"warning: {warning}" for warning in document["warnings"])
     met = all(finding["met"] for finding in findings)
     return Exit.DONE if met and not document["runs"]["unplaced"] else Exit.NEGATIVE_RESULT
 
@@ -238,18 +242,3 @@ def _read_files(
         return workloads, setup
     finally:
         notes.say(*waiting)
-
-
-def _show(document: Simulation, form: str) -> None:
-    from kruntimes_core.cli.simulate.result_table import result_lines
-    from kruntimes_core.cli.simulate.sizing_output import sizing_lines
-    from kruntimes_core.output.documents import write_json, write_yaml
-
-    if form == "table":
-        screen = standard_output()
-        print_lines(result_lines(document, screen), screen)
-        print_lines(sizing_lines(document["podsFor"], screen), screen)
-    else:
-        write = write_json if form == "json" else write_yaml
-        write(document)
-    print_notes(f"warning: {warning}" for warning in document["warnings"])

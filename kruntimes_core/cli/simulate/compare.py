@@ -17,12 +17,11 @@ from kruntimes_core.cli.plugin_command import PluginCommand
 from kruntimes_core.cli.simulate.live_options import LiveOptions, live_options
 from kruntimes_core.cli.simulate.workload_options import BY, WorkloadOptions, workload_options
 from kruntimes_core.model.messages import InputError
-from kruntimes_core.output.screen import follow, print_lines, print_note, print_notes, standard_output
+from kruntimes_core.output.screen import follow, print_note, print_notes
 
 if TYPE_CHECKING:
     from kruntimes_core.framework.configuration import Configuration
     from kruntimes_core.framework.plugin_registry import PluginFile
-    from kruntimes_core.simulation.comparison_format import Comparison
     from kruntimes_core.simulation.conditions import Condition
     from kruntimes_core.simulation.simulation_format import Simulation
     from kruntimes_core.simulation.workloads import Workloads
@@ -99,6 +98,8 @@ def compare(
     cannot be read.
     """
     # Imported late: help needs neither YAML nor the engine.
+    from kruntimes_core.cli.simulate.comparison_output import comparison_lines
+    from kruntimes_core.output.documents import show_result
     from kruntimes_core.simulation.comparison import Side, comparison_document
     from kruntimes_core.simulation.conditions import labels_for, parse_condition
 
@@ -153,7 +154,9 @@ def compare(
         Side(name_a, results.a), Side(name_b, results.b), conditions, random_seeds, other_pods=other_pods
     )
     document["warnings"] += warnings
-    _show(document, form, from_result_files=isinstance(compared, _Results))
+    saved = isinstance(compared, _Results)
+    show_result(document, form, lambda screen: comparison_lines(document, screen, saved=saved))
+    print_notes(f"warning: {warning}" for warning in document["warnings"])
     if any(check["failed"] for check in document["failIf"]):
         return Exit.NEGATIVE_RESULT
     return Exit.DONE
@@ -270,16 +273,3 @@ def _simulate(
     expected_runs = len(runners) * len(seeds) * len(first_workload.arrivals)
     follow(simulate_and_count_runs(), "comparing", expected_runs)
     return results
-
-
-def _show(document: Comparison, form: str, *, from_result_files: bool) -> None:
-    from kruntimes_core.cli.simulate.comparison_output import comparison_lines
-    from kruntimes_core.output.documents import write_json, write_yaml
-
-    if form == "table":
-        screen = standard_output()
-        print_lines(comparison_lines(document, screen, saved=from_result_files), screen)
-    else:
-        write = write_json if form == "json" else write_yaml
-        write(document)
-    print_notes(f"warning: {warning}" for warning in document["warnings"])

@@ -13,9 +13,10 @@ from kruntimes_core.cli.simulate.limit_table import limit_rows
 from kruntimes_core.cli.simulate.result_table import seconds_text
 from kruntimes_core.cli.simulate.sizing_output import figure_meanings, sizing_answer
 from kruntimes_core.framework.profile import Profile
-from kruntimes_core.model.messages import InputError, counted
+from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.resources import marked_name
+from kruntimes_core.output.documents import write_report
 from kruntimes_core.server.web.rendering import render
 from kruntimes_core.simulation import series
 from kruntimes_core.simulation.figures import ambiguous_runtimes, runtime_name
@@ -48,10 +49,7 @@ def write_page(
     text = page(
         document, simulator.runs, simulator.capacity_changes, described, simulator.profiles.all, notes
     )
-    try:
-        path.write_bytes(text.encode())
-    except OSError as error:
-        raise InputError(f"--html {path}: cannot be written: {error.strerror}: name another file") from error
+    write_report(path, text)
 
 
 def _names(files: Sequence[str | Path]) -> str:

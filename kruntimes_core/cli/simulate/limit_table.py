@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from kruntimes_core.framework.limits import limited_runs
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.output.screen import Screen
@@ -43,17 +44,12 @@ def limit_lines(title: str, entries: Sequence[LimitUse], screen: Screen) -> Iter
         yield f"and {counted(len(rows) - _SHOWN_ROWS, 'more limit')}, no fuller than these: see -o yaml"
 
 
-def limited_runs(entry: LimitUse) -> str:
-    """Say which Runs a limit is for."""
-    return f"{entry['label']}={entry['value']}" if entry["value"] else f"Runs without {entry['label']}"
-
-
 def _row(entry: LimitUse) -> LimitRow:
     plugin = entry["plugin"]
     if entry["notInProfiles"]:
         plugin += f" (not in profile {', '.join(entry['notInProfiles'])})"
     return LimitRow(
-        runs=limited_runs(entry),
+        runs=limited_runs(entry["label"], entry["value"]),
         namespace=entry["namespace"] or "(all)",
         plugin=plugin,
         resource=entry["resource"],

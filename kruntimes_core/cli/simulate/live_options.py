@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 import click
 
-from kruntimes_core.cli.options import NAMESPACE, ClusterOptions, check_namespace_options, cluster_options
+from kruntimes_core.cli.options import ClusterOptions, cluster_options, namespace_options
 
 
 class LiveOptions(NamedTuple):
@@ -29,14 +29,10 @@ def live_options(command: Callable[..., Any]) -> Callable[..., Any]:
         help="Take the Runs, the Pods and what plugins watch from the cluster, and the configuration from"
         " its scheduler.",
     )
-    @click.option(
-        "-n",
-        "--namespace",
-        type=NAMESPACE,
-        metavar="NAME",
-        help="With --live: the namespace to simulate. Default: the context's.",
+    @namespace_options(
+        "With --live: the namespace to simulate. Default: the context's.",
+        "With --live: simulate all namespaces.",
     )
-    @click.option("-A", "--all-namespaces", is_flag=True, help="With --live: simulate all namespaces.")
     @click.option(
         "--save",
         metavar="FOLDER",
@@ -46,7 +42,6 @@ def live_options(command: Callable[..., Any]) -> Callable[..., Any]:
     @wraps(command)
     def with_live(*, live: bool, **options: Any) -> Any:
         given = LiveOptions(*(options.pop(name) for name in LiveOptions._fields))
-        check_namespace_options(given.namespace, all_namespaces=given.all_namespaces)
         if not live:
             option = _first_given(given)
             if option:

@@ -4,16 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
-from typing import NamedTuple
 
 import click
 
-from kruntimes_core.cli.commands import UnlimitedCalls, with_time_limit
-from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles, effective_document
-from kruntimes_core.framework.plugin_registry import PluginFile, PluginRegistry
+from kruntimes_core.cli.plan_setup import BuiltPlugins, build_plugins
+from kruntimes_core.framework.configuration import Configuration, Profiles, effective_document
+from kruntimes_core.framework.plugin_registry import PluginFile
 from kruntimes_core.output.screen import follow, print_notes
 from kruntimes_core.planner.watched_input import declared_watches
-from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
 from kruntimes_core.simulation.own_objects import supplies
 from kruntimes_core.simulation.simulator import Simulator
 from kruntimes_core.simulation.start_time import exact_time
@@ -23,21 +21,13 @@ _HOOKS_THAT_REJECT = frozenset({"admit", "reserve"})
 """The other hooks use `now` to measure waits and durations, for which the start time does not matter."""
 
 
-class _BuiltPlugins(NamedTuple):
-    """New instances of the plugins, and the thread that built them, which must also make their calls."""
-
-    registry: PluginRegistry
-    calls: AttendedCalls | UnlimitedCalls
-    profiles: Profiles
-
-
 class SimulationRunner:
     """Runs the simulations of one configuration. No two simulations share an instance of a plugin."""
 
     def __init__(self, configuration: Configuration, plugin_files: Sequence[PluginFile]) -> None:
         self._configuration = configuration
         self._plugin_files = plugin_files
-        self._unused_plugins: _BuiltPlugins | None = None
+        self._unused_plugins: BuiltPlugins | None = None
 
     def next_profiles(self) -> Profiles:
         """Return the profiles that the next simulation will use. Raise `InputError` for a bad plugin."""
@@ -68,13 +58,10 @@ class SimulationRunner:
             simulator = calls.call(lambda: Simulator(workload, profiles, configuration, registry.current))
             yield simulator, calls.values(simulator.steps())
 
-    def _next_plugins(self) -> _BuiltPlugins:
+    def _next_plugins(self) -> BuiltPlugins:
         """Return the plugins for the next simulation, and build them if that has not happened yet."""
         if self._unused_plugins is None:
-            registry = PluginRegistry(files=self._plugin_files)
-            calls = with_time_limit(registry.current)
-            profiles = calls.call(lambda: build_profiles(self._configuration, registry))
-            self._unused_plugins = _BuiltPlugins(registry, calls, profiles)
+            self._unused_plugins = build_plugins(self._configuration, self._plugin_files)
         return self._unused_plugins
 
 

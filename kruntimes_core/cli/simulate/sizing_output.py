@@ -7,7 +7,7 @@ from itertools import starmap
 from typing import NamedTuple
 
 from kruntimes_core.cli.simulate.comparison_output import meanings, shown_figure
-from kruntimes_core.cli.simulate.limit_table import limited_runs
+from kruntimes_core.framework.limits import limited_runs
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.output.screen import Screen
@@ -76,7 +76,8 @@ def unsized_note(pools: Sequence[Pool], findings: Sequence[Sizing]) -> Iterator[
 
 
 def _limit_sentence(limit: ReachedLimit) -> str:
-    named = f"the limit {format_amount(limit['limit'])} of {limit['resource']} for {limited_runs(limit)}"
+    runs = limited_runs(limit["label"], limit["value"])
+    named = f"the limit {format_amount(limit['limit'])} of {limit['resource']} for {runs}"
     return f"{counted(limit['runs'], 'Run')} of it waited for {named} ({limit['plugin']})."
 
 

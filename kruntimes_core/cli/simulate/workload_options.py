@@ -9,7 +9,14 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
-from kruntimes_core.cli.options import Count, DurationRange, DurationType, capacity_option, number_option
+from kruntimes_core.cli.options import (
+    Count,
+    DurationRange,
+    DurationType,
+    capacity_option,
+    filename_option,
+    number_option,
+)
 from kruntimes_core.model.messages import counted
 from kruntimes_core.model.times import parse_duration
 from kruntimes_core.output.screen import note_waiting, print_note
@@ -172,14 +179,7 @@ def workload_options(command: Callable[..., Any]) -> Callable[..., Any]:
         about="Pods for each namespace and Runtime of the Runs. Default: those of the input, or 3.",
     )
     @capacity_option("as in the input, or runs=4,cpu=8")
-    @click.option(
-        "-f",
-        "--filename",
-        "filenames",
-        metavar="DUMP",
-        multiple=True,
-        help="Take the Pods, idle, from manifests as kruntimes plan reads them. May be given many times.",
-    )
+    @filename_option("Take the Pods, idle, from manifests as kruntimes plan reads them.", metavar="DUMP")
     @click.option(
         "--duration",
         type=DurationType(),

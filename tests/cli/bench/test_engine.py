@@ -14,6 +14,7 @@ from counting.effort import Ticks
 from harness import installed_profiles
 from kruntimes_core.bench.engine import workloads
 from kruntimes_core.bench.engine.shape import Shape
+from kruntimes_core.cli import plan_setup
 from kruntimes_core.cli.bench import engine_tables
 from kruntimes_core.cli.bench.engine_command import WORKLOADS, engine
 from kruntimes_core.cli.bench.engine_tables import FIGURES, GROWTH, HOOKS
@@ -54,7 +55,7 @@ def with_plugin(monkeypatch: pytest.MonkeyPatch) -> Callable[[ActivePlugin], Non
 
     def put(plugin: ActivePlugin) -> None:
         (profile,) = installed_profiles().all
-        monkeypatch.setattr(engine_tables, "build_profiles", lambda *_: profiles_of(*profile.plugins, plugin))
+        monkeypatch.setattr(plan_setup, "build_profiles", lambda *_: profiles_of(*profile.plugins, plugin))
 
     return put
 

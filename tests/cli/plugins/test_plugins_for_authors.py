@@ -97,8 +97,8 @@ def test_check_needs_neither_pytest_nor_hypothesis() -> None:
 
 @pytest.mark.parametrize("words", ["check rule.py --config true.yaml", "info rule.py", "info RunAffinity"])
 def test_the_output_fits_80_columns(plugins: Plugins, words: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    module = f"kruntimes_core.cli.plugins.{words.split()[0]}"
-    monkeypatch.setattr(f"{module}.standard_output", lambda: Screen(columns=80))
+    module = "output.documents" if words.startswith("info") else "cli.plugins.check"
+    monkeypatch.setattr(f"kruntimes_core.{module}.standard_output", lambda: Screen(columns=80))
     assert max(map(len, plugins(*words.split())[1].splitlines())) <= 80
 
 
