@@ -144,7 +144,7 @@ class BindingCycle:
             self.calls.drop(entry)
             return None
         if isinstance(pending, PendingBind):
-            pending.assumption.sent(observation.version)
+            pending.assumption.guard = observation.version
         write = Write(
             namespace=entry.run.namespace,
             name=entry.run.name,
@@ -244,7 +244,7 @@ class BindingCycle:
         The reservation stays until the assignment is observed. If it has already ended, only the backoff is
         reset.
         """
-        entry.succeed()
+        entry.failures = 0
         if entry.assumption is not assumption:
             return
         self.counters.synced(SyncResult.SCHEDULED, entry.run.runtime)
@@ -262,12 +262,12 @@ class BindingCycle:
             return
         if isinstance(response, OutcomeUnknown) or assumption.outcome_unknown:
             # A refused repeat proves nothing: the first bind may be why it was refused.
-            assumption.mark_outcome_unknown()
+            assumption.outcome_unknown = True
             self.calls.read(entry)
             return
         self.assumed.release(entry)
         if response.conflict:
-            self.counters.conflicted(ConflictStage.BIND)
+            self.counters.reservation_conflicts[ConflictStage.BIND] += 1
         if response.may_be_race:
             self._await_newer(entry, write.guard)
         else:
@@ -287,7 +287,7 @@ class BindingCycle:
             return  # another client placed or ended it meanwhile
         if isinstance(response, OutcomeUnknown):
             # If the read then shows the same version, the Run backs off before the write is repeated.
-            entry.note_failed_version(write.guard)
+            entry.failed_version = write.guard
             self._await_newer(entry, write.guard)
         elif response.may_be_race:
             self._await_newer(entry, write.guard)
@@ -303,7 +303,7 @@ class BindingCycle:
         may_be_race = isinstance(response, Refused) and response.may_be_race
         first_failure = entry.failed_version != write.guard
         if may_be_race and first_failure:
-            entry.note_failed_version(write.guard)
+            entry.failed_version = write.guard
             self.calls.read(entry)
             return
         read_at = self.queue.backoff.after_failure(entry, response.retry_after)

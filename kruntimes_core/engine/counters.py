@@ -127,10 +127,6 @@ class Counters:
         """Add the slots that a Pod began to offer. They are negative if it no longer offers them."""
         self.slots_offered[self.runtime_label(runtime)] += slots
 
-    def conflicted(self, stage: ConflictStage) -> None:
-        """Count a reservation that met a conflict."""
-        self.reservation_conflicts[stage] += 1
-
     def rejected(self, rejections: Mapping[tuple[str, str], int]) -> None:
         """Add one cycle's numbers of rejected Pods, by (plugin, reason). Cached results count too."""
         # A loop is faster than `update` for a few keys, and this runs for every class that a change wakes.
@@ -144,26 +140,3 @@ class Counters:
         """
         if source is not None and count:
             self.wakeups[source] += count
-
-    def plugin_failed(self, plugin: str, hook: str) -> None:
-        """Count a plugin's failure in one of its hooks."""
-        self.plugin_errors[plugin, hook] += 1
-
-    def failed(self, reason: str) -> None:
-        """Count a Run that ended as Failed.
-
-        `reason` becomes a metric label, so it must come from a fixed set.
-        """
-        self.failed_runs[reason] += 1
-
-    def retried_early(self, plugin: str) -> None:
-        """Count a `retry_at` that was sooner than `SHORTEST_RETRY_WAIT` allows."""
-        self.early_retries[plugin] += 1
-
-    def recovered(self, stage: str) -> None:
-        """Count a Run that was stuck in a stage."""
-        self.recoveries[stage] += 1
-
-    def rescued(self) -> None:
-        """Count a Run that only the periodic sweep placed."""
-        self.rescues += 1

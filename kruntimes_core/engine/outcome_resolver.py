@@ -91,7 +91,7 @@ class OutcomeResolver:
         if entry.failed_version == version:
             self.queue.delays.back_off(entry, WRITE_FAILED)
         else:
-            entry.note_failed_version(version)
+            entry.failed_version = version
             self.queue.requeue(entry)
 
     def _resolve(self, entry: RunEntry, assumption: Assumption, observation: RunObservation) -> None:
@@ -103,12 +103,12 @@ class OutcomeResolver:
         if observation.version != assumption.guard:
             self.run_handlers.drop_bind(entry)
             return
-        repeats = assumption.repeat()
+        assumption.repeats += 1
         if not self.binding_cycle.still_wanted(entry, assumption):
             self.binding_cycle.withdraw(entry, assumption)
             return
         self.timers.at(
-            self.queue.backoff.until(repeats),
+            self.queue.backoff.until(assumption.repeats),
             # Each read sets such a timer, and the repeat of an earlier one may have been applied by now.
             lambda: (
                 entry.assumption is assumption

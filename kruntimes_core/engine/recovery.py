@@ -87,7 +87,7 @@ class Recovery:
 
     def _recover(self, entry: RunEntry) -> None:
         """Report a stuck Run, give up its calls, and read it again. Only a sent bind stays reserved."""
-        self.counters.recovered(entry.stage.value)
+        self.counters.recoveries[entry.stage.value] += 1
         for listener in self.listeners:
             listener(entry.run, entry.stage)
         self.runs.transient[entry] = None
@@ -97,7 +97,7 @@ class Recovery:
         if write is not None:
             self.binding_cycle.written(write, OutcomeUnknown())
         if entry.assumption is not None and entry.assumption.guard:
-            entry.assumption.mark_outcome_unknown()
+            entry.assumption.outcome_unknown = True
         else:
             self.assumed.release(entry)
             self.queue.enter(entry, Stage.AWAITING_READ)

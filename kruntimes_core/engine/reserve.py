@@ -67,7 +67,7 @@ class AssumedRuns:
         assumption = Assumption(
             entry.run, current, pod_alone, profile, chosen.prefilter_state, self._dry_run, chosen.confined
         )
-        entry.assume(assumption)
+        entry.assumption = assumption
         self.allocate(entry, WakeupSource.TARGET)
         if current._failures is not None and not chosen.confined:
             # A suspect Pod must rest before the next plan, and not only once the bind is seen.
@@ -119,7 +119,7 @@ class AssumedRuns:
         assumption = entry.assumption
         if assumption is None:
             return
-        entry.assume(None)
+        entry.assumption = None
         self.allocate(entry, cause)
         if not entry.observation.active:
             self._cache.pauses.put_run(entry.key, None, None)

@@ -186,12 +186,12 @@ class RunEventHandlers:
             self.queue.placed_by_another(entry, group)
         self._stop(entry)
         if assumption is None:
-            entry.succeed()
+            entry.failures = 0
             self.assumed.allocate(entry, WakeupSource.TARGET)
             return
         on_reserved_pod = _is_on_reserved_pod(assumption, entry.observation)
         if on_reserved_pod:
-            entry.succeed()
+            entry.failures = 0
         if on_reserved_pod and not assumption.bound_version:
             # The watch showed the bind first. Count it now, because the response may never arrive.
             self.counters.synced(SyncResult.SCHEDULED, entry.run.runtime)
@@ -320,7 +320,7 @@ class RunEventHandlers:
             self._forget_and_add(entry, entry.observation)
             return
         if newer(version, entry.floor):
-            entry.raise_floor(version)
+            entry.floor = version
         if entry.observation.phase is Phase.PENDING and self._release_outlived(entry):
             self.queue.arrive(entry)
 

@@ -101,6 +101,7 @@ class Assumption:
     outcome_unknown: bool = False
     """The bind may or may not have been applied: a read must find out."""
     repeats: int = 0
+    """How often the bind was sent again."""
     _reserved_by: list[ActivePlugin] = field(default_factory=list)
 
     def reserved_by(self, plugins: Sequence[ActivePlugin]) -> None:
@@ -113,23 +114,10 @@ class Assumption:
         self._reserved_by = []
         return plugins
 
-    def sent(self, guard: str) -> None:
-        """Note that the bind was handed to the driver, guarded by this version."""
-        self.guard = guard
-
     def applied(self, version: str) -> None:
         """Record that the bind was applied and gave the Run this version. Its outcome is now known."""
         self.bound_version = version
         self.outcome_unknown = False
-
-    def mark_outcome_unknown(self) -> None:
-        """Mark the outcome of the bind as unknown: it may or may not have been applied."""
-        self.outcome_unknown = True
-
-    def repeat(self) -> int:
-        """Count one more repeat of the bind, and return how many there are."""
-        self.repeats += 1
-        return self.repeats
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,7 +133,7 @@ class WriteFailure:
 
 @dataclass(slots=True, eq=False)
 class RunEntry:
-    """The engine's state about one Run. Only the engine changes it, with the methods below."""
+    """The engine's state about one Run. Only the engine changes it."""
 
     observation: RunObservation
     floor: str = ""
@@ -241,10 +229,6 @@ class RunEntry:
         self.floor = observation.version
         return before
 
-    def raise_floor(self, version: str) -> None:
-        """Ignore observations that are older than this version from now on."""
-        self.floor = version
-
     # Stages
 
     def enter(self, stage: Stage) -> None:
@@ -274,10 +258,6 @@ class RunEntry:
         self.attempts = 0
         self.set_order(order, keyed_for=None)
 
-    def note_found_waiting(self) -> None:
-        """Record that the Run was already Pending before the engine saw it."""
-        self.found_waiting = True
-
     def set_order(self, order: Order, keyed_for: KeyedFor | None) -> None:
         """Store the Run's sort key. This does not move the Run in any queue.
 
@@ -285,28 +265,6 @@ class RunEntry:
         """
         self.order = order
         self.keyed_for = keyed_for
-
-    def wake(self, cause: str | None) -> None:
-        """Store the kind of change that woke the Run, for its history. This does not queue the Run."""
-        self.woken_by = cause
-
-    def attempt_ended(self) -> None:
-        """Count one more try to place the Run, whatever its result."""
-        self.attempts += 1
-
-    def fail(self) -> int:
-        """Count one more failure in a row, which lengthens the backoff, and return their number."""
-        self.failures += 1
-        return self.failures
-
-    def succeed(self) -> None:
-        """Reset the number of failures in a row to 0, so that the next backoff is the shortest."""
-        self.failures = 0
-
-    def set_retry_delay(self, of: tuple[object, ...], until: int) -> None:
-        """Store the tick at which the retry delay ends, and the attempt and stop time (`of`) it is for."""
-        self.retry_delay_of = of
-        self.retry_delay_until = until
 
     def wait_in(self, equivalence_class: object) -> None:
         """Enter the stage UNSCHEDULABLE, and store the class in which the Run waits."""
@@ -321,27 +279,7 @@ class RunEntry:
         self.enter(Stage.IDLE)
         self.equivalence_class = None
 
-    def store_prefilter_state(self, prefilter_state: PreFilterState) -> None:
-        """Store the prefilters' state of a plan that found no Pod, so that a retry can reuse it."""
-        self.prefilter_state = prefilter_state
-
-    def hold(self, holder: bool) -> None:
-        """Store whether the Run has a hold. This neither begins nor ends one."""
-        self.holder = holder
-
-    def note_level(self, level: float) -> None:
-        """Store the level of the Runtime's shares at the time when the Run began to wait."""
-        self.level_at_arrival = level
-
     # Deciding
-
-    def assume(self, assumption: Assumption | None) -> None:
-        """Store the Run's reservation, or None. This does not change the cache."""
-        self.assumption = assumption
-
-    def note_failed_version(self, version: str) -> None:
-        """Store the version on which a write failed, so that a second failure on it leads to a backoff."""
-        self.failed_version = version
 
     def write_failed(self, text: str, version: str) -> None:
         """Store why a write failed, and whether the previous failure was on the same version of the Run."""
@@ -365,10 +303,6 @@ class RunEntry:
         """Replace the snapshot in a waiting Run's decision, which keeps deleted objects in memory."""
         if self.decision is not None:
             self.decision = replace(self.decision, snapshot=snapshot)
-
-    def show(self, waiting_text: str) -> None:
-        """Store the message that the Run should show while it waits. This does not queue a write."""
-        self.waiting_text = waiting_text
 
     def stop(self) -> None:
         """Free the data that only scheduling needs, now that scheduling is over for this Run.

@@ -278,7 +278,7 @@ class Watches:
             store.pending = {**dict(remaining), **store.pending}
         for (_, obj), value in zip(work.objects, values, strict=False):
             if type(value) is KeepFailure:
-                self._counters.plugin_failed(work.plugin, "keep")
+                self._counters.plugin_errors[work.plugin, "keep"] += 1
             elif obj is not None:
                 store.keep_has_worked = True
         by_key = {key: value for (key, _), value in zip(work.objects, values, strict=False)}
@@ -296,7 +296,7 @@ class Watches:
             return values
         if values:
             # No object gets the blame, but the timeout has cost the caches.
-            self._counters.plugin_failed(work.plugin, "keep")
+            self._counters.plugin_errors[work.plugin, "keep"] += 1
             return values
         # The first object had the whole time limit to itself, so it is the cause.
         self._retry_later(store, *work.objects[0])

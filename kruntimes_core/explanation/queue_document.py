@@ -12,7 +12,7 @@ from datetime import datetime
 from typing import NamedTuple, TypeVar
 
 from kruntimes_core.engine.decisions import Tier
-from kruntimes_core.engine.pending_runs import URGENCY, ListedRun, PendingGroup, PendingState
+from kruntimes_core.engine.pending_runs import SEVERITY, ListedRun, PendingGroup, PendingState
 from kruntimes_core.explanation.competition import Standings
 from kruntimes_core.explanation.expected_start import expected_start, latest
 from kruntimes_core.explanation.queue_format import GroupDocument, MissingPodsDocument, QueueDocument
@@ -194,7 +194,7 @@ def _traits(group: PendingGroup | GroupDocument) -> _Traits:
 def _rank(row: Sequence[_Traits]) -> tuple[bool, int, int, datetime]:
     """Return the sort key of a row, whose oldest group must come first."""
     oldest = row[0]
-    return not oldest.outage, URGENCY[oldest.tier], -sum(traits.runs for traits in row), oldest.since
+    return not oldest.outage, SEVERITY[oldest.tier], -sum(traits.runs for traits in row), oldest.since
 
 
 def row_document(

@@ -206,7 +206,7 @@ class DumpedHistory:
                 if level is not None:
                     # A Run from another file arrives now.
                     notes = self._runs.get((run.namespace, run.uid))
-                    entry.note_level(min(notes.level_at_arrival, level) if notes else level)
+                    entry.level_at_arrival = min(notes.level_at_arrival, level) if notes else level
 
 
 def _shares_record(charges: _Charges) -> SharesRecord:

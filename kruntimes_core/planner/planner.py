@@ -24,7 +24,7 @@ from kruntimes_core.engine.decisions import (
 )
 from kruntimes_core.engine.dry_run import SKIPPED, DryRun
 from kruntimes_core.engine.engine import Settings
-from kruntimes_core.engine.pending_runs import URGENCY, ListedRun, PendingGroup, PendingState
+from kruntimes_core.engine.pending_runs import SEVERITY, ListedRun, PendingGroup, PendingState
 from kruntimes_core.engine.runners import Runners
 from kruntimes_core.explanation import (
     Answer,
@@ -416,7 +416,7 @@ def _by_urgency(
     """Sort the groups for a queue document. Return them, and the Runs with updated group indexes."""
 
     def urgency(index: int) -> tuple[bool, int, int]:
-        return not groups[index].outage, URGENCY[groups[index].tier], -groups[index].count
+        return not groups[index].outage, SEVERITY[groups[index].tier], -groups[index].count
 
     order = sorted(range(len(groups)), key=urgency)
     new_index = {old: new for new, old in enumerate(order)}

@@ -122,7 +122,7 @@ def test_replaced_writes_are_freed_although_nothing_is_sent(calls, entry):
 def test_a_read_is_urgent_if_a_placement_waits_for_it(calls, stage, observed, assumption, priority):
     entry = entry_of("r", **observed)
     entry.enter(stage)
-    entry.assume(assumption)
+    entry.assumption = assumption
     calls.read(entry)
     assert [one for one in CallPriority if calls.waits(one)] == [priority]
     assert reads(calls, priority) == [entry]
@@ -130,7 +130,7 @@ def test_a_read_is_urgent_if_a_placement_waits_for_it(calls, stage, observed, as
 
 @pytest.mark.parametrize("priority", CallPriority)
 def test_a_read_that_is_requested_twice_is_queued_once(calls, entry, priority):
-    entry.assume(ASSUMPTION if priority is PLACEMENT else None)
+    entry.assumption = ASSUMPTION if priority is PLACEMENT else None
     calls.read(entry)
     calls.read(entry)
     assert calls.next_read(priority) is entry
@@ -141,7 +141,7 @@ def test_a_read_that_is_requested_twice_is_queued_once(calls, entry, priority):
 def test_a_queued_read_that_becomes_urgent_is_sent_once(calls, entry, responded):
     calls.delay(entry, "text", until=10)
     calls.read(entry)
-    entry.assume(ASSUMPTION)
+    entry.assumption = ASSUMPTION
     calls.read(entry)
     assert reads(calls, PLACEMENT) == [entry]
     if responded:

@@ -197,7 +197,7 @@ def test_a_rechecked_rule_stops_growing(pause_seconds, monkeypatch):
         if (number + 1) % (hour // 30) == 0:
             sizes.append(sum(map(sys.getsizeof, reachable(scheduler.engine, scheduler.runners))) / 1_000_000)
 
-    assert bool(scheduler.engine._schedule_one.recheck.rounds) == bool(pause_seconds)
+    assert bool(scheduler.engine._recheck.rounds) == bool(pause_seconds)
     assert scheduler.server.invariants.binds.total() == 6 * hour // 30
     if TIMED:
         print("MB after each hour:", *[f"{size:.2f}" for size in sizes])  # noqa: T201

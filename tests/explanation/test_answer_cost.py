@@ -30,7 +30,7 @@ def test_the_history_costs_a_decision_less_than_a_twentieth(profiles: Profiles) 
     full, journal = entry.history * HISTORY_LENGTH, deque[History]()
 
     def keep() -> None:
-        entry.wake(None)
+        entry.woken_by = None
         journal.append(with_decision(full, made, NOW, None))
         journal.popleft()
 

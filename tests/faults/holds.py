@@ -151,7 +151,7 @@ class HoldWatch:
         entry = self._engine.runs.get((write.namespace, write.uid))
         bind = write.pending.assumption if isinstance(write.pending, PendingBind) else None
         of_a_holder = bind is not None and entry in self._placed_holders and entry.assumption is bind
-        first = entry not in self._failed_holders and self._engine.holds.suspended(entry) is not None
+        first = entry not in self._failed_holders and self._engine.holds.parked(entry) is not None
         handle()
         if not of_a_holder or isinstance(answer, Applied):
             return

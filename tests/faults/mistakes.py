@@ -233,11 +233,7 @@ def refused_holder_holds_for_ever(patch: pytest.MonkeyPatch) -> None:
     """A Run whose binds are always refused keeps all others off its Pod."""
 
     def entered(self, entry, former):
-        if (
-            entry.stage is Stage.BACKOFF
-            and (hold := self._holds.suspended(entry))
-            and self._present(hold.pod)
-        ):
+        if entry.stage is Stage.BACKOFF and (hold := self._holds.parked(entry)) and self._present(hold.pod):
             self._holds.resume(entry, self._present(hold.pod))
             self.refused.add(entry)  # as in the real code, so that the backoff grows
         if entry.stage is not Stage.BACKOFF:

@@ -40,7 +40,8 @@ class RunBackoff:
 
         at_least: see `until`.
         """
-        return self.until(entry.fail(), at_least)
+        entry.failures += 1
+        return self.until(entry.failures, at_least)
 
     def retry_due(self, entry: RunEntry) -> int:
         """Return when the retry delay of a Run ends, in ticks, or 0 if the Run has no retry delay.
@@ -59,7 +60,8 @@ class RunBackoff:
             doublings = min(observation.run.attempt - 2, _MAX_DOUBLINGS)
             delay = min(observation.backoff_seconds * 2**doublings, _MAX_RETRY_DELAY_SECONDS)
             left = (observation.stopped_at - now.wall).total_seconds() + delay
-            entry.set_retry_delay(attempt_key, now.ticks + ticks(max(0.0, min(left, delay))))
+            entry.retry_delay_of = attempt_key
+            entry.retry_delay_until = now.ticks + ticks(max(0.0, min(left, delay)))
         return entry.retry_delay_until
 
     def eligible(self, entry: RunEntry) -> bool:

@@ -75,7 +75,7 @@ class Delays:
         """
         if self._queue.holders.is_first_refusal(entry, entry.stage):
             # Earlier failures, such as a lost message, would make the backoff outlast the hold.
-            entry.succeed()
+            entry.failures = 0
         until = self._backoff.after_failure(entry, at_least)
         if retry_at is not None:
             until = min(until, self._retry_tick(retry_at))

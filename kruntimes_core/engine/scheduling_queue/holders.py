@@ -110,7 +110,7 @@ class Holders:
             self._holds.follow(pod)
 
     def placed(self, entry: RunEntry, pod: RuntimePod) -> bool:
-        """Suspend the hold of a Run that was placed, and update another Run's hold if the Run has delayed it.
+        """Park the hold of a Run that was placed, and update another Run's hold if the Run has delayed it.
 
         Return whether the Run has delayed a hold.
 
@@ -118,7 +118,7 @@ class Holders:
         """
         now = self._clock.now.wall
         if self._holds.of(entry) is not None:
-            self._holds.suspend(entry, pod)
+            self._holds.park(entry, pod)
         holder = self._holds.holder_of(pod.namespace, pod.runtime, pod.name)
         if holder is None:
             return False
@@ -153,7 +153,7 @@ class Holders:
         After its first refused bind, the Run gets its hold back for the length of the shortest backoff.
         Otherwise other Runs would take the capacity that it has waited for.
         """
-        # The order matters: `resume` ends the suspension that `is_first_refusal` looks for, and would
+        # The order matters: `resume` removes the parked hold that `is_first_refusal` looks for, and would
         # end the hold of a Run that is already in `refused`.
         first_refusal = self.is_first_refusal(entry, former)
         resumed = self.resume(entry)
@@ -180,18 +180,18 @@ class Holders:
         """
         if entry in self.refused:
             return False
-        comes_from_bind = self._holds.suspended(entry) is not None
+        comes_from_bind = self._holds.parked(entry) is not None
         comes_from_read = stage is Stage.AWAITING_READ and entry.holder
         return comes_from_bind or comes_from_read
 
     def resume(self, entry: RunEntry) -> bool:
-        """Resume the suspended hold of a Run whose bind has failed, and return whether it was resumed.
+        """Resume the parked hold of a Run whose bind has failed, and return whether it was resumed.
 
-        The result is False if the Run has no suspended hold. The hold ends, and the result is False too, if
+        The result is False if the Run has no parked hold. The hold ends, and the result is False too, if
         the Pod is gone, if an older hold is on it, or if the Run has already kept its hold through a backoff.
         Runs that lose their holds to this one are woken (see `Holds.resume`).
         """
-        hold = self._holds.suspended(entry)
+        hold = self._holds.parked(entry)
         if hold is None:
             return False
         pod = self._present(hold.pod)

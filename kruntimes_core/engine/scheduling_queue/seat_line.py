@@ -148,10 +148,11 @@ class SeatLine:
         """Record that a Run has got a seat, so that its namespace has this later ticket."""
         self.kept.started(entry.arrival)
         namespace = entry.run.namespace
-        for urgency in self._rows.get(namespace, ()):
+        if namespace not in self._rows:
+            return
+        self._tickets[namespace] = ticket
+        for urgency in self._rows[namespace]:
             self._outdated[-urgency, namespace] = None
-        if namespace in self._rows:
-            self._tickets[namespace] = ticket
 
     # The offer
 

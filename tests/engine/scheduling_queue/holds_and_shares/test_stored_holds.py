@@ -63,20 +63,20 @@ def test_a_hold_tracks_updates_of_its_pod_by_uid_without_a_new_version(store):
     assert (store.of(entry).pod, store.version) == (newer, 1)
 
 
-def test_a_suspended_hold_frees_its_pod_and_is_resumed_where_the_run_was_placed(store):
+def test_a_parked_hold_frees_its_pod_and_is_resumed_where_the_run_was_placed(store):
     entry, chosen, current = store.give("py-0"), make_pod("py-1"), make_pod("py-1", usage={"runs": 1})
-    store.suspend(entry, chosen)
-    assert (store.holders(), entry.holder, store.suspended(entry).pod, len(store)) == ({}, False, chosen, 1)
+    store.park(entry, chosen)
+    assert (store.holders(), entry.holder, store.parked(entry).pod, len(store)) == ({}, False, chosen, 1)
     assert store.resume(entry, current) == []
-    assert (store.of(entry).pod, entry.holder, store.suspended(entry)) == (current, True, None)
+    assert (store.of(entry).pod, entry.holder, store.parked(entry)) == (current, True, None)
 
 
 def test_a_resumed_hold_ends_only_the_later_holds_of_its_runtime(store):
     entry, earlier = store.give("py-0"), store.give("py-1")
-    store.suspend(entry, make_pod("py-0"))
+    store.park(entry, make_pod("py-0"))
     later, being_bound = store.give("py-0"), store.give("py-2")
     elsewhere = store.give("js-0", runtime="js")
-    store.suspend(being_bound, make_pod("py-2"))
+    store.park(being_bound, make_pod("py-2"))
     store.give("py-1", earlier, order=(2,))
     assert store.resume(entry, make_pod("py-0")) == [later, being_bound]
     assert (store.holders(), elsewhere.holder, len(store)) == ({"py-0": entry, "py-1": earlier}, True, 3)
@@ -84,14 +84,14 @@ def test_a_resumed_hold_ends_only_the_later_holds_of_its_runtime(store):
 
 def test_a_resumed_hold_gives_way_to_an_older_hold_on_its_pod(store):
     entry, older = store.give("py-0"), store.give("py-1")
-    store.suspend(entry, make_pod("py-1"))
+    store.park(entry, make_pod("py-1"))
     assert store.resume(entry, make_pod("py-1")) == []
     assert (store.holders(), entry.holder, len(store)) == ({"py-1": older}, False, 1)
 
 
-def test_the_holders_include_those_with_suspended_holds(store):
+def test_the_holders_include_those_with_parked_holds(store):
     entry, being_bound = store.give("py-0"), store.give("py-1")
-    store.suspend(being_bound, make_pod("py-1"))
+    store.park(being_bound, make_pod("py-1"))
     assert len(store) == 2
     assert store.entries() == [entry, being_bound]
     for holder in store.entries():
