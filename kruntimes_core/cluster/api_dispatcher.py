@@ -136,7 +136,7 @@ class ApiDispatcher:
         """Send the next request. Return False if there is none, or if too many are in flight.
 
         A request is taken from the engine only when it can be sent, because the engine checks a bind at that
-        time. Slow namespaces get a turn only if no other namespace can use it.
+        time. A request of a slow namespace is sent only if no other namespace has one to send.
         """
         if len(self._calls) >= self._most_in_flight:
             return False

@@ -102,11 +102,6 @@ class RetryBackoff:
         self._longest = longest
         self._failures = 0
 
-    @property
-    def failures(self) -> int:
-        """How many pauses there were since the last success."""
-        return self._failures
-
     def next(self, retry_after: float | None = None) -> float:
         """Count a failure, and return the seconds to wait.
 

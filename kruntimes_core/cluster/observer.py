@@ -5,25 +5,13 @@ These are the check for overcommitted Pods and a dry run's comparer.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from kruntimes_core.cluster.client.resources import ApiResource
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
-from kruntimes_core.cluster.observability.metrics import Metrics
-from kruntimes_core.engine.api_calls import Write
 from kruntimes_core.engine.events import Event
 
 
 class Observer:
     """A base class whose methods do nothing. A subclass overrides those that it needs."""
-
-    @property
-    def write_taker(self) -> Callable[[Write], None] | None:
-        """The function that gets each write instead of the API server, or None to send writes."""
-        return None
-
-    def register_metrics(self, metrics: Metrics) -> None:
-        """Add the observer's own metrics."""
 
     def before(self, event: Event) -> None:
         """Look at an event that the engine is about to handle."""

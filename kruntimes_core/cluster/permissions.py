@@ -221,7 +221,3 @@ class PermissionTransport:
             except StreamRefusedError as error:
                 self._permissions.note_response(call, error.response)
                 raise
-
-    async def close(self) -> None:
-        """Close the wrapped transport."""
-        await self._transport.close()

@@ -66,9 +66,6 @@ class Answering:
             raise StreamRefusedError(self.answer)
         yield b""
 
-    async def close(self) -> None:
-        """Nothing is open."""
-
 
 @pytest.fixture
 def lines() -> io.StringIO:

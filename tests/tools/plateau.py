@@ -87,9 +87,6 @@ class ForgetfulServer:
         while True:
             yield await events.get()
 
-    async def close(self) -> None:
-        """See `Transport`."""
-
 
 class Rounds:
     """A scheduler with the default plugins, in virtual time."""

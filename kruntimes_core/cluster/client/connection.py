@@ -114,7 +114,7 @@ def connect_in_cluster(
     Raises `InputError`.
     """
     host = environment[HOST]
-    if _is_ipv6(host):
+    if isinstance(_address(host), IPv6Address):
         host = f"[{host}]"
     server = f"https://{host}:{environment[PORT]}"
     problem = address_problem(server)
@@ -313,7 +313,3 @@ def _is_address(proxy: str) -> bool:
         return bool(url.hostname) and url.port != 0 and proxy.isprintable() and " " not in proxy
     except ValueError:
         return False
-
-
-def _is_ipv6(host: str) -> bool:
-    return isinstance(_address(host), IPv6Address)

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit, urlunsplit
 
 from kruntimes_core.cluster.client.json_body import read_json
 from kruntimes_core.cluster.client.transport import Response, TransportError
-from kruntimes_core.model.fields import text
+from kruntimes_core.model.fields import members, text
 
 _SECONDS = re.compile(r"[0-9]{1,9}", re.ASCII)
 _LONGEST_MESSAGE = 300
@@ -95,8 +95,7 @@ def status_object(body: Mapping[str, object], code: int = 0, header: float | Non
     code, header: status and Retry-After of the response that carried the object; they take precedence.
     """
     own_code = body.get("code")
-    details = body.get("details")
-    details = details if isinstance(details, Mapping) else {}
+    details = members(body.get("details"))
     seconds = details.get("retryAfterSeconds")
     if header is None and type(seconds) is int and seconds > 0:
         header = float(seconds)
@@ -112,14 +111,12 @@ def status_object(body: Mapping[str, object], code: int = 0, header: float | Non
 
 
 def _is_namespace_gone(body: Mapping[str, object]) -> bool:
-    details = body.get("details")
-    message = body.get("message")
-    details = details if isinstance(details, Mapping) else {}
+    details = members(body.get("details"))
     causes = details.get("causes")
     entries = [body, *causes] if isinstance(causes, list) else [body]
-    in_message = isinstance(message, str) and message.endswith(_TERMINATING_MESSAGE)
+    in_message = text(body.get("message")).endswith(_TERMINATING_MESSAGE)
     missing = body.get("reason") == "NotFound" and details.get("kind") == "namespaces"
-    terminating = any(isinstance(entry, Mapping) and entry.get("reason") == _TERMINATING for entry in entries)
+    terminating = any(members(entry).get("reason") == _TERMINATING for entry in entries)
     return in_message or missing or terminating
 
 

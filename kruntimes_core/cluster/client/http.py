@@ -12,7 +12,6 @@ import os
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from dataclasses import replace
 from functools import lru_cache, partial
-from types import TracebackType
 from typing import Any, Self
 from urllib.parse import quote, urlencode
 
@@ -116,10 +115,9 @@ class HttpTransport:
     async def __aenter__(self) -> Self:
         return self
 
-    async def __aexit__(
-        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
-    ) -> None:
-        await self.close()
+    async def __aexit__(self, *_: object) -> None:
+        """Close all connections, without waiting for the server."""
+        await self._session.close()
 
     async def request(self, call: Call) -> Response:
         """Send the call once and return the response, whatever its status. Raises `TransportError`."""
@@ -162,10 +160,6 @@ class HttpTransport:
             raise _transport_error(_without_frames(error), call, sent=True) from error
         finally:
             self._streams -= 1
-
-    async def close(self) -> None:
-        """Close all connections, without waiting for the server."""
-        await self._session.close()
 
     def _is_our_context(self, context: object) -> bool:
         return context is self._connection.tls or was_made_here(context)

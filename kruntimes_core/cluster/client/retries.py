@@ -66,10 +66,6 @@ class RetryingTransport:
                 if not await self._wait_for_retry(error.response, retries):
                     raise
 
-    async def close(self) -> None:
-        """Close the wrapped transport."""
-        await self._transport.close()
-
     async def _wait_for_retry(self, response: Response, retries: int) -> bool:
         """Sleep and return True if the server asks for a retry within our limits. Otherwise return False."""
         if retries >= _RETRIES or (response.status != 429 and response.status < 500):

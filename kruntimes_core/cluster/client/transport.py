@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from collections.abc import AsyncGenerator, Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Protocol
 
@@ -75,32 +75,18 @@ class StreamRefusedError(Exception):
         self.response = response
 
 
-class Chunks(Protocol):
-    """The chunks of a stream. The task that reads them closes them."""
-
-    def __aiter__(self) -> AsyncIterator[bytes]: ...
-
-    def __anext__(self) -> Awaitable[bytes]: ...
-
-    async def aclose(self) -> None:
-        """Stop reading, and close the connection."""
-
-
 class Transport(Protocol):
     """Sends requests to one API server. Timeouts count on the running loop's time."""
 
     async def request(self, call: Call) -> Response:
         """Send the call once and return the response, whatever its status. Raises `TransportError`."""
 
-    def stream(self, call: Call) -> Chunks:
-        """Yield the chunks of a response as they arrive, until the server ends it.
+    def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+        """Yield the chunks of a response as they arrive, until the server ends it. The reader closes them.
 
         The first chunk is empty, and comes as soon as the server has responded with 200. Raises
         `StreamRefusedError` for any other status, and `TransportError`, after the timeout too.
         """
-
-    async def close(self) -> None:
-        """Close all connections."""
 
 
 class ReadOnlyTransport:
@@ -116,14 +102,10 @@ class ReadOnlyTransport:
         self._check(call)
         return await self._transport.request(call)
 
-    def stream(self, call: Call) -> Chunks:
+    def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
         """Return the chunks of a plain read. Raises `NotSentError` at once for any other call."""
         self._check(call)
         return self._transport.stream(call)
-
-    async def close(self) -> None:
-        """Close the wrapped transport."""
-        await self._transport.close()
 
     def _check(self, call: Call) -> None:
         if call.method != "GET" or call.body is not None:

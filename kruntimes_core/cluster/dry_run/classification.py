@@ -20,7 +20,7 @@ from kruntimes_core.cluster.dry_run.report import (
 from kruntimes_core.engine.decisions import Decision, Outcome
 from kruntimes_core.engine.plugin_work import EvaluateWork, Evaluation, EvaluationInput
 from kruntimes_core.framework.hook_results import Reject
-from kruntimes_core.framework.profile import PluginError, Profile
+from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import SEAT_HELD, PluginFailure, PodScores
 from kruntimes_core.framework.runtime.plugin_calls import shown_score
 from kruntimes_core.model.run import Run
@@ -29,8 +29,6 @@ from kruntimes_core.plugin_execution.worker_and_watchdog import PluginWorker
 
 # An evaluation on a thousand Pods takes some milliseconds, so this is a few seconds of work.
 _MAX_WAITING = 500
-
-Evaluated = tuple[Evaluation, ...] | PluginError
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -161,20 +159,18 @@ class PlacementEvaluator:
         return True
 
     def _finished(self, placed: DivergentPlacement, result: tuple[Evaluation, ...] | PluginFailure) -> None:
-        self._report_evaluation(placed, result.error if isinstance(result, PluginFailure) else result)
-        self._wake()
-
-    def _report_evaluation(self, placed: DivergentPlacement, found: Evaluated) -> None:
         """Add the conclusion from an evaluation to the report. A plugin's error leaves it unexplained."""
-        if isinstance(found, PluginError):
-            unexplained = placed.difference(DifferenceKind.UNEXPLAINED, found.plugin, detail=found.problem)
-            self._report.differ(unexplained)
-            return
-        conclusion = _conclusion(placed, found)
+        conclusion: Difference | NotCompared
+        if isinstance(result, PluginFailure):
+            error = result.error
+            conclusion = placed.difference(DifferenceKind.UNEXPLAINED, error.plugin, detail=error.problem)
+        else:
+            conclusion = _conclusion(placed, result)
         if isinstance(conclusion, NotCompared):
             self._report.skip(conclusion)
         else:
             self._report.differ(conclusion)
+        self._wake()
 
 
 def _decided_without_plugins(placed: DivergentPlacement) -> Difference:

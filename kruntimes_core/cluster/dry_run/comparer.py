@@ -19,7 +19,6 @@ from kruntimes_core.cluster.dry_run.report import (
     Hint,
     NotCompared,
     ours,
-    register_dry_run_metrics,
 )
 from kruntimes_core.cluster.dry_run.unsent_decisions import (
     PATIENCE_SECONDS,
@@ -30,7 +29,6 @@ from kruntimes_core.cluster.dry_run.unsent_decisions import (
 from kruntimes_core.cluster.dry_run.unsent_take_backs import UnsentTakeBacks
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.cluster.observability.metrics import Metrics
 from kruntimes_core.cluster.observer import Observer
 from kruntimes_core.engine import events
 from kruntimes_core.engine.api_calls import Applied, Refused, Write, WriteKind
@@ -156,22 +154,13 @@ class DryRunComparer(Observer):
             self._unsent.process_next() or self._take_backs.process_next() or self._placements.process_next()
         )
 
-    def register_metrics(self, metrics: Metrics) -> None:
-        """Add the counts of the report."""
-        register_dry_run_metrics(metrics, self.report, lambda: self.unsent)
-
     def checks(self) -> list[HealthCheck]:
         """Return a check that always passes, and says that this is a dry run."""
         counts = f"{self.report.agreed} agreed, {self.report.differed} differed"
         return [HealthCheck("dry-run", note=f"nothing is written; {counts}")]
 
-    @property
-    def write_taker(self) -> Callable[[Write], None]:
-        """The function that keeps each write, so that none reaches the API server."""
-        return self._take_write
-
-    def _take_write(self, write: Write) -> None:
-        """Keep a write instead of sending it.
+    def take_write(self, write: Write) -> None:
+        """Keep a write, so that it does not reach the API server.
 
         A status message or a withdrawal is not kept. The engine is told that it was written, and that the
         Run's version is unchanged.
@@ -265,13 +254,15 @@ class DryRunComparer(Observer):
         skipped = self._why_not_compared(compared)
         if skipped is not None:
             self.report.skip(skipped)
-        elif compared.decision is not None and compared.seen.active:
+        elif compared.decision is None:
+            self.report.skip(NotCompared.BEFORE)
+        elif compared.seen.active:
             self._compare_placement(compared, compared.decision)
-        elif compared.decision is not None:
+        else:
             self._compare_ending(compared, compared.decision)
 
     def _why_not_compared(self, compared: ComparedRun) -> NotCompared | None:
-        """Return why the Run cannot be compared, or None if it can."""
+        """Return why no decision for the Run could be compared, or None if one can."""
         observation = compared.seen
         if not self._engine.decides_in(observation.run.namespace) or not (
             observation.active or observation.phase in _ENDS
@@ -281,9 +272,7 @@ class DryRunComparer(Observer):
             return NotCompared.GAP
         if self._unsent.reported(compared.entry.key):
             return NotCompared.LATE
-        if not compared.same_request:
-            return NotCompared.CHANGED
-        return NotCompared.BEFORE if compared.decision is None else None
+        return None if compared.same_request else NotCompared.CHANGED
 
     def _compare_placement(self, compared: ComparedRun, decision: Decision) -> None:
         """Count an agreement if the running scheduler chose the same Pod, and otherwise explain why not."""

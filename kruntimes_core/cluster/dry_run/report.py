@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Callable, Collection
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from enum import StrEnum
 from typing import Any, NamedTuple
@@ -271,19 +271,11 @@ def _difference_document(difference: Difference) -> dict[str, Any]:
         "reason": difference.reason or None,
         "detail": difference.detail or None,
         "scores": {
-            pair.plugin: {
-                "weight": pair.weight,
-                "ours": _score(pair.ours),
-                "theirs": _score(pair.theirs),
-            }
+            pair.plugin: {"weight": pair.weight, "ours": asdict(pair.ours), "theirs": asdict(pair.theirs)}
             for pair in difference.scores
         },
         "hints": [hint.value for hint in difference.hints],
     }
-
-
-def _score(score: Score) -> dict[str, Any]:
-    return {"raw": score.raw, "normalized": score.normalized}
 
 
 def register_dry_run_metrics(metrics: Metrics, report: DryRunReport, unsent: Callable[[], int]) -> None:

@@ -202,7 +202,6 @@ class DeletionReviewer:
 
     async def _becomes_empty(self, pod: GuardedPod, deadline: float) -> bool:
         """Wait until the deleter has found an idle Pod empty. Return False at once if it has Runs."""
-        loop = asyncio.get_running_loop()
         known = False
         while not self._cache.runs_on(pod):
             cached = self._cache.pods.get(pod.key)
@@ -213,7 +212,7 @@ class DeletionReviewer:
                     return True
             elif known:
                 return True  # somebody else has deleted it meanwhile
-            if self.stopping or loop.time() >= deadline:
+            if self.stopping or loop_time() >= deadline:
                 break
             await asyncio.sleep(_POLL_SECONDS)
         return False

@@ -96,8 +96,8 @@ class Guard(Collector):
 
         namespace: the watch's namespace, or None if it covers all. The waits in other namespaces continue.
         """
-        self._informers.update_pauses()
-        self._cache.paused = self._informers.pauses
+        self._informers.paused.update()
+        self._cache.paused = self._informers.paused.pauses
         for (pod_namespace, _), retirement in self._cache.retirements.items():
             if namespace in (None, pod_namespace):
                 retirement.start_over()

@@ -98,7 +98,7 @@ class PodApi:
             "deleteOptions": {"preconditions": preconditions},
         }
         with self._timing_refusals("POST", PODS, pod.key[0]):
-            response = await self._send("POST", PODS, pod.key, body, "eviction")
+            response = await self._send("POST", pod.key, body, "eviction")
             status = status_of(response, self._clock.now().wall)
             # The API server has its own 403 for a namespace that is being deleted, or an overdrawn budget.
             if not (status.namespace_gone or status.about[0].startswith("poddisruptionbudget")):
@@ -141,7 +141,7 @@ class PodApi:
     async def _write(self, method: str, pod: GuardedPod, body: Object, *, dry_run: bool = False) -> bool:
         """Patch or delete a Pod. Return False if it has changed or is gone."""
         with self._timing_refusals(method, PODS, pod.key[0]):
-            response = await self._send(method, PODS, pod.key, body, dry_run=dry_run)
+            response = await self._send(method, pod.key, body, dry_run=dry_run)
             if response.status < 300 or response.status in (404, 409):
                 return response.status < 300
             status = status_of(response, self._clock.now().wall)
@@ -177,22 +177,15 @@ class PodApi:
         self._refusals.pop(key, None)
 
     async def _send(
-        self,
-        method: str,
-        resource: ApiResource,
-        key: Key,
-        body: Object,
-        subresource: str = "",
-        *,
-        dry_run: bool = False,
+        self, method: str, key: Key, body: Object, subresource: str = "", *, dry_run: bool = False
     ) -> Response:
         media_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
         call = Call(
             method=method,
-            path=resource.path(*key, subresource),
+            path=PODS.path(*key, subresource),
             query=(("dryRun", "All"),) if dry_run else (),
             headers={"content-type": media_type},
             body=json.dumps(body).encode(),
             timeout_seconds=CALL_SECONDS,
         )
-        return await send(self._transport, call, _VERBS[method], resource.title)
+        return await send(self._transport, call, _VERBS[method], PODS.title)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -11,7 +11,7 @@ from kruntimes_core.cluster.client.errors import in_namespace
 from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES, ApiResource
 from kruntimes_core.engine import events
 from kruntimes_core.model.decode import Decoder
-from kruntimes_core.model.fields import Object
+from kruntimes_core.model.fields import Object, members
 from kruntimes_core.model.run import RunObservation
 from kruntimes_core.model.watch import PackedObject, Source, object_key
 
@@ -76,8 +76,7 @@ class ResourceEventHandler(ResourceCollection):
 
     def on_delete(self, obj: Object) -> None:
         """Pass on the event for an object that was deleted, or no longer concerns the scheduler."""
-        metadata = obj.get("metadata")
-        fields = metadata if isinstance(metadata, Mapping) else {}
+        fields = members(obj.get("metadata"))
         names = {"namespace": "namespace", "name": "name", "uid": "uid", "version": "resourceVersion"}
         arguments = {argument: str(fields.get(field) or "") for argument, field in names.items()}
         self.handle(self.gone(**arguments))

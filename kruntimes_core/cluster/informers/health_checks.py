@@ -37,7 +37,7 @@ def followed_checks(informers: Informers) -> Iterator[HealthCheck]:
 
     While namespaces are paused, a further check reports them. It passes, because the others go on.
     """
-    pauses = informers.pauses.values()
+    pauses = informers.paused.pauses.values()
     if pauses:
         by_advice: dict[str, list[str]] = {}
         for pause in pauses:

@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from itertools import accumulate
 
 from kruntimes_core.cluster.client.errors import FailureKind
 from kruntimes_core.cluster.client.resources import RUNS
-from kruntimes_core.cluster.informers.pause import Pause
 from kruntimes_core.cluster.informers.paused_namespaces import PausedNamespaces
 from kruntimes_core.cluster.informers.reflector import Reflector
 from kruntimes_core.cluster.observability.log import Log
@@ -23,29 +22,18 @@ class Informers:
         self.reflectors = reflectors
         self.few_runs = 1_000
         """So many Runs are listed faster than a watch of a quiet cluster proves that it is current."""
-        self._paused = PausedNamespaces(reflectors, log)
+        self.paused = PausedNamespaces(reflectors, log)
         self._spawn: Spawn = asyncio.create_task
         self._tasks: list[asyncio.Task[None]] = []
-
-    @property
-    def paused(self) -> frozenset[str]:
-        """The namespaces that cannot be followed, as of the last call of `update_pauses`."""
-        return self._paused.names
-
-    @property
-    def pauses(self) -> Mapping[str, Pause]:
-        """The pauses that an outage of the whole API server does not explain, in order of names."""
-        return self._paused.pauses
 
     @property
     def needed(self) -> Sequence[Reflector]:
         """The reflectors without which nothing is decided.
 
-        Those of the namespaces in `pauses` are left out, unless no other namespace is left.
+        Those of the namespaces in `paused.pauses` are left out, unless no other namespace is left.
         """
-        unpaused = [
-            reflector for reflector in self.reflectors if reflector.handler.namespace not in self.pauses
-        ]
+        pauses = self.paused.pauses
+        unpaused = [reflector for reflector in self.reflectors if reflector.handler.namespace not in pauses]
         return unpaused or self.reflectors
 
     @property
@@ -77,10 +65,6 @@ class Informers:
         by_size = sorted(of_runs, key=lambda reflector: reflector.size)
         totals = accumulate(reflector.size for reflector in by_size)
         return {reflector for reflector, total in zip(by_size, totals, strict=True) if total > self.few_runs}
-
-    def update_pauses(self) -> None:
-        """Begin and end pauses, and log each change. Call this whenever a reflector reports a change."""
-        self._paused.update()
 
     def start(self, spawn: Spawn) -> None:
         """Begin to list and watch.

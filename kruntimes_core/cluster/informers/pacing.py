@@ -48,10 +48,6 @@ class PacedTransport:
             async for chunk in chunks:
                 yield chunk
 
-    async def close(self) -> None:
-        """Close the wrapped transport."""
-        await self._transport.close()
-
     @asynccontextmanager
     async def _permit(self) -> AsyncIterator[None]:
         await self._permits.acquire()

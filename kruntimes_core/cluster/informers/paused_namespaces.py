@@ -21,7 +21,7 @@ class PausedNamespaces:
 
     def __init__(self, reflectors: Sequence[Reflector], log: Log) -> None:
         self.names: frozenset[str] = frozenset()
-        """All paused namespaces."""
+        """All paused namespaces, as of the last call of `update`."""
         self.pauses: Mapping[str, Pause] = {}
         """The pauses that are reported, in the order of their names. An outage is reported as such, so
         during one, these are only the pauses with a cause of their own."""
@@ -37,7 +37,7 @@ class PausedNamespaces:
         self._logged: dict[str, Pause] = {}
 
     def update(self) -> None:
-        """Begin and end pauses by the status of the reflectors, and log each change."""
+        """Begin and end pauses, and log each change. Call this whenever a reflector reports a change."""
         now = loop_time()
         if self._in_outage:
             self._since = {}  # the time in which all namespaces failed says nothing about any one of them

@@ -19,7 +19,7 @@ from kruntimes_core.cluster.client.resources import LEASE, LEASES
 from kruntimes_core.cluster.client.transport import Call, Gate, Response, Transport, TransportError
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.engine.clock import ticks
-from kruntimes_core.model.fields import is_dns_label
+from kruntimes_core.model.fields import is_dns_label, members, text
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.times import micro_time
 
@@ -45,14 +45,12 @@ class Lease:
     @property
     def spec(self) -> Json:
         """The record, which is the Lease's `spec`."""
-        spec = self.object.get("spec")
-        return spec if isinstance(spec, Mapping) else {}
+        return members(self.object.get("spec"))
 
     @property
     def holder(self) -> str:
         """The identity of the holder, which is empty after a release."""
-        holder = self.spec.get("holderIdentity")
-        return holder if isinstance(holder, str) else ""
+        return text(self.spec.get("holderIdentity"))
 
     @property
     def acquired(self) -> str | None:
@@ -128,6 +126,8 @@ class LeaseLock:
         self._transport = transport
         self._clock = clock
         self._timeout_seconds = timeout_seconds
+        self._title = in_namespace(LEASES.title, namespace)
+        self._path = LEASES.path(namespace, LEASE)
         self.namespace = namespace
         self.outcomes: Counter[tuple[str, str]] = Counter()
         """The number of requests, by verb and outcome."""
@@ -159,14 +159,6 @@ class LeaseLock:
         return await self._write("update", "PUT", self._path, {**lease.object, "spec": spec}, gate)
 
     # Private methods
-
-    @property
-    def _title(self) -> str:
-        return in_namespace(LEASES.title, self.namespace)
-
-    @property
-    def _path(self) -> str:
-        return LEASES.path(self.namespace, LEASE)
 
     async def _write(
         self, verb: str, method: str, path: str, body: Mapping[str, Any], gate: Gate | None

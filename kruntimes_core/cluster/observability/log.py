@@ -10,6 +10,7 @@ import json
 import logging
 import math
 import re
+from collections import defaultdict
 from enum import IntEnum, StrEnum
 from threading import Lock
 from typing import Any, TextIO
@@ -194,10 +195,8 @@ class PluginErrorLog:
     """Logs plugin errors at the default level, at most once a minute for each plugin and hook."""
 
     def __init__(self, log: Log, clock: Clock) -> None:
-        self._log = log
-        self._clock = clock
         # This cannot grow without limit, because its keys come from the configured plugins.
-        self._warnings: dict[tuple[str, str], RareWarning] = {}
+        self._warnings = defaultdict[tuple[str, str], RareWarning](lambda: RareWarning(log, clock))
 
     def decided(self, decision: Decision) -> None:
         """Log the plugin error of a decision, if it has one. This is a listener of the engine's journal."""
@@ -209,10 +208,8 @@ class PluginErrorLog:
 
         run: the namespace and name of the Run that waits because of it, if any.
         """
-        key = error.plugin, error.hook
-        if key not in self._warnings:
-            self._warnings[key] = RareWarning(self._log, self._clock)
-        self._warnings[key](str(error), at=error.place or None, run=run, traceback=error.traceback or None)
+        warn = self._warnings[error.plugin, error.hook]
+        warn(str(error), at=error.place or None, run=run, traceback=error.traceback or None)
 
 
 class PluginLines:

@@ -170,9 +170,9 @@ class Metrics(Collector):
                 self.count_error()
                 continue
             yield from families
-        broken = CounterMetricFamily(PREFIX + "metrics_errors", "Metrics that could not be read.")
-        broken.add_metric([], self._broken_sources)
-        yield broken
+        yield CounterMetricFamily(
+            PREFIX + "metrics_errors", "Metrics that could not be read.", self._broken_sources
+        )
 
     def planned(self, ticks: int, runtime: str = OTHER) -> None:
         """Note how many ticks a plan of a scheduling cycle took."""
@@ -235,10 +235,7 @@ class Metrics(Collector):
             "failed_runs",
             "Runs that the scheduler ended as Failed because they can never be placed, by reason.",
             ("reason",),
-            lambda: {
-                **_NO_FAILURES,
-                **{(name,): number for name, number in dict(counters.failed_runs).items()},
-            },
+            lambda: {**_NO_FAILURES, **by_name(counters.failed_runs)},
         )
         self.counter(
             "sweep_rescues",
@@ -281,7 +278,7 @@ class Metrics(Collector):
             zeros: Samples = {
                 (plugin.name,): 0.0 for plugin in self.plugins.values() if "filter" in plugin.hooks
             }
-            return {**zeros, **_by_name(counters.early_retries)}
+            return {**zeros, **by_name(counters.early_retries)}
 
         self.counter(
             "plugin_early_retries",
@@ -292,13 +289,8 @@ class Metrics(Collector):
 
     def _register_versions(self) -> None:
         build = {"version": __version__, "python": platform.python_version()}
-        self._sources.append(
-            lambda: [
-                InfoMetricFamily(
-                    PREFIX + "build", "The versions of the scheduler and of Python; always 1.", value=build
-                )
-            ]
-        )
+        text = "The versions of the scheduler and of Python; always 1."
+        self._sources.append(lambda: [InfoMetricFamily(PREFIX + "build", text, value=build)])
         self._sources.append(lambda: [_plugin_info(self._profiles)])
 
 
@@ -319,7 +311,8 @@ def counted(counts: Mapping[tuple[str, str], int]) -> dict[Labels, float]:
     return {(*labels,): float(number) for labels, number in dict(counts).items()}
 
 
-def _by_name(counts: Mapping[str, int]) -> Samples:
+def by_name(counts: Mapping[str, int]) -> Samples:
+    """Return the same as `counted`, for a metric with one label."""
     return {(name,): number for name, number in dict(counts).items()}
 
 

@@ -119,8 +119,13 @@ class RuntimeApi:
         return {deployment.runtime: deployment.with_problems_of(stuck) for deployment in listed}
 
     async def usage(self) -> PodRuns:
-        """List the Runs and the workspaces."""
-        workspaces = await self._list_if_served(WORKSPACES, self._decoder.workspace)
+        """List the Runs and the workspaces. There are no workspaces if they are not served."""
+        try:
+            workspaces = await self._list(WORKSPACES, self._decoder.workspace)
+        except ApiFailure as failure:
+            if failure.kind is not FailureKind.MISSING:
+                raise
+            workspaces = ()
         return PodRuns(
             await self._list(RUNS, self._decoder.run), (observation.workspace for observation in workspaces)
         )
@@ -167,16 +172,6 @@ class RuntimeApi:
             return await lister.list()
 
         return (await self._read(from_the_start)).observations
-
-    async def _list_if_served(
-        self, resource: ApiResource, decode: Callable[[Object], T | None]
-    ) -> tuple[T, ...]:
-        try:
-            return await self._list(resource, decode)
-        except ApiFailure as failure:
-            if failure.kind is not FailureKind.MISSING:
-                raise
-            return ()
 
     async def _get_runtime(self, name: str) -> Runtime:
         found = await get_object(

@@ -128,12 +128,8 @@ def _key(observation: RunObservation | PodObservation | WorkspaceObservation) ->
         return ObjectKey(RUNS.plural, observation.run.namespace, observation.run.name, observation.run.uid)
     if isinstance(observation, PodObservation):
         return ObjectKey(PODS.plural, observation.pod.namespace, observation.pod.name, observation.pod.uid)
-    return ObjectKey(
-        WORKSPACES.plural,
-        observation.workspace.namespace,
-        observation.workspace.name,
-        observation.workspace.uid,
-    )
+    workspace = observation.workspace
+    return ObjectKey(WORKSPACES.plural, workspace.namespace, workspace.name, workspace.uid)
 
 
 def _difference(key: ObjectKey, cached: str | None, listed: str | None) -> dict[str, str | None]:

@@ -113,9 +113,9 @@ class SchedulerLeadership:
 
     def _apply_pauses(self) -> None:
         """Pass the namespaces that have been paused or resumed on to the engine."""
-        before = self._informers.paused
-        self._informers.update_pauses()
-        for namespace in sorted(before ^ self._informers.paused):
+        before = self._informers.paused.names
+        self._informers.paused.update()
+        for namespace in sorted(before ^ self._informers.paused.names):
             change = self._engine.resume if namespace in before else self._engine.suspend
             change(namespace, self._clock.now())
             self._wake()
@@ -129,7 +129,7 @@ class SchedulerLeadership:
         if deciding:
             if not self._decided_in_term:
                 # The former leader may have bound Runs in a paused namespace that this replica has not seen.
-                self._engine.serve(self._informers.paused)
+                self._engine.serve(self._informers.paused.names)
             self._engine.lead(now)
             if self._since and not self._decided_in_term:
                 self.catch_up_seconds = (now.ticks - self._since) / SECOND

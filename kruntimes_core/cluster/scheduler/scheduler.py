@@ -12,6 +12,7 @@ from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
 from kruntimes_core.cluster.client.transport import ReadOnlyTransport, Transport
 from kruntimes_core.cluster.clock import Clock, in_short_slices
 from kruntimes_core.cluster.dry_run.comparer import DryRunComparer, DryRunSettings
+from kruntimes_core.cluster.dry_run.report import register_dry_run_metrics
 from kruntimes_core.cluster.event_recorder.recorder import (
     EventRecorder,
     EventSettings,
@@ -37,6 +38,7 @@ from kruntimes_core.cluster.observability.log import (
 )
 from kruntimes_core.cluster.observability.metrics import Metrics
 from kruntimes_core.cluster.permissions import MissingPermissions, PermissionTransport
+from kruntimes_core.cluster.scheduler import scheduler_metrics
 from kruntimes_core.cluster.scheduler.answer_requests import AnswerRequests
 from kruntimes_core.cluster.scheduler.cache_comparer import CacheComparer
 from kruntimes_core.cluster.scheduler.health_checks import HealthChecks
@@ -45,15 +47,6 @@ from kruntimes_core.cluster.scheduler.missing_pod_counts import MissingPodCounts
 from kruntimes_core.cluster.scheduler.overcommitted_pods import OvercommittedPods
 from kruntimes_core.cluster.scheduler.paused_pods import report_paused_pods
 from kruntimes_core.cluster.scheduler.plugin_watch_check import PluginWatchCheck
-from kruntimes_core.cluster.scheduler.scheduler_metrics import (
-    register_missing_pods,
-    register_pending_runs,
-    register_quota,
-    register_scheduler_metrics,
-    register_slots_and_holds,
-    register_tenants,
-    register_unstarted_runs,
-)
 from kruntimes_core.cluster.scheduler.scheduling_loop import SchedulingLoop
 from kruntimes_core.cluster.scheduler.take_backs import report_take_backs
 from kruntimes_core.cluster.scheduler.unreadable_runs import UnreadableRuns
@@ -169,13 +162,11 @@ class Scheduler:
         observer = self.comparer or self.overcommitted_pods
         self._observer = observer
         paced = PacedTransport(self.transport)
+        new_reflector = partial(Reflector, clock=clock, random=random, log=log)
         self._reflectors = [
-            Reflector(
+            new_reflector(
                 transport=paced,
                 handler=handler,
-                clock=clock,
-                random=random,
-                log=self._log,
                 changed=lambda: self.leadership.changed(),
                 will_catch_up=self._will_catch_up,
             )
@@ -187,12 +178,9 @@ class Scheduler:
         watching = PermissionTransport(ReadOnlyTransport(watch_transport or transport), self._permissions)
         self._plugin_informers = PluginInformers(
             self.engine.watches,
-            lambda source: Reflector(
+            lambda source: new_reflector(
                 transport=watching,
                 handler=watched_object_handler(source, self.observed),
-                clock=clock,
-                random=random,
-                log=self._log,
                 changed=lambda: None,
             ),
         )
@@ -206,13 +194,13 @@ class Scheduler:
             log=self._log,
             on_result=self._request_ended,
             freed=self._wakeup.set,
-            take_write=observer.write_taker,
+            take_write=self.comparer.take_write if self.comparer is not None else None,
             in_flight=in_flight,
             timeout_seconds=leadership.limits.write_seconds,
         )
         self._health = HealthChecks(self._informers, self.dispatcher, plugin_worker, self.engine)
         self._plugin_watch_check = PluginWatchCheck(self._informers, self._plugin_informers, self.engine)
-        self.leadership = SchedulerLeadership(
+        self.leadership: SchedulerLeadership = SchedulerLeadership(
             leadership=leadership,
             informers=self._informers,
             health=self._health,
@@ -256,28 +244,28 @@ class Scheduler:
             listeners.append(self.event_recorder.sources.decided)
 
     def _register_metrics(self, runtime_label: bool) -> None:
+        metrics = self.metrics
+        engine = self.engine
         if self.event_recorder is not None:
-            register_event_metrics(self.metrics, self.event_recorder)
-        self._observer.register_metrics(self.metrics)
-        register_pending_runs(self.metrics, self.pending_groups, self._clock)
-        register_unstarted_runs(self.metrics, self.engine.stranded, lambda: self.deciding, self._clock)
-        register_tenants(self.metrics, self.engine.counters, lambda: self.deciding)
-        register_quota(self.metrics, self.engine, lambda: self.deciding)
-        register_slots_and_holds(self.metrics, self.engine, lambda: self.deciding, runtime_label)
-        if runtime_label:
-            register_missing_pods(self.metrics, self.engine.counters, self.pending_groups, self.missing_pods)
-        register_scheduler_metrics(
-            self.metrics,
-            dispatcher=self.dispatcher,
-            overcommitted_pods=self.overcommitted_pods,
-            leadership=self.leadership,
-            plugin_worker=self._plugin_worker,
-            reflectors=self._reflectors,
-            plugin_informers=self._plugin_informers,
-            clock=self._clock,
-            permissions=self._permissions,
-            log=self._log,
+            register_event_metrics(metrics, self.event_recorder)
+        if (comparer := self.comparer) is not None:
+            register_dry_run_metrics(metrics, comparer.report, lambda: comparer.unsent)
+        scheduler_metrics.register_pending_runs(metrics, self.pending_groups, self._clock)
+        scheduler_metrics.register_unstarted_runs(
+            metrics, engine.stranded, lambda: self.deciding, self._clock
         )
+        scheduler_metrics.register_tenants(metrics, engine.counters, lambda: self.deciding)
+        scheduler_metrics.register_quota(metrics, engine, lambda: self.deciding)
+        scheduler_metrics.register_slots_and_holds(metrics, engine, lambda: self.deciding, runtime_label)
+        if runtime_label:
+            scheduler_metrics.register_missing_pods(
+                metrics, engine.counters, self.pending_groups, self.missing_pods
+            )
+        scheduler_metrics.register_requests(metrics, self.dispatcher)
+        scheduler_metrics.register_placing(metrics, self.overcommitted_pods, self.leadership)
+        scheduler_metrics.register_plugin_worker(metrics, self._plugin_worker)
+        scheduler_metrics.register_watches(metrics, self._reflectors, self._plugin_informers, self._clock)
+        scheduler_metrics.register_permissions_and_log(metrics, self._permissions, self._log)
 
     # Callbacks of the parts
 
@@ -332,12 +320,12 @@ class Scheduler:
     @property
     def paused(self) -> frozenset[str]:
         """The namespaces in which no Run is placed, because their objects cannot be read."""
-        return self._informers.paused
+        return self._informers.paused.names
 
     @property
     def pauses(self) -> Mapping[str, Pause]:
         """The pauses that an outage of the whole API server does not explain, in order of names."""
-        return self._informers.pauses
+        return self._informers.paused.pauses
 
     def pending_groups(self, namespace: str | None = None) -> list[PendingGroup] | None:
         """Return the rows of `PendingRuns.groups`, or None while this scheduler does not decide.

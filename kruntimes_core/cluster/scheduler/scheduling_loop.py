@@ -142,7 +142,6 @@ class SchedulingLoop:
         self._metrics = metrics
         self._early_retries = EarlyRetries(engine.counters, log, clock)
         self._keep_failures = KeepFailures(log)
-        self._log = log
         self._wakeup = wakeup
         self._background_work = background_work
         self._timer: asyncio.TimerHandle | None = None

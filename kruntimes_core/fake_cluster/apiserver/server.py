@@ -292,7 +292,7 @@ class ApiServer:
         metadata = metadata_of_changed(metadata_of(decoded.object), metadata_of(old))
         new = strategy.to_storage({**decoded.object, "metadata": metadata})
         if subresource == "finalize":
-            obj = strategy.prepare_finalize(new, old)
+            obj = {**new, "status": old["status"]}
             problems = strategy.problems_of_update(obj, old)
         elif subresource:
             obj = strategy.prepare_status(new, old)

@@ -43,8 +43,6 @@ def test_reads_and_watches_go_through() -> None:
         watched = transport.stream(Call(method="GET", path="/api/v1/pods", query=query, timeout_seconds=9))
         assert await anext(watched) == b""
         await watched.aclose()
-        await transport.close()
-        assert api.closed
         assert [one.verb for _, one, _ in api.calls] == ["list", "watch"]
 
     run_virtual(main())

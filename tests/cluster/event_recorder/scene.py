@@ -107,9 +107,6 @@ class EventWay:
         """Nobody watches Events here."""
         raise AssertionError(f"{call.path} is watched")
 
-    async def close(self) -> None:
-        """There is nothing to close."""
-
 
 Scene = Callable[[SchedulerCluster, EventWay], Awaitable[None]]
 

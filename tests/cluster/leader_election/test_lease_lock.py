@@ -40,9 +40,6 @@ class Answering:
     async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
         yield b""
 
-    async def close(self) -> None:
-        return
-
 
 def leases(answer: Response | Exception) -> tuple[LeaseLock, Answering]:
     transport = Answering(answer)

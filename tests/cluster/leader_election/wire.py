@@ -109,9 +109,6 @@ class Wire:
                     raise MaybeSentError("the connection broke")
                 yield chunk
 
-    async def close(self) -> None:
-        """See `Transport`."""
-
     def _hand_over(self, call: Call) -> None:
         """The step in which the bytes go to the socket."""
         if call.body is None:

@@ -80,9 +80,6 @@ class LargeRuns:
         while True:
             yield await events.get()
 
-    async def close(self) -> None:
-        """See `Transport`."""
-
     def _run(self, made_of: bytes, number: int) -> bytes:
         self._version += 1
         return made_of.replace(b"NUMBER", b"%d" % number).replace(b"VERSION", b"%d" % self._version)

@@ -78,6 +78,3 @@ class DirectTransport:
         query, body = dict(call.query), call.body or b""
         request = ReceivedRequest(call.method, query, content_type=content_type, body=body)
         return request, info
-
-    async def close(self) -> None:
-        """There is nothing to close."""

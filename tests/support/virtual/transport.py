@@ -103,7 +103,6 @@ class FaultyTransport:
         """Resources that are not served."""
         self.ended_at_once: set[str] = set()
         """Resources whose new watches end as soon as they have told what there was to tell."""
-        self.closed = False
 
     def stream_of(self, plural: str) -> Stream:
         """The one watch of a resource that is open."""
@@ -158,10 +157,6 @@ class FaultyTransport:
         finally:
             passing.cancel()
             self.streams.remove(stream)
-
-    async def close(self) -> None:
-        """See `Transport`."""
-        self.closed = True
 
     # Inside
 

@@ -17,7 +17,14 @@ from kruntimes_core.plugin_execution.hook_durations import HookDurations
 from reference.markup import code, table
 
 _REGISTERED_BY: dict[str, list[Callable[..., None]]] = {
-    "always": [scheduler_metrics.register_scheduler_metrics, take_backs.report_take_backs],
+    "always": [
+        scheduler_metrics.register_requests,
+        scheduler_metrics.register_placing,
+        scheduler_metrics.register_plugin_worker,
+        scheduler_metrics.register_watches,
+        scheduler_metrics.register_permissions_and_log,
+        take_backs.report_take_backs,
+    ],
     "pending": [scheduler_metrics.register_pending_runs, scheduler_metrics.register_unstarted_runs],
     "tenants": [scheduler_metrics.register_tenants],
     "quota": [scheduler_metrics.register_quota],

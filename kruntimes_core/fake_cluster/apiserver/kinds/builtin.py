@@ -65,14 +65,6 @@ class NamespaceStrategy(TypedStrategy):
         """Keep the stored finalizers and status."""
         return {**obj, "spec": old["spec"], "status": old["status"]}
 
-    def prepare_status(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
-        """Keep the stored spec."""
-        return {**without(obj, "spec"), "spec": old["spec"]}
-
-    def prepare_finalize(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
-        """Keep the stored status."""
-        return {**obj, "status": old["status"]}
-
     def blocks_deletion(self, obj: ObjectDict) -> bool:
         """Return whether the spec still has finalizers, which wait for the contents to be deleted."""
         return bool(obj["spec"].get("finalizers"))

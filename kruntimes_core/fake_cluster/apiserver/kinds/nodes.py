@@ -36,7 +36,3 @@ class NodeStrategy(TypedStrategy):
     def prepare_update(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
         """Keep the stored status."""
         return {**obj, "status": old["status"]}
-
-    def prepare_status(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
-        """Keep the stored spec."""
-        return {**obj, "spec": old["spec"]}

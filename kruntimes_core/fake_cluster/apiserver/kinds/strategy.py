@@ -75,12 +75,8 @@ class Strategy:
         return obj
 
     def prepare_status(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
-        """Return the object to store for a PUT or a PATCH of the subresource `status`."""
-        return obj
-
-    def prepare_finalize(self, obj: ObjectDict, old: ObjectDict) -> ObjectDict:
-        """Return the object to store for a PUT of the subresource `finalize`, if the kind has one."""
-        return obj
+        """Return the object to store for a PUT or a PATCH of the subresource `status`. The spec stays."""
+        return {**obj, "spec": old["spec"]}
 
     def problems_of_new(self, obj: ObjectDict) -> Iterable[FieldError]:
         """Validate a new object, and yield its errors."""
