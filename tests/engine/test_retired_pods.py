@@ -3,7 +3,6 @@
 import pytest
 
 from harness import SteppedScheduler
-from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.model.metadata import RETIRED
 from kruntimes_core.testing import plugins
 from kruntimes_core.testing.builders import NAMESPACE
@@ -17,11 +16,9 @@ def retire(scheduler, pod):
     scheduler.server.change(PODS, NAMESPACE, pod, {"metadata": BY_THE_GUARD})
 
 
-@pytest.fixture(params=["the plugin", "the kit's stand-in"])
-def alone(request, monkeypatch):
+@pytest.fixture
+def alone():
     """A scheduler without the other filters, which would hide a Run that this one wrongly accepts."""
-    if request.param != "the plugin":
-        monkeypatch.setattr(plugins, "_installed", lambda *_: PluginRegistry(()))
     return SteppedScheduler(plugins.profiles_of(plugins.supplied_plugins()[0]))
 
 

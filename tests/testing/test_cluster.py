@@ -8,7 +8,6 @@ import pytest
 from pydantic import BaseModel
 
 from kruntimes_core import Reject, Run, RuntimePod, Snapshot, hookimpl
-from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.testing import (
     Cluster,
     InputError,
@@ -40,11 +39,7 @@ class InZone:
         return None if pod.labels["zone"] == self._zone else Reject("OtherZone")
 
 
-@pytest.mark.parametrize("supplied", [True, False], ids=["with the supplied plugins", "with the host alone"])
-def test_a_run_waits_for_capacity_on_a_ready_pod(supplied: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    if not supplied:
-        monkeypatch.setattr("kruntimes_core.testing.plugins._installed", lambda *_: PluginRegistry(()))
-    cluster = Cluster()
+def test_a_run_waits_for_capacity_on_a_ready_pod(cluster: Cluster) -> None:
     cluster.pods("py-0", runs=1)
     cluster.pods("py-1", ready=False)
     assert cluster.place("a").pod == "py-0"

@@ -1,8 +1,8 @@
 """The Runs and Pods with which a plugin is checked: ordinary ones, and odd ones that the API allows.
 
 Pods are idle, full, overcommitted, unavailable, retired or without a Node, or have a capacity of 2.5 or
-2^63-1. They are new or old, or lack a creation time. Runs lack labels, a creation time, their workspace or
-any Pods, or have a name of 253 characters.
+2^63-1. They are new or old. Runs lack labels, a creation time, their workspace or any Pods, or have a name of
+253 characters.
 
 A hook that reads the label `priority` shows its mistakes only if that label is there. So the cases are built
 from a `Vocabulary`: the keys that the plugin was seen to look up, and the strings in its code and arguments.
@@ -35,7 +35,7 @@ from kruntimes_core.model.resources import ResourceMap, can_be_advertised
 from kruntimes_core.model.run import Request, Run
 from kruntimes_core.model.run_spec import unpacked_spec
 from kruntimes_core.model.selectors import LabelSelector, LabelSet, Operator, Requirement
-from kruntimes_core.model.snapshot import Pods, Snapshot
+from kruntimes_core.model.snapshot import Pods, Snapshot, named_workspace
 from kruntimes_core.model.workspace import WorkspacePhase
 from kruntimes_core.testing.builders import (
     NOW,
@@ -53,9 +53,6 @@ from kruntimes_core.testing.conformance.watched_objects import Texts
 NODES = ("node-1", "node-2")
 _LARGEST_AMOUNT = 2**63 - 1
 _ODD_VALUES = ("1", "0", "50", "high", "true", "", "1.5", "nan", "9" * 63)
-_MISSING_WORKSPACE = make_workspace(
-    "missing", uid="", runtime="", phase=WorkspacePhase.MISSING, bound_pod=None
-)
 _MOST_KEYS = 8
 _MOST_WORDS = 16
 _LONGEST_SPEC_TEXT = 100
@@ -205,7 +202,6 @@ class Case:
         """The arguments of hooks that follow from the Run and the snapshot."""
         run = self.run
         snapshot = self.snapshot
-        workspace = snapshot.workspaces.get(run.workspace, _MISSING_WORKSPACE) if run.workspace else None
         return {
             "run": run,
             "namespace": run.namespace,
@@ -214,7 +210,7 @@ class Case:
             "labels": run.labels,
             "affinity": run.affinity,
             "spec": unpacked_spec(run._spec) if run._spec else None,
-            "workspace": workspace,
+            "workspace": named_workspace(snapshot, run.workspace),
             "targets": snapshot.targets,
             "snapshot": snapshot,
             "now": snapshot.now,
@@ -234,11 +230,11 @@ class Case:
         """Return the same case at a later time."""
         return replace(self, snapshot=replace(self.snapshot, now=self.snapshot.now + delay))
 
-    def with_pods(self, pods: Sequence[RuntimePod], about: str = "") -> Case:
-        """Return the same Run with other Pods, which `about` describes."""
+    def with_pods(self, pods: Sequence[RuntimePod]) -> Case:
+        """Return the same Run with other Pods, which have no description."""
         by_name = {pod.name: pod for pod in pods}
         snapshot = replace(self.snapshot, pods=Pods(by_name))
-        return replace(self, pods=tuple(pods), snapshot=snapshot, about_pods=dict.fromkeys(by_name, about))
+        return replace(self, pods=tuple(pods), snapshot=snapshot, about_pods=dict.fromkeys(by_name, ""))
 
     def example(self, pod: RuntimePod | None = None) -> str:
         """Describe the Run, the given Pod and the watched objects, as the example of a finding."""

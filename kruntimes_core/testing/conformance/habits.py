@@ -62,6 +62,5 @@ def _values_of_fields(pod: RuntimePod) -> dict[str, Any]:
 
 def _reads_attempt_of_run(trial: Trial) -> bool:
     # The attribute may also be one of the plugin's own objects.
-    nodes = (node for _, tree in trial.own.trees() for node in ast.walk(tree))
-    attributes = (node for node in nodes if isinstance(node, ast.Attribute))
+    attributes = (node for node in trial.own.nodes() if isinstance(node, ast.Attribute))
     return any(ast.unparse(node).endswith("run.attempt") for node in attributes)

@@ -28,7 +28,7 @@ from typing import Any
 from kruntimes_core.framework.plugin_registry import LoadedPlugin
 from kruntimes_core.framework.plugin_registry.sources import own_modules, syntax_tree
 from kruntimes_core.model.selectors import LabelSelector
-from kruntimes_core.plugin_execution.code_owners import CORE_PACKAGE
+from kruntimes_core.plugin_execution.code_owners import CORE_PACKAGE, package_of
 from kruntimes_core.plugin_execution.gc_pause import current_frames
 
 _MAX_DEPTH = 30
@@ -44,17 +44,19 @@ class OwnCode:
         self._loaded = loaded
         definitions = [loaded.value, *(hook.function for hook in loaded.hooks.values())]
         self._definitions = definitions
-        self._packages = {_package(getattr(definition, "__module__", "")) for definition in definitions}
+        self._packages = {
+            package_of(str(getattr(definition, "__module__", ""))) for definition in definitions
+        }
         folder = loaded.file and str(loaded.file.path.parent)
         self._modules: dict[str, ModuleType] = {}
         for name, module in list(sys.modules.items()):
             # `getattr` would import a lazy module.
             file = vars(module).get("__file__") if type(module) is ModuleType else None
             if isinstance(file, str) and (
-                _package(name) in self._packages or os.path.dirname(file) == folder
+                package_of(name) in self._packages or os.path.dirname(file) == folder
             ):
                 self._modules[file] = module
-                self._packages.add(_package(name))
+                self._packages.add(package_of(name))
 
     # Files and lines
 
@@ -68,9 +70,9 @@ class OwnCode:
             linecache.checkcache(file)
             yield from ((file, number, text) for number, text in enumerate(linecache.getlines(file), 1))
 
-    def trees(self) -> Iterator[tuple[str, ast.Module]]:
-        """Parse the plugin's Python files, and yield each file with its syntax tree."""
-        return ((file, syntax_tree(module)) for file, module in self._modules.items())
+    def nodes(self) -> Iterator[ast.AST]:
+        """Parse the plugin's Python files, and yield each node of their syntax trees."""
+        return (node for module in self._modules.values() for node in ast.walk(syntax_tree(module)))
 
     def used_trees(self) -> Iterator[tuple[ModuleType, str, ast.Module]]:
         """Yield the module, file and syntax tree of the files that define the plugin or that they import.
@@ -79,7 +81,7 @@ class OwnCode:
         """
         used = own_modules(self._definitions)
         for file, module in self._modules.items():
-            if module in used and _package(module.__name__) != CORE_PACKAGE:
+            if module in used and package_of(module.__name__) != CORE_PACKAGE:
                 yield module, file, syntax_tree(module)
 
     def location(self, file: str, line: int | None) -> str:
@@ -128,8 +130,7 @@ class OwnCode:
 
     def without_environment(self, texts: Iterable[str]) -> list[str]:
         """Leave out the values of environment variables, which may be secret, unless the source has them."""
-        nodes = (node for module in self._modules.values() for node in ast.walk(syntax_tree(module)))
-        literals = {node.value for node in nodes if isinstance(node, ast.Constant)}
+        literals = {node.value for node in self.nodes() if isinstance(node, ast.Constant)}
         variables = {value.strip() for value in os.environ.values()}
         return [text for text in texts if text in literals or text.strip() not in variables]
 
@@ -180,7 +181,7 @@ class OwnCode:
             return [item for item in list(value.items()) if not (sparse and _is_empty(item[1]))]
         if isinstance(value, list | tuple | set | frozenset | deque):
             return list(value)
-        if isinstance(value, SimpleNamespace) or _package(type(value).__module__) in self._packages:
+        if isinstance(value, SimpleNamespace) or package_of(str(type(value).__module__)) in self._packages:
             return list(_attributes(value))
         return []
 
@@ -202,10 +203,6 @@ def texts_in(value: object) -> Iterator[str]:
         parts = value.items() if isinstance(value, dict) else value
         for part in parts:
             yield from texts_in(part)
-
-
-def _package(module: object) -> str:
-    return str(module).partition(".")[0]
 
 
 def _is_empty(value: object) -> bool:

@@ -5,15 +5,18 @@ A test can give a Pod any label, so such a rule passes its tests, and then does 
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import Any
 
 from kruntimes_core.fake_cluster.runtimes.pod_life import platform_labels
+from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.model import metadata
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.testing.conformance.cases import Case, MetadataKey
-from kruntimes_core.testing.conformance.trial import Trial
+from kruntimes_core.testing.conformance.own_code import OwnCode
+from kruntimes_core.testing.conformance.trial import CaseResults, Trial
 
 _OWN_LABELS = frozenset({*platform_labels(""), metadata.RETIRED})
 """The labels that the platform or the guard sets."""
@@ -50,11 +53,32 @@ def note_foreign_keys(trial: Trial, cases: Sequence[Case], attributes: Collectio
         for key in sorted(keys):
             without = [_without(pod, key) for pod in pods]
             plays = (unreported.play([case.with_pods(pods), case.with_pods(without)]) for case in cases)
-            if any(trial.differing_hook(*results) for results in plays):
+            if not all(_decide_alike(trial.own, *results) for results in plays):
                 trial.report.note(_describe(key))
             else:
                 # If either of two keys is enough for a result, the second shows only without the first.
                 pods = without
+
+
+def _decide_alike(own: OwnCode, one: CaseResults, other: CaseResults) -> bool:
+    """Return whether two plays of a Run decide alike. The detail of a rejection decides nothing."""
+    return (
+        _reasons(one.in_situations.get("admit", {})) == _reasons(other.in_situations.get("admit", {}))
+        and _reasons(one.verdicts) == _reasons(other.verdicts)
+        and all(_same_score(own, one.scores.get(pod), other.scores.get(pod)) for pod in one.verdicts)
+    )
+
+
+def _reasons(results: dict[str, Any]) -> dict[str, Any]:
+    """Return the results with each rejection replaced by its reason."""
+    return {key: result.reason if isinstance(result, Reject) else result for key, result in results.items()}
+
+
+def _same_score(own: OwnCode, one: object, other: object) -> bool:
+    if isinstance(one, float) and isinstance(other, float):
+        # A sum of floats is rounded differently if it has other terms.
+        return math.isclose(one, other)
+    return own.contents(one) == own.contents(other)
 
 
 def _foreign_keys(pod: RuntimePod) -> list[MetadataKey]:

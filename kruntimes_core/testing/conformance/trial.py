@@ -7,7 +7,6 @@ reported too. Hooks that block or take too long abort the trial.
 
 from __future__ import annotations
 
-import math
 import re
 import time
 import traceback
@@ -138,27 +137,6 @@ class Trial:
         """Yield a copy whose calls add nothing to the report. If they take too long, only the block ends."""
         with suppress(TrialAbortedError):
             yield replace(self, report=ConformanceReport("", ""), observer=None, reads_of_all={})
-
-    def differing_hook(self, one: CaseResults, other: CaseResults) -> str | None:
-        """Return the first hook that makes two plays of a Run decide differently, or None.
-
-        The detail of a rejection decides nothing, and neither does a state by itself.
-        """
-        if _reasons(one.in_situations.get("admit", {})) != _reasons(other.in_situations.get("admit", {})):
-            hook = "admit"
-        elif _reasons(one.verdicts) != _reasons(other.verdicts):
-            hook = "filter"
-        elif not all(self._same_score(one.scores.get(pod), other.scores.get(pod)) for pod in one.verdicts):
-            hook = "score"
-        else:
-            return None
-        return hook if self.own.contents(one.state) == self.own.contents(other.state) else "prefilter"
-
-    def _same_score(self, one: object, other: object) -> bool:
-        if isinstance(one, float) and isinstance(other, float):
-            # A sum of floats is rounded differently if it has other terms.
-            return math.isclose(one, other)
-        return self.own.contents(one) == self.own.contents(other)
 
     def play(self, cases: Iterable[Case]) -> list[CaseResults]:
         """Call the hooks of a plan for one case after the other."""
@@ -413,11 +391,6 @@ class Trial:
             add(Check.PURITY, location, f"{hook} {action} ({observed.by})", advice, example)
         if not never_reused and any(observed.effect in _BLOCKING_EFFECTS for observed in effects):
             raise TrialAbortedError
-
-
-def _reasons(results: dict[str, Any]) -> dict[str, Any]:
-    """Return the results with each rejection replaced by its reason."""
-    return {key: result.reason if isinstance(result, Reject) else result for key, result in results.items()}
 
 
 def _stands_for_a_node(value: object) -> bool:

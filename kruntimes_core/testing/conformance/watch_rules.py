@@ -29,7 +29,7 @@ from kruntimes_core.model.watch import (
 )
 from kruntimes_core.testing.conformance.cases import Case, Vocabulary
 from kruntimes_core.testing.conformance.platform_samples import OLD_POD
-from kruntimes_core.testing.conformance.report import Check, ConformanceReport
+from kruntimes_core.testing.conformance.report import Check
 from kruntimes_core.testing.conformance.trial import NO_RESULT, Trial, brief
 from kruntimes_core.testing.conformance.watched_objects import (
     Sample,
@@ -169,23 +169,23 @@ def check_keep(trial: Trial, watch: Watch, vocabulary: Vocabulary) -> _Kept:
             advice = "build a new value from the fields that the hooks need"
             trial.report.fail(Check.MUTATION, keep_trial.location("keep"), "keep changes its object", advice)
         elif value is not NO_RESULT:
-            _check_stability(keep_trial, sample, value, trial.report)
+            _check_stability(keep_trial, sample, value)
     return kept
 
 
-def _check_stability(keep_trial: Trial, sample: Sample, value: Any, report: ConformanceReport) -> None:
+def _check_stability(trial: Trial, sample: Sample, value: Any) -> None:
     """Check that `keep` returns only a part of the object, and the same for a copy or after a heartbeat."""
-    again = keep_trial.call_with("keep", [sample.decoded()], {}, sample.about)
-    later = keep_trial.call_with("keep", [sample.decoded(later=True)], {}, sample.about)
-    location = keep_trial.location("keep")
+    again = trial.call_with("keep", [sample.decoded()], {}, sample.about)
+    later = trial.call_with("keep", [sample.decoded(later=True)], {}, sample.about)
+    location = trial.location("keep")
     if not same_value(value, again):
-        if report.passes(Check.PURITY):
+        if trial.report.passes(Check.PURITY):
             problem = f"keep returns {brief(value)}, then {brief(again)}, for equal objects"
-            report.fail(
+            trial.report.fail(
                 Check.DETERMINISM, location, problem, "compute it from the object alone", sample.about
             )
     elif value == sample.decoded():
-        report.warn(Check.REUSE, location, "keep returns the whole object", _KEEP_LESS_ADVICE)
+        trial.report.warn(Check.REUSE, location, "keep returns the whole object", _KEEP_LESS_ADVICE)
     elif not same_value(value, later):
         problem = "what keep returns changes with each heartbeat or resourceVersion of the object"
-        report.warn(Check.REUSE, location, problem, _KEEP_LESS_ADVICE, sample.about)
+        trial.report.warn(Check.REUSE, location, problem, _KEEP_LESS_ADVICE, sample.about)

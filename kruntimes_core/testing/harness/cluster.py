@@ -40,13 +40,11 @@ class SimulatedCluster:
 
     def workspace(self, name: str = "ws", **fields: Any) -> ObjectDict:
         """Create a PersistentWorkspace, or update its status. `fields` go to `workspace_object`."""
-        fields.setdefault("uid", f"uid-{name}")
-        if self.server.exists(WORKSPACES, fields.get("namespace", NAMESPACE), name):
-            workspace = workspace_object(name, **fields)
-            return self.server.change(
-                WORKSPACES, workspace["metadata"]["namespace"], name, {"status": workspace["status"]}
-            )
-        return self.server.create(workspace_object(name, **fields))
+        workspace = workspace_object(name, **fields)
+        key = (WORKSPACES, workspace["metadata"]["namespace"], name)
+        if self.server.exists(*key):
+            return self.server.change(*key, {"status": workspace["status"]})
+        return self.server.create(workspace)
 
     def silence(self, name: str, namespace: str = NAMESPACE) -> None:
         """Stop the heartbeats of a Pod."""
