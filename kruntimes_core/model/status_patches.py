@@ -7,7 +7,6 @@ patch carries the resourceVersion that it was decided from: the API server refus
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime
@@ -27,11 +26,7 @@ ABANDONED_MESSAGE = (
 
 _MAX_MESSAGE = 4_096
 _MAX_CONDITION_MESSAGE = 32_768
-_MAX_REASON = 1_024
 _MAX_CONDITIONS = 16
-_REASON = re.compile(r"[A-Za-z](?:[A-Za-z0-9_,:]*[A-Za-z0-9_])?")
-_WORD = re.compile(r"[A-Za-z0-9]+")
-_BEFORE_LETTER = re.compile(r"^[^A-Za-z]+")
 
 
 def is_waiting_text(message: str) -> bool:
@@ -104,7 +99,7 @@ def abandoned_patch(
 
 def waiting_patch(observation: RunObservation, message: str) -> dict[str, Any] | None:
     """Return the patch that says what a Pending Run waits for, or None if its status says so already."""
-    text = _cut(message, _MAX_MESSAGE)
+    text = status_message(message)
     if observation.phase is Phase.PENDING and observation.message == text:
         return None
     return _guarded(observation, {"phase": Phase.PENDING.value, "message": text})
@@ -115,15 +110,14 @@ def terminal_patch(
 ) -> dict[str, Any]:
     """Return the patch that ends a Run for good, as Failed, Cancelled or another terminal `phase`.
 
-    reason: a word in CamelCase. If the API would refuse it, it is converted to one that the API accepts.
+    reason: a word in CamelCase. That of a plugin has passed `check_invalid_run`.
     message: any text. It is cut to the API's limits.
     """
-    name = _camel_case(reason, phase)
     text = _cut(message, _MAX_CONDITION_MESSAGE)
-    ended = [condition(kind, "False", name, text, now) for kind in ("Running", "Completed")]
+    ended = [condition(kind, "False", reason, text, now) for kind in ("Running", "Completed")]
     status = {
         "phase": phase.value,
-        "message": _cut(message, _MAX_MESSAGE),
+        "message": status_message(message),
         "completionTime": format_time(now),
         "conditions": with_conditions(observation.conditions, ended),
     }
@@ -184,12 +178,3 @@ def _cut(text: str, length: int) -> str:
     """Cut a text to `length` characters that can be sent: half of a surrogate pair becomes a `?`."""
     shortened = text if len(text) <= length else f"{text[: length - 3]}..."
     return shortened if shortened.isascii() else shortened.encode("utf-8", "replace").decode("utf-8")
-
-
-def _camel_case(reason: str, phase: Phase) -> str:
-    """Return a reason that the API accepts: `reason` itself, or its words joined, or else the phase."""
-    if len(reason) <= _MAX_REASON and _REASON.fullmatch(reason):
-        return reason
-    words = _WORD.findall(reason[: 2 * _MAX_REASON])
-    joined = _BEFORE_LETTER.sub("", "".join(word[0].upper() + word[1:] for word in words))
-    return joined[:_MAX_REASON] or phase.value

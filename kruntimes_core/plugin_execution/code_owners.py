@@ -25,10 +25,12 @@ class PluginOwners:
         from kruntimes_core.framework.plugin_registry.bundled import with_bundled
         from kruntimes_core.framework.plugin_registry.discovery import discover
 
-        self._plugins_by_package: dict[str, list[DiscoveredPlugin]] = {}
+        self._plugins_by_package: dict[str, list[tuple[str, DiscoveredPlugin]]] = {}
+        """Each plugin with the module of its entry point."""
         for plugin in with_bundled(discover()):
             if plugin.entry_point is not None and plugin.shadowed_by is None:
-                self._plugins_by_package.setdefault(package_of(plugin.entry_point.module), []).append(plugin)
+                module = plugin.entry_point.module
+                self._plugins_by_package.setdefault(package_of(module), []).append((module, plugin))
 
     def plugin_function(self, stack: Iterable[Function]) -> str | None:
         """Describe the innermost function that belongs to a plugin, or return None if there is none."""
@@ -42,18 +44,11 @@ class PluginOwners:
         file = getattr(sys.modules.get(module), "__dict__", {}).get("__plugin_file__")
         if file:
             return f"{function} (plugin {file.name} of {file.file})"
-        candidates = [
-            plugin
-            for plugin in self._plugins_by_package.get(package_of(module), ())
-            if plugin.entry_point is not None and plugin.entry_point.module in sys.modules
-        ]
+        in_package = self._plugins_by_package.get(package_of(module), ())
+        candidates = [plugin for source, plugin in in_package if source in sys.modules]
         if not candidates:
             return None
-        exact = [
-            plugin
-            for plugin in candidates
-            if plugin.entry_point is not None and plugin.entry_point.module == module
-        ]
+        exact = [plugin for source, plugin in in_package if source == module]
         owners: dict[str, list[str]] = {}
         for plugin in exact or candidates:
             owners.setdefault(f"{plugin.distribution} {plugin.version}", []).append(plugin.name)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import traceback
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from types import CodeType, FrameType
+from types import CodeType
 from typing import Any
 
 from kruntimes_core import __version__
@@ -27,7 +27,8 @@ def whereabouts(thread: PluginThread, current: CurrentCall, problem: str) -> Plu
     loading = current.loading
     if loading is not None:
         return PluginError(loading.plugin, loading.origin, loading.step, problem)
-    return failure(culprit_in_frame(thread.frame, current.plugins), problem)
+    codes = (frame.f_code for frame, _ in traceback.walk_stack(thread.frame))
+    return failure(_find_culprit(codes, current.plugins), problem)
 
 
 def failure(culprit: Culprit | None, problem: str) -> PluginError:
@@ -36,11 +37,6 @@ def failure(culprit: Culprit | None, problem: str) -> PluginError:
         return PluginError("PluginWorker", f"kruntimes-core {__version__}", "plan", problem)
     plugin, hook = culprit
     return plugin.error(hook, problem)
-
-
-def culprit_in_frame(frame: FrameType | None, plugins: Sequence[ActivePlugin]) -> Culprit | None:
-    """Find the plugin and the hook that a thread is running, given the thread's innermost frame."""
-    return _find_culprit((entry.f_code for entry, _ in traceback.walk_stack(frame)), plugins)
 
 
 def culprit_in_error(error: BaseException, plugins: Sequence[ActivePlugin]) -> Culprit | None:

@@ -179,10 +179,10 @@ def test_a_message_is_written_over_a_run_without_a_status(server: Client, namesp
     [
         (Phase.CANCELLED, "Cancelled", "cancelled before it was placed"),
         (Phase.FAILED, "InvalidResources", "m" * 40_000),
-        (Phase.FAILED, "not a name: 7", "ä" * 5_000),
-        (Phase.FAILED, "R" * 2_000, ""),
+        (Phase.FAILED, "Invalid7", "ä" * 5_000),
+        (Phase.FAILED, "R" * 1_024, ""),
     ],
-    ids=["cancelled", "long message", "reason in words", "long reason"],
+    ids=["cancelled", "long message", "message beyond ASCII", "longest reason"],
 )
 def test_a_terminal_patch_is_accepted_whatever_its_reason_and_message(
     server: Client, namespace: str, phase: Phase, reason: str, message: str

@@ -182,31 +182,10 @@ def test_a_terminal_patch_keeps_the_transition_time_if_running_was_already_false
 
 
 def test_terminal_messages_are_cut_to_the_apis_limits() -> None:
-    patch = terminal_patch(observed(), Phase.FAILED, "R" * 2_000, "m" * 100_000, NOW)
+    patch = terminal_patch(observed(), Phase.FAILED, "R", "m" * 100_000, NOW)
     assert len(patch["status"]["message"]) == 4_096
     for condition in conditions_of(patch).values():
         assert len(condition["message"]) == 32_768
-        assert len(condition["reason"]) == 1_024
-
-
-@pytest.mark.parametrize(
-    ("given", "written"),
-    [
-        ("InvalidAffinity", "InvalidAffinity"),
-        ("A_b,c:D", "A_b,c:D"),
-        ("no gpu driver", "NoGpuDriver"),
-        ("no-gpu!", "NoGpu"),
-        ("7th heaven", "thHeaven"),
-        ("Ends:", "Ends"),
-        ("line\n", "Line"),
-        ("", "Failed"),
-        ("!!!", "Failed"),
-        ("\N{GREEK SMALL LETTER ALPHA}", "Failed"),
-    ],
-)
-def test_a_reason_is_made_to_fit_what_the_api_takes(given: str, written: str) -> None:
-    patch = terminal_patch(observed(), Phase.FAILED, given, "m", NOW)
-    assert {condition["reason"] for condition in conditions_of(patch).values()} == {written}
 
 
 def test_a_new_condition_beyond_sixteen_is_left_out_at_the_end() -> None:

@@ -3,14 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
 
 from kruntimes_core.framework.configuration.models import Configuration, Origin, Path, PluginSet
+from kruntimes_core.framework.plugin_registry import PluginFile
 from kruntimes_core.model.fields import members
 from kruntimes_core.model.messages import did_you_mean, dotted
-
-if TYPE_CHECKING:
-    from kruntimes_core.framework.plugin_registry import PluginFile
 
 # An installed package has no chart to read these from. A test compares them with the chart's schema.
 _TOP_KEYS = """

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import typing
 from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 import yaml
 from pydantic import ValidationError
@@ -27,13 +27,11 @@ from kruntimes_core.framework.configuration.models import (
     configured_profiles,
     what,
 )
+from kruntimes_core.framework.plugin_registry import PluginFile
 from kruntimes_core.model.declared_secrets import without_secrets
 from kruntimes_core.model.fields import members
 from kruntimes_core.model.messages import did_you_mean, dotted, other_format
 from kruntimes_core.model.yaml_files import SETTINGS_BYTES, load_documents, read_file
-
-if TYPE_CHECKING:
-    from kruntimes_core.framework.plugin_registry import PluginFile
 
 # The openings of pydantic's messages, and what replaces each after the field path in our errors.
 _OPENINGS = (("Input should ", "must "), ("String should ", "must "), ("Tuple should ", "must "))

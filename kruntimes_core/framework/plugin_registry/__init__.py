@@ -5,7 +5,7 @@ certain name. Several distributions may claim the same name.
 """
 
 from kruntimes_core.framework.plugin_registry.checks import CAPACITY, never_called
-from kruntimes_core.framework.plugin_registry.discovery import ENTRY_POINT_GROUP, DiscoveredPlugin
+from kruntimes_core.framework.plugin_registry.discovery import DiscoveredPlugin
 from kruntimes_core.framework.plugin_registry.errors import (
     HOST_API,
     HangingPluginError,
@@ -23,7 +23,6 @@ from kruntimes_core.framework.plugin_registry.source_tree import SourceTree
 
 __all__ = [
     "CAPACITY",
-    "ENTRY_POINT_GROUP",
     "HOST_API",
     "DiscoveredPlugin",
     "HangingPluginError",

@@ -13,14 +13,7 @@ _FILE_NAME = "<source that kruntimes reads>"
 
 def parse_quietly(source: str | bytes) -> ast.Module:
     """Return the syntax tree of a source. Raises what `ast.parse` raises."""
-    _ignore_warnings()
-    return ast.parse(source, _FILE_NAME)
-
-
-def _ignore_warnings() -> None:
-    """Put a filter for the warnings about `_FILE_NAME` before all others, or move it there.
-
-    It matches nothing else, so it can stay. `catch_warnings` would hide the warnings of other threads, and
-    undo their changes to the filters.
-    """
+    # This puts the filter before all others, or moves it there. It matches nothing else, so it can stay.
+    # `catch_warnings` would hide the warnings of other threads, and undo their changes to the filters.
     warnings.filterwarnings("ignore", module=_FILE_NAME)
+    return ast.parse(source, _FILE_NAME)

@@ -39,17 +39,17 @@ def field_types(kind: type) -> dict[str, Any]:
             parameter.__name__: parameter for parameter in getattr(base, "__type_params__", ())
         }
         module_globals = getattr(sys.modules.get(base.__module__), "__dict__", {})
-        found |= _evaluated(base, {**vars(base), **module_globals, **type_parameters}, keep_annotated=True)
+        found |= _evaluated(base, {**vars(base), **module_globals, **type_parameters})
     return found
 
 
-def _evaluated(owner: Any, namespace: dict[str, Any], *, keep_annotated: bool = False) -> dict[str, Any]:
+def _evaluated(owner: Any, namespace: dict[str, Any]) -> dict[str, Any]:
     """Evaluate each annotation by itself, because `get_type_hints` returns none if one of them fails."""
     evaluated: dict[str, Any] = {}
     for name, annotation in _annotations(owner).items():
         holder = type("Holder", (), {"__annotations__": {name: annotation}})
         try:
-            evaluated |= typing.get_type_hints(holder, namespace, {}, include_extras=keep_annotated)
+            evaluated |= typing.get_type_hints(holder, namespace, {}, include_extras=True)
         except (NameError, AttributeError, ImportError, TypeError, SyntaxError, ValueError):
             continue
     return evaluated

@@ -29,7 +29,7 @@ Throughout this package, a `position` is the number of a Pod in a `PodSet`, and 
 in a list, usually of plugins.
 
 A reader of the scheduling cycle can skip the other modules. `explainer.py` adds what only explanations need.
-`run_reads.py` records what filters read of Runs, so that fewer waiting Runs need a plan. `recheck.py` repeats
+`run_reads.py` records what hooks read of Runs, so that fewer waiting Runs need a plan. `recheck.py` repeats
 cached calls outside of any plan, to notice a plugin that reads outside data. `plugin_warnings.py` logs such
 mistakes.
 """

@@ -398,16 +398,11 @@ def safe_repr(value: object) -> str:
     return one_line(_safe_text(repr, value, f"a {_type_name(value)} that cannot be shown"))
 
 
-def safe_str(value: object) -> str:
-    """Return `str(value)` as one short line, or a line about its type if its `__str__` fails."""
-    return one_line(_safe_text(str, value, f"a {_type_name(value)} that cannot be shown"))
-
-
 def shown_score(plugin: ActivePlugin, raw: object) -> str:
     """Return a raw score as text. One that may have a part of a Run's spec is shown only by its type."""
     if plugin.takes_spec and not issubclass(type(raw), Real | Ratio):
         return f"a {_type_name(raw)}"
-    return safe_str(raw)
+    return one_line(_safe_text(str, raw, f"a {_type_name(raw)} that cannot be shown"))
 
 
 def _safe_text(show: Callable[[object], str], value: object, otherwise: str) -> str:

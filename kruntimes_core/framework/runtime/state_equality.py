@@ -179,9 +179,7 @@ def _size(key: object, unknown: int) -> int:
         return _OBJECT_BYTES + sum([_MEMBER_BYTES + _size(part, unknown) for part in items])
     if isinstance(key, frozenset):
         return _OBJECT_BYTES + sum([2 * _MEMBER_BYTES + _size(part, unknown) for part in key])
-    if isinstance(key, LabelSelector):
-        return _OBJECT_BYTES + len(key)
-    if isinstance(key, str | bytes):
+    if isinstance(key, str | bytes):  # a `LabelSelector` is bytes too
         return _OBJECT_BYTES + len(key)
     if isinstance(key, StateKey):
         return key.size
