@@ -32,7 +32,7 @@ def note_habits(trial: Trial, played: Sequence[CaseResults], attributes: Set[str
     if "attempt" in attributes and _reads_attempt_of_run(trial):
         trial.report.note(
             "reads run.attempt, but an ordinary retry stays on its Pod, and no plugin can change that:"
-            " the rule sees a later attempt only if the Run has lost its Pod"
+            " the rule sees a later attempt only if the Run's Pod was lost or stayed unready"
         )
 
 
