@@ -21,7 +21,7 @@ from kruntimes_core.model.messages import counted
 from kruntimes_core.model.pod import Unavailability
 from kruntimes_core.output.documents import stream_json, stream_yaml
 from kruntimes_core.output.screen import Screen, print_lines
-from kruntimes_core.output.table import table
+from kruntimes_core.output.table import table, table_of
 from kruntimes_core.output.text import printable
 from kruntimes_core.planner.dump_time import DumpTime, PodStates
 from kruntimes_core.planner.manifest_reader import Reading, Unreadable
@@ -31,7 +31,6 @@ from kruntimes_core.planner.sources import DUMP_COMMAND
 
 # The kind of the decided Runs as kubectl prints it.
 _RESOURCE = "run.kruntimes.io"
-_HEADINGS = ("RUN", "RUNTIME", "OUTCOME", "POD", "REASON")
 _WIDE_HEADINGS = ("UNTIL", "NEVER-FITS", "UID")
 _CAUSE_HEADINGS = ("NAMESPACE", "RUNTIME", "REASON", "FITS", "RUNS")
 _SHOWN_CAUSES = 20
@@ -99,32 +98,29 @@ def _table(
     """Yield a table of the Runs, if there are any. It always shows namespaces if there are several."""
     if not decisions:
         return
-    show_namespace = namespaces or len({decision["namespace"] for decision in decisions}) > 1
-    urgent = any(decision.get("urgency") for decision in decisions)
-    headings = [
-        *(["NAMESPACE"] if show_namespace else []),
-        *_HEADINGS,
-        *(["URGENCY"] if urgent else []),
-        *(_WIDE_HEADINGS if wide else ()),
-        "MESSAGE",
-    ]
-    rows = (
-        list(_cells(decision, namespace=show_namespace, urgent=urgent, wide=wide)) for decision in decisions
-    )
-    yield from table(headings, rows, screen, colours={"OUTCOME": OUTCOME_COLOURS})
+    optional = {
+        "NAMESPACE": namespaces or len({decision["namespace"] for decision in decisions}) > 1,
+        "URGENCY": any(decision.get("urgency") for decision in decisions),
+        **dict.fromkeys(_WIDE_HEADINGS, wide),
+    }
+    yield from table_of(list(map(_row, decisions)), optional, screen, {"OUTCOME": OUTCOME_COLOURS})
 
 
-def _cells(decision: DecisionDocument, *, namespace: bool, urgent: bool, wide: bool) -> Iterator[object]:
-    """Yield the cells of a Run's line. A truth value is written as in JSON, as kubectl does."""
-    if namespace:
-        yield decision["namespace"]
-    yield from (decision["run"], decision["runtime"], decision["outcome"])
-    yield from (decision["pod"], decision["reason"])
-    if urgent:
-        yield decision["urgency"] or None
-    if wide:
-        yield from (decision["until"], str(decision["never"]).lower(), decision["uid"])
-    yield decision["message"]
+def _row(decision: DecisionDocument) -> dict[str, object]:
+    """Return the cells of a Run's line. A truth value is written as in JSON, as kubectl does."""
+    return {
+        "NAMESPACE": decision["namespace"],
+        "RUN": decision["run"],
+        "RUNTIME": decision["runtime"],
+        "OUTCOME": decision["outcome"],
+        "POD": decision["pod"],
+        "REASON": decision["reason"],
+        "URGENCY": decision.get("urgency") or None,
+        "UNTIL": decision["until"],
+        "NEVER-FITS": str(decision["never"]).lower(),
+        "UID": decision["uid"],
+        "MESSAGE": decision["message"],
+    }
 
 
 def _explanation(

@@ -55,6 +55,19 @@ def table(
         yield from (indent + line for line in lines)
 
 
+def table_of(
+    rows: Sequence[Mapping[str, object]],
+    wanted: Mapping[str, bool],
+    screen: Screen,
+    colours: Colours = _NO_COLOURS,
+    keep: Sequence[str] = (),
+) -> Iterator[str]:
+    """Lay out at least one row of cells by heading. `wanted` says which optional columns to show."""
+    headings = [heading for heading in rows[0] if wanted.get(heading, True)]
+    cells = [[row[heading] for heading in headings] for row in rows]
+    return table(headings, cells, screen, colours=colours, keep=keep)
+
+
 @dataclass(frozen=True, slots=True)
 class _Column:
     index: int

@@ -10,6 +10,7 @@ from kruntimes_core.engine.decisions import HOST, PLUGIN_ERROR, WRITE_FAILED, Ti
 from kruntimes_core.engine.pending_runs import PendingGroup, PendingState
 from kruntimes_core.explanation import AnswerDocument, AnswerOptions
 from kruntimes_core.explanation.advice import advice_for_reason
+from kruntimes_core.explanation.answer_format import ActionDocument, ExplanationDocument
 from kruntimes_core.explanation.queue_document import needs_text
 from kruntimes_core.explanation.summary import summary
 from kruntimes_core.model.messages import counted
@@ -39,13 +40,8 @@ def with_last_word(
         return planned
     else:
         remark = f"The scheduler's last word, which can lag behind, is that {_cause(reported)}."
-    answer = planned.copy()
-    answer["explanation"] = {
-        **planned["explanation"],
-        "sentences": [*planned["explanation"]["sentences"], remark],
-    }
-    answer["summary"] = summary(answer["explanation"])
-    return answer
+    sentences = [*planned["explanation"]["sentences"], remark]
+    return _explained(planned, sentences, planned["explanation"]["actions"])
 
 
 def with_idle_namespace(
@@ -59,25 +55,22 @@ def with_idle_namespace(
     action: the sentence that says what helps.
     """
     word = LastWord(message=cause, reason=reason, plugin=HOST, tier=Tier.ERROR)
-    answer = _with_word(planned, word, options)
-    answer["explanation"] = {
-        "sentences": [f"{planned['namespace']}/{planned['run']} is Pending: {cause}."],
-        "actions": [{"text": action, "command": None}],
-    }
-    answer["summary"] = summary(answer["explanation"])
-    return answer
+    sentence = f"{planned['namespace']}/{planned['run']} is Pending: {cause}."
+    return _explained(_with_word(planned, word, options), [sentence], [{"text": action, "command": None}])
 
 
 def _overruled(planned: AnswerDocument, reported: ReportedRun, options: AnswerOptions) -> AnswerDocument:
     """Return an answer that explains the scheduler's last word instead of the plan's result."""
     word = reported.word
     answer = _with_word(planned, word, options)
-    answer["explanation"] = {
-        "sentences": list(_sentences(planned, reported)),
-        "actions": advice_for_reason(answer, limits_usage=word.limits_usage, fits=not word.overrules),
-    }
-    answer["summary"] = summary(answer["explanation"])
-    return answer
+    actions = advice_for_reason(answer, limits_usage=word.limits_usage, fits=not word.overrules)
+    return _explained(answer, list(_sentences(planned, reported)), actions)
+
+
+def _explained(answer: AnswerDocument, sentences: list[str], actions: list[ActionDocument]) -> AnswerDocument:
+    """Return a copy of an answer with another explanation, and with the summary of that."""
+    explanation: ExplanationDocument = {"sentences": sentences, "actions": actions}
+    return {**answer, "explanation": explanation, "summary": summary(explanation)}
 
 
 def _with_word(planned: AnswerDocument, word: LastWord, options: AnswerOptions) -> AnswerDocument:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable
-from dataclasses import replace
 from typing import Any, TypeVar
 
 from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind
@@ -12,7 +11,11 @@ from kruntimes_core.cluster.client.requests import server_time
 from kruntimes_core.cluster.client.resources import PODS, RUNS, WORKSPACES, ApiResource
 from kruntimes_core.cluster.client.transport import Transport
 from kruntimes_core.cluster.clock import Clock
-from kruntimes_core.cluster.informers.event_handler import resource_event_handlers, watched_object_handler
+from kruntimes_core.cluster.informers.event_handler import (
+    ResourceCollection,
+    resource_event_handlers,
+    watched_object_handler,
+)
 from kruntimes_core.cluster.informers.lister_watcher import ListerWatcher
 from kruntimes_core.engine import events
 from kruntimes_core.framework.profile import Profiles
@@ -111,7 +114,5 @@ async def list_runs(
     transport: Transport, namespace: str | None, clock: Clock, decode: Callable[[Object], T]
 ) -> list[T]:
     """List the Runs of a namespace (None: of all), converted by `decode`. Raises `ApiFailure`."""
-    handlers = resource_event_handlers(Decoder(), [namespace] if namespace else None, lambda _: None)
-    run_handler = next(handler for handler in handlers if handler.resource == RUNS)
-    handler = replace(run_handler, decode=decode)
-    return list((await ListerWatcher(transport, handler, clock).list()).observations)
+    runs = ResourceCollection(resource=RUNS, namespace=namespace, decode=decode)
+    return list((await ListerWatcher(transport, runs, clock).list()).observations)

@@ -9,6 +9,7 @@ import asyncio
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from typing import Any
 
 from kruntimes_core.cluster.client.errors import ApiFailure
@@ -63,7 +64,7 @@ def endpoints_of(
     """Create the endpoints for a scheduler's probes, metrics and debug pages. They do not listen yet."""
     counts: dict[str, Page] | None = None
     if scheduler.comparer:
-        counts = {REPORT_PATH: report_page(scheduler.comparer, clock, names=False)}
+        counts = {REPORT_PATH: partial(report_page, scheduler.comparer, clock, names=False)}
     return Endpoints(
         alive=scheduler.alive,
         ready=scheduler.ready,
@@ -79,9 +80,9 @@ def debug_pages(
 ) -> dict[str, Page]:
     """Create the debug pages of `kruntimes scheduler` and `kruntimes dev`, and return them by path."""
     pages: dict[str, Page] = {
-        "/queue": queue_page(scheduler, clock),
-        "/quota": quota_page(scheduler, clock),
-        "/answer": answer_page(scheduler),
+        "/queue": partial(queue_page, scheduler, clock),
+        "/quota": partial(quota_page, scheduler, clock),
+        "/answer": partial(answer_page, scheduler),
         "/namespaces": lambda _: _namespaces_page(scheduler),
         **decider_pages(in_force),
         **LivePage(scheduler, clock, on_cluster).pages(),
@@ -89,55 +90,47 @@ def debug_pages(
         "/cache-comparison": lambda _: _cache_comparison(scheduler),
     }
     if scheduler.comparer is not None:
-        pages[REPORT_PATH] = report_page(scheduler.comparer, clock)
+        pages[REPORT_PATH] = partial(report_page, scheduler.comparer, clock)
     return pages
 
 
-def queue_page(scheduler: Scheduler, clock: Clock) -> Page:
-    """Create the page that serves the queue document.
+async def queue_page(scheduler: Scheduler, clock: Clock, query: Mapping[str, str]) -> tuple[str, str]:
+    """Serve the queue document.
 
     `?namespace=` limits it to one namespace, and `?runs=N` also lists the first N Runs.
     """
-
-    async def page(query: Mapping[str, str]) -> tuple[str, str]:
-        namespace = query.get("namespace") or None
-        runs = _number_of_runs(query)
-        if namespace:
-            _check_namespace(scheduler, namespace)
-        await scheduler.missing_pods.refresh(await _read_groups(scheduler, namespace))
-        groups, listed = await _read_queue(scheduler, clock, namespace, runs)
-        missing = scheduler.missing_pods.latest(groups)
-        now = clock.now().wall
-        standings = await scheduler.read_standings(namespace)
-        document = await asyncio.to_thread(queue_document, groups, now, listed, "host", missing, standings)
-        if namespace is None:
-            document["basis"]["notes"] += map(str, scheduler.pauses.values())
-        return await asyncio.to_thread(json_page, document)
-
-    return page
+    namespace = query.get("namespace") or None
+    runs = _number_of_runs(query)
+    if namespace:
+        _check_namespace(scheduler, namespace)
+    await scheduler.missing_pods.refresh(await _read_groups(scheduler, namespace))
+    groups, listed = await _read_queue(scheduler, clock, namespace, runs)
+    missing = scheduler.missing_pods.latest(groups)
+    now = clock.now().wall
+    standings = await scheduler.read_standings(namespace)
+    document = await asyncio.to_thread(queue_document, groups, now, listed, "host", missing, standings)
+    if namespace is None:
+        document["basis"]["notes"] += map(str, scheduler.pauses.values())
+    return await asyncio.to_thread(json_page, document)
 
 
-def quota_page(scheduler: Scheduler, clock: Clock) -> Page:
-    """Create the page of the quota document. It takes `?for=LABEL=VALUE`, and what `/queue` takes."""
-
-    async def page(query: Mapping[str, str]) -> tuple[str, str]:
-        namespace = query.get("namespace") or None
-        runs = _number_of_runs(query)
-        only = label_and_value(query["for"]) if query.get("for") else None
-        if not scheduler.deciding:
-            raise PageError(503, _NOT_DECIDING)
-        report = QuotaReport(scheduler.engine, namespace, only)
-        document = await in_short_slices(report.document(clock.now().wall, runs), clock)
-        notes = document["basis"]["notes"]
-        if namespace is None:
-            notes += map(str, scheduler.pauses.values())
-        elif scheduler.pauses:
-            notes.append("the use may be outdated, because a namespace is paused: -A says which")
-        if namespace and scheduler.namespaces and namespace not in scheduler.namespaces:
-            notes.append(f"this scheduler does not watch the namespace {quoted(namespace)}")
-        return await asyncio.to_thread(json_page, document)
-
-    return page
+async def quota_page(scheduler: Scheduler, clock: Clock, query: Mapping[str, str]) -> tuple[str, str]:
+    """Serve the quota document. The page takes `?for=LABEL=VALUE`, and what `/queue` takes."""
+    namespace = query.get("namespace") or None
+    runs = _number_of_runs(query)
+    only = label_and_value(query["for"]) if query.get("for") else None
+    if not scheduler.deciding:
+        raise PageError(503, _NOT_DECIDING)
+    report = QuotaReport(scheduler.engine, namespace, only)
+    document = await in_short_slices(report.document(clock.now().wall, runs), clock)
+    notes = document["basis"]["notes"]
+    if namespace is None:
+        notes += map(str, scheduler.pauses.values())
+    elif scheduler.pauses:
+        notes.append("the use may be outdated, because a namespace is paused: -A says which")
+    if namespace and scheduler.namespaces and namespace not in scheduler.namespaces:
+        notes.append(f"this scheduler does not watch the namespace {quoted(namespace)}")
+    return await asyncio.to_thread(json_page, document)
 
 
 def _number_of_runs(query: Mapping[str, str]) -> int:
@@ -183,35 +176,29 @@ async def _read_queue(
     return listing.groups, listing.runs
 
 
-def answer_page(scheduler: Scheduler) -> Page:
-    """Create the page that explains the Run `?namespace=&run=`. It takes the options of `kruntimes why`."""
-
-    async def page(query: Mapping[str, str]) -> tuple[str, str]:
-        namespace = query.get("namespace")
-        name = query.get("run")
-        if not namespace or not name:
-            raise PageError(400, "name a Run: /answer?namespace=NAME&run=NAME")
-        _check_namespace(scheduler, namespace)
-        if not scheduler.deciding:
-            raise PageError(503, "this scheduler is not deciding: it is starting, or it is a standby")
-        options = QuestionOptions.of_query(query).parsed()
-        changes = len(options.what_if.changes)
-        if changes > _MAX_CHANGES:
-            raise PageError(
-                400, f"{changes} changes are too many: give at most {_MAX_CHANGES}, or use --live"
-            )
-        answer = await scheduler.answers.answer(namespace, name, options)
-        if answer is None:
-            raise PageError(
-                404, f"the scheduler knows no Run {quoted(name)} in the namespace {quoted(namespace)}"
-            )
-        if changes and not answer["whatIf"]:  # the last decision says nothing about a what-if
-            raise PageError(503, f"in the scheduler, {answer['help']['notes'][0]}")
-        if scheduler.comparer is not None:
-            answer["basis"]["notes"].append("this scheduler is a dry run: another one binds the Runs")
-        return await asyncio.to_thread(json_page, answer)
-
-    return page
+async def answer_page(scheduler: Scheduler, query: Mapping[str, str]) -> tuple[str, str]:
+    """Explain the Run `?namespace=&run=`. The page takes the options of `kruntimes why`."""
+    namespace = query.get("namespace")
+    name = query.get("run")
+    if not namespace or not name:
+        raise PageError(400, "name a Run: /answer?namespace=NAME&run=NAME")
+    _check_namespace(scheduler, namespace)
+    if not scheduler.deciding:
+        raise PageError(503, "this scheduler is not deciding: it is starting, or it is a standby")
+    options = QuestionOptions.of_query(query).parsed()
+    changes = len(options.what_if.changes)
+    if changes > _MAX_CHANGES:
+        raise PageError(400, f"{changes} changes are too many: give at most {_MAX_CHANGES}, or use --live")
+    answer = await scheduler.answers.answer(namespace, name, options)
+    if answer is None:
+        raise PageError(
+            404, f"the scheduler knows no Run {quoted(name)} in the namespace {quoted(namespace)}"
+        )
+    if changes and not answer["whatIf"]:  # the last decision says nothing about a what-if
+        raise PageError(503, f"in the scheduler, {answer['help']['notes'][0]}")
+    if scheduler.comparer is not None:
+        answer["basis"]["notes"].append("this scheduler is a dry run: another one binds the Runs")
+    return await asyncio.to_thread(json_page, answer)
 
 
 def _namespaces_page(scheduler: Scheduler) -> tuple[str, str]:
@@ -229,21 +216,19 @@ async def _cache_comparison(scheduler: Scheduler) -> tuple[str, str]:
 # The report of a dry run
 
 
-def report_page(comparer: DryRunComparer, clock: Clock, *, names: bool = True) -> _TextPage:
-    """Create the page that shows the report of a dry run as a table, or as JSON with `?output=json`.
+def report_page(
+    comparer: DryRunComparer, clock: Clock, query: Mapping[str, str], *, names: bool = True
+) -> tuple[str, str]:
+    """Show the report of a dry run as a table, or as JSON with `?output=json`.
 
     names: whether to show the names of Runs, Pods and namespaces. Without them, only the counts remain.
     """
-
-    def page(query: Mapping[str, str]) -> tuple[str, str]:
-        document = dry_run_report(comparer, clock)
-        if not names:
-            document = _without_names(document)
-        if query.get("output") == "json":
-            return json_page(document)
-        return "\n".join(report_lines(document, Screen())) + "\n", "text/plain"
-
-    return page
+    document = dry_run_report(comparer, clock)
+    if not names:
+        document = _without_names(document)
+    if query.get("output") == "json":
+        return json_page(document)
+    return "\n".join(report_lines(document, Screen())) + "\n", "text/plain"
 
 
 def report_lines(document: Mapping[str, Any], screen: Screen) -> Iterator[str]:

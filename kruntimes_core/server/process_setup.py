@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import resource
 import signal
@@ -16,16 +17,12 @@ T = TypeVar("T")
 
 def run_loop(main: Coroutine[Any, Any, T]) -> T:
     """Run `main` on a standard asyncio loop, even if a plugin installed another loop policy."""
-    import asyncio
-
     with asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner:
         return runner.run(main)
 
 
 def stop_on_signals(stop: Callable[[signal.Signals], None], *numbers: signal.Signals) -> None:
     """Call `stop` at the first of these signals; the second one ends the process at once."""
-    import asyncio
-
     received: list[signal.Signals] = []
 
     def on_signal(number: signal.Signals) -> None:

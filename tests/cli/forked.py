@@ -30,6 +30,7 @@ _IMPORTED = (
     "cli.main",
     "cli.plan",
     "cli.plan_output",
+    "cli.planning",
     "engine.engine",
     "explanation",
     "framework.configuration",

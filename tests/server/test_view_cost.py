@@ -153,7 +153,7 @@ def test_a_view_costs_less_than_decoding_the_pods_and_blocks_the_event_loop_only
 def test_listing_the_runs_of_a_long_queue_yields_to_the_event_loop() -> None:
     async def measure() -> None:
         site = large_site(run_object(f"run-{n}", requests={"cpu": 1 + n % 10}) for n in range(RUNS))
-        request = queue_page(site.scheduler, site.clock)({"runs": "10000"})
+        request = queue_page(site.scheduler, site.clock, {"runs": "10000"})
         assert iscoroutine(request)
         page, slices = asyncio.create_task(request), []
         with counted_lines() as lines:

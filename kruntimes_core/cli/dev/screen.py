@@ -10,6 +10,7 @@ import io
 import os
 from collections import deque
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime, tzinfo
 from typing import Self, TextIO
 
@@ -130,7 +131,7 @@ class LivePicture(Display):
         self._notices = Notices()
         self.notices = self._notices
         self._out = out
-        self._shown: tuple[Overview, list[str], Text | None] | None = None
+        self._shown: Picture | None = None
         self._announced: Text | None = None
         # Remember the user's time zone, because a plugin may change that of the process.
         self._zone = datetime.now(UTC).astimezone().tzinfo
@@ -146,12 +147,11 @@ class LivePicture(Display):
         # rich takes a terminal that is gone for a file, and silently draws nothing.
         if has_no_reader(self._out):
             raise BrokenPipeError
-        notices = list(self._notices.lines)
-        wanted = (overview, notices, self._announced)
-        if wanted != self._shown:
-            self._shown = wanted
+        picture = Picture(overview, list(self._notices.lines), self._zone, self._announced)
+        if picture != self._shown:
+            self._shown = picture
             self._live.start()
-            self._live.update(Picture(overview, notices, self._zone, self._announced), refresh=True)
+            self._live.update(picture, refresh=True)
 
     def erase(self) -> None:
         """Remove the picture from the terminal until the next `show`."""
@@ -170,37 +170,28 @@ def can_be_redrawn(out: TextIO) -> bool:
     return out.isatty() and os.environ.get("TERM", "") not in ("", "dumb", "unknown")
 
 
+@dataclass(frozen=True, slots=True)
 class Picture:
     """An overview that rich draws in whatever space the terminal has."""
 
-    def __init__(
-        self,
-        overview: Overview,
-        notices: Sequence[str] = (),
-        zone: tzinfo | None = None,
-        announced: Text | None = None,
-    ) -> None:
-        """Store what the picture shows.
-
-        notices: the latest log lines.
-        zone: the time zone in which times are shown, or None for that of the process.
-        announced: the result of the last reload, which is wrapped and never truncated.
-        """
-        self._announced = announced
-        self._overview = overview
-        self._notices = notices
-        self._zone = zone
+    overview: Overview
+    notices: Sequence[str] = ()
+    """The latest log lines."""
+    zone: tzinfo | None = None
+    """The time zone in which times are shown, or None for that of the process."""
+    announced: Text | None = None
+    """The result of the last reload, which is wrapped and never truncated."""
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[RenderableType]:
-        overview = self._overview
+        overview = self.overview
         width = options.max_width
         unicode = not options.ascii_only
         # Show errors separately: a decision's line is truncated before the error's location.
         errors = [Text(printable(decision.error), "red") for decision in overview.decisions[-1:]]
-        footer = [line for text in (self._announced, *errors) if text for line in text.wrap(console, width)]
+        footer = [line for text in (self.announced, *errors) if text for line in text.wrap(console, width)]
         # The latest notice may wrap: its end can be the path of a dump, or a remedy.
-        notices = [shortened(printable(notice), width) for notice in self._notices[:-1]]
-        notices += [shortened(printable(notice), 4 * width) for notice in self._notices[-1:]]
+        notices = [shortened(printable(notice), width) for notice in self.notices[:-1]]
+        notices += [shortened(printable(notice), 4 * width) for notice in self.notices[-1:]]
         footer += [line for notice in notices for line in Text(notice, "yellow").wrap(console, width)]
         # The address is a part of the picture, because the picture pushes earlier lines off a small terminal.
         address_text = Text(f"live page: {overview.live_page}")
@@ -215,7 +206,7 @@ class Picture:
             grid = Table.grid(padding=(0, 2 * _GAP, 0, 0))
             remaining_width = width - console.measure(pods).maximum - 2 * _GAP
             decisions = _decision_lines(
-                overview.decisions, self._zone, remaining_width, lines, unicode=unicode
+                overview.decisions, self.zone, remaining_width, lines, unicode=unicode
             )
             grid.add_row(pods, Group(*decisions))
             yield grid
@@ -223,7 +214,7 @@ class Picture:
             lines = min(_DECISIONS, max(height - len(overview.pods), _FEWEST_LINES))
             yield _pod_table(overview.pods, width, height - lines, unicode=unicode)
             yield Text()
-            yield from _decision_lines(overview.decisions, self._zone, width, lines, unicode=unicode)
+            yield from _decision_lines(overview.decisions, self.zone, width, lines, unicode=unicode)
         yield from footer
 
 

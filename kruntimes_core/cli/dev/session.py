@@ -11,8 +11,8 @@ import os
 import shutil
 import signal
 import sys
-from collections.abc import AsyncIterator, Coroutine, Iterable, Iterator, Mapping
-from contextlib import AsyncExitStack, asynccontextmanager
+from collections.abc import Coroutine, Iterable, Iterator, Mapping
+from contextlib import AsyncExitStack
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
@@ -31,7 +31,7 @@ from kruntimes_core.cli.plugin_command import plugin_output
 from kruntimes_core.cli.printed_commands import on_cluster
 from kruntimes_core.cluster.clock import Clock, SystemClock
 from kruntimes_core.cluster.event_recorder.recorder import EventSettings
-from kruntimes_core.cluster.observability.endpoints import Endpoints, ListenAddress
+from kruntimes_core.cluster.observability.endpoints import ListenAddress
 from kruntimes_core.cluster.observability.log import Level, Log
 from kruntimes_core.dev.cluster import DevCluster, DevScheduling, DevSettings, dev_cluster
 from kruntimes_core.dev.kubeconfig import default_path, kubeconfig
@@ -153,7 +153,9 @@ async def _serve(
         path = _kubeconfig_path(options, environment, cluster)
         with_kubeconfig = partial(on_cluster, cluster=ClusterOptions(kubeconfig=str(path)))
         endpoints = endpoints_of(cluster.scheduler, clock, lambda: watcher.in_force, log, with_kubeconfig)
-        debug = await stack.enter_async_context(_serve_debug_pages(endpoints, options))
+        await endpoints.open(None, None, ListenAddress("127.0.0.1", options.debug_port or 0, "--debug-port"))
+        stack.push_async_callback(endpoints.close)
+        debug = f"127.0.0.1:{endpoints.listening['debug'][1]}"
         # Handle signals before the kubeconfig exists, so that it is always removed.
         # SIGHUP says that the terminal is gone.
         stop_on_signals(lambda _: cluster.stop(), signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
@@ -175,24 +177,13 @@ async def _serve(
         if display.redraws:
             write_output("")
         if options.document:
-            write_json(_summary_document(cluster, cluster.scheduler.engine.profiles))
+            write_json(_summary_document(cluster))
         else:
             write_output(summary_line(cluster.counts))
         if cluster.stalled:
             print_note(stall_line(cluster, settings))
     succeeded = cluster.finished and cluster.counts.all_succeeded
     return Exit.NEGATIVE_RESULT if options.exit_when_done and not succeeded else Exit.DONE
-
-
-@asynccontextmanager
-async def _serve_debug_pages(endpoints: Endpoints, options: DevOptions) -> AsyncIterator[str]:
-    """Serve the debug pages, and yield their `HOST:PORT`. Raise `InputError` if the port is unusable."""
-    address = ListenAddress("127.0.0.1", options.debug_port or 0, "--debug-port")
-    await endpoints.open(None, None, address)
-    try:
-        yield str(replace(address, port=endpoints.listening["debug"][1]))
-    finally:
-        await endpoints.close()
 
 
 async def _show_until_done(
@@ -265,11 +256,8 @@ def _arrivals(options: DevOptions, settings: DevSettings) -> Iterable[Submission
         if options.runs is None:
             # Only the endless demo gets this Run, which would keep a finite demo from ending.
             return chain([too_large(settings.runtimes[0], capacity)], arrivals)
-    elif options.runs is not None:
-        arrivals = plain_runs(settings.runtimes)
-    else:
-        return ()
-    return arrivals if options.runs is None else first_runs(arrivals, options.runs)
+        return first_runs(arrivals, options.runs)
+    return () if options.runs is None else first_runs(plain_runs(settings.runtimes), options.runs)
 
 
 def _display(options: DevOptions) -> Display:
@@ -356,9 +344,10 @@ def stall_line(cluster: DevCluster, settings: DevSettings) -> str:
     return ": ".join([line, "; ".join(sorted(reasons))])
 
 
-def _summary_document(cluster: DevCluster, profiles: Profiles) -> dict[str, Any]:
+def _summary_document(cluster: DevCluster) -> dict[str, Any]:
     """Build the JSON summary of the Runs' outcomes. Its times are in seconds."""
     counts = cluster.counts
+    profiles = cluster.scheduler.engine.profiles
     plugins = {plugin.name: plugin for profile in profiles.all for plugin in profile.plugins}
     return {
         "apiVersion": API_VERSION,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 
 from kruntimes_core.cli.competition_output import competition_lines, runtime_text
@@ -19,7 +19,7 @@ from kruntimes_core.explanation.waiting_words import FITS, about, counted_ago
 from kruntimes_core.model.times import format_duration
 from kruntimes_core.output.documents import show_result
 from kruntimes_core.output.screen import Screen, print_notes, write_output
-from kruntimes_core.output.table import table
+from kruntimes_core.output.table import table_of
 
 _Row = dict[str, object]
 """The cells of a row, by heading."""
@@ -117,7 +117,7 @@ def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wi
         timers = any(cause["nextTry"] for cause in shown)
         rows = [_row(cause, namespace, now) for cause in shown]
         optional = {"ALL START IN": estimates, "NEXT TRY": wide or timers, "URGENCY": _has_urgent(rows)}
-        yield from table_of(rows, optional, screen, _KEPT_COLUMNS)
+        yield from table_of(rows, optional, screen, _COLOURS, _KEPT_COLUMNS)
         if estimates:
             yield from screen.wrap("Start times are estimates, from the recent pace of similar Runs.")
     for missing in document["missingPods"]:
@@ -127,15 +127,6 @@ def _lines(document: QueueDocument, screen: Screen, namespace: str | None, *, wi
     if wide:
         yield from _messages(causes, screen, namespace)
         yield from _run_lines(document, screen, namespace, now)
-
-
-def table_of(
-    rows: Sequence[_Row], wanted: Mapping[str, bool], screen: Screen, keep: Sequence[str]
-) -> Iterator[str]:
-    """Format rows as a table. `wanted` says for each optional column whether to show it."""
-    headings = [heading for heading in rows[0] if wanted.get(heading, True)]
-    cells = [[row[heading] for heading in headings] for row in rows]
-    return table(headings, cells, screen, colours=_COLOURS, keep=keep)
 
 
 def _has_urgent(rows: Sequence[_Row]) -> bool:
@@ -224,7 +215,7 @@ def _run_lines(
             rule = "Each tenant has its own queue. The tenant that has had the least goes first"
             yield from screen.wrap(f"{rule}, after the urgent Runs." if _has_urgent(rows) else f"{rule}.")
         optional = {"TENANT": has_tenants, "URGENCY": _has_urgent(rows), "STARTS IN": has_estimates}
-        yield from table_of(rows, optional, screen, ("PLACE", "RUN"))
+        yield from table_of(rows, optional, screen, keep=("PLACE", "RUN"))
         omitted = sum(document["states"].values()) - len(rows)
         if omitted:
             yield f"and {omitted} more: raise --max-runs"

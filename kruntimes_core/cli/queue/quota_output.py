@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import datetime
 
-from kruntimes_core.cli.queue.output import show, table_of
+from kruntimes_core.cli.queue.output import show
 from kruntimes_core.explanation.competition import tenant_text
 from kruntimes_core.explanation.queue_format import QuotaDocument, QuotaRowDocument, SeatRunsDocument
 from kruntimes_core.framework.limits import limited_runs
@@ -13,7 +13,7 @@ from kruntimes_core.model.messages import counted
 from kruntimes_core.model.quantity import format_amount
 from kruntimes_core.model.times import format_duration
 from kruntimes_core.output.screen import Screen
-from kruntimes_core.output.table import table
+from kruntimes_core.output.table import table, table_of
 from kruntimes_core.output.text import printable
 
 _HEADINGS = ("FOR", "NAMESPACE", "PLUGIN", "RESOURCE", "USED", "LIMIT", "WAITING")
@@ -77,6 +77,6 @@ def _run_lines(
     ]
     if rows:
         optional = {"PLACE": in_order, "URGENCY": any(run["urgency"] for run in runs)}
-        yield from table_of(rows, optional, screen, ("PLACE", "RUN"))
+        yield from table_of(rows, optional, screen, keep=("PLACE", "RUN"))
     if omitted := listed["count"] - listed["elsewhere"] - len(runs):
         yield f"and {omitted} more: raise --max-runs"

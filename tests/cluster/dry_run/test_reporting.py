@@ -6,6 +6,7 @@ import asyncio
 import io
 import json
 import re
+from functools import partial
 from typing import Any
 
 import aiohttp
@@ -181,7 +182,7 @@ def test_the_report_is_served_on_the_debug_address_as_text_and_json(profiles: Pr
 
     async def scene(site: SchedulerCluster, other: Beside) -> None:
         await some_of_each(site, other)
-        found.append(report_page(other.comparer, site.clock))
+        found.append(partial(report_page, other.comparer, site.clock))
 
     async def asked(query: dict[str, str]) -> tuple[str, str]:
         clock = SystemClock()
@@ -212,8 +213,8 @@ def test_the_report_is_served_on_the_debug_address_as_text_and_json(profiles: Pr
 def test_the_page_for_the_metrics_address_has_the_counts_and_no_names(profiles: Profiles) -> None:
     async def scene(site: SchedulerCluster, other: Beside) -> None:
         await some_of_each(site, other)
-        whole = json.loads(report_page(other.comparer, site.clock)({"output": "json"})[0])
-        page = report_page(other.comparer, site.clock, names=False)
+        whole = json.loads(report_page(other.comparer, site.clock, {"output": "json"})[0])
+        page = partial(report_page, other.comparer, site.clock, names=False)
         counts, text = json.loads(page({"output": "json"})[0]), page({})[0]
         assert counts.keys() == whole.keys()
         assert (counts["agreed"], [one["count"] for one in counts["differences"]]) == (1, [1, 1])

@@ -6,6 +6,7 @@ import asyncio
 import io
 import threading
 from collections.abc import Callable
+from functools import partial
 from itertools import groupby
 from typing import Any
 
@@ -138,7 +139,7 @@ def test_a_plugin_call_that_hangs_in_an_explanation_is_reported_and_not_repeated
 
 def test_the_page_has_a_status_for_each_refusal(profiles: Profiles) -> None:
     async def scene(site: SchedulerCluster) -> None:
-        page: Any = answer_page(site.scheduler)
+        page = partial(answer_page, site.scheduler)
 
         async def status(**query: str) -> int:
             with pytest.raises(PageError) as refused:
@@ -155,7 +156,7 @@ def test_the_page_has_a_status_for_each_refusal(profiles: Profiles) -> None:
 def test_a_dry_run_says_that_it_binds_nothing(profiles: Profiles) -> None:
     async def scene(site: SchedulerCluster) -> None:
         await too_large(site)
-        page: Any = answer_page(site.scheduler)
+        page = partial(answer_page, site.scheduler)
         assert "is a dry run" in (await page({"namespace": NAMESPACE, "run": "r"}))[0]
 
     play(profiles, scene, dry_run=DryRunSettings())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from typing import Any, cast
+from typing import Any
 
 import pytest
 from virtual.scheduler_cluster import SchedulerCluster, play
@@ -26,7 +26,7 @@ def counts_shown(site: SchedulerCluster) -> list[str]:
 
 
 async def in_queue(site: SchedulerCluster) -> list[dict[str, Any]]:
-    text, _ = await cast("Any", queue_page(site.scheduler, site.clock)({}))
+    text, _ = await queue_page(site.scheduler, site.clock, {})
     return list(json.loads(text)["missingPods"])
 
 
