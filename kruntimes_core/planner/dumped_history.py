@@ -98,7 +98,7 @@ class _Outcome(_Part):
 
 class _PodFailures(_Part):
     outcomes: list[_Outcome] | None = None
-    # Before 0.16.1 a dump had no outcomes, and only these say what became of a Pod.
+    # A dump of 0.16.0 or earlier has no outcomes, and only these say what became of a Pod.
     streak: _Count = 0
     paused: bool = False
     paused_until: _Time | None = None

@@ -115,12 +115,15 @@ def compare(
     else:
         from kruntimes_core.cli.scheduler_configuration import SCHEDULERS
         from kruntimes_core.cli.simulate.live_input import read_live
-        from kruntimes_core.framework.configuration import configuration_or_values_from
+        from kruntimes_core.framework.configuration import Configuration, configuration_or_values_from
+        from kruntimes_core.simulation.compared_files import read_compared
 
         workload.check_for_live(None)
         name_a = config or SCHEDULERS
         name_b = arguments[0]
-        new = _read_new_configuration(name_b, plugin_files)
+        new = read_compared(name_b, plugin_files)
+        if not isinstance(new, Configuration):
+            raise InputError(f"{name_b} is a result: with --live, give a configuration")
         current = None if config is None else configuration_or_values_from(config, plugin_files)
         live_input = read_live(live, workload, current, plugin_files, new=new)
         live_input.say_how_to_repeat(
@@ -183,19 +186,12 @@ def _read_files(file_a: str, file_b: str, plugin_files: Sequence[PluginFile]) ->
 
     a = read_compared(file_a, plugin_files)
     b = read_compared(file_b, plugin_files)
-    if isinstance(a, Configuration):
-        if isinstance(b, Configuration):
-            return _Configurations(a, b)
-        raise _mixed_kinds(result_file=file_b, configuration_file=file_a)
-    if isinstance(b, Configuration):
-        raise _mixed_kinds(result_file=file_a, configuration_file=file_b)
-    return _Results([a], [b])
-
-
-def _mixed_kinds(*, result_file: str, configuration_file: str) -> InputError:
-    return InputError(
-        f"{result_file} is a result and {configuration_file} a configuration: give two of one kind"
-    )
+    if isinstance(a, Configuration) and isinstance(b, Configuration):
+        return _Configurations(a, b)
+    if not isinstance(a, Configuration) and not isinstance(b, Configuration):
+        return _Results([a], [b])
+    result, configuration = (file_b, file_a) if isinstance(a, Configuration) else (file_a, file_b)
+    raise InputError(f"{result} is a result and {configuration} a configuration: give two of one kind")
 
 
 def _check_labels(file: str, result: Simulation, labels: Sequence[str]) -> None:
@@ -204,17 +200,6 @@ def _check_labels(file: str, result: Simulation, labels: Sequence[str]) -> None:
     for label in labels:
         if label not in present:
             raise InputError(f"{file} has no rows for the label {label}: simulate again with --by {label}")
-
-
-def _read_new_configuration(file: str, plugin_files: Sequence[PluginFile]) -> Configuration:
-    """Read B for `--live`. Raise `InputError` if it is a result."""
-    from kruntimes_core.framework.configuration import Configuration
-    from kruntimes_core.simulation.compared_files import read_compared
-
-    content = read_compared(file, plugin_files)
-    if not isinstance(content, Configuration):
-        raise InputError(f"{file} is a result: with --live, give a configuration")
-    return content
 
 
 def _random_seeds(workloads: Workloads, how_many: int | None) -> Sequence[int]:

@@ -40,8 +40,8 @@ def is_in(name: str | None, folder: str | None) -> bool:
     return name is not None and folder is not None and Path(name).resolve().parent == Path(folder).resolve()
 
 
-def check_new_folder(option: str, name: str) -> None:
-    """Raise `InputError` unless the folder is empty and writable, or can be created."""
+def check_new_folder(name: str) -> None:
+    """Raise `InputError` unless the folder of `--save` is empty and writable, or can be created."""
     path = Path(name)
     problem = None
     if name in ("", "-"):
@@ -55,10 +55,10 @@ def check_new_folder(option: str, name: str) -> None:
     elif any(path.iterdir()):
         problem = "is not empty, and nothing is overwritten"
     if problem is not None:
-        raise InputError(f"{option} {name!r} {problem}: name a new folder")
+        raise InputError(f"--save {name!r} {problem}: name a new folder")
 
 
-def write_new_folder(option: str, name: str, files: Mapping[str, bytes]) -> list[str]:
+def write_new_folder(name: str, files: Mapping[str, bytes]) -> list[str]:
     """Write new files that only their owner may read. Return their paths, or raise `InputError`."""
     # On a command line, a path that begins with a dash would be taken for an option.
     paths = [os.path.join("." if name.startswith("-") else "", name, file) for file in files]
@@ -69,7 +69,7 @@ def write_new_folder(option: str, name: str, files: Mapping[str, bytes]) -> list
                 file.write(content)
     except OSError as error:
         reason = str(error.strerror).lower()
-        raise InputError(f"{option} {name!r} cannot be written: {reason}: name another folder") from error
+        raise InputError(f"--save {name!r} cannot be written: {reason}: name another folder") from error
     return paths
 
 
