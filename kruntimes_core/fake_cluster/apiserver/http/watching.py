@@ -50,7 +50,7 @@ class WatchHandler:
         self._wakeup.set()
 
     async def serve(self, send: Send) -> None:
-        """Send events until the timeout, a call of `end`, an exception from `send`, or a 410 error."""
+        """Send events until the timeout, a call of `end`, an exception from `send`, or an ERROR event."""
         watch = self._watch
         if isinstance(watch, ApiError):
             await send(_error_line(watch))

@@ -52,3 +52,13 @@ def test_a_disconnect_removes_the_listener_of_a_watch() -> None:
         # The next request is served after the server has noticed that the first connection is gone.
         while listeners:
             Client(server.url).request("GET", "/healthz")
+
+
+def test_a_form_that_no_event_can_have_gives_an_error_event() -> None:
+    accept = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1"
+    with serving() as server:
+        client = Client(server.url)
+        client.create(RUNS, run_body(), NAMESPACE)
+        with closing(client.watch(RUNS, NAMESPACE, accept=accept)) as watch:
+            (event,) = watch
+    assert (event["type"], event["object"]["code"]) == ("ERROR", 500)
