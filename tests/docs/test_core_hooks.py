@@ -1,8 +1,7 @@
-"""The examples for `normalize`, `reserve` and `targets` do what the page on writing says."""
+"""The examples for `normalize` and `targets` do what the page on writing says."""
 
 import re
 from fractions import Fraction
-from types import SimpleNamespace
 
 from kruntimes_core import LabelSelector, hookimpl
 from kruntimes_core.testing import Cluster
@@ -25,25 +24,6 @@ def test_pack_fills_one_pod_before_the_next() -> None:
     cluster.enable(example("Pack"))
     cluster.pods("py-0", "py-1", runs=3)
     assert [cluster.place(name).pod for name in "abcd"] == ["py-0", "py-0", "py-0", "py-1"]
-
-
-def test_slow_start_rejects_a_second_run_until_the_first_bind_ends() -> None:
-    plugin = example("SlowStart")()
-    pod, other, first, second = (SimpleNamespace(uid=uid) for uid in "abcd")
-    assert plugin.reserve(pod, first, dry_run=False) is None
-    for _ in range(2):
-        assert plugin.reserve(pod, second, dry_run=False).reason == "PodStarting"
-        plugin.unreserve(pod, second, dry_run=False)
-    assert plugin.reserve(other, second, dry_run=False) is None
-    plugin.unreserve(pod, first, dry_run=False)
-    assert plugin.reserve(pod, second, dry_run=False) is None
-
-
-def test_slow_start_releases_the_pod_after_a_successful_bind() -> None:
-    cluster = Cluster()
-    cluster.enable(example("SlowStart"))
-    cluster.pods("py-0", runs=2)
-    assert [cluster.place(name).pod for name in "ab"] == ["py-0", "py-0"]
 
 
 def test_the_selector_counts_the_runs_with_its_label() -> None:

@@ -65,9 +65,10 @@ def test_each_option_is_explained_in_its_commands_section_or_where_that_refers()
             continue
         section = COMMAND.section(context.command_path)
         explained = first_column(section)
-        for anchor, names in re.findall(r"^\[.*\]\(#([\w-]+)\): (.*)", section, re.MULTILINE):
-            title = "Common options" if anchor == "common-options" else anchor.replace("-", " ")
-            there = first_column(COMMAND.section(title))
+        for name, anchor, names in re.findall(r"^\[.*\]\(([\w.]*)#([\w-]+)\): (.*)", section, re.MULTILINE):
+            title = anchor.replace("-", " ")
+            title = title if title.startswith("kruntimes") else title.capitalize()
+            there = first_column(page(f"docs/reference/{name or 'cli.md'}").section(title))
             explained += [one for one in there if f"{re.search('--[a-z-]+', one)[0]}`" in names]
         options = (one for one in context.command.params if isinstance(one, click.Option))
         shown = [record[0] for one in options if (record := one.get_help_record(context))]

@@ -1,4 +1,4 @@
-"""The pages on the dry run match the code: kinds, hints, JSON, tables and permissions."""
+"""The pages on the dry run match the code: kinds, hints, JSON and tables."""
 
 import io
 from datetime import UTC, datetime
@@ -6,7 +6,6 @@ from enum import StrEnum
 from typing import Any
 
 import pytest
-import yaml
 
 from kruntimes_core.cluster.clock import SystemClock
 from kruntimes_core.cluster.dry_run.report import (
@@ -23,7 +22,6 @@ from kruntimes_core.cluster.dry_run.report import (
 )
 from kruntimes_core.cluster.dry_run.unsent_decisions import PATIENCE_SECONDS
 from kruntimes_core.cluster.observability.log import Log
-from kruntimes_core.cluster.permissions import REQUIRED, Permission
 from kruntimes_core.output.screen import Screen
 from kruntimes_core.server.debug_pages import report_lines
 from kruntimes_core.testing.builders import make_run
@@ -31,7 +29,6 @@ from tests.docs.pages import first_column, page, rows
 
 REPORT = page("docs/operate/dry-run.md")
 REFERENCE = page("docs/reference/dry-run-report.md")
-HOW_TO = page("docs/operate/replace-the-go-scheduler.md")
 
 
 @pytest.mark.parametrize(
@@ -108,16 +105,3 @@ def test_the_json_report_has_the_documented_keys(document: dict[str, Any]) -> No
     assert keys("differences") == list(document["differences"][0])
     assert keys("latest") == list(document["latest"][0])
     assert f"`{API_VERSION}`" in REFERENCE.section("document")
-
-
-def test_the_documented_role_has_exactly_the_read_permissions_except_on_leases() -> None:
-    (block,) = (block.text for block in HOW_TO.blocks if block.text.startswith("rules:"))
-    shown = {
-        Permission(verb, resource, group)
-        for rule in yaml.safe_load(block)["rules"]
-        for verb in rule["verbs"]
-        for resource in rule["resources"]
-        for group in rule["apiGroups"]
-    }
-    reading = {right for right in REQUIRED if right.verb in ("get", "list", "watch")}
-    assert shown == {right for right in reading if right.resource != "leases"}

@@ -94,3 +94,8 @@ def test_what_only_the_scheduler_needs_is_marked_and_no_plugin_uses_it(name: str
     assert tuple(re.findall(r"`(\w+)`", marked)) == SCHEDULER_ONLY[name]
     for path in (*ROOT.glob("plugins/*/src/**/*.py"), *ROOT.glob("docs/examples/**/*.py")):
         assert not re.search(rf"\.({'|'.join(SCHEDULER_ONLY[name])})\b", path.read_text()), path
+
+
+def test_a_signature_has_no_part_of_a_private_parameter() -> None:
+    signature = API.section("Reject").split("```")[1]
+    assert signature.strip().endswith("*, permanent: bool = False)")

@@ -101,8 +101,11 @@ def _context(words: tuple[str, ...]) -> click.Context:
 def _explained_elsewhere(words: tuple[str, ...]) -> dict[str, list[tuple[str, str]]]:
     """The options that a command's section lists only by name, under the link to their explanation."""
     if words == ("scheduler",):
-        return {}  # it has a page of its own
+        return {"[Common options](cli.md#common-options)": _common_options()}  # it has a page of its own
     elsewhere = {"[Common options](#common-options)": _common_options()}
+    if words == ("guard",):
+        own_of_scheduler = [one for one in _options(_context(("scheduler",))) if one not in _common_options()]
+        elsewhere["[Options of `scheduler`](scheduler.md#options)"] = own_of_scheduler
     if other := _SIMILAR_COMMANDS.get(words):
         elsewhere |= _explained_elsewhere((other,))
         elsewhere[f"[Options of `{other}`](#kruntimes-{other})"] = _options(_context((other,)))

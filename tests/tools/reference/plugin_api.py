@@ -125,10 +125,11 @@ def _entries(heading: str, entries: list[tuple[list[str], str]]) -> Iterator[str
 
 
 def _signature(function: Callable[..., object]) -> str:
+    whole = inspect.signature(function)
+    public = whole.replace(parameters=[one for one in whole.parameters.values() if one.name[0] != "_"])
     # Annotations are strings in our source, so `inspect` shows them in quotes.
-    text = re.sub(r"(: |-> )'(.*?)'", r"\1\2", str(inspect.signature(function)))
+    text = re.sub(r"(: |-> )'(.*?)'", r"\1\2", str(public))
     text = re.sub(r"<(\w+\.\w+): [^>]*>", r"\1", text)
-    text = re.sub(r", _\w+: [^,)]*", "", text)  # a private parameter
     return text.replace("<factory>", "...").replace("datetime.", "")
 
 

@@ -5,9 +5,11 @@ import tomllib
 from pathlib import Path
 
 from kruntimes_core.framework.configuration import SUPPLIED
-from reference.markup import paragraphs
+from reference.markup import code, paragraphs
 
 _PLUGINS = Path(__file__).parents[3] / "plugins"
+_MESSAGES = re.compile(r"^(?:## Reasons\n\n)?\| reason \| waiting for \|(?:\n\|.*)+", re.MULTILINE)
+"""A table of a plugin's reasons and their messages."""
 
 
 def plugin_readmes(which: str) -> str:
@@ -26,6 +28,12 @@ def _plugin_name(folder: Path) -> str:
 def _section(name: str, folder: Path) -> str:
     # The first line is the title, and the last one leads to this page.
     text = "\n".join((folder / "README.md").read_text().splitlines()[1:-1])
-    text = text.replace("](../../docs/", "](../")
+    text = _MESSAGES.sub(_reasons_without_messages, text).replace("](../../docs/", "](../")
     lowered = re.sub(r"^##", "####", text.strip(), flags=re.MULTILINE)
     return paragraphs(f"### {name}", f"Distribution: `{folder.name}`.", lowered)
+
+
+def _reasons_without_messages(table: re.Match[str]) -> str:
+    """A sentence in place of the table, because `plugins info` and a waiting Run show the messages."""
+    reasons = re.findall(r"^\| `(\w+)`", table[0], re.MULTILINE)
+    return f"The plugin's reasons are {code(reasons)}."
