@@ -10,7 +10,7 @@ metadata:
   labels:
     app.kubernetes.io/name: "kruntimes-scheduler"
     app.kubernetes.io/instance: "kruntimes-scheduler"
-    app.kubernetes.io/version: "0.16.1"
+    app.kubernetes.io/version: "0.17.0"
 spec:
   # `duration` and `int` fail for a number that is too large, and that must refuse the Run.
   failurePolicy: Fail
@@ -57,7 +57,7 @@ metadata:
   labels:
     app.kubernetes.io/name: "kruntimes-scheduler"
     app.kubernetes.io/instance: "kruntimes-scheduler"
-    app.kubernetes.io/version: "0.16.1"
+    app.kubernetes.io/version: "0.17.0"
 spec:
   policyName: "kruntimes-scheduler-host-readable-runs.kruntimes-system"
   validationActions: [Deny]
