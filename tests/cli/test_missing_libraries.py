@@ -17,3 +17,12 @@ def test_a_plugin_file_that_lacks_a_library_gets_the_advice(tmp_path):
     (tmp_path / "rule.py").write_text("import absent_library")
     shown = PluginFolder(tmp_path / "site").run("config", "show", "--plugin", tmp_path / "rule.py")
     assert (shown.returncode, shown.stderr.count(PIP_CHECK)) == (2, 1)
+
+
+@pytest.mark.heavy
+def test_the_demo_runs_with_a_pyyaml_that_was_built_without_libyaml(tmp_path):
+    (tmp_path / "sitecustomize.py").write_text("import sys\nsys.modules['yaml._yaml'] = None")
+    shown = PluginFolder(tmp_path).run(
+        "dev", "--demo", "--runs", "3", "--duration", "50ms", "--exit-when-done"
+    )
+    assert shown.returncode == 0, shown.stderr

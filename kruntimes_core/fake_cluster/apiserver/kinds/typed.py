@@ -28,7 +28,7 @@ _MICRO_TIME = "micro-time"
 def read_schemas() -> Mapping[str, SchemaNode]:
     """Load the schemas of the built-in kinds from `schemas.yaml`, and return them by kind."""
     text = files(__package__).joinpath("schemas.yaml").read_text("utf-8")
-    schemas: Mapping[str, Any] = yaml.load(text, Loader=yaml.CSafeLoader)
+    schemas: Mapping[str, Any] = yaml.safe_load(text)
     return {name: read_schema(schema) for name, schema in schemas.items() if name[0].isupper()}
 
 
