@@ -206,7 +206,9 @@ def rbac(
     grants = grants_for(build_plugins(configuration, plugin_files).profiles.sources)
     namespace, name = account or _ACCOUNT.split(":")
     write_yaml(chart_values(grants) if form == "values" else manifests(grants, namespace, name))
-    if not grants:
+    if not grants and config is None:
+        print_note("no active plugin watches anything by default: give the scheduler's --config")
+    elif not grants:
         print_note("no active plugin watches anything: the scheduler needs no more permissions")
     return Exit.DONE
 

@@ -39,7 +39,7 @@ def count_clauses(
     """
     finished = unplaced is not None
     if new.like is None:
-        useless = "a Pod without a Node or own labels would start no Run"
+        useless = "a first one would start no Run, unless its Node or its labels make a difference"
         yield f"it has no Pods, and {'needs at least 1' if to_add.pods or uncounted else useless}"
         return
     if starting.runs:

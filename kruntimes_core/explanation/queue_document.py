@@ -40,6 +40,15 @@ class RowDocument(GroupDocument):
     """How many groups the row has."""
 
 
+class RowPart(NamedTuple):
+    """What a row takes from each of its groups."""
+
+    runs: int
+    last_start: float | None
+    plugin: str | None
+    message: str
+
+
 class _Traits(NamedTuple):
     """The values that decide to which row a group belongs, and how that row sorts."""
 
@@ -197,21 +206,24 @@ def _rank(row: Sequence[_Traits]) -> tuple[bool, int, int, datetime]:
     return not oldest.outage, SEVERITY[oldest.tier], -sum(traits.runs for traits in row), oldest.since
 
 
-def row_document(
-    oldest: GroupDocument, counts: Sequence[int], last_starts: Sequence[float | None] = ()
-) -> RowDocument:
-    """Return a row for people, from the document of its oldest group.
+def row_document(oldest: GroupDocument, parts: Sequence[RowPart]) -> RowDocument:
+    """Return a row for people, from the document of its oldest group and a part for each of its groups.
 
-    counts, last_starts: the size and the `lastExpectedStartSeconds` of each of the row's groups. The row gets
-    the latest of these starts, or None if one of them is unknown.
+    The row gets the latest of their starts, or None if one of them is unknown. If their causes differ, as at
+    two limits, the row's message is marked as an example, and it names only a plugin that they share.
     """
-    needs = oldest["needs"] if len(counts) == 1 else f"{len(counts)} kinds, such as {oldest['needs']}"
+    causes = {(part.plugin, part.message) for part in parts}
+    shares_plugin = all(part.plugin == oldest["plugin"] for part in parts)
+    message = oldest["message"] if len(causes) == 1 else f"{len(causes)} causes, such as {oldest['message']}"
+    needs = oldest["needs"] if len(parts) == 1 else f"{len(parts)} kinds, such as {oldest['needs']}"
     return {
         **oldest,
-        "count": sum(counts),
-        "groups": len(counts),
+        "count": sum(part.runs for part in parts),
+        "groups": len(parts),
+        "plugin": oldest["plugin"] if shares_plugin else None,
+        "message": message,
         "needs": needs,
-        "lastExpectedStartSeconds": latest(last_starts),
+        "lastExpectedStartSeconds": latest(part.last_start for part in parts),
     }
 
 

@@ -50,7 +50,10 @@ def test_the_rules_follow_the_arguments_of_plugins_in_any_profile(tmp_path, caps
     assert main(["config", "rbac"]) == 0
     shown = capsys.readouterr()
     assert yaml.safe_load(shown.out) == {"rbac": {"pluginWatches": []}}
-    assert "no active plugin watches anything" in shown.err
+    assert "watches anything by default: give the scheduler's --config" in shown.err
+    (tmp_path / "c.yaml").write_text("plugins: {enabled: [Backfill]}")
+    assert main(["config", "rbac", "--config", str(tmp_path / "c.yaml")]) == 0
+    assert "the scheduler needs no more permissions" in capsys.readouterr().err
 
 
 def test_the_rules_include_those_of_a_plugin_file(tmp_path, capsys, monkeypatch):

@@ -5,7 +5,7 @@ import pytest
 from harness import SteppedScheduler
 from kruntimes_core import Reject
 from kruntimes_core.explanation.question import BasisSource, Questions
-from kruntimes_core.explanation.queue_document import queue_document, row_document
+from kruntimes_core.explanation.queue_document import RowPart, queue_document, row_document
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.objects import affinity_object, term_object
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin, profiles_of, supplied_plugins
@@ -169,10 +169,11 @@ def test_a_plan_and_a_new_leader_have_no_estimate():
     assert (queue.question().ahead, queue.last_start()) == (2, None)
 
 
-@pytest.mark.parametrize(("starts", "latest"), [([5.0, 9.0], 9.0), ([5.0, None], None), ([], None)])
+@pytest.mark.parametrize(("starts", "latest"), [([5.0, 9.0], 9.0), ([5.0, None], None)])
 def test_a_row_has_the_latest_start_of_its_groups(starts, latest):
     oldest = moving().document()["groups"][0]
-    assert row_document(oldest, [3, 1], starts)["lastExpectedStartSeconds"] == latest
+    parts = [RowPart(2, start, oldest["plugin"], oldest["message"]) for start in starts]
+    assert row_document(oldest, parts)["lastExpectedStartSeconds"] == latest
 
 
 def test_there_is_no_estimate_once_the_target_of_an_affinity_has_ended():

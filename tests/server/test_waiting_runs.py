@@ -94,6 +94,27 @@ def test_a_searched_run_keeps_its_limit_and_gets_no_advice_to_add_pods() -> None
     play(build_profiles(Configuration.model_validate({"plugins": plugins}), PluginRegistry()), scene)
 
 
+def test_a_row_of_runs_at_two_limits_does_not_put_all_at_one_of_them() -> None:
+    fair_share = {"name": "FairShare", "arguments": {"limits": {"red": {"runs": 1}}}}
+    quota = {"name": "Quota", "arguments": {"limits": {"licence": {"matlab": {"runs": 1}}}}}
+    configuration = Configuration.model_validate({"plugins": {"enabled": [fair_share, quota]}})
+
+    async def scene(site: SchedulerCluster) -> None:
+        site.pod("py-0", runs=8)
+        site.start()
+        for name in ("m-0", "m-1", "r-0", "r-1"):
+            site.run(name, labels={"licence": "matlab"} if name[0] == "m" else {"tenant": "red"})
+            await site.passes(1)
+        page = await view(site, "/")
+        assert "LimitReached 2 causes, such as waiting for other runs under its quota" in text_of(page)
+        [split] = re.findall(r'href="([^"]*)">Split by needs', page)
+        text = text_of(await view(site, html.unescape(split)))
+        assert "LimitReached from Quota waiting for other runs under its quota" in text
+        assert "LimitReached from FairShare waiting for other runs of its tenant" in text
+
+    play(build_profiles(configuration, PluginRegistry()), scene)
+
+
 def test_a_search_finds_a_run_that_is_newer_than_the_rows(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pending_runs, "MANY_CLASSES", 1)
     monkeypatch.setattr(pending_runs, "_REUSE_TICKS_PER_CLASS", 60 * pending_runs.SECOND)

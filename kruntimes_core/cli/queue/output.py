@@ -13,7 +13,13 @@ from kruntimes_core.cli.plan_setup import defaults_warning, usage_warning
 from kruntimes_core.cli.printed_commands import on_cluster, replacement_notes
 from kruntimes_core.engine.decisions import HOST, Tier
 from kruntimes_core.explanation.competition import tenant_text
-from kruntimes_core.explanation.queue_document import RowDocument, by_reason, row_document, summary_parts
+from kruntimes_core.explanation.queue_document import (
+    RowDocument,
+    RowPart,
+    by_reason,
+    row_document,
+    summary_parts,
+)
 from kruntimes_core.explanation.queue_format import GroupDocument, QueueDocument, QuotaDocument
 from kruntimes_core.explanation.waiting_words import FITS, about, counted_ago
 from kruntimes_core.model.times import format_duration
@@ -81,12 +87,11 @@ def _hints(rows: Sequence[RowDocument], cluster: ClusterOptions) -> Iterator[str
 
 def _by_reason(causes: Sequence[GroupDocument]) -> list[RowDocument]:
     """Merge the causes into one row for each Runtime and reason."""
-    return [
-        row_document(
-            row[0], [cause["count"] for cause in row], [cause["lastExpectedStartSeconds"] for cause in row]
-        )
-        for row in by_reason(causes)
-    ]
+    return [row_document(row[0], [_part(cause) for cause in row]) for row in by_reason(causes)]
+
+
+def _part(cause: GroupDocument) -> RowPart:
+    return RowPart(cause["count"], cause["lastExpectedStartSeconds"], cause["plugin"], cause["message"])
 
 
 def queue_lines(

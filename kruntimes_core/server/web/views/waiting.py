@@ -16,6 +16,7 @@ from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import BucketMember, PendingGroup, row_finder
 from kruntimes_core.explanation.competition import Standings
 from kruntimes_core.explanation.queue_document import (
+    RowPart,
     by_reason,
     group_document,
     last_expected_start,
@@ -123,12 +124,7 @@ class WaitingView(View):
         elif self.filters["sort"]:
             groups_by_row.sort(key=lambda row: -row[0].age_seconds(now))
         rows = Rows(groups_by_row, 1 if self.filters["reason"] else self.page)
-        shown = [
-            row_document(
-                group_document(row[0], now), [group.count for group in row], [*map(last_expected_start, row)]
-            )
-            for row in rows.shown
-        ]
+        shown = [row_document(group_document(row[0], now), [*map(_part, row)]) for row in rows.shown]
         competing = standings.document(now)
         shortages = self._found_shortages(missing, groups, competing["limits"])
         shortages.sort(key=lambda shortage: -shortage["pods"])
@@ -271,6 +267,10 @@ class WaitingView(View):
         for shortage in self._search(missing, lambda shortage: [shortage["text"]]):
             runtimes.add((shortage["namespace"], shortage["runtime"]))
         return [shortage for shortage in missing if (shortage["namespace"], shortage["runtime"]) in runtimes]
+
+
+def _part(group: PendingGroup) -> RowPart:
+    return RowPart(group.count, last_expected_start(group), group.plugin, group.message)
 
 
 def _short_needs(group: PendingGroup) -> str:
