@@ -14,12 +14,7 @@ from kruntimes_core.cluster.client.errors import forbidden, in_namespace, status
 from kruntimes_core.cluster.client.lasting_refusal import RefusalTimer
 from kruntimes_core.cluster.client.resources import EVENTS, LEASES, PODS, RUNS, WORKSPACES
 from kruntimes_core.cluster.client.resources import LEASE_VERBS as ELECTION
-from kruntimes_core.cluster.client.transport import (
-    Call,
-    Response,
-    StreamRefusedError,
-    Transport,
-)
+from kruntimes_core.cluster.client.transport import Call, Response, StreamRefusedError, Transport
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.cluster.observability.log import Log

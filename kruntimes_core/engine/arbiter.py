@@ -32,14 +32,7 @@ from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.engine.cycle import Cycle
 from kruntimes_core.engine.keep_work import KeepWork
 from kruntimes_core.engine.lane_order import LaneOrder, Position, first_of_all
-from kruntimes_core.engine.plugin_work import (
-    GroupWork,
-    PlanWork,
-    QueueKeyWork,
-    RecheckWork,
-    Work,
-    profile_of,
-)
+from kruntimes_core.engine.plugin_work import GroupWork, PlanWork, QueueKeyWork, RecheckWork, Work, profile_of
 from kruntimes_core.engine.recheck import Recheck
 from kruntimes_core.engine.release import Release
 from kruntimes_core.engine.reserve import AssumedRuns

@@ -8,15 +8,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from kruntimes_core.engine.runners import Runners, as_plugin_error, or_failure
-from kruntimes_core.framework.profile import (
-    InterruptedCallError,
-    Profile,
-    is_hurried,
-)
-from kruntimes_core.framework.runtime import (
-    PluginFailure,
-    plugin_calls,
-)
+from kruntimes_core.framework.profile import InterruptedCallError, Profile, is_hurried
+from kruntimes_core.framework.runtime import PluginFailure, plugin_calls
 from kruntimes_core.model.fields import Object
 from kruntimes_core.model.kept_values import KeepFailure, checked_for_index, frozen_value
 from kruntimes_core.model.watch import PackedObject, Watch

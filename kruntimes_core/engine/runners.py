@@ -16,12 +16,7 @@ from kruntimes_core.framework.profile import (
     Profiles,
     wrap_hooks,
 )
-from kruntimes_core.framework.runtime import (
-    Explainer,
-    PluginFailure,
-    Runner,
-    plugin_calls,
-)
+from kruntimes_core.framework.runtime import Explainer, PluginFailure, Runner, plugin_calls
 
 T = TypeVar("T")
 

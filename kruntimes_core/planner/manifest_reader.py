@@ -31,15 +31,7 @@ from kruntimes_core.planner.as_stored import store
 from kruntimes_core.planner.dump_time import DumpTime, ObjectTimes
 from kruntimes_core.planner.dumped_history import DumpedHistory
 from kruntimes_core.planner.field_lines import Location, name_location, name_locations, steps
-from kruntimes_core.planner.manifests import (
-    POD,
-    RUN,
-    Identity,
-    Manifest,
-    as_dump,
-    identify,
-    manifests_in,
-)
+from kruntimes_core.planner.manifests import POD, RUN, Identity, Manifest, as_dump, identify, manifests_in
 from kruntimes_core.planner.planner import PlanInput
 from kruntimes_core.planner.sources import DUMP_COMMAND, InputSource
 from kruntimes_core.planner.unknown_fields import UnknownFields

@@ -17,14 +17,7 @@ from virtual.calls import status
 
 from faultproxy.faults import Fault, Match
 from faultproxy.proxy import FaultProxy
-from realcluster.access import (
-    ELECTING_RULES,
-    RULES,
-    ServiceAccount,
-    grant,
-    make_service_account,
-    rights_of,
-)
+from realcluster.access import ELECTING_RULES, RULES, ServiceAccount, grant, make_service_account, rights_of
 from realcluster.audit import Audited
 from realcluster.scheduler import HASTY, SchedulerProcess, running_scheduler
 from realcluster.servers import Cluster

@@ -7,13 +7,7 @@ from typing import Any
 import pytest
 from engine_scenes import BASE_MESSAGE
 
-from kruntimes_core.testing import (
-    affinity_object,
-    pod_object,
-    run_object,
-    term_object,
-    workspace_object,
-)
+from kruntimes_core.testing import affinity_object, pod_object, run_object, term_object, workspace_object
 from tests.cli.conftest import Planned
 from tests.planner.planning import Object
 

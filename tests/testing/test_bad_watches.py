@@ -4,17 +4,7 @@ import pytest
 
 from kruntimes_core.testing.conformance import Check, CheckStatus
 from tests.testing.bad_plugins import HERE, checked, source
-from tests.testing.watching_plugins import (
-    BY_POD,
-    GPU,
-    LABELS,
-    ROW,
-    RUNS,
-    STATUS,
-    SWITCH,
-    indexed,
-    rule,
-)
+from tests.testing.watching_plugins import BY_POD, GPU, LABELS, ROW, RUNS, STATUS, SWITCH, indexed, rule
 
 __all__ = ["checked"]
 

@@ -12,11 +12,7 @@ from datetime import datetime
 
 from kruntimes_core.bench.engine.cluster import START, BenchRun, MeasuredCluster
 from kruntimes_core.bench.engine.shape import Shape
-from kruntimes_core.cluster.garbage_collection import (
-    collect_young_objects,
-    freeze_objects,
-    unfreeze_objects,
-)
+from kruntimes_core.cluster.garbage_collection import collect_young_objects, freeze_objects, unfreeze_objects
 from kruntimes_core.engine.api_calls import Applied, Write, WriteKind
 from kruntimes_core.engine.dry_run import DryRun
 from kruntimes_core.engine.engine import Settings

@@ -14,14 +14,7 @@ from kruntimes_core.bench.engine.driver import EngineSetup, scheduler_gc_thresho
 from kruntimes_core.bench.engine.hook_costs import NO_HOOKS, hook_pass
 from kruntimes_core.bench.engine.shape import Shape
 from kruntimes_core.bench.engine.workloads import Timed, Workload
-from kruntimes_core.bench.figures import (
-    MICROSECONDS,
-    NANOSECONDS,
-    Figures,
-    Sample,
-    figures_of,
-    rounded,
-)
+from kruntimes_core.bench.figures import MICROSECONDS, NANOSECONDS, Figures, Sample, figures_of, rounded
 from kruntimes_core.engine.decisions import plugin_document
 
 API_VERSION = "kruntimes.io/bench-engine/v1"

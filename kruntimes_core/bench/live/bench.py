@@ -16,11 +16,7 @@ from statistics import harmonic_mean
 from kruntimes_core import __version__
 from kruntimes_core.bench.live.api import Api, beside, check_crds, check_loopback, version_of
 from kruntimes_core.bench.live.ceiling import Ceiling
-from kruntimes_core.bench.live.cluster import (
-    LoadedCluster,
-    add_background,
-    keep_alive,
-)
+from kruntimes_core.bench.live.cluster import LoadedCluster, add_background, keep_alive
 from kruntimes_core.bench.live.load import BenchSettings, Mode
 from kruntimes_core.bench.live.results import Results, RoundResult, round_of
 from kruntimes_core.bench.live.round import Lateness, LoadRound, loading

@@ -19,13 +19,7 @@ from kruntimes_core.cluster.dry_run.report import (
     ours,
 )
 from kruntimes_core.engine import events
-from kruntimes_core.engine.api_calls import (
-    PendingBind,
-    Refused,
-    Write,
-    WriteKind,
-    WriteResponse,
-)
+from kruntimes_core.engine.api_calls import PendingBind, Refused, Write, WriteKind, WriteResponse
 from kruntimes_core.engine.cache import RunKey
 from kruntimes_core.engine.clock import ticks
 from kruntimes_core.engine.engine import Engine

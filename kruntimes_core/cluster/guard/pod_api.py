@@ -8,13 +8,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 
-from kruntimes_core.cluster.client.errors import (
-    ApiFailure,
-    FailureKind,
-    Status,
-    refused,
-    status_of,
-)
+from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind, Status, refused, status_of
 from kruntimes_core.cluster.client.lasting_refusal import RefusalTimer
 from kruntimes_core.cluster.client.requests import CALL_SECONDS, get_object, send
 from kruntimes_core.cluster.client.resources import PODS, RUNS, RUNTIMES, ApiResource

@@ -9,11 +9,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from kruntimes_core.cluster.client.errors import (
-    ApiFailure,
-    FailureKind,
-    not_served,
-)
+from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind, not_served
 from kruntimes_core.cluster.client.requests import get_object
 from kruntimes_core.cluster.client.resources import ApiResource
 from kruntimes_core.cluster.client.transport import Transport

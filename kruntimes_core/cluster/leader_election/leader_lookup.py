@@ -8,11 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from itertools import pairwise
 
-from kruntimes_core.cluster.client.errors import (
-    ApiFailure,
-    FailureKind,
-    in_namespace,
-)
+from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind, in_namespace
 from kruntimes_core.cluster.client.requests import get_object, server_time
 from kruntimes_core.cluster.client.resources import LEASE, LEASES, PODS, ApiResource
 from kruntimes_core.cluster.client.transport import Transport

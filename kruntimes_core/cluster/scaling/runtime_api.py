@@ -9,13 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TypeVar
 
-from kruntimes_core.cluster.client.errors import (
-    ApiFailure,
-    FailureKind,
-    in_namespace,
-    refused,
-    status_of,
-)
+from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind, in_namespace, refused, status_of
 from kruntimes_core.cluster.client.requests import get_object, send
 from kruntimes_core.cluster.client.resources import DEPLOYMENTS, PODS, RUNS, RUNTIMES, WORKSPACES, ApiResource
 from kruntimes_core.cluster.client.transport import Call, Transport

@@ -8,9 +8,7 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
-from kruntimes_core.fake_cluster.apiserver.errors import (
-    conflict,
-)
+from kruntimes_core.fake_cluster.apiserver.errors import conflict
 from kruntimes_core.fake_cluster.apiserver.kinds.strategy import Resource
 from kruntimes_core.fake_cluster.apiserver.objects import metadata_of, with_metadata
 from kruntimes_core.fake_cluster.apiserver.requests import DeleteOptions

@@ -11,12 +11,7 @@ import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from kruntimes_core.fake_cluster.apiserver.errors import (
-    ApiError,
-    bad_request,
-    expired,
-    too_large_version,
-)
+from kruntimes_core.fake_cluster.apiserver.errors import ApiError, bad_request, expired, too_large_version
 from kruntimes_core.fake_cluster.apiserver.kinds.strategy import Resource
 from kruntimes_core.fake_cluster.apiserver.objects import key_of, metadata_of, with_metadata
 from kruntimes_core.fake_cluster.apiserver.requests import ListOptions

@@ -14,11 +14,7 @@ from kruntimes_core.framework.plugin_registry.errors import (
     plugin_code,
 )
 from kruntimes_core.framework.plugin_registry.plugin_file import PluginFile
-from kruntimes_core.framework.plugin_registry.registry import (
-    LoadedPlugin,
-    PluginRegistry,
-    build_plugin,
-)
+from kruntimes_core.framework.plugin_registry.registry import LoadedPlugin, PluginRegistry, build_plugin
 from kruntimes_core.framework.plugin_registry.source_tree import SourceTree
 
 __all__ = [

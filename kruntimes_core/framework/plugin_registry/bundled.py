@@ -18,11 +18,7 @@ from pathlib import Path
 
 from packaging.version import InvalidVersion, Version
 
-from kruntimes_core.framework.plugin_registry.discovery import (
-    DiscoveredPlugin,
-    discover,
-    owner_key,
-)
+from kruntimes_core.framework.plugin_registry.discovery import DiscoveredPlugin, discover, owner_key
 from kruntimes_core.framework.plugin_registry.source_tree import SourceTree
 from kruntimes_core.model.messages import InputError
 

@@ -29,13 +29,7 @@ from kruntimes_core.planner.sources import InputSource
 from kruntimes_core.simulation.traces.header import EMPTY_LABEL, ESTIMATED, FOREVER, NO_VALUE
 from kruntimes_core.simulation.traces.remarks import RESTORED_SECONDS
 from kruntimes_core.simulation.traces.writer import write_trace
-from kruntimes_core.simulation.workload import (
-    DEFAULT_NAMESPACE,
-    LONGEST_SECONDS,
-    Arrival,
-    Pool,
-    RunTemplate,
-)
+from kruntimes_core.simulation.workload import DEFAULT_NAMESPACE, LONGEST_SECONDS, Arrival, Pool, RunTemplate
 
 _LAST_RESORT_SECONDS = 1.0
 _GENERAL_NOTE = "the times of a cluster are whole seconds, and Runs that were deleted are missing"

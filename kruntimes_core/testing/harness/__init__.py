@@ -12,11 +12,7 @@ from kruntimes_core.testing.harness.object_tracker import (
     BrokenInvariantError,
     ObjectTracker,
 )
-from kruntimes_core.testing.harness.scheduler import (
-    VirtualScheduler,
-    WriteFault,
-    apply,
-)
+from kruntimes_core.testing.harness.scheduler import VirtualScheduler, WriteFault, apply
 
 __all__ = [
     "PODS",

@@ -7,12 +7,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from kruntimes_core.cluster.informers.event_handler import ResourceEventHandler, resource_event_handlers
-from kruntimes_core.engine.api_calls import (
-    Read,
-    ReadResponse,
-    Write,
-    WriteResponse,
-)
+from kruntimes_core.engine.api_calls import Read, ReadResponse, Write, WriteResponse
 from kruntimes_core.engine.engine import Settings
 from kruntimes_core.engine.events import Event
 from kruntimes_core.engine.plugin_work import UnreserveWork, Work, WorkResult

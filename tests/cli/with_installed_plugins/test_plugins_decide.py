@@ -12,13 +12,7 @@ from typing import Any
 import pytest
 
 from kruntimes_core import __version__
-from kruntimes_core.testing import (
-    affinity_object,
-    pod_object,
-    run_object,
-    term_object,
-    workspace_object,
-)
+from kruntimes_core.testing import affinity_object, pod_object, run_object, term_object, workspace_object
 from tests.cli.conftest import Command, Configure, Write
 from tests.cli.plugin_folder import Completed, PluginFolder, Without
 from tests.planner.planning import Object

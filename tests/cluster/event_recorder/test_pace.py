@@ -18,10 +18,7 @@ from kruntimes_core.cluster.event_recorder.event import (
     reference_to_run,
 )
 from kruntimes_core.cluster.event_recorder.event_correlator import EventCorrelator, TokenBucket
-from kruntimes_core.cluster.event_recorder.pending_conditions import (
-    ConditionKind,
-    PendingConditions,
-)
+from kruntimes_core.cluster.event_recorder.pending_conditions import ConditionKind, PendingConditions
 from kruntimes_core.engine.clock import SECOND
 from kruntimes_core.testing.builders import make_pod, make_run
 from kruntimes_core.testing.objects import affinity_object, term_object

@@ -2,12 +2,7 @@
 
 from tests.engine.busy.driver import BusyScheduler, with_supplied
 from tests.engine.busy.rules import pools
-from tests.engine.busy.scenes import (
-    add_changing_pool,
-    add_stuck_runs,
-    scans,
-    until_a_scan_begins,
-)
+from tests.engine.busy.scenes import add_changing_pool, add_stuck_runs, scans, until_a_scan_begins
 
 
 def test_the_most_frequent_cause_is_reported_after_five_seconds_and_then_every_five():

@@ -8,12 +8,7 @@ from typing import Any
 
 import pytest
 
-from kruntimes_core.framework.configuration import (
-    Configuration,
-    Profiles,
-    build_profiles,
-    load_configuration,
-)
+from kruntimes_core.framework.configuration import Configuration, Profiles, build_profiles, load_configuration
 from kruntimes_core.framework.plugin_registry import LoadError
 from kruntimes_core.model.messages import InputError
 

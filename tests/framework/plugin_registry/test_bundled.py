@@ -8,12 +8,7 @@ import pytest
 
 from kruntimes_core.cli.main import main
 from kruntimes_core.framework.configuration import build_profiles, describe_plugins, load_configuration
-from kruntimes_core.framework.plugin_registry import (
-    PluginRegistry,
-    bundled,
-    discovery,
-    registry,
-)
+from kruntimes_core.framework.plugin_registry import PluginRegistry, bundled, discovery, registry
 from kruntimes_core.framework.plugin_registry.plugin_file import PluginFile
 from kruntimes_core.model.messages import InputError
 

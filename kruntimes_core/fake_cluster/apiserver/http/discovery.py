@@ -9,11 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from kruntimes_core.fake_cluster.apiserver.encoding import encode
-from kruntimes_core.fake_cluster.apiserver.errors import (
-    method_not_allowed,
-    no_such_path,
-    not_acceptable,
-)
+from kruntimes_core.fake_cluster.apiserver.errors import method_not_allowed, no_such_path, not_acceptable
 from kruntimes_core.fake_cluster.apiserver.http.negotiation import (
     AGGREGATED_TYPE,
     JSON,

@@ -10,11 +10,7 @@ from datetime import UTC, datetime
 from aiohttp import web
 
 from kruntimes_core.cluster.clock import SystemClock
-from kruntimes_core.cluster.observability.http_server import (
-    BoundedServer,
-    RequestProblems,
-    listen,
-)
+from kruntimes_core.cluster.observability.http_server import BoundedServer, RequestProblems, listen
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.fake_cluster.apiserver.http.handler import Authorizer, Handler
 from kruntimes_core.fake_cluster.apiserver.server import ApiServer

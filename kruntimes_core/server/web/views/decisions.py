@@ -10,13 +10,7 @@ from typing import ClassVar
 
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.engine.decisions import Decision, Outcome
-from kruntimes_core.server.web.views.view import (
-    FIELDS_WITH_POD,
-    Rows,
-    Values,
-    View,
-    qualified,
-)
+from kruntimes_core.server.web.views.view import FIELDS_WITH_POD, Rows, Values, View, qualified
 
 
 class DecisionsView(View):

@@ -13,14 +13,7 @@ from kruntimes_core.engine.clock import SECOND, Now
 from kruntimes_core.explanation.paused_pods import ABOUT_REPLACING, replace_command
 from kruntimes_core.model.pod import RuntimePod, failures_of, is_paused
 from kruntimes_core.model.snapshot import Pods
-from kruntimes_core.server.web.views.view import (
-    FIELDS_WITH_POD,
-    Rows,
-    Values,
-    View,
-    qualified,
-    searchable,
-)
+from kruntimes_core.server.web.views.view import FIELDS_WITH_POD, Rows, Values, View, qualified, searchable
 
 _RunsByPod = dict[tuple[str, str], list[str]]
 """Names of Runs, by the namespace and the name of their Pod."""

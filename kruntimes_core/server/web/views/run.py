@@ -10,10 +10,7 @@ from kruntimes_core.cluster.scheduler.scheduler import Scheduler
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.explanation import AnswerDocument, AnswerOptions
 from kruntimes_core.model.messages import InputError
-from kruntimes_core.server.web.views.view import (
-    Values,
-    View,
-)
+from kruntimes_core.server.web.views.view import Values, View
 
 _REUSE_SECONDS = 5.0
 _REUSE_SECONDS_PER_POD = 0.01

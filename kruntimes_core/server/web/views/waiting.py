@@ -34,13 +34,7 @@ from kruntimes_core.explanation.queue_format import (
 from kruntimes_core.framework.limits import limited_runs
 from kruntimes_core.framework.runtime import SEAT_HELD
 from kruntimes_core.model.run import Run
-from kruntimes_core.server.web.views.view import (
-    ROWS,
-    Rows,
-    Values,
-    View,
-    qualified,
-)
+from kruntimes_core.server.web.views.view import ROWS, Rows, Values, View, qualified
 
 _NEEDS_IN_ADDRESS = 200
 """How many characters of a row's needs the link to its Runs has, because an address must stay short."""

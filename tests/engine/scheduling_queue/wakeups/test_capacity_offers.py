@@ -5,11 +5,7 @@ import pytest
 from kruntimes_core import Reject
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.testing.plugins import active_plugin, fake_plugin
-from tests.engine.scheduling_queue.holds_and_shares.schedulers import (
-    fair_share,
-    placed,
-    submit,
-)
+from tests.engine.scheduling_queue.holds_and_shares.schedulers import fair_share, placed, submit
 from tests.engine.scheduling_queue.wakeups.full_pods import behind_a_hold, filled
 
 
