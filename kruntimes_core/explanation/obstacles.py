@@ -154,11 +154,7 @@ class ObstacleSearch:
         if survey.admission.rejection:
             limiting_plugin, _ = survey.admission.rejection
             self._other_rules.discard(limiting_plugin.name)
-        self._capacity_rules = {
-            plugin.name
-            for plugin in surveyor.profile.plugins
-            if CAPACITY in plugin.provides or "postfilter" in plugin.hooks
-        }
+        self._dependencies = ProfileDependencies.of(surveyor.profile)
         self._allocations: Sequence[Allocation] = ()
         self._runs_on: dict[str, list[Allocation]] = {}
         self._possible_pods: list[RuntimePod] = []
@@ -292,7 +288,7 @@ class ObstacleSearch:
         obstacles = self._obstacles
         own = self._backlog.own
         holders = {held.hold.run.uid for held in self._backlog.standing.holds}
-        tenant_of = ProfileDependencies.of(self._surveyor.profile).group_of
+        tenant_of = self._dependencies.group_of
         for line in self._backlog.lines:
             yield
             _, head = line[0]
@@ -330,9 +326,8 @@ class ObstacleSearch:
         if admission.rejection and admission.reads:
             return FreeLimit((), frozenset(admission.reads)).covers(other.run)
         # One Run may be told of full Pods and the next of a hold, although both wait for capacity.
-        return (
-            other.blocked_by == own.blocked_by or {own.blocked_by, other.blocked_by} <= self._capacity_rules
-        )
+        blockers = {own.blocked_by, other.blocked_by}
+        return len(blockers) == 1 or blockers <= self._dependencies.capacity_plugins
 
     # Runs that stay
 

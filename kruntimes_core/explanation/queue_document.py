@@ -160,7 +160,7 @@ def outage_of(*, stale: Iterable[tuple[str, str]] = (), ended: Iterable[tuple[st
 def by_reason(groups: Iterable[AnyGroup]) -> list[list[AnyGroup]]:
     """Divide the groups into table rows, one for each Runtime, tier, reason and urgency.
 
-    Outages come first, then the more urgent tiers, then the rows with more Runs. Within a row, the oldest
+    Outages come first, then the more severe tiers, then the rows with more Runs. Within a row, the oldest
     group comes first.
     """
     rows: dict[tuple[object, ...], list[tuple[_Traits, AnyGroup]]] = {}

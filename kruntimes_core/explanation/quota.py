@@ -261,7 +261,7 @@ class QuotaReport:
         return active
 
     def _in_order(self, seat: Seat, claimants: Sequence[Queued]) -> Steps[Iterator[SeatRun]]:
-        """Return the waiting Runs by urgency, and then as their namespaces and tenants take left."""
+        """Return the waiting Runs by urgency, and then as their namespaces and tenants take turns."""
         seats = self._engine.queue.seats
         line = seats.lines.get(seat)
         places = {target: place for place, target in enumerate(line.in_order() if line else ())}

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass
 from http import HTTPStatus
 from time import sleep
-from typing import Generic, TypeGuard, TypeVar, cast
+from typing import ClassVar, Generic, TypeGuard, TypeVar, cast
 
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError, both_failed
 from kruntimes_core.cli.live_planner import LastWords, LivePlanner
@@ -42,6 +42,8 @@ class _Source(ABC, Generic[_Document]):
     planner: LivePlanner
     namespace: str | None
     runs: int
+    _shows_usage: ClassVar[bool] = False
+    """See `LivePlanner.planned`."""
 
     @abstractmethod
     def by_scheduler(self) -> _Document:
@@ -68,7 +70,7 @@ class _Source(ABC, Generic[_Document]):
             world,
             self.namespace,
             unreachable=unreachable,
-            shows_usage=isinstance(self, ClusterQuota),
+            shows_usage=self._shows_usage,
         )
         try:
             document = self._of_plan(planner, last_words)
@@ -135,6 +137,7 @@ class ClusterQuota(_Source[QuotaDocument]):
     """Reads the use of the limits, or of those for `only` one label and value."""
 
     only: tuple[str, str] | None
+    _shows_usage: ClassVar[bool] = True
 
     def by_scheduler(self) -> QuotaDocument:
         """Ask the leader for the use of its limits."""
