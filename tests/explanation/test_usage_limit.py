@@ -77,3 +77,28 @@ def test_each_limit_that_blocks_a_run_for_good_is_to_be_raised(plugins, expected
     scheduler.run("r", requests={"cpu": 4, "runs": 2}, labels={"tenant": "y", "team": "ml", "licence": "x"})
     scheduler.settle()
     assert ask(scheduler)["explanation"]["actions"][0]["text"] == f"Ask an operator to raise {expected}."
+
+
+@pytest.mark.parametrize(
+    ("fields", "cause", "action"),
+    [
+        ({"requests": {"cpu": 100}}, "it requests cpu=100, which is more", "Create the Run again so that"),
+        ({"runtime": "pyy"}, "Runtime pyy has no Pods", "If you meant the Runtime py"),
+        ({"workspace": "nope"}, "it is waiting for its persistent workspace", "Make sure that the workspace"),
+        ({"runtime": "go"}, "the only Pod of Runtime go is not ready", "Wait for 1 starting Pod"),
+        ({"requests": {"cpu": 4}}, None, "Wait until other Runs end"),
+    ],
+    ids=["too large", "no Pods", "no workspace", "unready", "only full"],
+)
+def test_a_full_limit_hides_no_cause_that_waiting_cannot_end(fields, cause, action):
+    scheduler = with_plugins(quota(licence="{runs: 1}"))
+    scheduler.pod("go-0", runtime="go")
+    scheduler.ready("go-0", False)
+    scheduler.pod("py-9", runs=8, capacity={"cpu": 4})
+    scheduler.run("first", pod="py-9", requests={"cpu": 4}, labels={"licence": "x"})
+    scheduler.run("r", labels={"licence": "x"}, **fields)
+    scheduler.settle()
+    answer = ask(scheduler)
+    assert answer["reason"] == "LimitReached"
+    assert (f"Even without that, it could not start: {cause or ''}" in answer["summary"]) == bool(cause)
+    assert answer["explanation"]["actions"][0]["text"].startswith(action)
