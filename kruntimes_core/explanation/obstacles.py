@@ -464,7 +464,9 @@ class ObstacleSearch:
         """Record why a large Run has no hold, and the later Runs that keep passing it for that reason."""
         run = self._run
         at_limit = self._survey.admission.rejection is not None
-        if self._backlog.standing.pod_held_for(run) or (at_limit and self._obstacles.keeps_seats):
+        # Seats that it keeps, or that are kept from it, have sentences of their own.
+        seats_decide = self._obstacles.keeps_seats if at_limit else self._obstacles.kept_for is not None
+        if seats_decide or self._backlog.standing.pod_held_for(run):
             return
         if not at_limit:
             for pod in self._possible_pods:

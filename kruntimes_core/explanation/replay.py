@@ -159,7 +159,14 @@ class Replay:
             visits_before = self._runner.calls + self._runner.visits
             result = self._plan(cycle) if queue.has_rank(cycle) else None
             queue.visits += self._runner.calls + self._runner.visits - visits_before
-            if isinstance(result, Unschedulable):
+            if self._keepers and result is not None and self._leaves_seat(cycle, result):
+                held = Unschedulable(
+                    prefilter_state=result.prefilter_state,
+                    usage_reads=result.usage_reads,
+                    waiting_message=seat_held(),
+                )
+                queue.sleep(cycle, held)
+            elif isinstance(result, Unschedulable):
                 queue.sleep(cycle, result)
             elif result is None:
                 queue.leave(cycle, None)
@@ -167,13 +174,6 @@ class Replay:
                 self.own_pod = result.pod.name
                 self.own_is_kept_out = self._is_kept_out(cycle, result)
                 self.own_has_rivals = self._backlog.standing.has_rivals_elsewhere and bool(result.usage_reads)
-            elif self._keepers and self._is_kept_out(cycle, result):
-                held = Unschedulable(
-                    prefilter_state=result.prefilter_state,
-                    usage_reads=result.usage_reads,
-                    waiting_message=seat_held(),
-                )
-                queue.sleep(cycle, held)
             else:
                 if is_suspect(result.pod) and not result.confined:
                     self._rest(result.pod)
@@ -226,7 +226,12 @@ class Replay:
                 return result
             excluded |= {name for name, pod in snapshot.pods.items() if not pod.fits(run.request)}
 
-    def _is_kept_out(self, cycle: ReplayCycle, result: ScheduleResult) -> bool:
+    def _leaves_seat(self, cycle: ReplayCycle, result: ScheduleResult | Unschedulable) -> bool:
+        """Return whether kept seats stop another Run from using or holding the Pod that it has found."""
+        has_pod = isinstance(result, ScheduleResult) or bool(result.postfilter and result.postfilter.hold)
+        return has_pod and cycle.entry.run is not self._own_run and self._is_kept_out(cycle, result)
+
+    def _is_kept_out(self, cycle: ReplayCycle, result: ScheduleResult | Unschedulable) -> bool:
         return keeping_out(self._keepers, urgency_of(cycle.entry.order), result.usage_reads) is not None
 
     def _rest(self, pod: RuntimePod) -> None:

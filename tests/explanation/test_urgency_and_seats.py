@@ -9,6 +9,7 @@ from kruntimes_core.cli.queue.output import queue_lines
 from kruntimes_core.explanation import Answer, AnswerOptions, BasisSource, Competition, Questions, WhatIf
 from kruntimes_core.explanation.queue_document import queue_document
 from kruntimes_core.output.screen import Screen
+from kruntimes_core.testing.plugins import active_plugin
 from tests.engine.urgent_site import UrgentSite
 
 KEEPS_NONE = "Only an urgent Run keeps what becomes free under a limit"
@@ -208,3 +209,15 @@ def test_a_plan_of_a_dump_keeps_the_same_seats(namespace, tmp_path, capsys):
     printed = capsys.readouterr().out
     assert "URGENCY" in printed
     assert "None" not in printed
+
+
+def test_kept_seats_are_why_a_large_run_has_no_hold():
+    site = UrgentSite(active_plugin("Backfill", {"afterSeconds": 0}), slots=4)
+    site.fill(4, tenant="web", namespace="b")
+    site.submit("urgent", 2, priority=5, namespace="b")
+    site.submit("running", slots=2, tenant="web", spec={"timeout": "60s"})
+    site.submit("large", 4)
+    site.submit("behind", slots=3, tenant="web")
+    summary = why(site, "large")["summary"]
+    assert "An urgent Run of another namespace keeps what becomes free under the limit" in summary
+    assert "get their holds first" not in summary

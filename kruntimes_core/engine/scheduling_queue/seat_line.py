@@ -83,6 +83,8 @@ class SeatLine:
         """Those that have left a seat or hold a Pod, each with the most usage beside which it fits."""
         self._to_wake_above: dict[int, dict[Queued, None]] = {}
         """The same by that usage, until they are woken to learn that the limit is full."""
+        self._holders: dict[Queued, SeatClaim] = {}
+        """Those that hold a Pod, until they are woken to learn that an urgent Run keeps their seats."""
         self._must_begin = True
         self._woken: dict[Queued, None] = {}
         """The claimants that the offer has woken last, and that have no new result yet."""
@@ -109,6 +111,8 @@ class SeatLine:
         if demand is not None and (claim.holds or (claim.has_left and claim.waits_at == self.seat)):
             self._fitting[target] = demand.limit - demand.amount
             self._to_wake_above.setdefault(self._fitting[target], {})[target] = None
+        if demand is not None and claim.holds:
+            self._holders[target] = claim
         if claim.waits_at != self.seat:
             return
         rows = self._rows.setdefault(claim.namespace, {})
@@ -124,6 +128,7 @@ class SeatLine:
     def remove(self, target: Queued, claim: SeatClaim) -> None:
         """Remove a claim that `add` was given."""
         self.kept.remove(target)
+        self._holders.pop(target, None)
         if target in self._fitting:
             discard(self._to_wake_above, self._fitting.pop(target), target)
         if claim.waits_at != self.seat:
@@ -167,6 +172,8 @@ class SeatLine:
         exceeded = [most for most in self._to_wake_above if most < used]
         outdated = [target for most in exceeded for target in self._to_wake_above.pop(most)]
         has_other_keeper = self.kept.review(used)
+        if self.kept:
+            outdated += self._take_holders_kept_out(used)
         if self._must_begin or has_other_keeper:
             self._must_begin = False
             self._woken = {}
@@ -176,6 +183,16 @@ class SeatLine:
         self._woken = dict.fromkeys(islice(self._matching(self._readiness()), self._step))
         self._step = 2 * len(self._woken)
         return [*outdated, *self._woken]
+
+    def _take_holders_kept_out(self, used: int) -> list[Queued]:
+        kept_out = [
+            target
+            for target, claim in self._holders.items()
+            if self.kept.keeping_out(claim.urgency, used + claim.reads.demands[self.seat].amount) is not None
+        ]
+        for target in kept_out:
+            del self._holders[target]
+        return kept_out
 
     # The order
 

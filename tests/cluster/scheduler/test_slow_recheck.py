@@ -422,7 +422,7 @@ def test_a_hang_is_counted_and_logged_and_later_rounds_work_on_the_new_thread(ho
         await site.until(500)
         if interruptible:  # otherwise the profile is blocked, so each plan counts the error too
             assert len(site.errors) == 1
-        site.errors.clear()
+        site.scheduler.engine.counters.plugin_errors.clear()
         await site.until(899)
         assert site.pod_of("r") is None
         await site.until(901)

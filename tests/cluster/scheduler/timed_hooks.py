@@ -102,9 +102,11 @@ class TimedCluster(SchedulerCluster):
             recheck_interval=ticks(round_seconds),
         )
         super().__init__(profiles, plugin_worker=self.worker, settings=settings)
-        self.errors: list[tuple[str, str]] = []
+
+    @property
+    def errors(self) -> list[tuple[str, str]]:
         """The plugin and the hook of each error that was counted."""
-        self.scheduler.engine.counters.plugin_failed = lambda *error: self.errors.append(error)
+        return list(self.scheduler.engine.counters.plugin_errors.elements())
 
     def start_beating(self) -> None:
         """Send no heartbeats, because each would change a Pod and so cause calls."""

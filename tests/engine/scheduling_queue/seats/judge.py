@@ -107,6 +107,16 @@ class Judge:
             else:
                 self._judge_idle_seat(job, second)
         self._claims = claims
+        for name in holders.values():
+            self._judge_hold(account.waiting[name], second)
+
+    def _judge_hold(self, job, second):
+        if job.place.namespace in self.account.paused:
+            return
+        for limit in self.account.limits_of(job):
+            if limit in self._keepers and self._none_gave_up(limit, second):
+                self.reached["a hold beside an urgent claimant"] += 1
+                assert not self.account.takes_from(job, self._keepers[limit], limit), f"hold in vain: {job}"
 
     def _note_claimants(self, claimants, second):
         account = self.account

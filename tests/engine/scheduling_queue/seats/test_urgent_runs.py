@@ -94,6 +94,22 @@ def test_a_hold_ends_when_other_runs_fill_the_limit_of_its_run():
     assert site.has_started("small")
 
 
+@pytest.mark.parametrize("urgent_is_first", [True, False])
+def test_a_run_has_no_hold_while_an_urgent_run_keeps_its_seats(urgent_is_first):
+    site = UrgentSite(backfill(), slots=4)
+    site.fill(4, tenant="web", namespace="b")
+    site.submit("running", slots=2, tenant="web", spec={"timeout": "60s"})
+    steps = [lambda: site.submit("urgent", 2, priority=5, namespace="b"), lambda: site.submit("large", 4)]
+    for step in steps if urgent_is_first else reversed(steps):
+        step()
+    site.submit("small", tenant="web", spec={"timeout": "1h"})
+    assert site.has_started("small")
+    assert [hold.run.name for hold in site.engine.holds.all()] == ["urgent"]
+    site.delete("urgent", namespace="b")
+    site.settle()
+    assert [hold.run.name for hold in site.engine.holds.all()] == ["large"]
+
+
 def test_an_urgent_run_gets_the_next_seat_beside_the_backlog_of_another_namespace():
     site = UrgentSite()
     site.fill(9)
