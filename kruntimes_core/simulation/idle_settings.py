@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from functools import cached_property
+from functools import cache, cached_property
 
-from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles, Subject
+from kruntimes_core.framework.profile import Profiles, Subject
 from kruntimes_core.model.messages import similar_object
 from kruntimes_core.model.pod import RuntimePod
 from kruntimes_core.model.selectors import LabelSelector, Operator
@@ -26,7 +26,7 @@ def settings_without_effect(workload: Workload, profiles: Profiles) -> list[Sett
     everything = _Scope(templates, [workload_pod.pod for workload_pod in workload.pods])
     if not templates:
         return []
-    return [entry for profile in profiles.all for entry in _entries(profile, profiles, everything)]
+    return [*_idle_profiles(profiles, everything), *_idle_arguments(profiles, everything)]
 
 
 def setting_lines(messages: Sequence[str]) -> list[str]:
@@ -40,41 +40,43 @@ def setting_lines(messages: Sequence[str]) -> list[str]:
     return [*messages[:_MOST_LINES], f"{more} more settings have no effect on this workload"]
 
 
-def _entries(profile: Profile, profiles: Profiles, everything: _Scope) -> Iterator[SettingWithoutEffect]:
-    """Yield the settings of one profile that have no effect."""
-    own = _Scope(
-        [run for run in everything.runs if profiles.of(run.runtime) is profile],
-        [pod for pod in everything.pods if profiles.of(pod.runtime) is profile],
-    )
-    if not own.runs and profile.runtimes and profile is not profiles.queue_profile:
-        runtimes = sorted(profile.runtimes)
-        hint = _hint(runtimes[0], {run.runtime for run in everything.runs})
-        cause = f"no Run has the Runtime {' or '.join(runtimes)}{hint}"
-        message = f"the profile {profile.name} has no effect, as {cause}"
-        yield {"profile": profile.name, "plugin": None, "arguments": [], "message": message}
-    for plugin in profile.plugins:
-        # There is one queue, and one instance of a plugin orders it for all profiles.
-        scope = everything if plugin is profiles.queue_plugin else own
-        if scope.runs:
-            where = f" in the profile {profile.name}" if len(profiles.all) > 1 else ""
-            for cause, arguments in _by_cause(plugin, scope).items():
-                verb = "has" if len(arguments) == 1 else "have"
-                message = f"{_listed(arguments)} of {plugin.name} {verb} no effect{where}, as {cause}"
-                yield {
-                    "profile": profile.name,
-                    "plugin": plugin.name,
-                    "arguments": arguments,
-                    "message": message,
-                }
+def _idle_profiles(profiles: Profiles, everything: _Scope) -> Iterator[SettingWithoutEffect]:
+    """Yield an entry for each profile that has no Run."""
+    used = {run.runtime for run in everything.runs}
+    for profile in profiles.all:
+        if profile.runtimes and used.isdisjoint(profile.runtimes) and profile is not profiles.queue_profile:
+            runtimes = sorted(profile.runtimes)
+            cause = f"no Run has the Runtime {' or '.join(runtimes)}{_hint(runtimes[0], used)}"
+            message = f"the profile {profile.name} has no effect, as {cause}"
+            yield {"profile": profile.name, "plugin": None, "arguments": [], "message": message}
 
 
-def _by_cause(plugin: ActivePlugin, scope: _Scope) -> dict[str, list[str]]:
-    """Group the plugin's arguments that have no effect by the cause."""
-    found: defaultdict[str, list[str]] = defaultdict(list)
-    for argument, subject in plugin.applies_to.items():
-        cause = scope.why_absent(subject)
+def _idle_arguments(profiles: Profiles, everything: _Scope) -> Iterator[SettingWithoutEffect]:
+    """Yield an entry for each plugin and cause of arguments that have no effect in any of their profiles."""
+    scope_of = cache(lambda names: everything.of_profiles(names, profiles))
+    by_cause: defaultdict[tuple[str, tuple[str, ...], str], list[str]] = defaultdict(list)
+    for (plugin, argument, subject), names in _profiles_of_arguments(profiles).items():
+        scope = scope_of(names)
+        cause = scope.why_absent(subject) if scope.runs else None
         if cause:
-            found[cause].append(argument)
+            by_cause[plugin, names, cause].append(argument)
+    for (plugin, names, cause), arguments in by_cause.items():
+        verb = "has" if len(arguments) == 1 else "have"
+        where = f" in the profile {' or '.join(names)}" if len(names) < len(profiles.all) else ""
+        message = f"{_listed(arguments)} of {plugin} {verb} no effect{where}, as {cause}"
+        yield {"profile": names[0], "plugin": plugin, "arguments": arguments, "message": message}
+
+
+def _profiles_of_arguments(profiles: Profiles) -> dict[tuple[str, str, Subject], tuple[str, ...]]:
+    """Return the names of the profiles that have each plugin, argument and subject, as by inheritance."""
+    found: dict[tuple[str, str, Subject], tuple[str, ...]] = {}
+    for profile in profiles.all:
+        for plugin in profile.plugins:
+            # There is one queue, and one instance of a plugin orders it for all profiles.
+            served = profiles.all if plugin is profiles.queue_plugin else (profile,)
+            for argument, subject in plugin.applies_to.items():
+                key = (plugin.name, argument, subject)
+                found[key] = tuple(dict.fromkeys([*found.get(key, ()), *(one.name for one in served)]))
     return found
 
 
@@ -84,6 +86,13 @@ class _Scope:
     def __init__(self, runs: Sequence[RunTemplate], pods: Sequence[RuntimePod]) -> None:
         self.runs = runs
         self.pods = pods
+
+    def of_profiles(self, names: Collection[str], profiles: Profiles) -> _Scope:
+        """Return the part that belongs to the profiles with these names."""
+        return _Scope(
+            [run for run in self.runs if profiles.of(run.runtime).name in names],
+            [pod for pod in self.pods if profiles.of(pod.runtime).name in names],
+        )
 
     def why_absent(self, subject: Subject) -> str | None:
         """Return why none of these Runs or Pods matches the subject, or None if some do."""

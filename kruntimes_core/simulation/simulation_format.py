@@ -195,7 +195,7 @@ class SettingWithoutEffect(TypedDict):
     """A profile without Runs, or the arguments of a plugin that have no effect for the same cause."""
 
     profile: str
-    """The profile."""
+    """The profile, or the first that has these arguments."""
     plugin: str | None
     """The plugin, or null for a profile without Runs."""
     arguments: list[str]

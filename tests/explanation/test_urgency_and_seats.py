@@ -221,3 +221,13 @@ def test_kept_seats_are_why_a_large_run_has_no_hold():
     summary = why(site, "large")["summary"]
     assert "An urgent Run of another namespace keeps what becomes free under the limit" in summary
     assert "get their holds first" not in summary
+
+
+def test_a_what_if_with_another_priority_does_not_claim_the_former_place():
+    site = UrgentSite(slots=1)
+    for name in ("running", "first", "second", "r"):
+        site.submit(name, tenant="web")
+    assert "About 2 Runs of its tenant are ahead of it" in why(site, "r")["summary"]
+    summary = why(site, "r", ifs=["label.priority=9"])["summary"]
+    assert "ahead of it" not in summary
+    assert "the plugin PrioritySort may give it another for these labels" in summary

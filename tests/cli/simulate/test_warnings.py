@@ -112,21 +112,22 @@ def test_settings_that_apply_and_defaults_get_no_warning(command, plugin, argume
     assert result(command)["warnings"] == []
 
 
-def test_profile_settings_are_checked_against_the_profiles_runs_and_queue_settings_against_all(command):
+def test_a_setting_is_checked_against_the_runs_of_all_profiles_that_have_it(command):
     Path("t.csv").write_text(TRACE + "0,10,1,lab,red,go\n")
     Path("c.yaml").write_text("""\
 plugins:
   enabled:
   - {name: FairShare, arguments: {weights: {lab: 2}}}
   - {name: FairQueue, arguments: {shares: {lab: 2}}}
+  - {name: Quota, arguments: {limits: {tenant: {lab: {runs: 2}}}}}
 profiles:
-- {name: compiled, runtimes: [go]}
+- {name: compiled, runtimes: [go], plugins: {disabled: [Quota]}}
 - {name: scripts, runtimes: [pyy]}
 """)
     assert result(command)["warnings"] == [
-        "weights.lab of FairShare has no effect in the profile default, as no Run has tenant=lab"
-        " (the workload has ci and web)",
         "the profile scripts has no effect, as no Run has the Runtime pyy: did you mean py?",
+        "limits.tenant.lab.runs of Quota has no effect in the profile default or scripts, as no Run has"
+        " tenant=lab (the workload has ci and web)",
     ]
 
 
