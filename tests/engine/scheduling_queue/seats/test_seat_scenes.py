@@ -10,12 +10,13 @@ from kruntimes_core.engine.scheduling_queue.seat_line import SeatLine
 from kruntimes_core.engine.scheduling_queue.seats import Seats
 from tests.engine.scheduling_queue.seats.scenes import SeatScene
 
-SEEDS = range(20)
+SEEDS = [*range(20), 376]
 JUDGED = {
     "a seat that two could take",
     "a bind beside an urgent claimant",
     "a kept seat",
     "a held Pod",
+    "a hold beside an urgent claimant",
     "a paused Pod",
     "a child has ended",
 }
@@ -69,3 +70,11 @@ def test_the_seeds_find_a_deliberate_fault(monkeypatch, fault):
     with pytest.raises(AssertionError, match=f"^({rule})"):  # noqa: PT012 - any seed may find it
         for seed in range(known, known + 40):
             SeatScene(seed).play()
+
+
+@pytest.mark.slow
+def test_a_seed_finds_a_hold_that_kept_seats_do_not_end(monkeypatch):
+    monkeypatch.setattr(Seats, "kept_from", returning(None))
+    monkeypatch.setattr(SeatLine, "_take_holders_kept_out", returning([]))
+    with pytest.raises(AssertionError, match=r"^hold in vain"):
+        SeatScene(376).play()
