@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kruntimes_core.framework.runtime.run_reads import RunReads, RunView
+from kruntimes_core.framework.runtime.run_reads import RecordingRun, RunReads
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.metadata import CutAnnotations
 from kruntimes_core.model.run import Run
@@ -13,7 +13,7 @@ class AnnotationReads(RunReads):
 
     def view(self, run: Run, plugin: str) -> Run:
         """Return the argument `run`. It goes on noting reads after one of `name` or `uid`."""
-        return RunView(run, self, plugin)
+        return RecordingRun(run, self, plugin)
 
     def differ(self, before: FrozenMap[str, str], after: FrozenMap[str, str]) -> bool:
         """Return whether two versions of a Run's annotations differ in something that was read."""
