@@ -136,11 +136,17 @@ class RuleSite:
         return printed
 
     def run_as_advised(self, command: str) -> None:
-        """Run Helm. After the conflict that `kubectl rollout undo` can cause, add the manual's option."""
+        """Run Helm. If it fails because of a `kubectl rollout undo`, add the option that is advised."""
         with self._started(command) as process:
             printed = self._finish(process)
-        if process.returncode != 0:
-            assert self.has_undone, printed
+        if process.returncode == 0:
+            return
+        assert self.has_undone, printed
+        dropped = re.search(r"this upgrade would drop (\w+):", printed)
+        if dropped and dropped[1] not in self.files and "removedFiles" not in command:
+            # The undo has brought a removed file back, so the chart asks for its removal again.
+            self.run_as_advised(f"{command} --set 'plugins.removedFiles={{{dropped[1]}}}'")
+        else:
             assert CONFLICT in printed, printed
             self.run(f"{command} {FORCE}")
 
