@@ -19,8 +19,9 @@ Upgrade = Callable[[Values], None]
 def upgrade(request: pytest.FixtureRequest, site: AdminKubectl, place: str) -> Upgrade:
     def run(values: Values) -> None:
         where = (f"--kubeconfig={site.cluster.kubeconfig}", f"--namespace={place}")
+        options = ["--install", "--values=-", *["--force-conflicts"] * (request.param is HELM)]
         text = json.dumps(completed(values))
-        helm("upgrade", "--install", place, CHART, *where, "--values=-", values=text, program=request.param)
+        helm("upgrade", place, CHART, *where, *options, values=text, program=request.param)
 
     return run
 
@@ -35,6 +36,24 @@ def test_each_dropped_file_needs_its_own_consent(upgrade: Upgrade) -> None:
     upgrade({"plugins": {"files": {"c": SOURCE}, "removedFiles": ["a", "_b"]}})
     with pytest.raises(ChartError, match="would drop c: "):
         upgrade({"plugins": {"removedFiles": ["a", "_b"]}})
+
+
+@pytest.mark.parametrize("kept", [{}, {"c": SOURCE}], ids=["the last file", "one of two files"])
+def test_a_file_that_an_undo_has_brought_back_needs_only_one_more_consent(
+    upgrade: Upgrade, site: AdminKubectl, place: str, kept: Values
+) -> None:
+    upgrade({"plugins": {"files": {"a": SOURCE, **kept}}})
+    where = f"--namespace={place}"
+    (first,) = json.loads(site.kubectl("get", "deployments", where, "--output=json"))["items"]
+    upgrade({"plugins": {"files": kept, "removedFiles": ["a"]}})
+    # `kubectl rollout undo` sends this patch. The command itself needs a controller's ReplicaSets.
+    undo = json.dumps([{"op": "replace", "path": "/spec/template", "value": first["spec"]["template"]}])
+    site.kubectl("patch", "deployment", first["metadata"]["name"], where, "--type=json", f"--patch={undo}")
+
+    with pytest.raises(ChartError, match="would drop a: "):
+        upgrade({"plugins": {"files": kept}})
+    upgrade({"plugins": {"files": kept, "removedFiles": ["a"]}})
+    upgrade({"plugins": {"files": kept}})
 
 
 def test_emptying_the_namespaces_needs_consent(upgrade: Upgrade, place: str) -> None:

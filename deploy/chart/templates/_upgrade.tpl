@@ -33,11 +33,10 @@ Argo CD and `helm template` have no `lookup`, so they find nothing to compare.
 {{- $chart := first . }}
 {{- $files := include "kruntimes-scheduler.pluginFileNames" $chart | splitList " " }}
 {{- $removed := $chart.Values.plugins.removedFiles | default list }}
-{{- $prefix := include "kruntimes-scheduler.fileAnnotation" "" }}
 {{- $dropped := list }}
-{{- range $annotation, $_ := (last .).metadata.annotations }}
-{{- if and (hasPrefix $prefix $annotation) (hasSuffix ".py" $annotation) }}
-{{- $name := $annotation | trimPrefix $prefix | trimSuffix ".py" }}
+{{- range include "kruntimes-scheduler.mountedFiles" (last .).spec | splitList " " }}
+{{- if hasSuffix ".py" . }}
+{{- $name := trimSuffix ".py" . }}
 {{- if not (or (has $name $files) (has $name $removed)) }}
 {{- $dropped = append $dropped $name }}
 {{- end }}
@@ -45,6 +44,24 @@ Argo CD and `helm template` have no `lookup`, so they find nothing to compare.
 {{- end }}
 {{- with $dropped }}
 {{- fail (printf "plugins.files: this upgrade would drop %s: give each file again, as in --set-file plugins.files.%s=FILE.py, or list its name in plugins.removedFiles" (join ", " .) (first .)) }}
+{{- end }}
+{{- end -}}
+
+{{- /*
+Takes a Pod's spec. The files that its scheduler gets from annotations, separated by spaces. Only the mount tells,
+because Helm never removes an annotation or a volume that `kubectl rollout undo` has brought back.
+*/ -}}
+{{- define "kruntimes-scheduler.mountedFiles" -}}
+{{- $mounted := list }}
+{{- range .containers }}
+{{- range .volumeMounts }}
+{{- if eq .mountPath "/etc/kruntimes" }}{{ $mounted = append $mounted .name }}{{ end }}
+{{- end }}
+{{- end }}
+{{- range .volumes }}
+{{- if has .name $mounted }}
+{{- range dig "downwardAPI" "items" list . }}{{ .path }} {{ end }}
+{{- end }}
 {{- end }}
 {{- end -}}
 

@@ -142,10 +142,11 @@ class RuleSite:
         if process.returncode == 0:
             return
         assert self.has_undone, printed
-        dropped = re.search(r"this upgrade would drop (\w+):", printed)
-        if dropped and dropped[1] not in self.files and "removedFiles" not in command:
+        if "this upgrade would drop" in printed and "removedFiles" not in command:
             # The undo has brought a removed file back, so the chart asks for its removal again.
-            self.run_as_advised(f"{command} --set 'plugins.removedFiles={{{dropped[1]}}}'")
+            dropped = ",".join(self.files_of_template().keys() - self.files.keys())
+            assert dropped, printed
+            self.run_as_advised(f"{command} --set 'plugins.removedFiles={{{dropped}}}'")
         else:
             assert CONFLICT in printed, printed
             self.run(f"{command} {FORCE}")
